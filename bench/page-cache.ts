@@ -4,7 +4,16 @@
  * all: its page cache is full, and a write takes the place of something old. So that is where a
  * benchmark begins; else whoever runs first pays for the pages of those who come later.
  */
-import { closeSync, openSync, readFileSync, readSync, rmSync, truncateSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import {
+  closeSync,
+  openSync,
+  readFileSync,
+  readSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -25,4 +34,10 @@ export function fillPageCache(): { bytes: number; seconds: number; remove: () =>
   closeSync(fd)
   const seconds = (performance.now() - beganMs) / 1000
   return { bytes, seconds, remove: () => rmSync(path, { force: true }) }
+}
+
+/** Written pages are synced first, then clean pages are dropped; needs root. */
+export function dropPageCache(): void {
+  spawnSync('sync')
+  writeFileSync('/proc/sys/vm/drop_caches', '1')
 }

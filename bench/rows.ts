@@ -2,8 +2,6 @@
  * The rows of the benchmark: loads on a warm server, and stories of a server of their own (start,
  * idle, many partitions). A row gives named numbers; run.ts repeats and prints them.
  */
-import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
 import { prepareServer, type ServerOptions, sleep } from '../chaos-tests/cluster/processes.ts'
 import { ServerGroup } from '../chaos-tests/cluster/server-group.ts'
 import {
@@ -13,25 +11,22 @@ import {
   waitUntilWritable,
 } from '../chaos-tests/cluster/wire.ts'
 import { anyRequestsRow } from './any-requests.ts'
-import { catchUpRow, controllerRow } from './bystanders.ts'
+import { backlogRow, catchUpRow } from './backlog.ts'
+import { controllerRow } from './bystanders.ts'
 import { connectionsRow, tlsConnectionsRow } from './connections.ts'
 import { coordinatorLoadRow } from './coordinator-load.ts'
 import { copyRow } from './copy.ts'
 import { countingRow } from './counting.ts'
 import { deletionsRow } from './deletions.ts'
 import { type Fault, failoverRow, groupStartRow, makeReplicatedTopic } from './failover.ts'
+import { idleRow } from './idle.ts'
 import type { LoadJob } from './load.ts'
 import { loginsRow } from './logins.ts'
 import { manyReplicasRow } from './many-replicas.ts'
-import {
-  cpuSeconds,
-  peakResidentBytes,
-  type Run,
-  residentBytes,
-  runLoadProcess,
-} from './measure.ts'
+import { peakResidentBytes, type Run, residentBytes, runLoadProcess } from './measure.ts'
 import { npmStartRow } from './npm-start.ts'
 import { pacedRow } from './paced.ts'
+import { dropPageCache } from './page-cache.ts'
 import { rightsRow } from './rights.ts'
 import { scrapeRow } from './scrape.ts'
 import { startSecured } from './secured.ts'
@@ -212,12 +207,6 @@ function consumeRow(
   }
 }
 
-/** Written pages are synced first, then clean pages are dropped; needs root. */
-function dropPageCache(): void {
-  spawnSync('sync')
-  writeFileSync('/proc/sys/vm/drop_caches', '1')
-}
-
 /** Seconds from the start of the process to the first acknowledged record. */
 async function startRow({ target }: RowContext): Promise<Figures> {
   const server = await prepareServer({ ...target.options, readyTimeoutMs: 120_000 })
@@ -234,20 +223,6 @@ async function startRow({ target }: RowContext): Promise<Figures> {
     await server.launch()
     await waitUntilWritable(server.ports.kafka, [topic])
     return { 'fresh s': fresh / 1000, 'restart s': (performance.now() - again) / 1000 }
-  } finally {
-    await server.remove()
-  }
-}
-
-async function idleRow({ target, seconds }: RowContext): Promise<Figures> {
-  const server = await prepareServer(target.options)
-  try {
-    await server.start()
-    await sleep(3000)
-    const before = cpuSeconds(server.pid)
-    await sleep(seconds * 2000)
-    const percent = ((cpuSeconds(server.pid) - before) / (seconds * 2)) * 100
-    return { 'memory MB': residentBytes(server.pid) / 1e6, 'CPU %': percent }
   } finally {
     await server.remove()
   }
@@ -438,7 +413,8 @@ export const ROWS: readonly Row[] = [
   produceRow('durable-250-50', { ...DURABLE, partitions: 50 }, SYNCED, false),
   { name: 'start', isStory: true, runs: 3, inShort: true, run: startRow },
   { name: 'npm-start', isStory: true, runs: 3, inShort: false, run: npmStartRow },
-  { name: 'idle', isStory: true, runs: 1, inShort: false, run: idleRow },
+  { name: 'idle', isStory: true, runs: 1, inShort: false, run: (context) => idleRow(context, 1) },
+  { name: 'idle-3', isStory: true, runs: 1, inShort: false, run: (context) => idleRow(context, 3) },
   replicatedRow('replicated-64k-6', { ...LARGE, partitions: 6, connections: 6 }),
   replicatedRow('replicated-64k-6-unsynced', { ...LARGE, partitions: 6, connections: 6 }, UNSYNCED),
   { name: 'replication-transport', isStory: true, runs: 3, inShort: false, run: transportRow },
@@ -462,6 +438,13 @@ export const ROWS: readonly Row[] = [
     runs: 1,
     inShort: false,
     run: (context) => catchUpRow(context, { ...LOAD, ...LARGE, partitions: 6, connections: 6 }),
+  },
+  {
+    name: 'backlog-10gb',
+    isStory: true,
+    runs: 1,
+    inShort: false,
+    run: (context) => backlogRow(context, { ...LOAD, ...LARGE, partitions: 6, connections: 6 }),
   },
   { name: 'connections-5000', isStory: true, runs: 1, inShort: false, run: connectionsRow },
   { name: 'rights', isStory: true, runs: 1, inShort: false, run: rightsRow },

@@ -1,0 +1,21 @@
+"""A librdkafka consumer for the benchmark: reads so many records of a topic from its beginning, and
+prints the seconds that it took."""
+import sys
+import time
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+
+bootstrap, topic, left = sys.argv[1], sys.argv[2], int(sys.argv[3])
+# By default it rests for a second whenever its queue is full, whatever the broker could give.
+consumer = Consumer({'bootstrap.servers': bootstrap, 'group.id': 'backlog', 'enable.auto.commit': False,
+                     'fetch.queue.backoff.ms': 5})
+partitions = consumer.list_topics(topic, 30).topics[topic].partitions
+began = time.monotonic()
+consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in partitions])
+while left > 0:
+    messages = consumer.consume(min(left, 2000), 60)
+    if not messages or messages[-1].error():
+        sys.exit(f'{left} records are missing')
+    left -= len(messages)
+print(time.monotonic() - began)
+consumer.close()
