@@ -55,6 +55,15 @@ describe('kafka/client/cluster', () => {
     await client.close()
   })
 
+  it('reaches nodes that are slow from the beginning', async () => {
+    const fake = await FakeCluster.start({ orders: 3 })
+    fake.world.links.latencyUs = () => 900_000
+    const client = fake.client({ timeoutMs: 20_000 })
+    const leaders = await fake.world.complete(client.leaders('orders'), 60_000)
+    assert.equal(leaders.length, 3)
+    await client.close()
+  })
+
   it('asks another node for leaders after each error', async () => {
     const fake = await FakeCluster.start({ orders: 3 })
     const client = fake.client()

@@ -73,9 +73,12 @@ export class Nodes {
    */
   async any(exceptId?: number): Promise<BrokerConnection> {
     let last: unknown
-    for (const address of this.#candidates(exceptId)) {
+    const candidates = this.#candidates(exceptId)
+    for (const address of candidates) {
+      // Where no node has ever answered nothing is tried again, so the last one gets all the time.
+      const isLastTry = !this.wasReached && address === candidates.at(-1)
       try {
-        const connection = await this.#connect(address, '')
+        const connection = await this.#connect(address, '', isLastTry)
         this.#lastAddress = address
         return connection
       } catch (error) {
@@ -155,12 +158,13 @@ export class Nodes {
     return Math.min(patienceMs, this.#options.timeoutMs)
   }
 
-  #connect(address: string, lane: string): Promise<BrokerConnection> {
+  #connect(address: string, lane: string, isLastTry = false): Promise<BrokerConnection> {
     if (this.#isClosed) return Promise.reject(new ClientError('closed', 'the client is closed'))
     const key = `${address} ${lane}`
     const known = this.#places.get(key)
     if (known !== undefined && known.connection?.isOpen !== false) return known.made
-    const place: Place = { made: this.#open(address), connection: undefined }
+    const timeoutMs = isLastTry ? this.#options.timeoutMs : this.#patienceMs(address)
+    const place: Place = { made: this.#open(address, timeoutMs), connection: undefined }
     this.#places.set(key, place)
     place.made.then(
       (connection) => {
@@ -173,12 +177,12 @@ export class Nodes {
     return place.made
   }
 
-  async #open(address: string): Promise<BrokerConnection> {
+  async #open(address: string, timeoutMs: number): Promise<BrokerConnection> {
     try {
       const connection = await BrokerConnection.connect(this.#parts, {
         ...splitAddress(address),
         clientId: this.#options.clientId,
-        timeoutMs: this.#patienceMs(address),
+        timeoutMs,
         newestVersions: this.#options.newestVersions,
         login: this.#options.login,
         keys: this.#keys,
