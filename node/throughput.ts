@@ -33,8 +33,9 @@ export interface Throughput {
 }
 
 class Track {
-  readonly records = new Float64Array(WINDOW_SECONDS + 1)
-  readonly bytes = new Float64Array(WINDOW_SECONDS + 1)
+  // Plain arrays: typed ones of this size lie outside the heap, and thousands are slow to make.
+  readonly records = new Array<number>(WINDOW_SECONDS + 1).fill(0)
+  readonly bytes = new Array<number>(WINDOW_SECONDS + 1).fill(0)
   /** How many of the newest samples the rate is taken over; 0 while another node leads. */
   steps = 0
   lastSeen = 0
@@ -59,6 +60,8 @@ export class ThroughputMeter {
     const slot = this.#samples % this.#times.length
     this.#times[slot] = monotonicMs
     this.#samples++
+    let recordsPerSecond = 0
+    let count = 0
     for (const flow of flows) {
       let track = this.#tracks.get(flow)
       if (track === undefined) {
@@ -70,12 +73,18 @@ export class ThroughputMeter {
       // What was not there at the last sample had 0 then, as a new track has.
       track.steps = flow.isLeader ? Math.min(track.steps + 1, WINDOW_SECONDS, this.#samples - 1) : 0
       track.lastSeen = this.#samples
+      recordsPerSecond += this.#rate(track, track.records)
+      count++
     }
+    if (count < this.#tracks.size) this.#forgetGone()
+    if (this.#history.length === HISTORY_SECONDS) this.#history.shift()
+    this.#history.push({ atMs: nowMs, recordsPerSecond })
+  }
+
+  #forgetGone(): void {
     for (const [flow, track] of this.#tracks) {
       if (track.lastSeen !== this.#samples) this.#tracks.delete(flow)
     }
-    if (this.#history.length === HISTORY_SECONDS) this.#history.shift()
-    this.#history.push({ atMs: nowMs, recordsPerSecond: this.read().total.recordsPerSecond })
   }
 
   read(): Throughput {
@@ -98,7 +107,7 @@ export class ThroughputMeter {
     return { total, partitions, history: this.#history }
   }
 
-  #rate({ steps }: Track, counts: Float64Array): number {
+  #rate({ steps }: Track, counts: readonly number[]): number {
     if (steps === 0) return 0
     const newest = (this.#samples - 1) % this.#times.length
     const oldest = (this.#samples - 1 - steps) % this.#times.length
