@@ -161,6 +161,7 @@ export class Partitions implements DataPort {
       probe: parts.probe,
       isr: new ControllerIsr({ nodeId, clock, logger, controller, brokerEpoch }),
       tails: new TailMemory(),
+      hasCrashed: parts.store.lastEnd === 'crashed',
       lagMaxMs: () => parts.lagMaxMs(),
       ...(parts.leaseUntilMs && { leaseUntilMs: () => parts.leaseUntilMs!() }),
       ...(parts.leaseMs && { leaseMs: () => parts.leaseMs!() }),

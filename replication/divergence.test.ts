@@ -109,6 +109,7 @@ describe('replication, where logs part', () => {
     cluster.world.links.healAll()
     await cluster.boot(1)
     await cluster.world.runUntil(() => cluster.leaderOf() !== undefined, 1000)
+    await cluster.run(6000) // it waits no longer for the other
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['m3'])), 0)
     await cluster.boot(0)
     await cluster.settled()

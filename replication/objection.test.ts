@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { decodeBatches } from '../log/records.ts'
+import { NOT_ENOUGH_REPLICAS } from '../wire/errors.ts'
 import { type ClusterOptions, TestCluster, type TestNode } from './testing/cluster.ts'
 import { copyOf, type DirectoryCopy, putBack, takeOut } from './testing/copies.ts'
 import { readAll, type Sent, send } from './testing/records.ts'
@@ -230,6 +231,19 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     }
   }
 
+  it('acknowledges nothing alone before the others have shown what they have', async () => {
+    const { cluster, old } = await start(39, { minInsyncReplicas: 1, checkpointMs: 1_000_000 })
+    stopAll(cluster)
+    await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old.disk))
+    await cluster.boot(2)
+    await cluster.run(1000)
+    assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['early'])), NOT_ENOUGH_REPLICAS)
+    for (const nodeId of [0, 1]) await cluster.boot(nodeId)
+    await cluster.run(1000)
+    await write(cluster, 20, 21)
+    checkSame(cluster, values(0, 21))
+  })
+
   it('leads on when the other has more, but not all that it has itself', async () => {
     const { cluster } = await start(40, { minInsyncReplicas: 1 })
     for (const other of ['n1', 'n2']) cluster.world.links.cut('n0', other)
@@ -238,7 +252,7 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     stopAll(cluster)
     cluster.world.links.healAll()
     await cluster.boot(2)
-    await cluster.world.runUntil(() => cluster.leaderOf() !== undefined, 1000)
+    await cluster.run(6000) // it waits no longer for the others
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['a'])), 0)
     for (const nodeId of [0, 1]) await cluster.boot(nodeId)
     await cluster.settled()

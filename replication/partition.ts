@@ -220,10 +220,19 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
       isUnfit,
     }
     this.#leader = new Leader(term, this, this.#parts)
+    this.#yielding.onLeading(this.#awaitedReplicas(), this.#parts.clock)
     this.wake()
     if (this.hold.check()) this.#parts.onWatch(this)
     // The controller may not know, since it has elected this replica.
     if (this.#failure !== undefined) this.#parts.onFailure(this, this.#failure)
+  }
+
+  /** A start can't tell what its disk has lost of the last seconds before a crash. */
+  #awaitedReplicas(): readonly number[] {
+    const { leaderEpoch, replicas, isr } = this.#leadership
+    const acknowledgesAlone = this.minIsr === 1 && isr.length === 1
+    if (this.#parts.hasCrashed !== true || !acknowledgesAlone || leaderEpoch === 0) return []
+    return replicas.filter((nodeId) => nodeId !== this.#nodeId)
   }
 
   /** Every replica has what is committed. */
@@ -261,7 +270,10 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
   admit(followerId: number, subscribe: Subscribe): Admission {
     // Others must not cut their logs for one with damaged epochs.
     const canServe = this.state !== 'failed' && this.#leader?.isUnfit === false
-    if (subscribe.leaderEpoch === this.leaderEpoch && this.hold.forget(followerId)) this.wake()
+    if (subscribe.leaderEpoch === this.leaderEpoch) {
+      this.#yielding.onShown(followerId)
+      if (this.hold.forget(followerId)) this.wake()
+    }
     const admission = admit({ ...this.#roleAs(), canServe }, followerId, subscribe)
     const hasParted = admission.kind === 'diverged' || admission.kind === 'refused'
     const isFollower = hasParted && canServe && this.#leader?.remote(followerId) !== undefined
@@ -330,7 +342,7 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
   #refusal(acks: number): number {
     if (this.#leader === undefined) return NOT_LEADER_OR_FOLLOWER
     if (this.state === 'failed' || this.#leader.isUnfit) return KAFKA_STORAGE_ERROR
-    if (this.#yielding.isUnderWay) return NOT_ENOUGH_REPLICAS
+    if (this.#yielding.holdsWrites(this.#parts.clock)) return NOT_ENOUGH_REPLICAS
     if (acks === -1 && this.#leader.isr.committed.length < this.minIsr) {
       this.#parts.probe.rejectedNotEnoughReplicas++
       return NOT_ENOUGH_REPLICAS

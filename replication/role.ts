@@ -60,6 +60,8 @@ export interface PartitionParts {
   readonly isr: IsrPort
   /** Of all replicas of the node. */
   readonly tails: TailMemory
+  /** The process before this one did not stop in order. */
+  readonly hasCrashed?: boolean
   /** `replica.lag.time.max.ms`. */
   lagMaxMs(): number
   /**

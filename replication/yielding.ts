@@ -1,7 +1,8 @@
 /**
  * After all nodes were down, no node knows what was committed last, and the disk of the first one
  * that may lead may have lost some of it. So a leader that has not followed since its process began
- * gives way to a follower that has all it has itself, and more.
+ * gives way to a follower that has all it has itself, and more. Where it may acknowledge alone, it
+ * first gives the others some time to come back.
  *
  * Invariant: while that is not decided the leader takes no record, so the other one lacks none.
  */
@@ -32,6 +33,9 @@ export class Yielding {
   /** In which a reader had more than the log, and since when. */
   #questionedEpoch = -1
   #questionedMs = 0
+  #hasLed = false
+  /** Replicas that have not shown what they have since a crash, and until when they may. */
+  #awaited: { readonly ids: Set<number>; readonly untilMs: number } | undefined
 
   constructor(owner: Yielder) {
     this.#owner = owner
@@ -56,9 +60,33 @@ export class Yielding {
     return !this.isUnderWay && nowMs - this.#questionedMs >= SHOWN_WITHIN_MS
   }
 
+  /** It begins to lead. `awaitedIds`: replicas that may have records which its disk has lost. */
+  onLeading(awaitedIds: readonly number[], clock: Clock): void {
+    if (!this.#hasLed && !this.#hasFollowed && awaitedIds.length > 0) {
+      this.#awaited = { ids: new Set(awaitedIds), untilMs: clock.monotonicMs() + SHOWN_WITHIN_MS }
+    }
+    this.#hasLed = true
+  }
+
+  /** As the leader: a follower has said where its log ends. */
+  onShown(followerId: number): void {
+    this.#awaited?.ids.delete(followerId)
+  }
+
+  /** As the leader: a record taken now could take the offset of one that another replica has. */
+  holdsWrites(clock: Clock): boolean {
+    const awaited = this.#awaited
+    if (awaited !== undefined) {
+      if (awaited.ids.size > 0 && clock.monotonicMs() < awaited.untilMs) return true
+      this.#awaited = undefined
+    }
+    return this.isUnderWay
+  }
+
   /** Its log was compared with a leader's. */
   onFollowed(): void {
     this.#hasFollowed = true
+    this.#awaited = undefined
   }
 
   /** As the leader. True: the follower has to wait, and may lead soon. */

@@ -548,6 +548,13 @@ export const BUGS: readonly Bug[] = [
     test: OBJECTION,
   },
   {
+    name: 'the first leader after a crash acknowledges alone before the others are back',
+    file: 'replication/partition.js',
+    find: 'this.#yielding.holdsWrites(this.#parts.clock)',
+    replace: 'this.#yielding.isUnderWay',
+    test: OBJECTION,
+  },
+  {
     name: 'a node that stops leaves its disks as they were counted last',
     file: 'node/disk-generations.js',
     find: 'await Promise.race([this.#countOn(), this.#limit()]);',

@@ -200,6 +200,7 @@ export class TestNode {
         probe: this.probe,
         isr: this.#cluster.controller,
         tails: this.#tails,
+        hasCrashed: this.boots > 1,
         lagMaxMs: () => this.#cluster.options.lagMaxMs ?? 1000,
         leaseUntilMs: () => this.#cluster.leaseUntilMs,
         leaseMs: () => this.#cluster.leaseMs,
