@@ -32,10 +32,14 @@ export class Client {
   }
 
   /** The committed records of a topic, once there are `count` of them. */
-  async read(topic: string, count: number): Promise<Pair[]> {
+  async read(
+    topic: string,
+    count: number,
+    startAt: 'earliest' | 'latest' = 'earliest',
+  ): Promise<Pair[]> {
     const { partitions } = await this.cluster.topic(topic, { allowAutoTopicCreation: true })
     const consumer = new Consumer(this.cluster, {
-      startAt: 'earliest',
+      startAt,
       isolation: 'committed',
       maxWaitMs: 50,
     })

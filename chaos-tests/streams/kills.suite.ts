@@ -1,4 +1,7 @@
-/** Processes of `odradek/streams` and nodes are killed, and each record counts once. */
+/**
+ * Processes of `odradek/streams` and nodes are killed, and each record counts once. `KILLS=200` in
+ * the environment says how often in each test: two of three kills hit a process.
+ */
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -7,9 +10,11 @@ import { Client } from './client.ts'
 import { Programs } from './programs.ts'
 
 const KEYS = 20
-const ROUNDS = 2
+const KILLS = Number(process.env['KILLS'] ?? 3)
+const KILL_WITHIN_MS = 60_000
+const SEND_EVERY_MS = 40
 /** Results that come before the next kill. */
-const MORE = 300
+const MORE = 100
 const COUNTED_WITHIN_MS = 60_000
 const SETTLED_MS = 1000
 
@@ -21,7 +26,7 @@ interface Total {
 }
 
 /**
- * Sends one record after the other to `numbers` while processes of the program, and nodes, are
+ * Sends records for all keys to `numbers` while processes of the program, and nodes, are
  * killed. `check` gets what is in `totals` then, and how many were sent.
  */
 async function underKills(
@@ -35,27 +40,31 @@ async function underKills(
   try {
     let sent = 0
     let isOver = false
+    const ones = Array.from({ length: KEYS }, (_, key) => [`key-${key}`, 1] as const)
     const send = async () => {
       while (!isOver) {
-        await client.send('numbers', [[`key-${sent % KEYS}`, 1]])
-        sent++
+        await client.send('numbers', ones)
+        sent += ones.length
+        await delay(realClock, SEND_EVERY_MS)
       }
     }
     const sending = send()
     while (sent === 0) await delay(realClock, 10)
     const running = [programs.start(), programs.start()]
-    let seen = 0
-    for (let round = 0; round < ROUNDS; round++) {
-      seen = (await client.read('totals', seen + MORE)).length
+    let kills = 0
+    for (let round = 0; kills < KILLS; round++) {
+      await client.read('totals', MORE, 'latest')
       const victim = nodes.nodes[round % 3]!
       if (round % 2 === 1) await victim.kill()
       await programs.end(running.shift()!, 'SIGKILL')
       running.push(programs.start())
       if (round % 2 === 1) await victim.start()
+      kills += 1 + (round % 2)
     }
     isOver = true
     await sending
     await check(client, sent)
+    process.stdout.write(`${program}: ${kills} kills, ${sent} records, each counted once\n`)
   } catch (error) {
     throw new Error(`${String(error)}\n${programs.lines.join('')}`, { cause: error })
   } finally {
@@ -64,11 +73,15 @@ async function underKills(
   }
 }
 
-describe('chaos-tests/streams: kills', () => {
+describe('chaos-tests/streams: kills', function () {
+  this.timeout(KILLS * KILL_WITHIN_MS)
+
   it('counts each record once while processes and nodes are killed', async () => {
     await underKills('totals.js', async (client, sent) => {
+      await client.read('totals', sent)
+      await delay(realClock, SETTLED_MS)
       const counts = new Map<string, number>()
-      for (const [key, value] of await client.read('totals', sent)) {
+      for (const [key, value] of await client.readAll('totals')) {
         const { count } = value as Total
         assert.equal(count, (counts.get(key) ?? 0) + 1, `${key} in order, each once`)
         counts.set(key, count)
