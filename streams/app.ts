@@ -54,9 +54,20 @@ export interface Builder {
   table<K, V>(name: string, from: Topic<K, V>, options?: StreamOptions): Table<K, V>
 }
 
+export interface Login {
+  readonly user: string
+  readonly password: string
+  /** Default: 'SCRAM-SHA-512'. 'PLAIN' sends the password itself: use it with TLS only. */
+  readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
+}
+
 export interface StartOptions {
   /** 'HOST:PORT' of one broker or more, by comma. */
   readonly brokers: string | readonly string[]
+  /** Connects by TLS. True: trusts the authorities that Node knows; `ca`: these, in PEM. */
+  readonly tls?: boolean | { readonly ca: string | Buffer }
+  /** For brokers that ask for one (SASL). */
+  readonly login?: Login
   /**
    * Whether what a killed process was about to write may be written again. Default: 'exactly-once'.
    */

@@ -46,10 +46,11 @@ export async function withSentence(
   app: Definition,
 ): Promise<unknown> {
   const at = cluster.options.bootstrap.join(',')
-  if (error instanceof ClientError && !cluster.wasReached) {
-    const text = `no broker answers at ${at}: start a cluster by \`npx odradek dev\`, `
-    return new UserError(`${text}or say where yours is (brokers: 'HOST:PORT')`)
+  if (error instanceof ClientError && error.code === 'denied') {
+    const text = `the brokers at ${at} refuse the login of ${cluster.options.login?.user}`
+    return new UserError(`${text} (${error.message}): check its user, password and mechanism`)
   }
+  if (error instanceof ClientError && !cluster.hasServed) return unreached(at, error)
   if (isUnknownTopic(error)) {
     for (const { reader, topic } of readersOf(app)) {
       try {
@@ -65,6 +66,30 @@ export async function withSentence(
   return new UserError(`${text}: start again when they are back, nothing is lost`, 1, {
     cause: error,
   })
+}
+
+/** No request has had an answer yet: the options of `start` may be wrong. */
+function unreached(at: string, error: ClientError): UserError {
+  let reason: Error = error
+  let isHungUp = false
+  for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
+    reason = cause
+    isHungUp ||= cause instanceof ClientError && ['closed', 'malformed'].includes(cause.code)
+  }
+  if (isHungUp) {
+    return new UserError(
+      `the brokers at ${at} hang up: where they ask for TLS or a login, ` +
+        'start with { tls: true, login: { user, password } }',
+    )
+  }
+  if (/certificate|TLS|SSL/.test(reason.message)) {
+    return new UserError(
+      `TLS to ${at} fails (${reason.message}): see that the brokers speak it under this name, ` +
+        "and give their authority, as in { tls: { ca: readFileSync('ca.pem') } }",
+    )
+  }
+  const text = `no broker answers at ${at}: start a cluster by \`npx odradek dev\`, `
+  return new UserError(`${text}or say where yours is (brokers: 'HOST:PORT')`)
 }
 
 /** Who reads which topic of others. */

@@ -1,11 +1,8 @@
 /** Starts an application in the real world. */
-import { UserError } from '../base/errors.ts'
-import { realClock } from '../base/real/clock.ts'
 import { RealDisk } from '../base/real/disk.ts'
 import { realKvStores } from '../base/real/kv.ts'
-import { realNetwork } from '../base/real/network.ts'
 import { realRandom } from '../base/real/random.ts'
-import { Cluster } from '../kafka/client/cluster.ts'
+import { accessOf, clusterOf } from './access.ts'
 import type { Running, StartOptions } from './app.ts'
 import { durationMs } from './duration.ts'
 import { cacheDirectory, hostName, onSignals, sayOnStandardError } from './process.ts'
@@ -14,8 +11,6 @@ import type { Definition } from './step.ts'
 
 const COMMIT_EVERY = '100ms'
 const SESSION_TIMEOUT = '10s'
-const REQUEST_TIMEOUT_MS = 15_000
-const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
 
 export async function start<R>(
   definition: Definition,
@@ -23,14 +18,7 @@ export async function start<R>(
   options: StartOptions,
 ): Promise<Running<R>> {
   const { log: say = sayOnStandardError, guarantee = 'exactly-once' } = options
-  const cluster = new Cluster(
-    { network: realNetwork, clock: realClock },
-    {
-      bootstrap: addressesOf(options.brokers),
-      clientId: definition.name,
-      timeoutMs: REQUEST_TIMEOUT_MS,
-    },
-  )
+  const cluster = clusterOf(accessOf(definition.name, options))
   const run = new Run(cluster, definition, {
     guarantee,
     say,
@@ -62,13 +50,4 @@ export async function start<R>(
   const stores = run.queries.storesOf(made)
   const metrics = () => run.metrics()
   return { stores, metrics, finished, close, [Symbol.asyncDispose]: close }
-}
-
-function addressesOf(brokers: string | readonly string[]): string[] {
-  const addresses = (typeof brokers === 'string' ? brokers.split(',') : [...brokers]).map((one) =>
-    one.trim(),
-  )
-  const odd = addresses.find((address) => !ADDRESS.test(address))
-  if (odd === undefined && addresses.length > 0) return addresses
-  throw new UserError(`brokers takes 'HOST:PORT', by comma, not '${odd ?? ''}'`)
 }

@@ -81,6 +81,11 @@ export class Cluster {
     return this.#nodes.wasReached
   }
 
+  /** Has any node told of the cluster? One that waits for a login tells only its versions. */
+  get hasServed(): boolean {
+    return this.#nodes.knowsAny
+  }
+
   /** Any node that answers, but not `exceptId`. Throws ClientError 'unreachable' when none does. */
   any(exceptId?: number): Promise<BrokerConnection> {
     return this.#nodes.any(exceptId)

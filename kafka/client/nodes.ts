@@ -62,6 +62,10 @@ export class Nodes {
     this.#addresses.set(nodeId, `${host}:${port}`)
   }
 
+  get knowsAny(): boolean {
+    return this.#addresses.size > 0
+  }
+
   knows(nodeId: number): boolean {
     return this.#addresses.has(nodeId)
   }

@@ -1,0 +1,75 @@
+/** An application against `odradek dev --secure`: TLS and a login. */
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { Producer } from '../../kafka/client/producer.ts'
+import { accessOf, clusterOf } from '../../streams/access.ts'
+import { app, type Login, type StartOptions, string, topic } from '../../streams/app.ts'
+import { freePorts, temporaryDirectory } from '../cluster/processes.ts'
+
+const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
+
+const clicks = topic('clicks', { key: string, value: string })
+const counter = app('counter', (t) => ({ counts: t.stream(clicks).count('counts') }))
+
+describe('chaos-tests/streams: a secured cluster', () => {
+  let directory: string
+  let dev: ChildProcess
+  let ended: Promise<unknown>
+  let brokers: string
+  let tls: { ca: Buffer }
+  let login: Login
+
+  before(async () => {
+    directory = temporaryDirectory('secure')
+    const [port] = await freePorts(1)
+    const words = ['dev', '--secure', '--nodes', '1', '--data', directory, '--port', `${port}`]
+    dev = spawn(process.execPath, [PROGRAM, ...words], { stdio: ['ignore', 'pipe', 'ignore'] })
+    ended = once(dev, 'exit')
+    for await (const line of createInterface(dev.stdout!)) {
+      const [, user, password] = /username: '(.+)', password: '(.+)'/.exec(line) ?? []
+      if (user === undefined || password === undefined) continue
+      login = { user, password }
+      break
+    }
+    brokers = `localhost:${port}`
+    tls = { ca: readFileSync(join(directory, 'security/ca.pem')) }
+  })
+  after(async () => {
+    dev.kill('SIGTERM')
+    await ended
+    rmSync(directory, { recursive: true, force: true })
+  })
+
+  const refuses = (options: Partial<StartOptions>, message: RegExp) => {
+    return assert.rejects(counter.start({ brokers, ...options }), { name: 'UserError', message })
+  }
+
+  it('is read and written by TLS, with a login', async () => {
+    const options = { brokers, tls, login, log: () => {} }
+    const cluster = clusterOf(accessOf('test', options))
+    const click = { key: Buffer.from('ann'), value: Buffer.from('/home') }
+    await new Producer(cluster).send('clicks', [click, click]).finally(() => cluster.close())
+    await using running = await counter.start(options)
+    for await (const { value } of running.stores.counts.watch()) if (value === 2) break
+    assert.equal(await running.stores.counts.get('ann'), 2)
+  })
+
+  it('says what is missing: TLS, the authority, a login, the right password', async () => {
+    await refuses({ login }, /hang up.*tls: .*login: /)
+    await refuses({ login, tls: true }, /certificate.*tls: \{ ca/)
+    await refuses({ tls, login: { ...login, password: 'wrong' } }, /refuse the login of/)
+    await refuses({ tls, login: { ...login, mechanism: 'PLAIN' } }, /not take PLAIN, but SCRAM/)
+    await refuses({ tls }, /hang up.*login: /)
+  })
+
+  it('refuses options that can not work', async () => {
+    await refuses({ tls: { ca: 'ca.pem' } }, /tls.ca takes certificates in PEM/)
+    await refuses({ login: { user: 'ann', password: '' } }, /one is missing/)
+    await refuses({ login: { ...login, mechanism: 'GSSAPI' as never } }, /is one of SCRAM/)
+  })
+})

@@ -1,0 +1,64 @@
+/** How an application reaches its brokers: addresses, TLS and a login. */
+import { UserError } from '../base/errors.ts'
+import { realClock } from '../base/real/clock.ts'
+import { RealNetwork } from '../base/real/network.ts'
+import { realRandom } from '../base/real/random.ts'
+import type { TlsTrust } from '../base/real/tls.ts'
+import { Cluster } from '../kafka/client/cluster.ts'
+import type { Login, StartOptions } from './app.ts'
+
+/** Plain values: another thread can be given them. */
+export interface Access {
+  readonly clientId: string
+  readonly bootstrap: readonly string[]
+  readonly trust: TlsTrust | undefined
+  readonly login: Required<Login> | undefined
+}
+
+const REQUEST_TIMEOUT_MS = 15_000
+const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
+const MECHANISMS: readonly Login['mechanism'][] = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
+
+/** Throws UserError, which never has the password. */
+export function accessOf(clientId: string, { brokers, tls, login }: StartOptions): Access {
+  return {
+    clientId,
+    bootstrap: addressesOf(brokers),
+    trust: trustOf(tls),
+    login: login && loginOf(login),
+  }
+}
+
+export function clusterOf({ clientId, bootstrap, trust, login }: Access): Cluster {
+  return new Cluster(
+    { network: new RealNetwork({ trust }), clock: realClock },
+    {
+      bootstrap,
+      clientId,
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      login: login && { ...login, random: realRandom },
+    },
+  )
+}
+
+function addressesOf(brokers: string | readonly string[]): string[] {
+  const given = typeof brokers === 'string' ? brokers.split(',') : brokers
+  const addresses = given.map((one) => one.trim())
+  const odd = addresses.find((address) => !ADDRESS.test(address))
+  if (odd === undefined && addresses.length > 0) return addresses
+  throw new UserError(`brokers takes 'HOST:PORT', by comma, not '${odd ?? ''}'`)
+}
+
+function trustOf(tls: StartOptions['tls'] = false): TlsTrust | undefined {
+  if (typeof tls === 'boolean')
+    return tls ? { authorities: undefined, checksHost: true } : undefined
+  const authorities = String(tls.ca)
+  if (authorities.includes('-----BEGIN ')) return { authorities, checksHost: true }
+  throw new UserError("tls.ca takes certificates in PEM: { ca: readFileSync('ca.pem') }")
+}
+
+function loginOf({ user, password, mechanism = 'SCRAM-SHA-512' }: Login): Required<Login> {
+  if (!user || !password) throw new UserError('login takes a user and a password: one is missing')
+  if (MECHANISMS.includes(mechanism)) return { user, password, mechanism }
+  throw new UserError(`login.mechanism is one of ${MECHANISMS.join(', ')}, not '${mechanism}'`)
+}
