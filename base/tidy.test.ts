@@ -90,6 +90,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['streams/each.test.ts', 'Date', 'a type that JSON does not keep'],
   ['streams/task-assignor.test.ts', 'process.cpuUsage', 'how much computing a large group takes'],
   ['streams/process.ts', '*', 'signals and messages of the process of an application'],
+  ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'no thread is simulated'],
+  ['streams/watchdog/watchdog-thread.ts', '*', 'the entry point of a thread'],
   ['streams/state/', 'node:os', 'tests of real stores: temporary directories'],
   ['config/docs.ts', '*', 'the entry point that writes the page of settings'],
   ['deploy/grafana/write.ts', '*', 'the entry point that writes the dashboards'],

@@ -170,14 +170,17 @@ export class ExactlyOnce implements Committer {
     if (outputs.length === 0) {
       return (await this.#commitOffsets(positions)) ? 'committed' : 'refused'
     }
+    let mayCount = false
     try {
       this.#producer.begin()
       await sendAll(this.#producer, outputs, ends)
       await this.#sendOffsets(positions, lossCount)
+      mayCount = true
       await this.#producer.commit()
       return 'committed'
     } catch (error) {
-      const isAborted = await this.#abort()
+      // One that timed out while a function blocked is written again without calling that again.
+      const isAborted = (await this.#abort()) || !mayCount
       const isPassing = error instanceof KafkaError && OVERTAKEN.has(error.code)
       if (isPassing || isTransient(error)) return isAborted ? 'postponed' : 'undone'
       throw error

@@ -4,12 +4,14 @@ import { app, string, topic } from './app.ts'
 import { Engine } from './engine.ts'
 import type { EachFunction } from './step.ts'
 import { VirtualClock } from './testing/virtual-clock.ts'
+import { Activity } from './watchdog/activity.ts'
 
 const names = topic('names', { key: string, value: string })
 
 class Bench {
   readonly clock = new VirtualClock(0)
   readonly lines: string[] = []
+  readonly activity = new Activity([{ name: 'work', topic: 'names' }])
   readonly engine: Engine
 
   constructor(run: EachFunction<string, string, never>) {
@@ -17,6 +19,7 @@ class Bench {
       app('test', (t) => t.each('work', names, {}, run)),
       {
         clock: this.clock,
+        activity: this.activity,
         say: (line) => this.lines.push(line),
         onFinished: () => {},
         onFailure: (error) => assert.fail(error),
@@ -124,11 +127,17 @@ describe('streams/engine', () => {
     bench.engine.close()
   })
 
-  it('names a function that holds up the process', async () => {
-    const bench: Bench = new Bench(() => bench.pass(2500))
-    bench.add(0, 'k')
+  it('shows at which record a function is, and lets the loop turn after a slow one', async () => {
+    const offsets: unknown[] = []
+    const bench: Bench = new Bench(() => {
+      offsets.push(bench.activity.running?.offset)
+      bench.pass(2500)
+    })
+    for (const offset of [0, 1, 2]) bench.add(offset, 'k')
+    assert.deepEqual(offsets, [0])
     await turn()
-    assert.match(bench.lines[0]!, /^work held up the whole process for 2.5 s at names-0 offset 0/)
+    assert.deepEqual(offsets, [0, 1])
+    assert.equal(bench.activity.running, undefined)
     bench.engine.close()
   })
 })

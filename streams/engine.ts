@@ -12,9 +12,11 @@ import { type Entry, type Output, Partition, type StateChange, textOf } from './
 import { deadLetter, RecordError, Unreadable, whatToDo } from './record-error.ts'
 import type { CommittedStore } from './state/committed-store.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
+import type { Activity } from './watchdog/activity.ts'
 
 export interface EngineParts {
   readonly clock: Clock
+  readonly activity: Activity
   /** One sentence for whoever runs the application. */
   readonly say: (line: string) => void
   /** Results may be ready to leave. */
@@ -25,6 +27,8 @@ export interface EngineParts {
 
 interface Job {
   readonly step: Step
+  /** The step, as Activity knows it. */
+  readonly reader: number
   readonly entry: Entry
   /** Monotonic, of the try under way; undefined between two tries. */
   sinceMs: number | undefined
@@ -65,8 +69,8 @@ const PAUSE_MS_MAX = 30_000
 /** A function that takes longer than this is named. */
 const SLOW_MS = 30_000
 const LOOK_EVERY_MS = 5000
-/** A function that holds up the whole process for so long is named. */
-const BLOCKED_MS = 1000
+/** When functions have run for so long, heartbeats and commits get a turn of the event loop. */
+const BUSY_MS_MAX = 50
 
 export class Engine {
   readonly #app: Definition
@@ -76,7 +80,11 @@ export class Engine {
   readonly #stepsOf = new Map<string, number[]>()
   readonly #jobs = new Set<Job>()
   readonly #pauses = new Map<Timer, () => void>()
+  readonly #readers: readonly number[]
   #opened = 0
+  #isPaused = false
+  #busyMs = 0
+  #firstLanes = 0
   #idle: Waiter[] = []
   #watch: Timer | undefined
 
@@ -85,6 +93,9 @@ export class Engine {
     this.#parts = parts
     this.#lanes = app.steps.map(({ concurrency }) => {
       return new Lanes<Job>(concurrency, (job) => this.#work(job))
+    })
+    this.#readers = app.steps.map(({ name, from }) => {
+      return parts.activity.numberOf({ name, topic: from.name })
     })
     app.steps.forEach(({ from }, at) => {
       this.#stepsOf.set(from.name, [...(this.#stepsOf.get(from.name) ?? []), at])
@@ -144,7 +155,8 @@ export class Engine {
     const entry = home.add(record, steps.length)
     const key = record.key === null ? `at ${record.offset}` : `is ${textOf(record.key)}`
     for (const at of steps) {
-      const job = { step: this.#app.steps[at]!, entry, sinceMs: undefined, isNamed: false }
+      const step = this.#app.steps[at]!
+      const job = { step, reader: this.#readers[at]!, entry, sinceMs: undefined, isNamed: false }
       this.#lanes[at]!.add(`${home.serial} ${key}`, job)
     }
   }
@@ -189,11 +201,16 @@ export class Engine {
 
   /** Functions that run go on; no other begins. */
   pause(): void {
+    this.#isPaused = true
     for (const lanes of this.#lanes) lanes.pause()
   }
 
   resume(): void {
-    for (const lanes of this.#lanes) lanes.resume()
+    this.#isPaused = false
+    const { length } = this.#lanes
+    for (let i = 0; i < length && this.#busyMs < BUSY_MS_MAX; i++) {
+      this.#lanes[(this.#firstLanes + i) % length]!.resume()
+    }
   }
 
   /** Resolves when no function runs: what is left waits for its next try. */
@@ -278,32 +295,51 @@ export class Engine {
   #attempt(job: Job): void | Promise<void> {
     const { step, entry } = job
     if (entry.home.isDropped || entry.home.isFinishing) return
-    const { clock } = this.#parts
+    const { clock, activity } = this.#parts
     const attempt = new Attempt(this.#app.name, step, entry)
     const startedMs = clock.monotonicMs()
     job.sinceMs = startedMs
-    let returned: unknown
+    activity.enter(job.reader, entry.record.partition, entry.record.offset)
     try {
-      returned = attempt.run()
-      const blockedMs = clock.monotonicMs() - startedMs
-      if (blockedMs >= BLOCKED_MS) this.#sayBlocked(job, blockedMs)
+      const returned: unknown = attempt.run()
       if (isPromise(returned)) return this.#settle(job, attempt, returned)
     } catch (error) {
       job.sinceMs = undefined
       attempt.end()
       throw error
+    } finally {
+      activity.leave()
+      this.#onBusy(clock.monotonicMs() - startedMs)
     }
     this.#keep(job, attempt)
   }
 
+  #onBusy(forMs: number): void {
+    const wasYielding = this.#busyMs >= BUSY_MS_MAX
+    this.#busyMs += forMs
+    if (wasYielding || this.#busyMs < BUSY_MS_MAX) return
+    for (const lanes of this.#lanes) lanes.pause()
+    this.#parts.clock.soon(() => {
+      this.#busyMs = 0
+      // Another function begins each time, so that a slow one does not starve the others.
+      this.#firstLanes++
+      if (!this.#isPaused) this.resume()
+    })
+  }
+
   async #settle(job: Job, attempt: Attempt, returned: PromiseLike<unknown>): Promise<void> {
-    this.#watch ??= this.#parts.clock.after(LOOK_EVERY_MS, () => this.#look())
+    const { clock, activity } = this.#parts
+    const { partition, offset } = job.entry.record
+    this.#watch ??= clock.after(LOOK_EVERY_MS, () => this.#look())
+    const slot = activity.addAwaited(job.reader, partition, offset)
     try {
       await returned
     } catch (error) {
       job.sinceMs = undefined
       attempt.end()
       throw error
+    } finally {
+      activity.deleteAwaited(slot)
     }
     this.#keep(job, attempt)
   }
@@ -374,14 +410,6 @@ export class Engine {
     }
     this.#watch =
       this.#jobs.size === 0 ? undefined : this.#parts.clock.after(LOOK_EVERY_MS, () => this.#look())
-  }
-
-  #sayBlocked({ step, entry }: Job, blockedMs: number): void {
-    const { topic, partition, offset } = entry.record
-    this.#parts.say(
-      `${step.name} held up the whole process for ${(blockedMs / 1000).toFixed(1)} s at ` +
-        `${topic}-${partition} offset ${offset}: nothing else ran meanwhile, heartbeats neither`,
-    )
   }
 }
 

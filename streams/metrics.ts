@@ -3,6 +3,7 @@ import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../base/metrics.t
 import type { Outcome } from './committer.ts'
 import type { SlowFunction } from './engine.ts'
 import type { DropReason } from './flow/context.ts'
+import type { Block } from './watchdog/monitor.ts'
 import type { OpenPartition } from './work.ts'
 
 /** Counts by a label. */
@@ -22,6 +23,7 @@ export class Figures {
   readonly commits = new Tally<Outcome>()
   readonly commitSeconds = new Histogram(SECONDS_BUCKETS)
   rebalances = 0
+  lastBlock: Block | undefined
 }
 
 export interface Shown {
@@ -40,6 +42,20 @@ export function familiesOf(app: string, figures: Figures, shown: () => Shown): M
       collect: (emit) => emit({ app }, figures.commitSeconds),
     },
     ...gaugesOf(app, shown),
+    {
+      name: 'odradek_streams_blocked_seconds',
+      type: 'gauge',
+      help: 'How long the process was blocked the last time, and at which record.',
+      collect: (emit) => {
+        if (figures.lastBlock === undefined) return
+        const { calls, forMs } = figures.lastBlock
+        if (calls.length === 0) emit({ app }, forMs / 1000)
+        for (const { name, topic, partition, offset } of calls) {
+          const place = { topic, partition: String(partition), offset: String(offset) }
+          emit({ app, function: name, ...place }, forMs / 1000)
+        }
+      },
+    },
   ]
 }
 

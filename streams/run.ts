@@ -36,6 +36,8 @@ import { StoreOpener } from './state/store-opener.ts'
 import type { Definition } from './step.ts'
 import { TopicWatch } from './topic-watch.ts'
 import { loadStores } from './topics.ts'
+import { blockSentence } from './watchdog/monitor.ts'
+import type { Watchdog } from './watchdog/watchdog.ts'
 import { type OpenPartition, type Stores, Work } from './work.ts'
 
 export interface RunOptions {
@@ -44,6 +46,8 @@ export interface RunOptions {
   readonly sessionTimeoutMs: number
   readonly say: (line: string) => void
   readonly disk: StateDisk
+  /** None in simulations, where nothing blocks. */
+  readonly watchdog?: Watchdog
 }
 
 /** Where state is kept: see Places. */
@@ -90,6 +94,12 @@ const AGAIN_MS = 20
 /** How long functions may finish before their partitions may go to others. */
 const DRAIN_MS = 3000
 const LAST_COMMIT_MS = 5000
+/**
+ * Functions that block between the requests of a transaction keep it from ending in time. After a
+ * commit this slow, no function begins during the next ones.
+ */
+const SLOW_COMMIT_MS = 5000
+const UNDISTURBED_COMMITS = 20
 /** So long without brokers are waited for in silence, and then at all. */
 const QUIET_MS = 5000
 const OUTAGE_MS_MAX = 300_000
@@ -132,6 +142,9 @@ export class Run implements Holder {
   /** The one that comes after the one under way, if anybody wants it. */
   #nextCommit: Commit | undefined
   #results: Results | undefined
+  #undisturbedLeft = 0
+  /** No function begins until the results at hand are committed, or given up. */
+  #isHolding = false
   /** Nothing that is still under way counts. */
   #isAnew = false
   /** Until then `start` throws what fails. */
@@ -179,7 +192,10 @@ export class Run implements Holder {
         ...options,
         identity: this.#identity,
         patienceMs: OUTAGE_MS_MAX,
-        onJoined: () => this.#figures.rebalances++,
+        onJoined: () => {
+          this.#figures.rebalances++
+          options.watchdog?.onJoined(this.#membership.member.identity)
+        },
       },
       this,
     )
@@ -243,12 +259,21 @@ export class Run implements Holder {
   /** Resolves when this process has its share. Throws errors with a sentence. */
   async start(): Promise<void> {
     await this.#topics.prepare()
+    this.#startWatchdog()
     await this.#committer.open()
     this.#reader = this.#read()
     await this.#membership.start()
     await Promise.all(this.#openings.values())
     this.#isStarted = true
     void this.#watchTopics()
+  }
+
+  #startWatchdog(): void {
+    if (this.#isClosed) return
+    this.#options.watchdog?.start(this.#work.activity, (block) => {
+      this.#figures.lastBlock = block
+      this.#options.say(blockSentence(this.#app.name, block))
+    })
   }
 
   /** Commits what is finished, and leaves the rest to others, or to the next start. */
@@ -273,7 +298,11 @@ export class Run implements Holder {
     this.#isClosed = true
     this.#commitTimer?.cancel()
     this.#work.close()
-    await Promise.all([this.#membership.leave(), this.#opener.close()])
+    await Promise.all([
+      this.#membership.leave(),
+      this.#opener.close(),
+      this.#options.watchdog?.close(),
+    ])
     await this.#cluster.close()
     await this.#identity.release()
   }
@@ -554,6 +583,16 @@ export class Run implements Holder {
     }
     for (const one of after) one(isCommitted)
     if (!isCommitted) this.#commitAfter(AGAIN_MS)
+    if (!this.#isHolding || this.#results !== undefined || this.#isClosed) return
+    this.#isHolding = false
+    this.#work.resume()
+  }
+
+  #holdFunctions(): void {
+    if (this.#undisturbedLeft === 0 || this.#isHolding) return
+    this.#undisturbedLeft--
+    this.#isHolding = true
+    this.#work.pause()
   }
 
   /** False: another commit has to follow, for what was refused or what is left. */
@@ -564,7 +603,10 @@ export class Run implements Holder {
     if (results === undefined) return true
     const { outputs, positions, ends } = results
     const startedMs = this.#cluster.clock.monotonicMs()
+    this.#holdFunctions()
     const outcome = await this.#committer.commit(outputs, positions, ends)
+    const tookMs = this.#cluster.clock.monotonicMs() - startedMs
+    if (tookMs >= SLOW_COMMIT_MS) this.#undisturbedLeft = UNDISTURBED_COMMITS
     this.#figures.commits.add(outcome)
     // Others have it by now.
     if (results !== this.#results) return false
@@ -574,7 +616,7 @@ export class Run implements Holder {
       for (const { topic } of outputs) this.#figures.recordsOut.add(topic)
     }
     if (outcome !== 'committed') return false
-    this.#figures.commitSeconds.observe((this.#cluster.clock.monotonicMs() - startedMs) / 1000)
+    this.#figures.commitSeconds.observe(tookMs / 1000)
     this.#results = undefined
     results.committed()
     for (const position of positions) this.#know(position, position.offset)

@@ -8,6 +8,7 @@ import { durationMs } from './duration.ts'
 import { cacheDirectory, hostName, onSignals, sayOnStandardError } from './process.ts'
 import { Run } from './run.ts'
 import type { Definition } from './step.ts'
+import { Watchdog } from './watchdog/watchdog.ts'
 
 const COMMIT_EVERY = '100ms'
 const SESSION_TIMEOUT = '10s'
@@ -18,12 +19,14 @@ export async function start<R>(
   options: StartOptions,
 ): Promise<Running<R>> {
   const { log: say = sayOnStandardError, guarantee = 'exactly-once' } = options
-  const cluster = clusterOf(accessOf(definition.name, options))
-  const run = new Run(cluster, definition, {
+  const access = accessOf(definition.name, options)
+  const sessionTimeoutMs = durationMs(options.sessionTimeout ?? SESSION_TIMEOUT)
+  const run = new Run(clusterOf(access), definition, {
     guarantee,
     say,
     commitEveryMs: durationMs(options.commitEvery ?? COMMIT_EVERY),
-    sessionTimeoutMs: durationMs(options.sessionTimeout ?? SESSION_TIMEOUT),
+    sessionTimeoutMs,
+    watchdog: new Watchdog({ app: definition.name, access, sessionTimeoutMs }, say),
     disk: {
       disk: new RealDisk(),
       kv: realKvStores,

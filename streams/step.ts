@@ -73,3 +73,16 @@ export function sourcesOf({ sources }: Part): string[] {
 export function changelogOf(app: string, step: string): string {
   return `${app}-${step}-changelog`
 }
+
+/** A function, or the application for its operators, and a topic that it reads. */
+export interface Reader {
+  readonly name: string
+  readonly topic: string
+}
+
+export function allReadersOf({ name, steps, parts }: Definition): Reader[] {
+  return [
+    ...steps.map((step) => ({ name: step.name, topic: step.from.name })),
+    ...parts.flatMap(sourcesOf).map((topic) => ({ name, topic })),
+  ]
+}

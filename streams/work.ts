@@ -11,7 +11,8 @@ import { Queries } from './flow/queries.ts'
 import { Tasks } from './flow/tasks.ts'
 import type { CommittedStore } from './state/committed-store.ts'
 import { MemoryStore } from './state/memory-store.ts'
-import type { Definition } from './step.ts'
+import { allReadersOf, type Definition } from './step.ts'
+import { Activity } from './watchdog/activity.ts'
 
 export interface WorkParts {
   readonly clock: Clock
@@ -46,13 +47,16 @@ export type Stores = ReadonlyMap<string, CommittedStore | LoadedStore>
 
 export class Work {
   readonly queries: Queries
+  readonly activity: Activity
   readonly #engine: Engine
   readonly #tasks: Tasks
   /** Topics of operators. */
   readonly #flowing: ReadonlySet<string>
 
   constructor(app: Definition, parts: WorkParts) {
-    this.#engine = new Engine(app, parts)
+    const activity = new Activity(allReadersOf(app))
+    this.activity = activity
+    this.#engine = new Engine(app, { ...parts, activity })
     const sources = app.parts.flatMap((part) => part.sources)
     this.#flowing = new Set(sources.map(({ source }) => source!.topic.name))
     this.queries = new Queries({
@@ -61,6 +65,7 @@ export class Work {
     })
     this.#tasks = new Tasks(app.name, app.parts, {
       ...parts,
+      activity,
       onChange: (store, changes) => this.queries.onChange(store, changes),
     })
   }

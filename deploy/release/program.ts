@@ -51,9 +51,13 @@ export async function writeStreams(root: string): Promise<void> {
   // Names of parts tell what is in them: old ones would stay.
   rmSync(join(root, outdir), { recursive: true, force: true })
   await build({
-    entryPoints: ['dist/streams/app.js', 'dist/streams/testing/driver.js'],
+    entryPoints: {
+      app: 'dist/streams/app.js',
+      'testing/driver': 'dist/streams/testing/driver.js',
+      // Beside the parts: one of them starts it by this name.
+      'watchdog-thread': 'dist/streams/watchdog/watchdog-thread.js',
+    },
     absWorkingDir: root,
-    outbase: 'dist/streams',
     outdir,
     chunkNames: 'part-[hash]',
     bundle: true,

@@ -6,7 +6,11 @@ import { modulesOf } from './program.ts'
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
 /** As programs of other people import it. */
 const PACKAGE = 'odradek/streams'
-const ENTRIES = ['dist/streams/app.js', 'dist/streams/testing/driver.js']
+const ENTRIES = [
+  'dist/streams/app.js',
+  'dist/streams/testing/driver.js',
+  'dist/streams/watchdog/watchdog-thread.js',
+]
 /** Of computing: the quickest of a few, since others may run. */
 const LOAD_MS_MAX = 100
 const RUNS = 5

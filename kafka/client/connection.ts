@@ -77,6 +77,8 @@ interface Rest {
 
 /** Of the time that a login counts. */
 const RENEWED_AFTER = 0.85
+/** A timer that is so late was held up in this process: the answer may wait unread in the socket. */
+const LATE_MS = 100
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.1.0' }
 
@@ -265,9 +267,13 @@ export class BrokerConnection implements ConnectionHandler {
     const correlationId = this.#nextCorrelationId++
     const frame = this.#frame(api, version, correlationId, body)
     return new Promise((resolve, reject) => {
-      const timer: Timer = this.#clock.after(timeoutMs, () => {
-        const error = new ClientError('timeout', `${api.name}: no answer within ${timeoutMs} ms`)
-        this.#fail(error)
+      const dueMs = this.#clock.monotonicMs() + timeoutMs
+      const giveUp = () => {
+        this.#fail(new ClientError('timeout', `${api.name}: no answer within ${timeoutMs} ms`))
+      }
+      let timer: Timer = this.#clock.after(timeoutMs, () => {
+        if (this.#clock.monotonicMs() - dueMs < LATE_MS) giveUp()
+        else timer = this.#clock.after(LATE_MS, giveUp)
       })
       this.#pending.push({
         correlationId,

@@ -18,6 +18,8 @@ export class Input {
   readonly index: number
   readonly node: Node
   readonly source: Source
+  /** As Activity knows it. */
+  readonly reader: number
   /** Before it everything was taken in. */
   readTo: number
   /** What the topic had when it was last read. */
@@ -33,7 +35,12 @@ export class Input {
   #waiting: BatchReader[] = []
   #reader: BatchReader | undefined
 
-  constructor(node: Node, place: { topic: string; partition: number; offset: number }) {
+  constructor(
+    node: Node,
+    place: { topic: string; partition: number; offset: number },
+    reader: number,
+  ) {
+    this.reader = reader
     this.node = node
     this.source = node.source!
     this.topic = place.topic

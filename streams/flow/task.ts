@@ -9,6 +9,7 @@ import type { ConsumedRecord } from '../../kafka/client/consumer.ts'
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
 import { bytesOf, type Output } from '../partition.ts'
 import { Unreadable } from '../record-error.ts'
+import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
 import type { DropReason, Keeper, LoadedStore, TaskContext } from './context.ts'
 import type { Forward, Node, Part, Store } from './graph.ts'
@@ -19,6 +20,7 @@ import { UndoLog } from './undo.ts'
 const HOUR_MS = 3_600_000
 
 export interface TaskParts {
+  readonly activity: Activity
   readonly isEager: boolean
   readonly nowMs: () => number
   readonly monotonicMs: () => number
@@ -121,12 +123,15 @@ export class Task implements TaskContext {
     this.#restingSinceMs = undefined
     const written = this.#outputs.length
     this.undo.begin()
+    this.#parts.activity.enter(input.reader, this.partition, input.offset)
     try {
       this.#process(input)
     } catch (cause) {
       this.undo.undo()
       this.#outputs.length = written
       return { input, record: input.record(), cause }
+    } finally {
+      this.#parts.activity.leave()
     }
     input.shift()
     return true

@@ -9,6 +9,7 @@ import type { Place } from '../engine.ts'
 import type { Output } from '../partition.ts'
 import { deadLetter, RecordError, whatToDo } from '../record-error.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
+import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
 import type { DropReason, LoadedStore } from './context.ts'
 import type { Node, Part, Store } from './graph.ts'
@@ -17,6 +18,7 @@ import { type Failure, type Taken, Task } from './task.ts'
 
 export interface TasksParts {
   readonly clock: Clock
+  readonly activity: Activity
   /** Each change of a row is a result, and not only the last one before a commit. */
   readonly isEager: boolean
   /** One sentence for whoever runs the application. */
@@ -87,7 +89,8 @@ export class Tasks {
 
   open(place: Place & { readonly offset: number }, loaded: ReadonlyMap<string, LoadedStore>): void {
     const { slot, node } = this.#slotOf(place)
-    const input = new Input(node, place)
+    const reader = this.#parts.activity.numberOf({ name: this.#app, topic: place.topic })
+    const input = new Input(node, place, reader)
     this.#inputs.set(`${place.topic}/${place.partition}`, input)
     slot.inputs.push(input)
     for (const [name, store] of loaded) slot.loaded.set(name, store)
@@ -97,6 +100,7 @@ export class Tasks {
       (a, b) => slot.part.sources.indexOf(a.node) - slot.part.sources.indexOf(b.node),
     )
     slot.task = new Task(slot.part, slot.inputs, slot.loaded, {
+      activity: this.#parts.activity,
       isEager: this.#parts.isEager,
       nowMs: () => this.#parts.clock.nowMs(),
       monotonicMs: () => this.#parts.clock.monotonicMs(),

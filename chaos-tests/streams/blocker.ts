@@ -1,0 +1,30 @@
+/**
+ * A program for tests: BROKERS KIND. Each number that it reads blocks the process for so many
+ * milliseconds. It says its metrics when it is told to end.
+ */
+import type * as Streams from '../../streams/app.ts'
+
+/** As programs of other people import it: the bundle has to find the file of its thread. */
+const PACKAGE = 'odradek/streams'
+const { app, json, string, topic }: typeof Streams = await import(PACKAGE)
+
+const [, , brokers = '', kind = ''] = process.argv
+const pauses = topic(kind, { key: string, value: json<number>() })
+const done = topic(`${kind}-done`, { key: string, value: json<number>() })
+
+function block(forMs: number): number {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs)
+  return forMs
+}
+
+const blocker = app(`${kind}-app`, (t) => {
+  if (kind === 'operator') return t.stream(pauses).map(block).to(done)
+  t.each('work', pauses, {}, async (forMs, { key, send }) => {
+    if (kind === 'awaited') await new Promise(setImmediate)
+    send(done, key, block(forMs))
+  })
+})
+// A transaction is open most of the time.
+const running = await blocker.start({ brokers, sessionTimeout: '6s', commitEvery: '1ms' })
+process.on('SIGTERM', async () => process.stderr.write(await running.metrics()))
+await running.finished

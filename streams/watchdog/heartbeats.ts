@@ -1,0 +1,38 @@
+/**
+ * Heartbeats for a member whose event loop is blocked, on a connection of their own. What the
+ * answers say of the group is left to the member, which hears it again when it runs.
+ */
+import { heartbeat } from '../../kafka/api/12-heartbeat.ts'
+import { KafkaError } from '../../kafka/client/cluster.ts'
+import { ClientError } from '../../kafka/client/connection.ts'
+import { CoordinatorLink } from '../../kafka/client/coordinator.ts'
+import { clusterOf } from '../access.ts'
+import type { MemberIdentity, WatchdogOptions } from './watchdog.ts'
+
+export class Heartbeats {
+  readonly #options: WatchdogOptions
+  readonly #coordinator: CoordinatorLink
+  #isSending = false
+
+  constructor(options: WatchdogOptions) {
+    this.#options = options
+    this.#coordinator = new CoordinatorLink(clusterOf(options.access), options.app)
+  }
+
+  /** One attempt, unless one is under way. */
+  async send({ memberId, generation }: MemberIdentity): Promise<void> {
+    if (this.#isSending) return
+    this.#isSending = true
+    const { app, sessionTimeoutMs } = this.#options
+    const body = { groupId: app, generationId: generation, memberId, groupInstanceId: null }
+    try {
+      const timeoutMs = sessionTimeoutMs / 3
+      const { errorCode } = await this.#coordinator.ask(heartbeat, () => body, { timeoutMs })
+      if (errorCode !== 0) this.#coordinator.forget()
+    } catch (error) {
+      if (!(error instanceof ClientError || error instanceof KafkaError)) throw error
+    } finally {
+      this.#isSending = false
+    }
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * A thread beside the application that keeps it in its group while a function blocks the event
+ * loop, and tells which function that is. This is the application's side of it.
+ */
+import { Worker } from 'node:worker_threads'
+import type { Access } from '../access.ts'
+import type { Reader } from '../step.ts'
+import type { Activity } from './activity.ts'
+import { type Block, PULSE_MS } from './monitor.ts'
+
+export interface MemberIdentity {
+  readonly memberId: string
+  readonly generation: number
+}
+
+export interface WatchdogOptions {
+  readonly app: string
+  readonly access: Access
+  readonly sessionTimeoutMs: number
+}
+
+export interface ThreadOptions extends WatchdogOptions {
+  readonly readers: readonly Reader[]
+  readonly memory: SharedArrayBuffer
+}
+
+export class Watchdog {
+  readonly #options: WatchdogOptions
+  readonly #say: (line: string) => void
+  #thread: Worker | undefined
+  #ended: Promise<unknown> | undefined
+  #pulse: NodeJS.Timeout | undefined
+
+  constructor(options: WatchdogOptions, say: (line: string) => void) {
+    this.#options = options
+    this.#say = say
+  }
+
+  /** `onEnded`: the process was blocked, and runs again. */
+  start(activity: Activity, onEnded: (block: Block) => void): void {
+    const { readers, memory } = activity
+    const workerData: ThreadOptions = { ...this.#options, readers, memory }
+    try {
+      // The flags of the program (loaders, --input-type) are not meant for this file.
+      const options = { workerData, execArgv: [] }
+      this.#thread = new Worker(new URL('./watchdog-thread.js', import.meta.url), options)
+    } catch (error) {
+      this.#onFailure(error)
+      return
+    }
+    this.#thread.on('message', onEnded).on('error', (error) => this.#onFailure(error))
+    this.#ended = new Promise((resolve) => this.#thread?.once('exit', resolve))
+    this.#pulse = setInterval(() => activity.pulse(), PULSE_MS)
+  }
+
+  onJoined(member: MemberIdentity): void {
+    this.#thread?.postMessage(member)
+  }
+
+  async close(): Promise<void> {
+    clearInterval(this.#pulse)
+    // A thread that is terminated while it loads modules leaves their files open.
+    this.#thread?.postMessage('end')
+    await this.#ended
+  }
+
+  /** Threads may be forbidden, or a bundler has left the file out: all else works without. */
+  #onFailure(error: unknown): void {
+    this.#say(
+      `${this.#options.app} has no thread for heartbeats (${String(error)}): a function that ` +
+        'blocks for longer than sessionTimeout costs it its share',
+    )
+  }
+}
