@@ -88,7 +88,10 @@ async function make(
   })
 }
 
-/** All that is kept for a partition. Of what is processed together one topic brings it. */
+/**
+ * All that is kept for a partition. Of what is processed together the first topic brings it; but
+ * the copy of a topic comes with that topic, whose offset says how far it goes.
+ */
 export async function loadStores(
   opener: StoreOpener,
   app: Definition,
@@ -99,8 +102,11 @@ export async function loadStores(
     const source = { name, changelog: changelogOf(app.name, name) }
     return [name, await opener.open(source, partition)] as const
   })
-  const part = app.parts.find(({ sources }) => sources[0]!.source!.topic.name === topic)
-  const operators = (part?.stores ?? []).map(async ({ store }) => {
+  const brought = app.parts.flatMap(({ sources, stores }) => {
+    const first = sources[0]!.source!.topic.name
+    return stores.filter(({ store }) => topic === (store!.isCopy ? store!.changelog : first))
+  })
+  const operators = brought.map(async ({ store }) => {
     const { name, kind, changelog, isCopy } = store!
     const source = { name, changelog, storeKey: (key: string) => storeKey(kind, key) }
     const committed = await opener.open(source, partition, isCopy ? offset : undefined)

@@ -42,6 +42,33 @@ describe('operators on a cluster', () => {
     await client.close()
   })
 
+  it('have all rows of a table after a restart, also when it is declared second', async () => {
+    await using nodes = await startCluster({ settings: { 'num.partitions': 1 } })
+    const names = topic('names', { key: string, value: json<string>() })
+    const joined = app('joined', (t) => {
+      const stream = t.stream(orders)
+      const people = t.table('people', names)
+      stream.lookup(people, (_, name) => name).to({ ...names, name: 'buyers' })
+      return { people }
+    })
+    const client = new Client(nodes.brokers)
+    try {
+      await client.send(
+        'names',
+        ['ann', 'bob', 'eve'].map((user) => [user, user.toUpperCase()]),
+      )
+      await client.send('orders', [['ann', { user: 'ann', amount: 1 }]])
+      const options = { brokers: nodes.bootstrap, log: () => {} }
+      await using first = await joined.start(options)
+      await client.read('buyers', 1)
+      await first.close()
+      await using second = await joined.start(options)
+      assert.equal(await second.stores.people.get('eve'), 'EVE')
+    } finally {
+      await client.close()
+    }
+  })
+
   it('end with a sentence when their topic is missing, or deleted', async () => {
     await using nodes = await startCluster({ settings: { 'auto.create.topics.enable': false } })
     const client = new Client(nodes.brokers)
