@@ -1,6 +1,7 @@
 /** One call of a function for one record: what it reads, and what is left of it if it returns. */
 import type { Codec } from './codec.ts'
-import { bytesOf, type Entry, type Output, textOf } from './partition.ts'
+import { decoded as decodedState } from './flow/cells.ts'
+import { type Entry, type Output, textOf } from './partition.ts'
 import { Unreadable } from './record-error.ts'
 import type { WorkingStore } from './state/working-store.ts'
 import { changelogOf, type RecordContext, type State, type Step } from './step.ts'
@@ -83,7 +84,7 @@ export class Attempt {
         if (this.#change === null) return undefined
         if (this.#change !== undefined) return codec.decode(Buffer.from(this.#change))
         const kept = this.#store().get(textOf(this.#entry.record.key!))
-        return kept === undefined ? undefined : codec.decode(bytesOf(kept.value))
+        return kept === undefined ? undefined : decodedState({ name, value: codec }, kept.value)
       },
       set: (value) => {
         this.#change = codecOrError().encode(value)

@@ -156,6 +156,21 @@ describe('streams/each', () => {
     await assert.rejects(driver(strict({})).send(text, 'k', 'no json'), sentence)
   })
 
+  it('ends, and sets no record aside, when its state was kept in another form', async () => {
+    const words = topic('words', { key: string, value: string })
+    const before = app('kept', (t) => {
+      t.each('last', words, { state: string }, (word, { state }) => state.set(word))
+    })
+    const after = app('kept', (t) => {
+      const options = { state: json<number>(), tries: 3, dead: 'words-dead' }
+      t.each('last', words, options, (_, { state }) => state.set((state.get() ?? 0) + 1))
+    })
+    const d = driver(before)
+    await d.send(words, 'k', 'plain text')
+    await d.upgrade(after)
+    await assert.rejects(d.send(words, 'k', 'more'), /what last kept is no json .* a new name/)
+  })
+
   it('passes over records without a value, and refuses those without a key', async () => {
     const seen: string[] = []
     const reader = app('reader', (t) => t.each('read', names, {}, (value) => void seen.push(value)))

@@ -9,7 +9,7 @@ import type { ConsumedRecord } from '../kafka/client/consumer.ts'
 import { Attempt } from './attempt.ts'
 import { Lanes } from './lanes.ts'
 import { type Entry, type Output, Partition, type StateChange, textOf } from './partition.ts'
-import { deadLetter, RecordError, Unreadable, whatToDo } from './record-error.ts'
+import { deadLetter, RecordError, Unreadable, UnreadableState, whatToDo } from './record-error.ts'
 import type { CommittedStore } from './state/committed-store.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
 import type { Activity } from './watchdog/activity.ts'
@@ -271,6 +271,10 @@ export class Engine {
         break
       } catch (error) {
         if (entry.home.isDropped || entry.home.isFinishing) break
+        if (error instanceof UnreadableState) {
+          this.#parts.onFailure(error)
+          break
+        }
         if (tries >= step.tries || error instanceof Unreadable) {
           this.#giveUp(job, new RecordError(step, entry.record, tries, error))
           break

@@ -1,4 +1,5 @@
 /** Records that can't be processed: what is said of them, and how they are set aside. */
+import { UserError } from '../base/errors.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
 import type { Output } from './partition.ts'
 import type { Step } from './step.ts'
@@ -7,6 +8,12 @@ import type { Step } from './step.ts'
 export class Unreadable extends Error {
   override readonly name = 'Unreadable'
 }
+
+/** It has none, or one that would end all windows. */
+export class BadTime extends Unreadable {}
+
+/** State can't be read: that is no fault of the record at hand, which is not set aside. */
+export class UnreadableState extends UserError {}
 
 /** Who reads: a function, or an application. */
 type Reader = Pick<Step, 'name' | 'from'>
@@ -31,6 +38,9 @@ export class RecordError extends Error {
 /** For a step without a topic for such records. */
 export function whatToDo({ step, cause }: RecordError): string {
   const aside = `or let such records go to a topic of their own: { dead: '${step.from.name}-dead' }`
+  if (cause instanceof BadTime) {
+    return `Nothing was kept of it. Check the clocks of its producer and of this machine, ${aside}`
+  }
   return cause instanceof Unreadable
     ? `Nothing was kept of it. Read the topic with the codec that it was written with, ${aside}`
     : 'Nothing was kept of it, and the application goes on there when it starts again. ' +

@@ -6,7 +6,7 @@ import { persist } from '../kafka/client/retry.ts'
 import { TOPIC_ALREADY_EXISTS } from '../wire/errors.ts'
 import type { Place } from './engine.ts'
 import type { LoadedStore } from './flow/context.ts'
-import { storeKey } from './flow/layout.ts'
+import { sourceOf, TABLE } from './flow/form.ts'
 import { loadStore } from './flow/load.ts'
 import { ownTopics } from './flow/topics.ts'
 import { isUnknownTopic, missingTopic, withSentence } from './sentences.ts'
@@ -28,14 +28,7 @@ export async function prepareTopics(cluster: Cluster, app: Definition): Promise<
 async function prepare(cluster: Cluster, app: Definition, step: Step): Promise<void> {
   const { name, from, dead, state } = step
   const { partitions } = await cluster.refresh(from.name)
-  if (dead !== undefined) {
-    try {
-      await cluster.topic(dead, { allowAutoTopicCreation: true })
-    } catch (error) {
-      if (!isUnknownTopic(error)) throw error
-      throw missingTopic(dead, cluster, `where ${name} puts records that fail`)
-    }
-  }
+  if (dead !== undefined) await prepareDead(cluster, dead, name)
   if (state === undefined) return
   const changelog = changelogOf(app.name, name)
   await make(cluster, changelog, partitions.length, { 'cleanup.policy': 'compact' })
@@ -47,15 +40,22 @@ async function prepare(cluster: Cluster, app: Definition, step: Step): Promise<v
   )
 }
 
+async function prepareDead(cluster: Cluster, dead: string, reader: string): Promise<void> {
+  try {
+    await cluster.topic(dead, { allowAutoTopicCreation: true })
+  } catch (error) {
+    if (!isUnknownTopic(error)) throw error
+    throw missingTopic(dead, cluster, `where ${reader} puts records that fail`)
+  }
+}
+
 /** The topics that operators read and write. */
 async function prepareFlow(cluster: Cluster, app: Definition): Promise<void> {
   const counts = new Map<string, number>()
   for (const { source } of app.parts.flatMap((part) => part.sources)) {
     const { name } = source!.topic
     if (!source!.isOwn) counts.set(name, (await cluster.refresh(name)).partitions.length)
-    if (source!.dead !== undefined) {
-      await cluster.topic(source!.dead, { allowAutoTopicCreation: true })
-    }
+    if (source!.dead !== undefined) await prepareDead(cluster, source!.dead, app.name)
   }
   for (const { name, partitions, configs } of ownTopics(app, (topic) => counts.get(topic)!)) {
     await make(cluster, name, partitions, configs)
@@ -99,7 +99,7 @@ export async function loadStores(
 ): Promise<Stores> {
   const steps = app.steps.filter(({ from, state }) => from.name === topic && state !== undefined)
   const functions = steps.map(async ({ name }) => {
-    const source = { name, changelog: changelogOf(app.name, name) }
+    const source = sourceOf({ ...TABLE, name, changelog: changelogOf(app.name, name) })
     return [name, await opener.open(source, partition)] as const
   })
   const brought = app.parts.flatMap(({ sources, stores }) => {
@@ -107,8 +107,8 @@ export async function loadStores(
     return stores.filter(({ store }) => topic === (store!.isCopy ? store!.changelog : first))
   })
   const operators = brought.map(async ({ store }) => {
-    const { name, kind, changelog, isCopy } = store!
-    const source = { name, changelog, storeKey: (key: string) => storeKey(kind, key) }
+    const { name, isCopy } = store!
+    const source = sourceOf(store!)
     const committed = await opener.open(source, partition, isCopy ? offset : undefined)
     return [name, await loadStore(store!, committed)] as const
   })

@@ -89,6 +89,18 @@ describe('chaos-tests/sim: streams', () => {
     })
   })
 
+  it('end with a sentence when brokers stay away', async () => {
+    await play({ seed: 'long outage', isFed: false }, async (shop, all) => {
+      const name = await shop.start()
+      await all.cluster.sim.runFor(500)
+      all.kill(1)
+      await all.cluster.sim.runFor(330_000)
+      assert.match(shop.lines.at(-1)!, /ended: .* not answered for minutes .*: start again when/)
+      shop.running.delete(name)
+      await all.start(1)
+    })
+  })
+
   it('read new partitions, or end with a sentence when they keep state by partition', async () => {
     await play({ seed: 'growth', isFed: false }, async (shop, all) => {
       const seen = new Set<number>()

@@ -4,10 +4,10 @@
  *
  * Invariant: an entry leaves memory only when the committed store has the same.
  */
-import { UserError } from '../../base/errors.ts'
 import type { Codec } from '../codec.ts'
 import { string } from '../codec.ts'
 import { bytesOf, textOf } from '../partition.ts'
+import { UnreadableState } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Store } from './graph.ts'
 import { CLOCK_KEY } from './layout.ts'
@@ -199,7 +199,7 @@ export function decoded(store: { name: string; value: Codec<unknown> }, text: st
     return store.value.decode(bytesOf(text))
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
-    throw new UserError(
+    throw new UnreadableState(
       `what ${store.name} kept is no ${store.value.name} (${reason}): under this name it was ` +
         'kept in another form. Give the new form a new name',
       1,

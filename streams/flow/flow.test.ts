@@ -117,7 +117,7 @@ describe('operators', () => {
     const future = driver(sums, { partitions: 1 })
     await assert.rejects(
       future.send(numbers, 'n', 1, { timestampMs: 40_000_000 }),
-      /its time is 11 h ahead of the clock/,
+      /its time is 11 h ahead of the clock.* Check the clocks .*numbers-dead/,
     )
   })
 
@@ -131,6 +131,43 @@ describe('operators', () => {
     await d.send(names, 'n', 'plain text')
     const after = await d.upgrade(changed)
     await assert.rejects(after.send(numbers, 'n', 1), /what last kept is no json .* a new name/)
+  })
+
+  it('do not take a table, windows or sessions for one another under one name', async () => {
+    const releases = [
+      app('kept', (t) => void t.stream(numbers).count('n')),
+      app(
+        'kept',
+        (t) =>
+          void t
+            .stream(numbers)
+            .window(tumbling('1m', { grace: 0 }))
+            .count('n'),
+      ),
+      app(
+        'kept',
+        (t) =>
+          void t
+            .stream(numbers)
+            .window(tumbling('1h', { grace: 0 }))
+            .count('n'),
+      ),
+      app(
+        'kept',
+        (t) =>
+          void t
+            .stream(numbers)
+            .window(session('1m', { grace: 0 }))
+            .count('n'),
+      ),
+    ]
+    for (const before of releases) {
+      for (const after of releases.filter((one) => one !== before)) {
+        const d = driver(before)
+        await d.send(numbers, 'a key that is longer than two times', 1)
+        await assert.rejects(d.upgrade(after), /n was kept as .* a new name/)
+      }
+    }
   })
 
   it('tell when keys of two topics can not meet', async () => {

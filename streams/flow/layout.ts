@@ -48,5 +48,7 @@ export function storeKey(kind: StoreKind, inChangelog: string): string | undefin
   const tail = kind === 'window' ? SEQUENCE : ''
   const at = inChangelog.length - PREFIX[kind] - tail.length
   if (at < 0 || !inChangelog.endsWith(tail)) return undefined
+  // The highest byte of a time.
+  if (inChangelog[at] !== '\0') return undefined
   return inChangelog.slice(at, at + PREFIX[kind]) + inChangelog.slice(0, at)
 }

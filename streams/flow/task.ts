@@ -8,16 +8,18 @@ import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../kafka/client/consumer.ts'
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
 import { bytesOf, type Output } from '../partition.ts'
-import { Unreadable } from '../record-error.ts'
+import { BadTime } from '../record-error.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
 import type { DropReason, Keeper, LoadedStore, TaskContext } from './context.ts'
+import { formHeaders } from './form.ts'
 import type { Forward, Node, Part, Store } from './graph.ts'
 import type { Input } from './input.ts'
 import { changelogKey } from './layout.ts'
 import { UndoLog } from './undo.ts'
 
 const HOUR_MS = 3_600_000
+const NO_HEADERS: ConsumedRecord['headers'] = []
 
 export interface TaskParts {
   readonly activity: Activity
@@ -162,7 +164,7 @@ export class Task implements TaskContext {
     for (const node of this.#storing) {
       const store = node.store!
       const changes = this.keeperOf(node).take()
-      if (!store.isCopy) for (const change of changes) this.#log(store, change)
+      if (!store.isCopy) this.#log(store, changes)
       const input = this.inputs.find((one) => store.isCopy && one.topic === store.changelog)
       stores.push({ store, changes, copiedTo: input?.nextOffset })
     }
@@ -179,13 +181,18 @@ export class Task implements TaskContext {
     for (const keeper of this.#keepers.values()) keeper.onCommitted()
   }
 
-  #log(store: Store, { storeKey, kept, timestampMs }: Change): void {
-    this.send(store.changelog, {
-      key: bytesOf(changelogKey(store.kind, storeKey)),
-      value: kept === null ? null : bytesOf(kept.value),
-      partition: this.partition,
-      timestampMs,
-    })
+  #log(store: Store, changes: readonly Change[]): void {
+    let headers = formHeaders(store)
+    for (const { storeKey, kept, timestampMs } of changes) {
+      this.send(store.changelog, {
+        key: bytesOf(changelogKey(store.kind, storeKey)),
+        value: kept === null ? null : bytesOf(kept.value),
+        partition: this.partition,
+        timestampMs,
+        headers,
+      })
+      headers = NO_HEADERS
+    }
   }
 
   /** The earliest of the records at hand; none while a partition may have an earlier one. */
@@ -209,13 +216,13 @@ export class Task implements TaskContext {
     if (!input.rules.isKnown) this.#checkRules(input)
     const key = topic.key === undefined ? null : input.key(topic.key)
     const value = input.value(topic.value)
-    if (timestampMs < 0) throw new Unreadable('it has no time')
+    if (timestampMs < 0) throw new BadTime('it has no time')
     if (timestampMs > this.#nowMs + maxAheadMs) {
       this.#nowMs = this.#parts.nowMs()
       const aheadMs = timestampMs - this.#nowMs
       if (aheadMs > maxAheadMs) {
         const hours = Math.floor(aheadMs / HOUR_MS)
-        throw new Unreadable(`its time is ${hours} h ahead of the clock of this machine`)
+        throw new BadTime(`its time is ${hours} h ahead of the clock of this machine`)
       }
     }
     this.#entrances.get(node)!(key, value, timestampMs)

@@ -12,7 +12,7 @@ export interface Changes {
 
 export interface Changelog {
   readonly name: string
-  /** Of the cluster and the topic: one that is made anew under this name has another. */
+  /** Of the cluster, the topic and the form: one that is made anew under this name has another. */
   readonly id: string
   /** Older changes are gone. */
   start(): Promise<number>
@@ -62,7 +62,7 @@ export class TopicChangelog implements Changelog {
   ): Promise<TopicChangelog> {
     const { clusterId, topics } = await cluster.metadata([source.changelog])
     check(topics[0]!.errorCode, source.changelog)
-    const id = `${clusterId}/${topics[0]!.topicId}`
+    const id = `${clusterId}/${topics[0]!.topicId}${source.form ?? ''}`
     return new TopicChangelog(cluster, source, { partition, id }, onStalled)
   }
 
@@ -85,8 +85,8 @@ export class TopicChangelog implements Changelog {
     await consumer.assign([{ topic: this.name, partition: this.#partition, offset: from }])
     for (let offset = from; offset < to; ) {
       const changes = new Map<string, Kept | null>()
-      for (const { key, value, timestampMs, offset: at } of await consumer.poll()) {
-        const own = key === null || at >= to ? undefined : storeKey(textOf(key))
+      for (const { key, value, timestampMs, headers, offset: at } of await consumer.poll()) {
+        const own = key === null || at >= to ? undefined : storeKey(textOf(key), headers)
         if (own === undefined) continue
         changes.set(own, value === null ? null : { value: textOf(value), timestampMs })
       }

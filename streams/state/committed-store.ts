@@ -2,6 +2,7 @@
  * What one partition of a store held when its application last committed. What is under way lies in
  * the memory of the task.
  */
+import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
 
 /** Bytes as `textOf` gives them, with the time of the record that they come from. */
 export interface Kept {
@@ -40,6 +41,8 @@ export interface StoreSource {
   readonly name: string
   /** A topic of which each record sets its key, or deletes it. */
   readonly changelog: string
-  /** The key in the store of a record's key, when it is another one. Undefined: it is no entry. */
-  readonly storeKey?: (changelogKey: string) => string | undefined
+  /** What lies on disk in another form is not used. Empty for tables. */
+  readonly form?: string
+  /** The key in the store of a record. Throws UserError when it is that of another form. */
+  readonly storeKey?: (changelogKey: string, headers: ConsumedRecord['headers']) => string
 }

@@ -130,7 +130,7 @@ describe('streams/state/store-opener', () => {
   it('believes nothing that its changelog speaks against, and says so', async () => {
     const cases: [RegExp, () => void][] = [
       [
-        /is that of an earlier topic: it is read again from shop-sums-changelog/,
+        /is that of an earlier topic or form: it is read again from shop-sums-changelog/,
         () => {
           log.id = 'another'
         },

@@ -194,7 +194,7 @@ export class StoreOpener {
     { changelog: id, offset, atMs }: DiskPosition,
     { changelog, start, end }: Opening,
   ): string | undefined {
-    if (id !== changelog.id) return 'is that of an earlier topic'
+    if (id !== changelog.id) return 'is that of an earlier topic or form'
     if (offset > end) return 'is ahead of its changelog, which has lost records'
     if (offset < start) return 'is older than what its changelog still has'
     if (this.#parts.clock.nowMs() - atMs < AGE_MS_MAX) return undefined

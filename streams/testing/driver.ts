@@ -16,8 +16,8 @@ import type { ProducerRecord } from '../../kafka/client/producer.ts'
 import { encodeBatch } from '../../log/records.ts'
 import type { App } from '../app.ts'
 import { type Duration, durationMs } from '../duration.ts'
-import type { Store as FlowStore, Part } from '../flow/graph.ts'
-import { storeKey } from '../flow/layout.ts'
+import { type StoreForm, sourceOf, TABLE } from '../flow/form.ts'
+import type { Part } from '../flow/graph.ts'
 import { loadStore } from '../flow/load.ts'
 import type { StoresOf } from '../flow/queries.ts'
 import { bytesOf, textOf } from '../partition.ts'
@@ -232,21 +232,25 @@ export class Driver<R = unknown> {
     )
   }
 
-  #rowsOf(store: Pick<FlowStore, 'kind' | 'changelog' | 'isCopy'>, partition: number): MemoryStore {
+  #rowsOf(store: StoreForm, partition: number): MemoryStore {
     const { changelog, isCopy } = store
+    const { storeKey } = sourceOf(store)
     const rows = new MemoryStore()
     const to = isCopy ? (this.#committed.get(`${changelog}/${partition}`) ?? 0) : undefined
-    for (const { key, value, timestampMs, offset } of this.#written(changelog, partition)) {
+    for (const { key, value, timestampMs, headers, offset } of this.#written(
+      changelog,
+      partition,
+    )) {
       if (offset >= (to ?? offset + 1)) break
       const kept = value === null ? null : { value: textOf(value), timestampMs }
-      rows.write(new Map([[storeKey(store.kind, textOf(key!))!, kept]]))
+      rows.write(new Map([[storeKey(textOf(key!), headers), kept]]))
     }
     return rows
   }
 
   #restore(step: Step, partition: number): MemoryStore {
     const changelog = changelogOf(this.#app.name, step.name)
-    return this.#rowsOf({ kind: 'table', changelog, isCopy: false }, partition)
+    return this.#rowsOf({ ...TABLE, name: step.name, changelog }, partition)
   }
 
   #written(topic: string, partition: number): ConsumedRecord[] {

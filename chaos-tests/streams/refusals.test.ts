@@ -1,0 +1,54 @@
+/** What `start` says of a cluster on which the application can't work. */
+import assert from 'node:assert/strict'
+import { startCluster } from '../../node/testing/cluster.ts'
+import { app, type Duration, json, string, topic, tumbling } from '../../streams/app.ts'
+import { Client } from './client.ts'
+
+const numbers = topic('numbers', { key: string, value: json<number>() })
+const log = () => {}
+
+const counter = (size?: Duration) =>
+  app('counter', (t) => {
+    const stream = t.stream(numbers)
+    const counted = { ...numbers, name: 'counted' }
+    if (size === undefined) stream.count('counts')
+    else stream.window(tumbling(size, { grace: 0 })).count('counts')
+    stream.to(counted)
+  })
+
+describe('chaos-tests/streams: start', () => {
+  it('refuses other windows under an old name, and the old ones go on', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    const options = { brokers: nodes.bootstrap, log }
+    const client = new Client(nodes.brokers)
+    await client.send('numbers', [['ann', 1]])
+    await using first = await counter('1m').start(options)
+    await client.read('counted', 1).finally(() => client.close())
+    await first.close()
+    const run = async (size?: Duration) => (await counter(size).start(options)).close()
+    await assert.rejects(run('1h'), /counts was kept as windows of 60000 ms.*a new name/)
+    await assert.rejects(run(), /and is a table now/)
+    await run('1m')
+  })
+
+  it('says that the topic for records that fail is missing', async () => {
+    const settings = { 'auto.create.topics.enable': false }
+    await using nodes = await startCluster({ nodes: 1, settings })
+    const client = new Client(nodes.brokers)
+    await client.make('numbers').finally(() => client.close())
+    const careful = app('careful', (t) => t.stream(numbers, { dead: 'dead' }).count('counts'))
+    await assert.rejects(
+      careful.start({ brokers: nodes.bootstrap, log }),
+      /no topic dead at .*, where careful puts records that fail. Make it/,
+    )
+  })
+
+  it('says that no broker answers', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    await nodes.nodes[0]!.kill()
+    await assert.rejects(
+      counter().start({ brokers: nodes.bootstrap, log }),
+      /no broker answers at .*: start a cluster/,
+    )
+  })
+})

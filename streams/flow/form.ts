@@ -1,0 +1,49 @@
+/**
+ * What a store is: a table, windows of one length, or sessions. A release that keeps another form
+ * under an old name would add to sums that mean something else.
+ *
+ * Windows and sessions say their form in a header of the first change of each commit; compaction
+ * leaves at least the last of these. A table is known by keys that have no time.
+ */
+import { UserError } from '../../base/errors.ts'
+import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
+import { bytesOf } from '../partition.ts'
+import type { StoreSource } from '../state/committed-store.ts'
+import type { Store } from './graph.ts'
+import { storeKey } from './layout.ts'
+
+export type StoreForm = Pick<Store, 'name' | 'changelog' | 'kind' | 'sizeMs' | 'isCopy'>
+
+/** The state of a function. */
+export const TABLE = { kind: 'table', sizeMs: 0, isCopy: false } as const
+const HEADER = 'odradek.form'
+
+/** These words lie in changelogs: they can't be changed. */
+function formOf({ kind, sizeMs }: StoreForm): string {
+  if (kind === 'window') return `windows of ${sizeMs} ms`
+  return kind === 'session' ? 'sessions' : 'a table'
+}
+
+export function formHeaders(store: StoreForm): ConsumedRecord['headers'] {
+  return store.kind === 'table' ? [] : [{ key: HEADER, value: bytesOf(formOf(store)) }]
+}
+
+export function sourceOf(store: StoreForm): Required<StoreSource> {
+  const { name, changelog, kind, isCopy } = store
+  const form = formOf(store)
+  return {
+    name,
+    changelog,
+    form: kind === 'table' ? '' : form,
+    storeKey: (key, headers) => {
+      if (isCopy) return key
+      const own = storeKey(kind, key)
+      const said = headers.find((header) => header.key === HEADER)?.value?.toString()
+      if (own !== undefined && (said ?? form) === form) return own
+      throw new UserError(
+        `${name} was kept as ${said ?? 'something else'}, and is ${form} now. ` +
+          'Give the new form a new name',
+      )
+    },
+  }
+}
