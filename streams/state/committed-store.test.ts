@@ -160,6 +160,25 @@ describe('streams/state', () => {
     }
   })
 
+  it('writes many keys that change at each commit once a second, and when it closes', async () => {
+    const sim = new SimKvStores(new SimRandom('rest'))
+    const [kv, clock] = [await sim.open('/rest'), new VirtualClock(0)]
+    const onLost = (error: unknown) => assert.fail(String(error))
+    const parts = { kv, clock, memory: new MemoryLimit(1e7), onLost, onClosed: () => {} }
+    const store = new DiskStore(parts, { changelog: CHANGELOG, offset: 0 })
+    const changes = new Map(Array.from({ length: 500 }, (_, key) => [`${key}`, kept('')]))
+    const onDisk: unknown[] = []
+    for (let commit = 1; commit <= 5; commit++) {
+      store.write(changes, commit)
+      while (clock.step(commit * 300));
+      await new Promise((resolve) => setImmediate(resolve))
+      onDisk.push((await readPosition(kv))?.offset)
+    }
+    assert.deepEqual(onDisk, [1, 1, 1, 4, 4])
+    await store.close()
+    assert.equal((await readPosition(await sim.open('/rest')))?.offset, 5)
+  })
+
   it('has the changes before an offset on disk and no others, whenever it is killed', async () => {
     const random = new SimRandom('killed')
     const sim = new SimKvStores(random)

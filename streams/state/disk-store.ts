@@ -62,6 +62,13 @@ const AFTER_ENTRIES = '\x02'
 const TIME_BYTES = 8
 /** How often a store without changes says that it has them all. */
 const TOUCH_MS = 3_600_000
+/**
+ * After a write of many keys the next one waits, so that a key that changes at each commit is
+ * written once: for so long, or until so much would have to be read again after a kill.
+ */
+const REST_MS = 1000
+const REST_BYTES_MAX = 4 * 1024 * 1024
+const MANY_KEYS = 200
 
 /** Undefined: it holds nothing that can be read. */
 export async function readPosition(kv: Kv): Promise<DiskPosition | undefined> {
@@ -88,6 +95,8 @@ export class DiskStore implements CommittedStore {
   #writing: Promise<void> | undefined
   #roomy: (() => void)[] = []
   #isLost = false
+  #isClosing = false
+  #rest: Timer | undefined
   #touch: Timer | undefined
   #closing: Promise<void> | undefined
 
@@ -219,7 +228,10 @@ export class DiskStore implements CommittedStore {
 
   async #close(): Promise<void> {
     this.#touch?.cancel()
+    this.#isClosing = true
+    this.#start()
     while (this.#writing !== undefined) await this.#writing
+    this.#rest?.cancel()
     this.#isLost = true
     this.#parts.memory.delete(this)
     try {
@@ -248,17 +260,33 @@ export class DiskStore implements CommittedStore {
     return this.#dropTo !== undefined && key < this.#dropTo
   }
 
+  get #isDue(): boolean {
+    if (this.#isLost) return false
+    if (this.#dropTo !== undefined) return true
+    const mayWait = !this.#isClosing && this.#isRoomy && this.#waitingBytes < REST_BYTES_MAX
+    return this.#mustWrite && (this.#rest === undefined || !mayWait)
+  }
+
+  #beginRest(): void {
+    this.#rest?.cancel()
+    this.#rest = this.#parts.clock.after(REST_MS, () => {
+      this.#rest = undefined
+      this.#start()
+    })
+  }
+
   #start(): void {
-    if (this.#isLost) return
+    if (!this.#isDue) return
     this.#writing ??= this.#writeAll().finally(() => {
       this.#writing = undefined
+      this.#start()
     })
   }
 
   /** Never rejects. What comes meanwhile is written together, once each key. */
   async #writeAll(): Promise<void> {
     try {
-      while (!this.#isLost && (this.#dropTo !== undefined || this.#mustWrite)) {
+      while (this.#isDue) {
         if (this.#dropTo !== undefined) await this.#drop(this.#dropTo)
         else await this.#writeWaiting()
       }
@@ -274,6 +302,7 @@ export class DiskStore implements CommittedStore {
 
   async #writeWaiting(): Promise<void> {
     this.#mustWrite = false
+    if (this.#waiting.size >= MANY_KEYS) this.#beginRest()
     this.#leaving = this.#waiting
     this.#waiting = new Map()
     this.#waitingBytes = 0
