@@ -1,14 +1,14 @@
 /** One call of a function for one record: what it reads, and what is left of it if it returns. */
-import type { Codec } from './codec.ts'
+import { type Codec, decodeAt } from './codec.ts'
 import { decoded as decodedState } from './flow/cells.ts'
 import { type Entry, type Output, textOf } from './partition.ts'
 import { Unreadable } from './record-error.ts'
 import type { WorkingStore } from './state/working-store.ts'
-import { changelogOf, type RecordContext, type State, type Step } from './step.ts'
+import type { RecordContext, State, Step } from './step.ts'
 import type { Topic } from './topic.ts'
 
 export class Attempt {
-  readonly #app: string
+  readonly #changelog: string
   readonly #step: Step
   readonly #entry: Entry
   readonly #outputs: Output[] = []
@@ -16,8 +16,8 @@ export class Attempt {
   #change: Uint8Array | null | undefined
   #isOver = false
 
-  constructor(app: string, step: Step, entry: Entry) {
-    this.#app = app
+  constructor(changelog: string, step: Step, entry: Entry) {
+    this.#changelog = changelog
     this.#step = step
     this.#entry = entry
   }
@@ -48,16 +48,15 @@ export class Attempt {
 
   /** The function has returned: its results count. */
   keep(): void {
-    const { outputs, changes, home, record } = this.#entry
+    const { outputs, changes, home, record, key } = this.#entry
     outputs.push(...this.#outputs)
     if (this.#change === undefined) return
-    const key = textOf(record.key!)
     const { timestampMs } = record
     const kept = this.#change === null ? null : { value: textOf(this.#change), timestampMs }
     this.#store().set(key, kept)
     changes.push({ step: this.#step.name, key, kept })
     outputs.push({
-      topic: changelogOf(this.#app, this.#step.name),
+      topic: this.#changelog,
       record: {
         key: record.key,
         value: this.#change,
@@ -83,7 +82,7 @@ export class Attempt {
         const codec = codecOrError()
         if (this.#change === null) return undefined
         if (this.#change !== undefined) return codec.decode(Buffer.from(this.#change))
-        const kept = this.#store().get(textOf(this.#entry.record.key!))
+        const kept = this.#store().get(this.#entry.key)
         return kept === undefined ? undefined : decodedState({ name, value: codec }, kept.value)
       },
       set: (value) => {
@@ -121,7 +120,7 @@ export class Attempt {
 function decoded(bytes: Buffer | null, codec: Codec<unknown>, what: string): unknown {
   if (bytes === null) throw unreadable(what)
   try {
-    return codec.decode(bytes)
+    return decodeAt(codec, bytes, 0, bytes.length)
   } catch (error) {
     throw unreadable(what, codec.name, error)
   }

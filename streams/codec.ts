@@ -1,4 +1,5 @@
 /** How keys and values are written in a topic, and what JSON can't keep. */
+import { bytesOf, textOf } from './partition.ts'
 
 export interface Codec<T> {
   /** For messages: 'json'. */
@@ -51,6 +52,29 @@ export function decodeAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: 
   return codec.decode(bytes.subarray(start, end))
 }
 
+/** A value as stores keep it, a character a byte. ASCII is that already, and needs no buffer. */
+export function encodeText<T>(codec: Codec<T>, value: T): string {
+  if (codec.encode !== encodeJson) return textOf(codec.encode(value))
+  const text = jsonOf(value)
+  return NOT_ASCII.test(text) ? textOf(Buffer.from(text)) : text
+}
+
+/** The way back. Throws as `decode` does. */
+export function decodeText<T>(codec: Codec<T>, text: string): T {
+  if (codec.decode === decodeJson && !NOT_ASCII.test(text)) return JSON.parse(text) as T
+  return codec.decode(bytesOf(text))
+}
+
+function jsonOf(value: unknown): string {
+  // Counts and sums: the same text, in a fraction of the time.
+  if (Number.isFinite(value)) return String(value)
+  const text: string | undefined = JSON.stringify(value)
+  if (text === undefined) throw new TypeError(`JSON has no word for ${String(value)}`)
+  return text
+}
+
+const NOT_ASCII = /[\u0080-\uffff]/
+const encodeJson = (value: unknown): Buffer => Buffer.from(jsonOf(value))
 const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
 const decodeJson = (bytes: Buffer): unknown => JSON.parse(bytes.toString())
 
@@ -67,11 +91,7 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 export function json<T>(..._: OnlyJson<T>): Codec<T> {
   return {
     name: 'json',
-    encode: (value) => {
-      const text: string | undefined = JSON.stringify(value)
-      if (text === undefined) throw new TypeError(`JSON has no word for ${String(value)}`)
-      return Buffer.from(text)
-    },
+    encode: encodeJson,
     decode: decodeJson as (bytes: Buffer) => T,
   }
 }

@@ -8,9 +8,10 @@ import type { Clock, Timer } from '../base/clock.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
 import { Attempt } from './attempt.ts'
 import { Lanes } from './lanes.ts'
-import { type Entry, type Output, Partition, type StateChange, textOf } from './partition.ts'
+import { type Entry, type Output, Partition, type StateChange } from './partition.ts'
+import { PlaceMap } from './place-map.ts'
 import { deadLetter, RecordError, Unreadable, UnreadableState, whatToDo } from './record-error.ts'
-import type { CommittedStore } from './state/committed-store.ts'
+import type { CommittedStore, Kept } from './state/committed-store.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
 import type { Activity } from './watchdog/activity.ts'
 
@@ -75,9 +76,12 @@ const BUSY_MS_MAX = 50
 export class Engine {
   readonly #app: Definition
   readonly #parts: EngineParts
-  readonly #partitions = new Map<string, Partition>()
+  readonly #partitions = new Set<Partition>()
+  readonly #places = new PlaceMap<Partition>()
   readonly #lanes: readonly Lanes<Job>[]
   readonly #stepsOf = new Map<string, number[]>()
+  /** By the name of a step. */
+  readonly #changelogs: ReadonlyMap<string, string>
   readonly #jobs = new Set<Job>()
   readonly #pauses = new Map<Timer, () => void>()
   readonly #readers: readonly number[]
@@ -94,6 +98,7 @@ export class Engine {
     this.#lanes = app.steps.map(({ concurrency }) => {
       return new Lanes<Job>(concurrency, (job) => this.#work(job))
     })
+    this.#changelogs = new Map(app.steps.map(({ name }) => [name, changelogOf(app.name, name)]))
     this.#readers = app.steps.map(({ name, from }) => {
       return parts.activity.numberOf({ name, topic: from.name })
     })
@@ -106,6 +111,10 @@ export class Engine {
     return [...this.#partitions.values()]
   }
 
+  get hasCalls(): boolean {
+    return this.#lanes.some(({ isRunning }) => isRunning)
+  }
+
   /** Functions that take longer than they should. */
   get slow(): SlowFunction[] {
     const nowMs = this.#parts.clock.monotonicMs()
@@ -116,7 +125,7 @@ export class Engine {
   }
 
   partition({ topic, partition }: Place): Partition | undefined {
-    return this.#partitions.get(`${topic}/${partition}`)
+    return this.#places.get(topic, partition)
   }
 
   /** `stores`: by the name of a step. They are closed with the partition. */
@@ -125,7 +134,10 @@ export class Engine {
     stores: ReadonlyMap<string, CommittedStore>,
   ): void {
     const partition = new Partition({ ...place, serial: this.#opened++ }, stores)
-    this.#partitions.set(`${place.topic}/${place.partition}`, partition)
+    const before = this.partition(place)
+    if (before !== undefined) this.#partitions.delete(before)
+    this.#partitions.add(partition)
+    this.#places.set(place.topic, place.partition, partition)
   }
 
   /** Forgets a partition with all that is under way for it. */
@@ -144,7 +156,8 @@ export class Engine {
 
   #forget(partition: Partition): void {
     partition.isDropped = true
-    this.#partitions.delete(`${partition.topic}/${partition.index}`)
+    this.#partitions.delete(partition)
+    this.#places.set(partition.topic, partition.index, undefined)
   }
 
   add(record: ConsumedRecord): void {
@@ -153,7 +166,7 @@ export class Engine {
     // A record without a value deletes its key; functions are for values.
     const steps = record.value === null ? [] : this.#stepsOf.get(record.topic)!
     const entry = home.add(record, steps.length)
-    const key = record.key === null ? `at ${record.offset}` : `is ${textOf(record.key)}`
+    const key = record.key === null ? `at ${record.offset}` : `is ${entry.key}`
     for (const at of steps) {
       const step = this.#app.steps[at]!
       const job = { step, reader: this.#readers[at]!, entry, sinceMs: undefined, isNamed: false }
@@ -192,10 +205,11 @@ export class Engine {
     endOf: (place: Place) => number | undefined,
   ): void {
     for (const [step, store] of stores) {
-      const own = changes.filter((change) => change.step === step)
-      const end = endOf({ topic: changelogOf(this.#app.name, step), partition })
-      if (own.length === 0 || end === undefined) continue
-      store.onCommitted(new Map(own.map(({ key, kept }) => [key, kept])), end)
+      const own = new Map<string, Kept | null>()
+      for (const change of changes) if (change.step === step) own.set(change.key, change.kept)
+      const end = endOf({ topic: this.#changelogs.get(step)!, partition })
+      if (own.size === 0 || end === undefined) continue
+      store.onCommitted(own, end)
     }
   }
 
@@ -251,19 +265,18 @@ export class Engine {
 
   /** Without a promise where the function needs none: that is most of the cost of a small one. */
   #work(job: Job): void | Promise<void> {
-    this.#jobs.add(job)
     try {
       const done = this.#attempt(job)
       if (done !== undefined) return this.#rest(job, done)
     } catch (error) {
       return this.#rest(job, Promise.reject(error))
     }
-    this.#end(job)
   }
 
   /** The first try, once it has ended, and those that follow. */
   async #rest(job: Job, first: Promise<void>): Promise<void> {
     const { entry, step } = job
+    this.#jobs.add(job)
     let attempt: void | Promise<void> = first
     for (let tries = 1; ; tries++) {
       try {
@@ -300,7 +313,7 @@ export class Engine {
     const { step, entry } = job
     if (entry.home.isDropped || entry.home.isFinishing) return
     const { clock, activity } = this.#parts
-    const attempt = new Attempt(this.#app.name, step, entry)
+    const attempt = new Attempt(this.#changelogs.get(step.name)!, step, entry)
     const startedMs = clock.monotonicMs()
     job.sinceMs = startedMs
     activity.enter(job.reader, entry.record.partition, entry.record.offset)

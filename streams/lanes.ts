@@ -17,11 +17,19 @@ export class Lanes<T> {
     this.#work = work
   }
 
+  get isRunning(): boolean {
+    return this.#running > 0
+  }
+
   add(key: string, job: T): void {
-    if (this.#waiting.has(key)) {
+    if (this.#waiting.size > 0 && this.#waiting.has(key)) {
       const waiting = this.#waiting.get(key)
       if (waiting === undefined) this.#waiting.set(key, [job])
       else waiting.push(job)
+      return
+    }
+    if (!this.#isPaused && this.#running === 0 && this.#ready.length === 0) {
+      this.#startAlone(key, job)
       return
     }
     this.#waiting.set(key, undefined)
@@ -37,6 +45,15 @@ export class Lanes<T> {
   resume(): void {
     this.#isPaused = false
     this.#start()
+  }
+
+  /** A job that is done at once is never entered anywhere. */
+  #startAlone(key: string, job: T): void {
+    const done = this.#work(job)
+    if (done === undefined) return
+    this.#running++
+    this.#waiting.set(key, undefined)
+    void this.#wait(key, done)
   }
 
   #start(): void {

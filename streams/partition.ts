@@ -29,6 +29,8 @@ export interface Taken {
 /** A record, and what came of it so far. */
 export interface Entry {
   readonly record: ConsumedRecord
+  /** As `textOf` gives it; empty when it has none. */
+  readonly key: string
   readonly home: Partition
   /** Functions that have yet to finish with it. */
   left: number
@@ -49,12 +51,19 @@ export interface StateChange {
  * one, which would stay with it.
  */
 export function textOf(bytes: Uint8Array): string {
+  if (Buffer.isBuffer(bytes)) return bytes.toString('latin1')
   const { buffer, byteOffset, length } = bytes
   return Buffer.from(buffer, byteOffset, length).toString('latin1')
 }
 
+/** Up to here a loop costs less than the call into Node. */
+const SHORT_TEXT = 32
+
 export function bytesOf(text: string): Buffer {
-  return Buffer.from(text, 'latin1')
+  if (text.length > SHORT_TEXT) return Buffer.from(text, 'latin1')
+  const bytes = Buffer.allocUnsafe(text.length)
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
+  return bytes
 }
 
 export class Partition {
@@ -109,7 +118,8 @@ export class Partition {
   add(record: ConsumedRecord, functions: number): Entry {
     assert(record.offset >= this.#readTo, 'records come in order')
     this.#readTo = record.offset + 1
-    const entry = { record, home: this, left: functions, outputs: [], changes: [] }
+    const key = record.key === null ? '' : textOf(record.key)
+    const entry = { record, key, home: this, left: functions, outputs: [], changes: [] }
     this.#entries.push(entry)
     return entry
   }
@@ -122,17 +132,19 @@ export class Partition {
 
   /** What may be committed by now. Undefined when that is no more than before. */
   take(): Taken | undefined {
+    if (this.#readTo === this.#committedTo) return undefined
     const open = this.#entries.findIndex(({ left }) => left > 0)
     const finished = open === -1 ? this.#entries.length : open
     const done = this.#entries.splice(0, Math.min(finished, TAKEN_MAX))
     const offset = this.#entries[0]?.record.offset ?? this.#readTo
     if (offset === this.#committedTo) return undefined
     this.#committedTo = offset
-    return {
-      isCut: finished > done.length,
-      outputs: done.flatMap(({ outputs }) => outputs),
-      changes: done.flatMap(({ changes }) => changes),
-      offset,
+    const outputs: Output[] = []
+    const changes: StateChange[] = []
+    for (const entry of done) {
+      for (const output of entry.outputs) outputs.push(output)
+      for (const change of entry.changes) changes.push(change)
     }
+    return { isCut: finished > done.length, outputs, changes, offset }
   }
 }

@@ -74,6 +74,11 @@ export class Work {
     return this.#engine.slow
   }
 
+  /** A function runs, or waits for its next try. */
+  get hasCalls(): boolean {
+    return this.#engine.hasCalls
+  }
+
   get partitions(): readonly OpenPartition[] {
     return [...this.#engine.partitions, ...this.#tasks.partitions]
   }
@@ -113,14 +118,14 @@ export class Work {
   take(): Batch | undefined {
     const each = this.#engine.take()
     const flow = this.#tasks.take()
-    if (each === undefined) return flow && { ...flow, isCut: false }
+    if (each === undefined || flow === undefined) return each ?? flow
     return {
-      outputs: [...each.outputs, ...(flow?.outputs ?? [])],
-      positions: [...each.positions, ...(flow?.positions ?? [])],
+      outputs: [...each.outputs, ...flow.outputs],
+      positions: [...each.positions, ...flow.positions],
       isCut: each.isCut,
       committed: (endOf) => {
         each.committed(endOf)
-        flow?.committed(endOf)
+        flow.committed(endOf)
       },
     }
   }

@@ -4,8 +4,7 @@
  *
  * Invariant: an entry leaves memory only when the committed store has the same.
  */
-import type { Codec } from '../codec.ts'
-import { string } from '../codec.ts'
+import { type Codec, decodeText, encodeText, string } from '../codec.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import { UnreadableState } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
@@ -33,8 +32,12 @@ export class Cell implements Undoable {
   timestampMs: number
   /** It differs from what was committed, or is being committed. */
   isChanged = false
+  /** Known from its first commit on. */
+  storeKey: string | undefined
   #serial = -1
-  #before: readonly [value: unknown, timestampMs: number, isChanged: boolean] | undefined
+  #valueBefore: unknown
+  #timestampBeforeMs = 0
+  #wasChanged = false
 
   constructor(group: Group, key: unknown, value: unknown, timestampMs: number) {
     this.group = group
@@ -47,12 +50,16 @@ export class Cell implements Undoable {
   keep(log: UndoLog): void {
     if (this.#serial === log.serial) return
     this.#serial = log.serial
-    this.#before = [this.value, this.timestampMs, this.isChanged]
+    this.#valueBefore = this.value
+    this.#timestampBeforeMs = this.timestampMs
+    this.#wasChanged = this.isChanged
     log.add(this)
   }
 
   undo(): void {
-    ;[this.value, this.timestampMs, this.isChanged] = this.#before!
+    this.value = this.#valueBefore
+    this.timestampMs = this.#timestampBeforeMs
+    this.isChanged = this.#wasChanged
   }
 }
 
@@ -143,10 +150,10 @@ export class Cells {
     for (const cell of this.#changed) {
       if (!cell.isChanged) continue
       cell.isChanged = false
-      const { value, timestampMs } = cell
-      const storeKey = cell.group.prefix + textOf(this.#store.key.encode(cell.key))
+      cell.storeKey ??= cell.group.prefix + textOf(this.#store.key.encode(cell.key))
+      const { value, timestampMs, storeKey } = cell
       const kept =
-        value === undefined ? null : { value: textOf(this.#store.value.encode(value)), timestampMs }
+        value === undefined ? null : { value: encodeText(this.#store.value, value), timestampMs }
       taken.push({ key: keyOf(cell), value, timestampMs, storeKey, kept })
     }
     this.#changed = []
@@ -196,7 +203,7 @@ export class Cells {
 
 export function decoded(store: { name: string; value: Codec<unknown> }, text: string): unknown {
   try {
-    return store.value.decode(bytesOf(text))
+    return decodeText(store.value, text)
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     throw new UnreadableState(

@@ -54,6 +54,7 @@ export class Task implements TaskContext {
   readonly #storing: readonly Node[]
   readonly #keepers = new Map<Node, Keeper>()
   readonly #entrances = new Map<Node, Forward>()
+  readonly #formHeaders: ReadonlyMap<Store, ConsumedRecord['headers']>
   #outputs: Output[] = []
   /** Monotonic: since when there is no record to process. */
   #restingSinceMs: number | undefined
@@ -73,6 +74,7 @@ export class Task implements TaskContext {
     this.#restingSinceMs = parts.monotonicMs()
     this.#loaded = loaded
     this.#storing = part.stores
+    this.#formHeaders = new Map(part.stores.map(({ store }) => [store!, formHeaders(store!)]))
     this.#open(part)
   }
 
@@ -182,7 +184,7 @@ export class Task implements TaskContext {
   }
 
   #log(store: Store, changes: readonly Change[]): void {
-    let headers = formHeaders(store)
+    let headers = this.#formHeaders.get(store)!
     for (const { storeKey, kept, timestampMs } of changes) {
       this.send(store.changelog, {
         key: bytesOf(changelogKey(store.kind, storeKey)),

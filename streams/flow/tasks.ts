@@ -5,10 +5,11 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import type { FetchedBatches } from '../../kafka/client/fetched-batches.ts'
-import type { Place } from '../engine.ts'
+import type { Batch, Place } from '../engine.ts'
 import type { Output } from '../partition.ts'
+import { PlaceMap } from '../place-map.ts'
 import { deadLetter, RecordError, whatToDo } from '../record-error.ts'
-import type { CommittedStore } from '../state/committed-store.ts'
+import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
 import type { DropReason, LoadedStore } from './context.ts'
@@ -33,14 +34,6 @@ export interface TasksParts {
   readonly onChange: (store: Store, changes: readonly Change[]) => void
 }
 
-/** What may be committed: together, or the offsets last. */
-export interface TaskBatch {
-  readonly outputs: readonly Output[]
-  readonly positions: readonly (Place & { readonly offset: number })[]
-  /** Tells that it is committed. `endOf`: after the last record that it wrote to a partition. */
-  readonly committed: (endOf: (place: Place) => number | undefined) => void
-}
-
 /** Whether partitions are idle. */
 const LOOK_EVERY_MS = 1000
 /** In one turn of the event loop. */
@@ -57,12 +50,14 @@ interface Slot {
   state: 'running' | 'stopped' | 'broken'
 }
 
+const hasMoved = ({ nextOffset, committedTo }: Input): boolean => nextOffset !== committedTo
+
 export class Tasks {
   readonly #app: string
   readonly #graph: readonly Part[]
   readonly #parts: TasksParts
   readonly #slots = new Map<string, Slot>()
-  readonly #inputs = new Map<string, Input>()
+  readonly #inputs = new PlaceMap<Input>()
   #watch: Timer | undefined
   /** Records that were processed. */
   #stepCount = 0
@@ -80,18 +75,18 @@ export class Tasks {
   }
 
   get partitions(): readonly Input[] {
-    return [...this.#inputs.values()]
+    return [...this.#slots.values()].flatMap(({ inputs }) => inputs)
   }
 
   partition({ topic, partition }: Place): Input | undefined {
-    return this.#inputs.get(`${topic}/${partition}`)
+    return this.#inputs.get(topic, partition)
   }
 
   open(place: Place & { readonly offset: number }, loaded: ReadonlyMap<string, LoadedStore>): void {
     const { slot, node } = this.#slotOf(place)
     const reader = this.#parts.activity.numberOf({ name: this.#app, topic: place.topic })
     const input = new Input(node, place, reader)
-    this.#inputs.set(`${place.topic}/${place.partition}`, input)
+    this.#inputs.set(place.topic, place.partition, input)
     slot.inputs.push(input)
     for (const [name, store] of loaded) slot.loaded.set(name, store)
     if (slot.inputs.length < slot.part.sources.length) return
@@ -112,7 +107,7 @@ export class Tasks {
   /** Forgets the whole task: its partitions are processed together. */
   drop(place: Place): void {
     const { slot, key } = this.#slotOf(place)
-    for (const input of slot.inputs) this.#inputs.delete(`${input.topic}/${input.index}`)
+    for (const input of slot.inputs) this.#inputs.set(input.topic, input.index, undefined)
     this.#slots.delete(key)
     for (const { committed } of slot.loaded.values()) void committed.close()
   }
@@ -139,15 +134,15 @@ export class Tasks {
   }
 
   /** Of all partitions. Undefined when there is nothing new. */
-  take(): TaskBatch | undefined {
+  take(): Batch | undefined {
     const outputs: Output[] = []
     const positions: (Place & { offset: number })[] = []
     const taken: { readonly slot: Slot; readonly stores: readonly Taken[] }[] = []
     for (const slot of this.#slots.values()) {
       const { task, inputs, state } = slot
-      const moved = inputs.filter(({ nextOffset, committedTo }) => nextOffset !== committedTo)
       if (task === undefined || state === 'broken') continue
-      if (moved.length === 0 && !task.hasOutputs) continue
+      if (!inputs.some(hasMoved) && !task.hasOutputs) continue
+      const moved = inputs.filter(hasMoved)
       try {
         const made = task.take()
         for (const output of made.outputs) outputs.push(output)
@@ -162,7 +157,12 @@ export class Tasks {
       }
     }
     if (positions.length === 0) return undefined
-    return { outputs, positions, committed: (endOf) => this.#onCommitted(taken, endOf) }
+    return {
+      outputs,
+      positions,
+      isCut: false,
+      committed: (endOf) => this.#onCommitted(taken, endOf),
+    }
   }
 
   pause(): void {
@@ -312,7 +312,8 @@ export class Tasks {
       for (const { store, changes, copiedTo } of stores) {
         const end = copiedTo ?? endOf({ topic: store.changelog, partition })
         if (end === undefined) continue
-        const rows = new Map(changes.map(({ storeKey, kept }) => [storeKey, kept]))
+        const rows = new Map<string, Kept | null>()
+        for (const { storeKey, kept } of changes) rows.set(storeKey, kept)
         slot.loaded.get(store.name)!.committed.write(rows, end)
         if (changes.length > 0) this.#parts.onChange(store, changes)
       }

@@ -7,21 +7,22 @@ export interface Undoable {
 export class UndoLog {
   /** Of the record at hand: what was kept under it need not be kept again. */
   serial = 0
-  #changed: Undoable[] = []
+  readonly #changed: Undoable[] = []
+  /** So many of them count: the array is used again for each record. */
+  #count = 0
 
   begin(): void {
     this.serial++
-    if (this.#changed.length > 0) this.#changed = []
+    this.#count = 0
   }
 
   /** Each thing once a record, before its first change. */
   add(changed: Undoable): void {
-    this.#changed.push(changed)
+    this.#changed[this.#count++] = changed
   }
 
   undo(): void {
-    for (const changed of this.#changed.reverse()) changed.undo()
-    this.#changed = []
+    while (this.#count > 0) this.#changed[--this.#count]!.undo()
   }
 }
 

@@ -21,6 +21,7 @@ import type { Part } from '../flow/graph.ts'
 import { loadStore } from '../flow/load.ts'
 import type { StoresOf } from '../flow/queries.ts'
 import { bytesOf, textOf } from '../partition.ts'
+import { PlaceMap } from '../place-map.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { changelogOf, type Step } from '../step.ts'
 import type { Topic } from '../topic.ts'
@@ -47,6 +48,8 @@ export interface WrittenRecord<K, V> extends KeyValue<K, V> {
 }
 
 const PARTITIONS = 3
+/** An async function that waits for nothing needs no turn of the event loop, which costs more. */
+const MICROTASKS_MAX = 8
 const NO_HEADERS: ConsumedRecord['headers'] = []
 
 export function driver<R>(app: App<R>, options: DriverOptions = {}): Driver<R> {
@@ -62,10 +65,10 @@ export class Driver<R = unknown> {
   readonly #clock: VirtualClock
   /** By name, in the order in which they were written. */
   readonly #topics = new Map<string, ConsumedRecord[]>()
-  /** By `topic/partition`: the offset of the next record. */
-  readonly #ends = new Map<string, number>()
+  /** The offset of the next record. */
+  readonly #ends = new PlaceMap<number>()
   readonly #read = new Map<string, number>()
-  readonly #committed = new Map<string, number>()
+  readonly #committed = new PlaceMap<number>()
   #work: Work
   /** Resolves when all partitions are open. */
   #ready: Promise<void>
@@ -213,7 +216,7 @@ export class Driver<R = unknown> {
 
   #openAll(topic: string, storesOf: (partition: number) => Stores): void {
     for (let partition = 0; partition < this.#partitions; partition++) {
-      const offset = this.#committed.get(`${topic}/${partition}`) ?? 0
+      const offset = this.#committed.get(topic, partition) ?? 0
       this.#work.open({ topic, partition, offset }, storesOf(partition))
     }
     for (const record of this.#topics.get(topic) ?? []) {
@@ -236,7 +239,7 @@ export class Driver<R = unknown> {
     const { changelog, isCopy } = store
     const { storeKey } = sourceOf(store)
     const rows = new MemoryStore()
-    const to = isCopy ? (this.#committed.get(`${changelog}/${partition}`) ?? 0) : undefined
+    const to = isCopy ? (this.#committed.get(changelog, partition) ?? 0) : undefined
     for (const { key, value, timestampMs, headers, offset } of this.#written(
       changelog,
       partition,
@@ -257,19 +260,20 @@ export class Driver<R = unknown> {
     return (this.#topics.get(topic) ?? []).filter((record) => record.partition === partition)
   }
 
-  #append(topic: string, { key, value, headers, ...rest }: ProducerRecord): void {
+  #append(topic: string, given: ProducerRecord): void {
+    const { key, value, headers } = given
     const records = this.#topics.get(topic) ?? []
-    this.#topics.set(topic, records)
+    if (records.length === 0) this.#topics.set(topic, records)
     const chosen =
-      rest.partition ?? (key == null ? records.length : partitionForKey(key, this.#partitions))
+      given.partition ?? (key == null ? records.length : partitionForKey(key, this.#partitions))
     const partition = chosen % this.#partitions
-    const offset = this.#ends.get(`${topic}/${partition}`) ?? 0
-    this.#ends.set(`${topic}/${partition}`, offset + 1)
+    const offset = this.#ends.get(topic, partition) ?? 0
+    this.#ends.set(topic, partition, offset + 1)
     const record = {
       topic,
       partition,
       offset,
-      timestampMs: rest.timestampMs ?? this.#clock.nowMs(),
+      timestampMs: given.timestampMs ?? this.#clock.nowMs(),
       key: bufferOf(key ?? null),
       value: bufferOf(value),
       headers: headers?.map((one) => ({ key: one.key, value: bufferOf(one.value) })) ?? NO_HEADERS,
@@ -288,14 +292,15 @@ export class Driver<R = unknown> {
     for (;;) {
       const work = this.#work
       work.finishOperators()
-      if (this.#app.steps.length > 0) await work.idle()
+      for (let i = 0; i < MICROTASKS_MAX && work.hasCalls; i++) await undefined
+      if (work.hasCalls) await work.idle()
       const batch = work === this.#work ? work.take() : undefined
       if (batch === undefined) break
       for (const { topic, partition, offset } of batch.positions) {
-        this.#committed.set(`${topic}/${partition}`, offset)
+        this.#committed.set(topic, partition, offset)
       }
       for (const { topic, record } of batch.outputs) this.#append(topic, record)
-      batch.committed(({ topic, partition }) => this.#ends.get(`${topic}/${partition}`))
+      batch.committed(({ topic, partition }) => this.#ends.get(topic, partition))
     }
     if (this.#failure !== undefined) throw this.#failure
   }

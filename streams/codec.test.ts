@@ -1,0 +1,14 @@
+import assert from 'node:assert/strict'
+import { decodeText, encodeText, json } from './codec.ts'
+
+describe('streams/codec', () => {
+  it('keeps in stores the bytes of JSON, with or without a buffer in between', () => {
+    const codec = json<unknown>()
+    const values = [-0, 1e21, 0.1, Number.NaN, '7', 'é', '😀', '\ud800', { a: 'ü'.repeat(40) }]
+    for (const value of values) {
+      const text = encodeText(codec, value)
+      assert.equal(text, Buffer.from(JSON.stringify(value)).toString('latin1'))
+      assert.deepEqual(decodeText(codec, text), JSON.parse(JSON.stringify(value)))
+    }
+  })
+})

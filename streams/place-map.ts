@@ -1,0 +1,18 @@
+/** Something for each partition, found without putting a key together for each record. */
+export class PlaceMap<T> {
+  readonly #topics = new Map<string, (T | undefined)[]>()
+
+  get(topic: string, partition: number): T | undefined {
+    return this.#topics.get(topic)?.[partition]
+  }
+
+  /** Undefined deletes. */
+  set(topic: string, partition: number, value: T | undefined): void {
+    let row = this.#topics.get(topic)
+    if (row === undefined) {
+      row = []
+      this.#topics.set(topic, row)
+    }
+    row[partition] = value
+  }
+}
