@@ -32,6 +32,7 @@ import { scrapeRow } from './scrape.ts'
 import { startSecured } from './secured.ts'
 import { simulationRow } from './simulation.ts'
 import { type StreamsWork, streamsRow } from './streams.ts'
+import { streamsDriverRow } from './streams-driver.ts'
 import { streamsStateRow } from './streams-state.ts'
 import { timelineRow } from './timeline.ts'
 import { delayedEndRow, transactionCostRow, transactionsRow } from './transactions.ts'
@@ -456,6 +457,7 @@ export const ROWS: readonly Row[] = [
   streams('streams-json-once', { work: 'json', guarantee: 'exactly-once' }),
   streams('streams-count', { work: 'count', guarantee: 'at-least-once' }),
   streams('streams-count-once', { work: 'count', guarantee: 'exactly-once' }),
+  { name: 'streams-driver', isStory: true, runs: 3, inShort: false, run: streamsDriverRow },
   transactionCost('transaction-cost-1kb', { batches: 10, valueBytes: 1000 }),
   transactionCost('transaction-cost-100b', { batches: 1, valueBytes: 100 }),
   { name: 'delayed-end', isStory: true, runs: 1, inShort: false, run: delayedEndRow },
