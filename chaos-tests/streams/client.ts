@@ -73,11 +73,11 @@ export class Client {
     return found
   }
 
-  async make(topic: string): Promise<void> {
+  async make(topic: string, numPartitions = 1): Promise<void> {
     const controller = await this.cluster.controller()
     const made = {
       name: topic,
-      numPartitions: 1,
+      numPartitions,
       replicationFactor: 1,
       assignments: [],
       configs: [],

@@ -2,46 +2,18 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { startCluster } from '../../node/testing/cluster.ts'
 import { Client } from './client.ts'
-
-const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
-/** Below the package, so that its own name leads to it. */
-const PLACE = join(REPOSITORY, 'dist/examples')
-/** In the order of the page. */
-const PROGRAMS = ['shop', 'spend', 'test']
-const OPTIONS = [
-  '--ignoreConfig',
-  '--strict',
-  '--target',
-  'es2023',
-  '--module',
-  'nodenext',
-  '--types',
-  'node',
-]
+import { compileExamples } from './examples.ts'
 
 describe('docs/streams.md', () => {
   let folder = ''
 
   before(() => {
-    mkdirSync(PLACE, { recursive: true })
-    folder = mkdtempSync(join(PLACE, 'streams-'))
-    const page = readFileSync(join(REPOSITORY, 'docs/streams.md'), 'utf8')
-    const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map((match) => match[1]!)
-    assert.equal(examples.length, PROGRAMS.length)
-    const files = PROGRAMS.map((name) => join(folder, `${name}.mts`))
-    examples.forEach((text, i) => {
-      writeFileSync(files[i]!, text.replace("'localhost:9092'", 'process.argv[2]!'))
-    })
-    const tsc = join(REPOSITORY, 'node_modules/typescript/bin/tsc')
-    const words = [tsc, ...OPTIONS, ...files]
-    const { status, stdout } = spawnSync(process.execPath, words, { encoding: 'utf8' })
-    assert.equal(status, 0, stdout)
+    folder = compileExamples()
   })
   after(() => rmSync(folder, { recursive: true, force: true }))
 

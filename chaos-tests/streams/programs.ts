@@ -1,5 +1,6 @@
 /** Processes of an application, for tests that start, end and kill them. */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
 export class Programs {
@@ -7,6 +8,8 @@ export class Programs {
   readonly #words: readonly string[]
   readonly #children = new Map<ChildProcess, Promise<unknown>>()
   readonly lines: string[] = []
+  /** To the standard output. */
+  readonly printed: string[] = []
 
   /** `program`: a file beside this one; `words`: what it is told. */
   constructor(program: string, ...words: string[]) {
@@ -16,8 +19,9 @@ export class Programs {
 
   start(): ChildProcess {
     const child = spawn(process.execPath, [this.#program, ...this.#words], {
-      stdio: ['ignore', 'inherit', 'pipe'],
+      stdio: ['ignore', 'pipe', 'pipe'],
     })
+    createInterface(child.stdout!).on('line', (line) => this.printed.push(line))
     child.stderr!.on('data', (text) => this.lines.push(String(text)))
     this.#children.set(child, new Promise((resolve) => child.once('close', resolve)))
     return child

@@ -1,0 +1,40 @@
+/** The examples of docs/streams.md, compiled. They take the brokers as their first argument. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+/** Below the package, so that its own name leads to it. */
+const PLACE = join(REPOSITORY, 'dist/examples')
+/** In the order of the page. */
+const PROGRAMS = ['shop', 'spend', 'test']
+const OPTIONS = [
+  '--ignoreConfig',
+  '--strict',
+  '--target',
+  'es2023',
+  '--module',
+  'nodenext',
+  '--types',
+  'node',
+]
+
+/** Gives a new folder with `shop.mjs`, `spend.mjs` and `test.mjs`. */
+export function compileExamples(): string {
+  mkdirSync(PLACE, { recursive: true })
+  const folder = mkdtempSync(join(PLACE, 'streams-'))
+  const page = readFileSync(join(REPOSITORY, 'docs/streams.md'), 'utf8')
+  const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map((match) => match[1]!)
+  assert.equal(examples.length, PROGRAMS.length)
+  const files = PROGRAMS.map((name) => join(folder, `${name}.mts`))
+  examples.forEach((text, i) => {
+    writeFileSync(files[i]!, text.replace("'localhost:9092'", 'process.argv[2]!'))
+  })
+  const tsc = join(REPOSITORY, 'node_modules/typescript/bin/tsc')
+  const words = [tsc, ...OPTIONS, ...files]
+  const { status, stdout } = spawnSync(process.execPath, words, { encoding: 'utf8' })
+  assert.equal(status, 0, stdout)
+  return folder
+}

@@ -1,0 +1,113 @@
+/** Both programs of docs/streams.md on Apache Kafka: `odradek demo`, two processes, and a kill. */
+import assert from 'node:assert/strict'
+import type { ChildProcess } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
+import { prepareKafkaLibs, run, Unavailable } from '../compat/toolchains.ts'
+import { Client, type Pair } from './client.ts'
+import { compileExamples } from './examples.ts'
+import { Programs } from './programs.ts'
+
+const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
+const WITHIN_MS = 90_000
+const LOOK_MS = 100
+const VIP_FROM = 1000
+/** Kafka takes long to make the 50 partitions of each that are its default. */
+const PROPERTIES = {
+  'offsets.topic.num.partitions': '2',
+  'transaction.state.log.num.partitions': '2',
+}
+
+describe('docs/streams.md on Apache Kafka', function () {
+  this.timeout('10m')
+  let kafkaLibs: string
+  let folder: string | undefined
+  let server: ServerProcess
+  let client: Client
+  let programs: Programs
+
+  before(async function () {
+    try {
+      kafkaLibs = await prepareKafkaLibs()
+    } catch (error) {
+      if (!(error instanceof Unavailable)) throw error
+      this.skip()
+    }
+    folder = compileExamples()
+  })
+  after(() => folder && rmSync(folder, { recursive: true }))
+
+  beforeEach(async () => {
+    const options = { kafkaLibs, properties: PROPERTIES, readyTimeoutMs: 2 * WITHIN_MS }
+    server = await startServer({ peer: 'kafka', ...options })
+    client = new Client([server.bootstrap])
+    await client.make('orders', 6)
+  })
+  afterEach(async () => {
+    await programs.endAll()
+    await client.close()
+    await server.remove()
+  })
+
+  async function until(isSo: () => boolean): Promise<void> {
+    for (let waitedMs = 0; !isSo(); waitedMs += LOOK_MS) {
+      assert.ok(waitedMs < WITHIN_MS, programs.lines.join(''))
+      await sleep(LOOK_MS)
+    }
+  }
+
+  /** Gives one of the two, once they share the partitions. */
+  async function startTwice(name: string): Promise<ChildProcess> {
+    programs = new Programs(pathToFileURL(join(folder!, `${name}.mjs`)).href, server.bootstrap)
+    const first = programs.start()
+    programs.start()
+    const isHalf = (line: string) => line.match(/ orders-\d/g)?.length === 3
+    await until(() => programs.lines.filter(isHalf).length >= 2)
+    return first
+  }
+
+  /** Gives user and amount of all orders so far. */
+  async function demo(seconds: number): Promise<(readonly [string, number])[]> {
+    const words = ['demo', '-b', server.bootstrap, '--topic', 'orders', '--seconds', `${seconds}`]
+    const { code, stderr } = await run(process.execPath, [PROGRAM, ...words])
+    assert.equal(code, 0, stderr)
+    const orders = await client.readAll('orders')
+    assert.ok(orders.length > 0)
+    return orders.map(([user, order]) => [user, (order as { amount: number }).amount])
+  }
+
+  it('has a first program that counts each order once', async () => {
+    const victim = await startTwice('shop')
+    const killed = client.read('vips', 100).then(() => programs.end(victim, 'SIGKILL'))
+    const [orders] = await Promise.all([demo(12), killed])
+    const sums = new Map<string, number>()
+    const expected = orders.flatMap(([user, amount]): Pair[] => {
+      const spent = (sums.get(user) ?? 0) + amount
+      sums.set(user, spent)
+      return spent >= VIP_FROM ? [[user, { spent }]] : []
+    })
+    const byUser = ([a]: Pair, [b]: Pair) => a.localeCompare(b)
+    const found = await client.read('vips', expected.length)
+    assert.deepEqual(found.sort(byUser), expected.sort(byUser))
+  })
+
+  it('has a second one whose minutes add up to all orders', async () => {
+    const victim = await startTwice('spend')
+    const printed = () => {
+      const rows = programs.printed.map((line) => line.split(' '))
+      const last = new Map(rows.map(([user, startMs, sum]) => [`${user} ${startMs}`, Number(sum)]))
+      return [...last.values()].reduce((all, sum) => all + sum, 0)
+    }
+    const addUp = async () => {
+      const total = (await demo(5)).reduce((all, [, amount]) => all + amount, 0)
+      await until(() => printed() >= total)
+      assert.equal(printed(), total)
+    }
+    await addUp()
+    // Between orders: what a process has committed and not yet printed, nobody prints.
+    await programs.end(victim, 'SIGKILL')
+    await addUp()
+  })
+})
