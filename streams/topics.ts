@@ -32,7 +32,7 @@ async function prepare(cluster: Cluster, app: Definition, step: Step): Promise<v
   if (state === undefined) return
   const changelog = changelogOf(app.name, name)
   await make(cluster, changelog, partitions.length, { 'cleanup.policy': 'compact' })
-  const count = (await cluster.refresh(changelog)).partitions.length
+  const count = await partitionsOfMade(cluster, changelog)
   if (count === partitions.length) return
   throw new UserError(
     `${from.name} has ${partitions.length} partitions, and the state of ${name} was kept for ` +
@@ -59,7 +59,7 @@ async function prepareFlow(cluster: Cluster, app: Definition): Promise<void> {
   }
   for (const { name, partitions, configs } of ownTopics(app, (topic) => counts.get(topic)!)) {
     await make(cluster, name, partitions, configs)
-    const count = (await cluster.refresh(name)).partitions.length
+    const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     throw new UserError(
       `${name} has ${count} partitions, and what ${app.name} reads has ${partitions} by now: ` +
@@ -86,6 +86,18 @@ async function make(
     if (made?.errorCode === TOPIC_ALREADY_EXISTS) return
     check(made?.errorCode ?? -1, made?.errorMessage ?? name)
   })
+}
+
+/** A busy broker may hear seconds later of a topic that the controller has made. */
+async function partitionsOfMade(cluster: Cluster, name: string): Promise<number> {
+  const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
+  for (;;) {
+    try {
+      return (await cluster.refresh(name)).partitions.length
+    } catch (error) {
+      if (!isUnknownTopic(error) || cluster.clock.monotonicMs() >= deadlineMs) throw error
+    }
+  }
 }
 
 /**
