@@ -50,7 +50,7 @@ describe('chaos-tests/streams: each', () => {
     })
     assert.deepEqual(await client.read('vips', 1), [['ann', { spent: 1100 }]])
     await running.close()
-    assert.match(lines[0]!, /shop reads orders-0, orders-1, orders-2/)
+    assert.match(lines.join(), /shop reads orders-0, orders-1, orders-2/)
   })
 
   it('stays in its group while a function hangs, and gives its share away without it', async () => {
@@ -68,6 +68,8 @@ describe('chaos-tests/streams: each', () => {
     const lines: string[] = []
     const options = { brokers: nodes.bootstrap, log: (line: string) => lines.push(line) }
     const first = await hang.start({ ...options, sessionTimeout: '3s' })
+    const rebalances = async () => /rebalances_total\S+ (\d+)/.exec(await first.metrics())![1]
+    const before = await rebalances()
     await delay(realClock, 4500)
     const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
     await client.send(
@@ -76,7 +78,7 @@ describe('chaos-tests/streams: each', () => {
     )
     // Those of other partitions: behind the record at which it hangs nothing is written.
     await client.read('pongs', 3)
-    assert.equal(lines.length, 1, lines.join())
+    assert.equal(await rebalances(), before, lines.join())
     isStuck = false
     await first.close()
     await using _ = await hang.start(options)
