@@ -118,7 +118,10 @@ async function listenForHttp(settings: Settings, logger: Logger): Promise<AdminS
   if (settings.httpAddress === undefined) return undefined
   const { host, port } = settings.httpAddress
   if (isReachable(host, port, settings.boolean('http.insecure'))) {
-    logger.warn('Anybody who reaches http.address may read these pages.', { host, port })
+    const message = settings.boolean('http.login')
+      ? 'The pages at http.address are not encrypted: passwords can be read on the way.'
+      : 'Anybody who reaches http.address may read these pages.'
+    logger.warn(message, { host, port })
   }
   const admin = new AdminServer(logger, namesIn(settings.text('http.hosts')))
   await admin.listen(host, port)

@@ -286,14 +286,14 @@ async function metrics(
 
 /**
  * Whether these pages can be reached from other machines. Throws UserError when they can and nobody
- * said that they may: there is no login.
+ * said that they may: there is no TLS.
  */
 export function isReachable(host: string, port: number, isAllowed: boolean): boolean {
   if (host === 'localhost' || isLoopback(host)) return false
   if (isAllowed) return true
   throw new UserError(
-    `http.address ${host}:${port} can be reached from other machines, and its pages ask for no ` +
-      `login: write http.address=127.0.0.1:${port}, or http.insecure=true if that is meant`,
+    `http.address ${host}:${port} can be reached from other machines, and its pages are not ` +
+      `encrypted: write http.address=127.0.0.1:${port}, or http.insecure=true if that is meant`,
   )
 }
 

@@ -71,6 +71,18 @@ describe('hardship/starts', () => {
     assert.match(await sentenceOf({ ...good, 'http.address': '0.0.0.0:0' }), /http\.insecure=true/)
   })
 
+  it('settings: pages that ask for a login are not said to be open to anybody', async () => {
+    const [port] = await freePorts(1)
+    const more = { 'http.address': `0.0.0.0:${port}`, 'http.login': 'true' }
+    // No directory can be made there, which ends the start after the warning.
+    writeFileSync(join(root, 'no-directory'), '')
+    const properties = await propertiesOf(join(root, 'no-directory'), more)
+    const allowed = { ...properties, 'http.insecure': 'true' }
+    const { stderr } = await failedStart(allowed, { logLevel: 'warn' })
+    assert.match(stderr, /passwords can be read on the way/)
+    assert.match(await sentenceOf(properties), /are not encrypted.*http\.insecure=true/)
+  })
+
   it('settings: a file that is missing, a directory, or no text at all', async () => {
     const missing = await runMain(['start', join(root, 'no-such.properties')])
     assert.equal(missing.code, 2)
