@@ -131,6 +131,9 @@ describe('cli/dev --secure', () => {
     const without = run(`topic list -b 127.0.0.1:${port} --timeout 2000`)
     assert.match(without.stderr, /where it asks for TLS or a login, pass --command-config FILE/)
     assert.equal(without.status, 3)
+    writeFileSync(wrong, readFileSync(file, 'utf8').replace('=SASL_SSL', '=SSL'))
+    const tlsAlone = run(`${produce.replace(file, wrong)} --timeout 2000`)
+    assert.match(tlsAlone.stderr, /where it asks for .*a login/)
   }
 
   /** Nothing that a node writes, keeps or answers has a secret. */

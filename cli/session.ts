@@ -94,6 +94,11 @@ function withHint(error: unknown, bootstrap: string): unknown {
     const text = `${error.message}; \`odradek cluster health\` says what is missing`
     return new UserError(text, exitCodeOf(error), { cause: error })
   }
+  if (error instanceof ClientError && error.code === 'closed') {
+    // A broker that wants a login tells its versions, and hangs up at the next request.
+    const hint = 'where it asks for a login, --command-config FILE has to have one'
+    return new UserError(`${error.message}; ${hint}`, EXIT.unreachable, { cause: error })
+  }
   if (!(error instanceof ClientError) || error.code !== 'unreachable') return error
   const { cause } = error
   if (cause instanceof ClientError && cause.code === 'closed') {
