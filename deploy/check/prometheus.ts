@@ -24,6 +24,11 @@ export interface Sample {
   readonly value: number
 }
 
+export interface ScrapeLogin {
+  readonly username: string
+  readonly password: string
+}
+
 export class Prometheus {
   readonly #child: ChildProcess
   readonly #directory: string
@@ -36,7 +41,7 @@ export class Prometheus {
   }
 
   /** Throws Skip when it is not installed. */
-  static async start(httpPorts: readonly number[]): Promise<Prometheus> {
+  static async start(httpPorts: readonly number[], login?: ScrapeLogin): Promise<Prometheus> {
     const command = need('prometheus')
     const directory = mkdtempSync(join(tmpdir(), 'odradek-prometheus-'))
     const config = {
@@ -47,6 +52,7 @@ export class Prometheus {
       scrape_configs: [
         {
           job_name: 'odradek',
+          basic_auth: login,
           static_configs: [{ targets: httpPorts.map((port) => `127.0.0.1:${port}`) }],
         },
       ],
