@@ -13,6 +13,7 @@ import { inTemporary } from './files.ts'
 import { type KubernetesObject, typedSource } from './kubernetes-types.ts'
 import { compiles, doesNotCompile, installPackages } from './packages.ts'
 import type { Report } from './report.ts'
+import { checkSecuredChart } from './secured-chart.ts'
 import { find, must, ROOT, run } from './tools.ts'
 
 export const CHART = join(ROOT, 'deploy/helm/odradek')
@@ -21,6 +22,7 @@ const PACKAGES = ['kubernetes-types@1.30.0', 'yaml@2.9.1']
 /** Of Kubernetes: a Helm that was built by `go install` means a very old one. */
 const VERSION = ['--kube-version', '1.30.0']
 const CLUSTER_ID = 'Zm9vYmFyYmF6cXV4cXV1eA'
+const WITH_TLS = `tls.enabled=true,tls.secretName=tls,tls.clusterId=${CLUSTER_ID}`
 /** Values that the schema or the templates have to refuse. */
 const BAD_VALUES = [
   'nodes=0',
@@ -29,6 +31,10 @@ const BAD_VALUES = [
   'nodez=3',
   'tls.enabled=true',
   'external.enabled=true',
+  'login.enable=true',
+  'login.enabled=true,login.secretName=login',
+  `${WITH_TLS},login.enabled=true`,
+  `${WITH_TLS},login.enabled=true,login.secretName=login,config.sasl\\.first\\.users=x`,
 ]
 
 type ParseYaml = (text: string) => KubernetesObject[]
@@ -74,6 +80,11 @@ export async function checkChart(report: Report): Promise<void> {
     }
     const parseYaml: ParseYaml = parse
     for (const [values, text] of rendered) {
+      if (values === 'secure-values.yaml') {
+        const where = { directory: join(directory, values), clusterId: CLUSTER_ID }
+        await checkSecuredChart(report, parseYaml(text), where)
+        continue
+      }
       await report.check(`chart: nodes take their settings (${values})`, () =>
         checkStart(join(directory, values), parseYaml(text)),
       )

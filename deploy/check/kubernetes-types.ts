@@ -3,6 +3,7 @@
 export interface KubernetesObject {
   readonly apiVersion: string
   readonly kind: string
+  readonly metadata: { readonly name: string }
   readonly spec?: Readonly<Record<string, unknown>>
   readonly data?: Readonly<Record<string, string>>
 }

@@ -56,7 +56,8 @@ async function withServer(report: Report, server: ApiServer): Promise<void> {
   if (helm === undefined) report.skip('kubernetes: the chart', 'helm is not installed')
   else {
     for (const values of readdirSync(join(CHART, 'ci')).sort()) {
-      const flags = ['-n', NAMESPACE, '-f', join(CHART, 'ci', values)]
+      // Without a kubelet the Job of a hook would never end.
+      const flags = ['-n', NAMESPACE, '--no-hooks', '-f', join(CHART, 'ci', values)]
       await report.check(`kubernetes: ${values} installed, upgraded, removed`, async () => {
         const more = hasOperator ? flags : [...flags, ...UNWATCHED]
         try {

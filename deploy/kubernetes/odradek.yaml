@@ -1,5 +1,5 @@
 # Made from the chart by deploy/kubernetes/write.ts: change it there.
-# Chart 9947dab742fd760353deceefbc03db5b269df0617ab9a60b5da271d1ad55793e
+# Chart 5ca3d2412b91728d89ddeac967e40e1e66deb1b50904ed4d9d2588934b9ce3c3
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1

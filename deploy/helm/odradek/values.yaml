@@ -51,6 +51,13 @@ tls:
   secretName: ""
   clusterId: ""      # the id that the certificates name: 22 characters of base64url
 
+# Clients come in by SASL_SSL with SCRAM-SHA-512, rights are checked (the super user is admin), and the
+# HTTP pages ask for a login. It needs tls, with certificates that name the hosts. The Secret has
+# admin-password, metrics-password and client.properties of deploy/local/secrets.sh; see deploy/README.md.
+login:
+  enabled: false
+  secretName: ""
+
 serviceAccount:
   create: true
   name: ""

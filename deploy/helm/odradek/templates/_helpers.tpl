@@ -34,3 +34,26 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ add1 $k }}@{{ include "odradek.name" $root }}-{{ $k }}.{{ include "odradek.domain" $root }}:{{ $root.Values.ports.cluster }}
 {{- end -}}
 {{- end -}}
+
+{{/* (.Values.login) stands in brackets everywhere: helm upgrade --reuse-values may bring none. */}}
+
+{{/* What the listeners for clients speak; also the name of the one inside the cluster. */}}
+{{- define "odradek.protocol" -}}
+{{ if (.Values.login).enabled }}SASL_SSL{{ else }}PLAINTEXT{{ end }}
+{{- end -}}
+
+{{/* For the chart's own clients. With TLS it has to be the name that the certificates have. */}}
+{{- define "odradek.bootstrap" -}}
+{{ include "odradek.name" . }}{{ if (.Values.login).enabled }}.{{ .Release.Namespace }}.svc{{ end }}:{{ .Values.ports.kafka }}
+{{- end -}}
+
+{{/* The keys are listed so that Kubernetes names one that is missing. */}}
+{{- define "odradek.loginVolume" -}}
+- name: login
+  secret:
+    secretName: {{ required "login.secretName: the Secret with the passwords" .Values.login.secretName }}
+    items:
+      - { key: admin-password, path: admin-password }
+      - { key: metrics-password, path: metrics-password }
+      - { key: client.properties, path: client.properties }
+{{- end -}}

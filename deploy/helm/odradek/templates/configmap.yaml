@@ -1,3 +1,4 @@
+{{- $protocol := include "odradek.protocol" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -7,7 +8,7 @@ data:
   server.properties: |
     controller.listener.names=CONTROLLER
     controller.quorum.voters={{ include "odradek.voters" . }}
-    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,EXTERNAL:PLAINTEXT,CONTROLLER:{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
+    listener.security.protocol.map={{ $protocol }}:{{ $protocol }},EXTERNAL:{{ $protocol }},CONTROLLER:{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
     log.dirs=/var/lib/odradek/data
     default.replication.factor={{ min 3 (int .Values.nodes) }}
     http.address=:{{ .Values.ports.http }}
@@ -17,6 +18,18 @@ data:
     ssl.keystore.type=PEM
     ssl.truststore.type=PEM
     ssl.truststore.location=/etc/odradek/tls/ca.pem
+    {{- end }}
+    {{- if (.Values.login).enabled }}
+    {{- if not .Values.tls.enabled }}
+    {{- fail "login.enabled needs tls.enabled: clients are shown the certificates of the nodes" }}
+    {{- end }}
+    {{- if hasKey (.Values.config | default dict) "sasl.first.users" }}
+    {{- fail "config: remove sasl.first.users, which would be in a ConfigMap: the first user comes from login.secretName" }}
+    {{- end }}
+    sasl.enabled.mechanisms=SCRAM-SHA-512
+    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+    super.users=User:admin
+    http.login=true
     {{- end }}
     {{- range $name, $value := .Values.config }}
     {{ $name }}={{ $value }}
@@ -29,8 +42,8 @@ data:
     own="$HOSTNAME.{{ include "odradek.domain" . }}"
     roles=broker
     if [ "$id" -le {{ min (int .Values.voters) (int .Values.nodes) }} ]; then roles=broker,controller; fi
-    listeners="PLAINTEXT://:{{ .Values.ports.kafka }},CONTROLLER://:{{ .Values.ports.cluster }}"
-    advertised="PLAINTEXT://$own:{{ .Values.ports.kafka }}"
+    listeners="{{ $protocol }}://:{{ .Values.ports.kafka }},CONTROLLER://:{{ .Values.ports.cluster }}"
+    advertised="{{ $protocol }}://$own:{{ .Values.ports.kafka }}"
     {{- if .Values.external.enabled }}
     {{- if lt (len .Values.external.hosts) (int .Values.nodes) }}
     {{- fail (printf "external.hosts has %d entries for %d nodes" (len .Values.external.hosts) (int .Values.nodes)) }}
@@ -51,6 +64,11 @@ data:
     {{- end }}
     {{- if .Values.tls.enabled }}
     set -- "$@" --set "ssl.keystore.location=/etc/odradek/tls/node-$id.pem"
+    {{- end }}
+    {{- if (.Values.login).enabled }}
+    # Not by --set: every user of the host can see the arguments of a process.
+    password=$(cat /etc/odradek/login/admin-password)
+    export ODRADEK_SASL_FIRST_USERS="SCRAM-SHA-512=[name=admin,password=$password]"
     {{- end }}
     exec odradek start /etc/odradek/config/server.properties "$@"
   {{- if .Values.rackLabel }}

@@ -12,6 +12,11 @@ spec:
   podMetricsEndpoints:
     - port: http
       path: /metrics
+      {{- if (.Values.login).enabled }}
+      basicAuth:
+        username: { name: {{ include "odradek.name" . }}-metrics-user, key: name }
+        password: { name: {{ .Values.login.secretName }}, key: metrics-password }
+      {{- end }}
       relabelings:
         # By which alerts and dashboards tell clusters apart.
         - targetLabel: cluster

@@ -94,6 +94,11 @@ spec:
           image: {{ include "odradek.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [sh, /etc/odradek/config/start.sh]
+          {{- if (.Values.login).enabled }}
+          env:
+            # For commands that are run by kubectl exec.
+            - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }
+          {{- end }}
           ports:
             - { name: kafka, containerPort: {{ .Values.ports.kafka }} }
             - { name: cluster, containerPort: {{ .Values.ports.cluster }} }
@@ -138,6 +143,9 @@ spec:
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /etc/odradek/tls, readOnly: true }
             {{- end }}
+            {{- if (.Values.login).enabled }}
+            - { name: login, mountPath: /etc/odradek/login, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ include "odradek.name" . }} }
@@ -159,6 +167,9 @@ spec:
         - name: tls
           secret:
             secretName: {{ required "tls.secretName: the Secret with the certificates" .Values.tls.secretName }}
+        {{- end }}
+        {{- if (.Values.login).enabled }}
+        {{- include "odradek.loginVolume" . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -29,6 +29,14 @@ spec:
             - -c
             - |
               set -eu
-              b={{ include "odradek.name" . }}:{{ .Values.ports.kafka }}
+              b={{ include "odradek.bootstrap" . }}
               odradek produce helm-test hello -b "$b"
               odradek consume helm-test --from-beginning --exit -b "$b" | grep -q hello
+      {{- if (.Values.login).enabled }}
+          env:
+            - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }
+          volumeMounts:
+            - { name: login, mountPath: /etc/odradek/login, readOnly: true }
+      volumes:
+        {{- include "odradek.loginVolume" . | nindent 8 }}
+      {{- end }}

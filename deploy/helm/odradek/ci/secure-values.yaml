@@ -1,0 +1,16 @@
+# TLS and a login for clients inside and outside of the cluster, and for Prometheus a login.
+tls:
+  enabled: true
+  secretName: odradek-tls
+  clusterId: Zm9vYmFyYmF6cXV4cXV1eA
+login:
+  enabled: true
+  secretName: odradek-login
+external:
+  enabled: true
+  hosts:
+    - kafka-1.example.com:9094
+    - kafka-2.example.com:9094
+    - kafka-3.example.com:9094
+monitoring:
+  podMonitor: true
