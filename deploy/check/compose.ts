@@ -1,12 +1,17 @@
 /** Runs the compose file: three nodes, clients inside and outside, a node that dies, a rolling restart. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Engine } from './engine.ts'
+import { inTemporary } from './files.ts'
+import type { ScrapeLogin } from './prometheus.ts'
 import { type Report, Skip } from './report.ts'
 import { rollingRestart } from './rolling.ts'
+import { checkSecured, makeSecrets } from './secured.ts'
 import { eventually, find, freePorts, isOk, must, ROOT, run } from './tools.ts'
 import { checkWatched } from './watch.ts'
 
 const FILE = 'deploy/compose/compose.yaml'
+const SECURE_FILE = 'deploy/compose/secure.yaml'
 const NODES = ['node1', 'node2', 'node3'] as const
 const READY_MS = 90_000
 const HEALTHY_MS = 120_000
@@ -18,12 +23,17 @@ class Compose {
   readonly kafkaPorts: readonly number[]
   readonly httpPorts: readonly number[]
 
-  private constructor(engine: Engine, command: readonly string[], image: string, ports: number[]) {
+  private constructor(
+    engine: Engine,
+    command: readonly string[],
+    variables: NodeJS.ProcessEnv,
+    ports: number[],
+  ) {
     this.#engine = engine
     this.#command = command
     this.kafkaPorts = ports.slice(0, 3)
     this.httpPorts = ports.slice(3)
-    const environment: NodeJS.ProcessEnv = { ...engine.environment, ODRADEK_IMAGE: image }
+    const environment: NodeJS.ProcessEnv = { ...engine.environment, ...variables }
     for (const k of [0, 1, 2]) {
       environment[`KAFKA_PORT_${k + 1}`] = String(this.kafkaPorts[k])
       environment[`HTTP_PORT_${k + 1}`] = String(this.httpPorts[k])
@@ -31,15 +41,21 @@ class Compose {
     this.#environment = environment
   }
 
-  /** Throws Skip when there is no compose of either kind. */
-  static async open(engine: Engine, image: string, project: string): Promise<Compose> {
+  /** Throws Skip when there is no compose of either kind. With `secrets`: the secured form. */
+  static async open(
+    engine: Engine,
+    image: string,
+    project: string,
+    secrets?: string,
+  ): Promise<Compose> {
     const hasPlugin = (await engine.try(['compose', 'version'])).code === 0
     if (!hasPlugin && find('docker-compose') === undefined) {
       throw new Skip('neither docker compose nor docker-compose is installed')
     }
     const command = hasPlugin ? ['docker', 'compose'] : ['docker-compose']
     const all = [...command, '-p', project, '-f', join(ROOT, FILE)]
-    return new Compose(engine, all, image, await freePorts(6))
+    if (secrets !== undefined) all.push('-f', join(ROOT, SECURE_FILE))
+    return new Compose(engine, all, { ODRADEK_IMAGE: image, SECRETS: secrets }, await freePorts(6))
   }
 
   do(...args: string[]): Promise<string> {
@@ -50,6 +66,15 @@ class Compose {
   async inside(node: string, args: readonly string[], input = ''): Promise<string> {
     const id = (await this.do('ps', '-q', node)).trim()
     return this.#engine.docker(['exec', '-i', id, 'odradek', ...args], { input })
+  }
+
+  /** Waits until the state of a service's container, in this format of Docker, is `wanted`. */
+  async reaches(service: string, { format, wanted }: { format: string; wanted: string }) {
+    const id = (await this.do('ps', '-a', '-q', service)).trim()
+    await eventually(`${service} is ${wanted}`, READY_MS, async () => {
+      const state = await this.#engine.docker(['inspect', '--format', format, id])
+      return state.trim() === wanted ? true : undefined
+    })
   }
 
   async ready(k: number): Promise<void> {
@@ -126,6 +151,59 @@ export async function checkCompose(
       })
     }
   }
+}
+
+/** The same with secure.yaml on top. */
+export function checkSecuredCompose(
+  report: Report,
+  engine: Engine,
+  image: string,
+  name: string,
+): Promise<void> {
+  const form = 'secured compose'
+  return inTemporary(async (secrets) => {
+    let compose: Compose | undefined
+    const isUp = await report.check(`${form}: three nodes are healthy`, async () => {
+      await makeSecrets(
+        secrets,
+        NODES.map((node) => `${node},localhost`),
+      )
+      compose = await Compose.open(engine, image, `${name}-secured`, secrets)
+      await compose.do('up', '-d', '--no-build', ...NODES, 'metrics-user')
+      for (const node of NODES) {
+        await compose.reaches(node, { format: '{{.State.Health.Status}}', wanted: 'healthy' })
+      }
+      const format = '{{.State.Status}} with {{.State.ExitCode}}'
+      await compose.reaches('metrics-user', { format, wanted: 'exited with 0' })
+      return undefined
+    })
+    if (compose === undefined) return
+    const cluster: Compose = compose
+    if (isUp) {
+      await report.check(`${form}: the demo, by the inside listener`, () => demo(cluster))
+      await checkSecured(report, form, {
+        secrets,
+        bootstraps: [`localhost:${cluster.kafkaPorts[0]}`],
+        httpPorts: cluster.httpPorts,
+        clusterPort: 9093,
+        scrapeLogin: () => scrapeLogin(secrets),
+        runNode: (args) => cluster.do('exec', '-T', 'node1', 'node', ...args),
+        drain: () => cluster.inside('node1', ['node', 'drain']),
+        publicText: () => cluster.do('logs'),
+      })
+    }
+    await report.check(`${form}: taken down`, async () => {
+      await cluster.do('down', '-v', '--remove-orphans', '-t', '60')
+      return undefined
+    })
+  })
+}
+
+function scrapeLogin(secrets: string): ScrapeLogin {
+  const text = readFileSync(join(ROOT, 'deploy/compose/prometheus-secure.yml'), 'utf8')
+  const match = /basic_auth: \{username: (\w+), password_file: \/run\/secrets\/(\S+)\}/.exec(text)
+  if (match === null) throw new Error('prometheus-secure.yml has no login')
+  return { username: match[1]!, password: readFileSync(join(secrets, match[2]!), 'utf8') }
 }
 
 async function bothListeners(compose: Compose): Promise<undefined> {

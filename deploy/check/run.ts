@@ -6,7 +6,7 @@
  */
 import { findBases } from './base-image.ts'
 import { checkChart } from './chart.ts'
-import { checkCompose, composeConfig } from './compose.ts'
+import { checkCompose, checkSecuredCompose, composeConfig } from './compose.ts'
 import { Engine } from './engine.ts'
 import { checkFiles } from './files.ts'
 import { checkDashboards } from './grafana.ts'
@@ -27,6 +27,7 @@ const PARTS = [
   'kubernetes',
   'image',
   'compose',
+  'secured-compose',
 ] as const
 type Part = (typeof PARTS)[number]
 
@@ -64,6 +65,7 @@ async function checkContainers(report: Report, parts: ReadonlySet<Part>): Promis
     }
     if (parts.has('image')) await checkContainer(report, docker, name, name)
     if (parts.has('compose')) await checkCompose(report, docker, name, name)
+    if (parts.has('secured-compose')) await checkSecuredCompose(report, docker, name, name)
   } finally {
     for (const image of made) await docker.try(['rmi', '-f', image])
     await docker.close()
@@ -80,5 +82,7 @@ if (parts.has('watch')) await checkNodes(report)
 if (parts.has('compose')) await report.check('compose: the file', composeConfig)
 if (parts.has('chart')) await checkChart(report)
 if (parts.has('kubernetes')) await checkKubernetes(report)
-if (parts.has('image') || parts.has('compose')) await checkContainers(report, parts)
+if (parts.has('image') || parts.has('compose') || parts.has('secured-compose')) {
+  await checkContainers(report, parts)
+}
 process.exitCode = report.end()
