@@ -17,6 +17,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { SUITE } from './base-image.ts'
 import { type Report, Skip } from './report.ts'
+import { checkSecured, makeSecrets } from './secured.ts'
 import { eventually, freePorts, isOk, must, need, ROOT, run } from './tools.ts'
 
 const PACKAGES = 'systemd,systemd-sysv,dbus'
@@ -33,6 +34,8 @@ mount -t tmpfs tmpfs tmp
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 exec env -i container=other PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot . /lib/systemd/systemd`
 const ODRADEK = ['node', '/opt/odradek/dist/node/odradek.cjs']
+/** Three copies of the unit stand for three machines; each has its own folder in /etc. */
+const SECURED_UNITS = ['odradek-1', 'odradek-2', 'odradek-3'] as const
 
 export async function checkUnit(report: Report): Promise<void> {
   const root = mkdtempSync(join(tmpdir(), 'odradek-unit-'))
@@ -54,8 +57,9 @@ export async function checkUnit(report: Report): Promise<void> {
         return undefined
       },
     )
-    if (isMade && machine !== undefined)
-      await checkService(report, machine, { kafka, cluster, http })
+    if (!isMade || machine === undefined) return
+    await checkService(report, machine, { kafka, cluster, http })
+    await checkSecuredUnits(report, machine, root)
   } finally {
     await (machine as Machine | undefined)?.end()
     rmSync(root, { recursive: true, force: true })
@@ -117,6 +121,91 @@ async function checkService(
     if (state !== 'active') throw new Error(`it is ${state}`)
     return status
   })
+}
+
+async function checkSecuredUnits(report: Report, machine: Machine, root: string): Promise<void> {
+  const form = 'secured systemd'
+  const free = await freePorts(9)
+  const ports = { kafka: free.slice(0, 3), cluster: free.slice(3, 6), http: free.slice(6) }
+  const secrets = join(root, 'secrets')
+  const bootstrap = `127.0.0.1:${ports.kafka[0]}`
+  const isUp = await report.check(`${form}: three units are ready`, async () => {
+    await machine.run(['systemctl', 'stop', 'odradek'])
+    await makeSecrets(secrets, Array(SECURED_UNITS.length).fill('127.0.0.1'))
+    for (const k of SECURED_UNITS.keys()) await installSecured(machine, root, k, ports)
+    await machine.run(['systemctl', 'daemon-reload'])
+    await machine.run(['systemctl', 'start', ...SECURED_UNITS])
+    for (const port of ports.http) {
+      await eventually('ready', BACK_MS, () => isOk(`http://127.0.0.1:${port}/readyz`))
+    }
+    const access = `-b ${bootstrap} --command-config /secrets/client.properties`
+    const odradek = (line: string) => ['sh', '-c', `${ODRADEK.join(' ')} ${line} ${access}`]
+    await eventually('the first user is there', BACK_MS, async () =>
+      (await machine.try(odradek('user list'))).code === 0 ? true : undefined,
+    )
+    await machine.run(odradek('user add metrics --password-stdin </secrets/metrics-password'))
+    await machine.run(odradek('acl allow describe --user metrics --cluster'))
+    return undefined
+  })
+  if (!isUp) return
+  const password = readFileSync(join(secrets, 'metrics-password'), 'utf8')
+  await checkSecured(report, form, {
+    secrets,
+    bootstraps: [bootstrap],
+    httpPorts: ports.http,
+    clusterPort: ports.cluster[0]!,
+    scrapeLogin: () => ({ username: 'metrics', password }),
+    runNode: (args) => machine.run(['node', ...args]),
+    drain: () => machine.run([...ODRADEK, 'node', 'drain', `--http=127.0.0.1:${ports.http[0]}`]),
+    publicText: () => machine.run(['sh', '-ec', 'journalctl -a; systemctl show "odradek-*"']),
+  })
+  await report.check(`${form}: a listener that is left plain stops the start`, async () => {
+    const [unit] = SECURED_UNITS
+    await machine.run(['sed', '-i', 's/SASL_SSL:/PLAINTEXT:/', `/etc/${unit}/server.properties`])
+    const { code } = await machine.try(['systemctl', 'restart', unit])
+    if (code === 0) throw new Error('the node runs')
+    await eventually('the journal says why', BACK_MS, async () => {
+      const log = await machine.run(['journalctl', '-o', 'cat', '-u', unit])
+      return /^odradek: .*PLAINTEXT/m.test(log) ? true : undefined
+    })
+    return undefined
+  })
+}
+
+/** Node k + 1, with the owners and modes that deploy/README.md gives its files. */
+async function installSecured(
+  machine: Machine,
+  root: string,
+  k: number,
+  ports: Readonly<Record<'kafka' | 'cluster' | 'http', readonly number[]>>,
+): Promise<void> {
+  const folder = `/etc/${SECURED_UNITS[k]}`
+  const unit = join(root, `etc/systemd/system/${SECURED_UNITS[k]}.service`)
+  const copyOf = (name: string) =>
+    readFileSync(join(ROOT, 'deploy/systemd', name), 'utf8').replaceAll('/etc/odradek', folder)
+  mkdirSync(`${unit}.d`)
+  writeFileSync(unit, copyOf('odradek.service'))
+  writeFileSync(`${unit}.d/secure.conf`, copyOf('secure.conf'))
+  const voters = ports.cluster.map((port, at) => `${at + 1}@127.0.0.1:${port}`)
+  const settings = [
+    'process.roles=broker,controller',
+    `node.id=${k + 1}`,
+    `listeners=SASL_SSL://127.0.0.1:${ports.kafka[k]},CONTROLLER://127.0.0.1:${ports.cluster[k]}`,
+    'controller.listener.names=CONTROLLER',
+    `controller.quorum.voters=${voters.join(',')}`,
+    `log.dirs=/var/lib/odradek/secured-${k + 1}`,
+    'default.replication.factor=3',
+    `http.address=127.0.0.1:${ports.http[k]}`,
+  ]
+  mkdirSync(join(root, folder))
+  writeFileSync(join(root, folder, 'server.properties'), `${settings.join('\n')}\n`)
+  for (const line of [
+    `install -m 600 /secrets/node.env ${folder}`,
+    `install -m 644 /secrets/ca.pem ${folder}`,
+    `install -m 640 -g odradek /secrets/node-${k + 1}.pem ${folder}/node.pem`,
+  ]) {
+    await machine.run(line.split(' '))
+  }
 }
 
 async function install(root: string, settings: readonly string[]): Promise<void> {
@@ -196,7 +285,14 @@ class Machine {
   async run(command: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.try(command)
     if (code === 0) return stdout
-    const { stdout: log } = await this.try(['journalctl', '-u', 'odradek', '-n', '5', '--no-pager'])
+    const { stdout: log } = await this.try([
+      'journalctl',
+      '-u',
+      'odradek*',
+      '-n',
+      '5',
+      '--no-pager',
+    ])
     throw new Error(`${command.join(' ')} ended with ${code}: ${stderr}${log}`)
   }
 
