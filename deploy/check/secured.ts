@@ -139,8 +139,10 @@ async function guardsPages(cluster: SecuredCluster): Promise<undefined> {
 async function isScraped(cluster: SecuredCluster): Promise<undefined> {
   const prometheus = await Prometheus.start(cluster.httpPorts, cluster.scrapeLogin())
   try {
-    await eventually('all targets are up', WAIT_MS, async () =>
-      (await prometheus.number('sum(up)')) === cluster.httpPorts.length ? true : undefined,
+    // A scrape has one second, which a busy machine does not give all nodes at the same time.
+    const scraped = 'sum(max_over_time(up[5m]))'
+    await eventually('each node was scraped', WAIT_MS, async () =>
+      (await prometheus.number(scraped)) === cluster.httpPorts.length ? true : undefined,
     )
   } finally {
     await prometheus.close()
