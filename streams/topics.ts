@@ -1,7 +1,7 @@
 /** The topics of an application in the cluster: those it needs, and those that keep its state. */
 import { UserError } from '../base/errors.ts'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
-import { type Cluster, check } from '../kafka/client/cluster.ts'
+import { type Cluster, check, type TopicOptions } from '../kafka/client/cluster.ts'
 import { persist } from '../kafka/client/retry.ts'
 import { TOPIC_ALREADY_EXISTS } from '../wire/errors.ts'
 import type { Place } from './engine.ts'
@@ -42,7 +42,7 @@ async function prepare(cluster: Cluster, app: Definition, step: Step): Promise<v
 
 async function prepareDead(cluster: Cluster, dead: string, reader: string): Promise<void> {
   try {
-    await cluster.topic(dead, { allowAutoTopicCreation: true })
+    await partitionsOfMade(cluster, dead, { allowAutoTopicCreation: true })
   } catch (error) {
     if (!isUnknownTopic(error)) throw error
     throw missingTopic(dead, cluster, `where ${reader} puts records that fail`)
@@ -89,11 +89,15 @@ async function make(
 }
 
 /** A busy broker may hear seconds later of a topic that the controller has made. */
-async function partitionsOfMade(cluster: Cluster, name: string): Promise<number> {
+async function partitionsOfMade(
+  cluster: Cluster,
+  name: string,
+  options: TopicOptions = {},
+): Promise<number> {
   const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
   for (;;) {
     try {
-      return (await cluster.refresh(name)).partitions.length
+      return (await cluster.refresh(name, options)).partitions.length
     } catch (error) {
       if (!isUnknownTopic(error) || cluster.clock.monotonicMs() >= deadlineMs) throw error
     }

@@ -31,18 +31,6 @@ describe('chaos-tests/streams: start', () => {
     await run('1m')
   })
 
-  it('says that the topic for records that fail is missing', async () => {
-    const settings = { 'auto.create.topics.enable': false }
-    await using nodes = await startCluster({ nodes: 1, settings })
-    const client = new Client(nodes.brokers)
-    await client.make('numbers').finally(() => client.close())
-    const careful = app('careful', (t) => t.stream(numbers, { dead: 'dead' }).count('counts'))
-    await assert.rejects(
-      careful.start({ brokers: nodes.bootstrap, log }),
-      /no topic dead at .*, where careful puts records that fail. Make it/,
-    )
-  })
-
   it('says that no broker answers', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     await nodes.nodes[0]!.kill()

@@ -136,6 +136,7 @@ export class FakeCluster {
           this.metadataAsked.set(nodeId, (this.metadataAsked.get(nodeId) ?? 0) + 1)
           return this.#describe(nodeId, name)
         },
+        isAutoCreating: () => true,
         async autoCreate() {
           return new Map()
         },
