@@ -152,13 +152,19 @@ describe('cli/dev --secure', () => {
     const settings = join(data, 'node-1.properties')
     const http = `127.0.0.1:${port + 552}`
     const args = [MAIN, 'debug', 'bundle', '--http', http, '--settings', settings, '--file', file]
-    assert.equal(spawnSync(process.execPath, args).status, 0)
+    const login = ['--command-config', join(data, 'security/client.properties')]
+    assert.equal(spawnSync(process.execPath, [...args, ...login]).status, 0)
     const kept = readdirSync(data, { recursive: true, encoding: 'utf8' })
       .filter((path) => /^\d/.test(path) && statSync(join(data, path)).isFile())
       .map((path) => [path, readFileSync(join(data, path))] as const)
     assert.ok(kept.some(([path]) => path.includes('__cluster_metadata')))
     const password = /password: '([^']+)'/.exec(said)![1]!
+    const authorization = `Basic ${Buffer.from(`admin:${password}`).toString('base64')}`
+    const headers = { authorization, connection: 'close' }
+    const page = await (await fetch(`http://${http}/api/v1/config`, { headers })).text()
+    assert.match(page, /"sasl\.first\.users"/)
     for (const [where, text] of [
+      ['the page of settings', Buffer.from(page)],
       ['the log', Buffer.from(log)],
       ['an answer', Buffer.from(JSON.stringify(answer))],
       ['the bundle', gunzipSync(readFileSync(file))],

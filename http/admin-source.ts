@@ -2,6 +2,7 @@
 
 import { type Exposition, PrometheusMetrics } from '../base/real/exposition.ts'
 import type { World } from '../base/world.ts'
+import { brokerSetting } from '../config/settings.ts'
 import { INTERNAL_TOPICS } from '../metadata/topic-names.ts'
 import type { Node } from '../node/node.ts'
 import { tokensOf } from '../node/tokens.ts'
@@ -148,13 +149,14 @@ export class NodeAdmin implements AdminSource {
     return Object.fromEntries(
       [...this.#node.settings.statics].map(([name, value]) => [
         name,
-        SECRET.test(name) ? '(hidden)' : value,
+        isSecret(name) ? '(hidden)' : value,
       ]),
     )
   }
 }
 
 const SECRET = /password|secret|\.key$|jaas|credential/i
+const isSecret = (name: string) => SECRET.test(name) || brokerSetting(name)?.type === 'PASSWORD'
 
 function doormanOf({ settings, member }: Node, world: World): Doorman {
   const { clock, logger, random } = world
