@@ -103,8 +103,11 @@ export class TokenVerifier {
     try {
       const keys = await found
       const ageMs = this.#parts.clock.monotonicMs() - this.#fetchedAtMs
-      if (ageMs > this.#options.refreshMs && !keys.reloading) {
-        const reload = keys.reload()
+      if (ageMs > this.#options.refreshMs) {
+        // All who ask meanwhile share one fetch. An answer without keys makes none younger.
+        const reload = keys.reload().then(() => {
+          this.#fetchedAtMs = this.#parts.clock.monotonicMs()
+        })
         if (ageMs > this.#options.refreshMs + KEPT_MS) await reload
         else reload.catch(() => {})
       }
@@ -118,16 +121,11 @@ export class TokenVerifier {
   async #findKeys(): Promise<RemoteJWKSet> {
     const { createRemoteJWKSet, customFetch } = await import('jose')
     const url = this.#options.keysUrl ?? (await this.#discover())
-    const { clock, fetch } = this.#parts
     return createRemoteJWKSet(new URL(url), {
       timeoutDuration: FETCH_MS,
       cooldownDuration: COOLDOWN_MS,
       cacheMaxAge: Number.POSITIVE_INFINITY,
-      [customFetch]: async (from: string, options: RequestInit) => {
-        const response = await fetch(from, options)
-        if (response.status === 200) this.#fetchedAtMs = clock.monotonicMs()
-        return response
-      },
+      [customFetch]: this.#parts.fetch,
     })
   }
 
