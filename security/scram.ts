@@ -209,7 +209,7 @@ export function unknownCredential(
 }
 
 /** `=2C` is a comma and `=3D` an equals sign; undefined for any other use of `=`. */
-function unescapeName(name: string): string | undefined {
+export function unescapeName(name: string): string | undefined {
   if (/=(?!2C|3D)/.test(name)) return undefined
   return name.replaceAll('=2C', ',').replaceAll('=3D', '=')
 }

@@ -1,5 +1,6 @@
 /** OAUTHBEARER (RFC 7628, KIP-255): the client shows a token that somebody else has signed. */
 import type { Exchange, Step } from './mechanisms.ts'
+import { unescapeName } from './scram.ts'
 import { TokenRefused, type TokenVerifier } from './tokens.ts'
 
 const HEADER = /^n,(?:a=([^,]*))?,$/
@@ -29,7 +30,8 @@ export class TokenExchange implements Exchange {
     const actsAs = names[1] ?? ''
     try {
       const { user, endsAtMs } = await this.#tokens.verify(token)
-      if (actsAs === '' || actsAs === user) {
+      // The name is escaped as in SCRAM, but not by every client.
+      if (actsAs === '' || actsAs === user || unescapeName(actsAs) === user) {
         return { kind: 'done', answer: Buffer.alloc(0), user, endsAtMs }
       }
       this.#refusal = 'it asks to act as another user'

@@ -35,7 +35,7 @@ class Provider {
   readonly fetch = (async (url: string) => {
     this.asked.push(url)
     if (this.isDown) throw new Error('no way there')
-    const answer = url === KEYS ? { keys: this.keys } : this.answers.get(url)
+    const answer = this.answers.get(url) ?? (url === KEYS ? { keys: this.keys } : undefined)
     return new Response(JSON.stringify(answer ?? {}), { status: answer === undefined ? 404 : 200 })
   }) as unknown as typeof fetch
 
@@ -117,6 +117,32 @@ describe('security/tokens', () => {
     key = await provider.rotate('two')
     assert.equal((await tokens.verify(await sign({}, key, 'two'))).user, 'alice')
     await refuses(await sign({}, old), /no applicable key/, tokens)
+  })
+
+  it('does not trust old keys for ever while the provider answers without keys', async () => {
+    const tokens = verifier()
+    await tokens.verify(await sign())
+    provider.answers.set(KEYS, { message: 'This service has moved.' })
+    await scheduler.runFor(20 * HOUR * 1000)
+    assert.equal((await tokens.verify(await sign())).user, 'alice')
+    await scheduler.runFor(20 * HOUR * 1000)
+    await refuses(await sign(), /Key Set malformed/, tokens)
+  })
+
+  it('lets nobody in by keys that are too old while they are fetched for another', async () => {
+    const tokens = verifier()
+    await tokens.verify(await sign())
+    await provider.rotate('two')
+    await scheduler.runFor(26 * HOUR * 1000)
+    const token = await sign()
+    await Promise.all([1, 2].map(() => refuses(token, /no applicable key/, tokens)))
+  })
+
+  it('lets a user with a comma or an equals sign name themselves beside the token', async () => {
+    const token = await sign({ sub: 'CN=alice,O=shop' })
+    const message = `n,a=CN=3Dalice=2CO=3Dshop,\x01auth=Bearer ${token}\x01\x01`
+    const step = await new TokenExchange(verifier()).step(Buffer.from(message))
+    assert.equal(step.kind === 'done' && step.user, 'CN=alice,O=shop')
   })
 
   it('asks the issuer where its keys are, and believes it alone', async () => {
