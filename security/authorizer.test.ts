@@ -54,6 +54,25 @@ describe('security/authorizer', () => {
 
   const alice = { principal: 'User:alice', host: '10.0.0.1' }
 
+  it('looks at no ACL of another resource among 100,000', () => {
+    const authorizer = new Authorizer(strict)
+    const seen = new Set<string>()
+    const watching: ProxyHandler<Acl> = {
+      get(one, field: keyof Acl) {
+        seen.add(one.resourceName)
+        return one[field]
+      },
+    }
+    for (let at = 0; at < 100_000; at++) {
+      const patternType = at % 2 === 0 ? PATTERNS.literal : PATTERNS.prefixed
+      authorizer.add(new Proxy(acl({ resourceName: `${at}-`, patternType }), watching))
+    }
+    seen.clear()
+    const reads = (name: string) => authorizer.allows(alice, read, topic, name)
+    assert.deepEqual(['500-', '500-a', '501-a', 'other'].map(reads), [true, false, true, false])
+    assert.deepEqual([...seen], ['500-', '501-'])
+  })
+
   it('gives members of a role its rights, and takes them from who is expelled', () => {
     const authorizer = new Authorizer(strict)
     const role = { resourceType: RESOURCES.user, resourceName: 'Role:readers' }
