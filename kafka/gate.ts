@@ -129,7 +129,8 @@ function joined(
 const CHANGING: ReadonlySet<string> = new Set(['create', 'delete', 'alter', 'alterConfigs'])
 
 /** Is it for administrators, who change something? */
-function isAdministrative({ rights }: Api): boolean {
+function isAdministrative({ rights, names }: Api): boolean {
+  if (names !== undefined) return true
   if (typeof rights === 'string') return false
   const needs = [...(rights.whole ?? []), ...(rights.parts ?? []).flatMap((part) => part.needs)]
   return needs.some(({ to, or = [] }) =>

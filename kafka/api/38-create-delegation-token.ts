@@ -51,6 +51,7 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
   request,
   response,
   rights: { within: [{ to: 'createTokens', on: 'user' }] },
+  names: (request) => [`a token of ${ownerOf(request) ?? 'the sender'}`],
   handle(context, request) {
     const { principal, relogin, rights, broker } = context
     // A token makes no other: its end would mean nothing.

@@ -23,6 +23,8 @@ export const renewDelegationToken: Api<typeof request, typeof response> = define
   request,
   response,
   rights: {},
+  // The request names it by its password alone.
+  names: () => ['a token'],
   handle(context, request) {
     if (context.relogin?.isByToken === true) {
       return { errorCode: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, expiryTimestampMs: -1 }

@@ -22,6 +22,8 @@ export const expireDelegationToken: Api<typeof request, typeof response> = defin
   request,
   response,
   rights: {},
+  // The request names it by its password alone.
+  names: () => ['a token'],
   handle(context, request) {
     if (context.relogin?.isByToken === true) {
       return { errorCode: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, expiryTimestampMs: -1 }

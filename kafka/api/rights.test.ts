@@ -609,7 +609,7 @@ describe('changes for the audit log', () => {
         `${api.name} says what it is about`,
       )
     }
-    assert.equal(administrative, 19)
+    assert.equal(administrative, 22)
     const settings = [{ name: 'ssl.key.password', value: 'a secret', configOperation: 0 }]
     const resources = [{ resourceType: 4, resourceName: '1', configs: settings }]
     const upsertion = { name: 'al', mechanism: 2, iterations: 1, salt: secret }

@@ -10,6 +10,7 @@ import { type ListOffsetsResponse, listOffsets } from '../api/02-list-offsets.ts
 import { deleteGroups } from '../api/42-delete-groups.ts'
 import type { Api } from '../api/define.ts'
 import type { RightsPort } from '../control.ts'
+import { Unavailable } from '../unavailable.ts'
 import { batchOf, type Client, Fixture, topicId } from './testing/fixture.ts'
 
 const produceApi = produce as unknown as Api
@@ -198,6 +199,17 @@ describe('kafka/server rights', () => {
       names: ['g'],
       errors: ['GROUP_ID_NOT_FOUND'],
     })
+  })
+
+  it('write a line for a change that timed out, and may have been made', async () => {
+    const groups = { deleteGroups: () => Promise.reject(new Unavailable(7, 'no answer')) }
+    const guarded = new Fixture({}, undefined, { rights, groups })
+    rights.grant('delete', 'group', 'g')
+    await guarded.start()
+    guarded.client().send(deleteGroups as unknown as Api, 1, { groupsNames: ['g'] })
+    await new Promise<void>((resolve) => setImmediate(resolve))
+    const [line] = guarded.logger.lines.filter(({ fields }) => fields['audit'] === 'change')
+    assert.deepEqual(line?.fields['errors'], ['REQUEST_TIMED_OUT'])
   })
 
   it('are asked for all other APIs at the same gate', async () => {

@@ -96,7 +96,7 @@ export class SlowRequests {
           if (!(error instanceof Unavailable) || api.refuse === undefined) throw error
           const { errorCode, message } = error
           const failure = { errorCode: api.unavailableCode ?? errorCode, message }
-          encode(api, ticket, api.refuse(context, request, failure))
+          give(api.refuse(context, request, failure))
         })
       }
       give(answer)

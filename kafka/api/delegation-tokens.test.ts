@@ -1,0 +1,89 @@
+/** Who may ask what of delegation tokens. What the controller decides is tested beside it. */
+import assert from 'node:assert/strict'
+import {
+  DELEGATION_TOKEN_AUTHORIZATION_FAILED,
+  DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
+  NONE,
+} from '../../wire/errors.ts'
+import type { Broker } from '../broker.ts'
+import { changeIn } from '../gate.ts'
+import { createDelegationToken, noToken } from './38-create-delegation-token.ts'
+import { renewDelegationToken } from './39-renew-delegation-token.ts'
+import { expireDelegationToken } from './40-expire-delegation-token.ts'
+import { describeDelegationToken } from './41-describe-delegation-token.ts'
+import type { Api, HandlerContext } from './define.ts'
+import type { Relogin } from './relogin.ts'
+import { ask } from './testing/fake-broker.ts'
+import { FakeController } from './testing/fake-controller.ts'
+import { FakeRights } from './testing/fake-rights.ts'
+
+describe('kafka/api delegation tokens', () => {
+  const hmac = Buffer.from('the password')
+  const user = (principalName: string) => ({ principalType: 'User', principalName })
+  const token = {
+    ...{ ...noToken(NONE), ...user('alice'), hmac, renewers: [user('bob')] },
+    ...{ issueTimestamp: 1, expiryTimestamp: 2, maxTimestamp: 3 },
+  }
+  const ended = async () => ({ errorCode: NONE, expiryTimestampMs: 2 })
+  const controller = new FakeController()
+    .on(createDelegationToken, async () => noToken(NONE))
+    .on(renewDelegationToken, ended)
+    .on(expireDelegationToken, ended)
+  const broker = { controller, users: { tokens: () => [token] } } as unknown as Broker
+  const creation = {
+    ownerPrincipalType: 'User',
+    ownerPrincipalName: 'alice',
+    renewers: [],
+    maxLifetimeMs: -1,
+  }
+  const requests = [
+    [createDelegationToken, creation],
+    [renewDelegationToken, { hmac, renewPeriodMs: -1 }],
+    [expireDelegationToken, { hmac, expiryTimePeriodMs: -1 }],
+    [describeDelegationToken, { owners: null }],
+  ] as unknown as [Api, never][]
+  const client = (name: string, right?: string) => ({
+    principal: `User:${name}`,
+    rights: new FakeRights((to) => to === right),
+  })
+
+  it('are closed to who has logged in by one', async () => {
+    for (const [api, request] of requests) {
+      for (const isByToken of [false, true]) {
+        const given = { ...client('alice'), relogin: { isByToken } as Relogin }
+        const { errorCode } = (await ask(api, api.versions[1], broker, request, given)) as {
+          errorCode: number
+        }
+        assert.equal(errorCode, isByToken ? DELEGATION_TOKEN_REQUEST_NOT_ALLOWED : NONE, api.name)
+      }
+    }
+  })
+
+  it('are made for another user only with the right, and never without a login', async () => {
+    const create = async (given: Partial<HandlerContext>) =>
+      (await ask(createDelegationToken, 3, broker, creation, given)).errorCode
+    assert.equal(await create(client('bob', 'createTokens')), NONE)
+    assert.equal(await create(client('bob')), DELEGATION_TOKEN_AUTHORIZATION_FAILED)
+    const anonymous = client('ANONYMOUS', 'createTokens')
+    assert.equal(await create(anonymous), DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+  })
+
+  it('are shown to their owner, their renewers, and who has the right', async () => {
+    for (const [given, count] of [
+      [client('alice'), 1],
+      [client('bob'), 1],
+      [client('carol'), 0],
+      [client('carol', 'describe'), 1],
+      [client('carol', 'describeTokens'), 1],
+    ] as const) {
+      const { tokens } = await ask(describeDelegationToken, 3, broker, { owners: null }, given)
+      assert.equal(tokens.length, count, given.principal)
+    }
+  })
+
+  it('are in the audit log when they change, without their password', () => {
+    const asking = { ...client('bob'), apiVersion: 2 }
+    const names = requests.map(([api, request]) => changeIn(api, asking, request)?.names)
+    assert.deepEqual(names, [['a token of User:alice'], ['a token'], ['a token'], undefined])
+  })
+})
