@@ -58,10 +58,25 @@ describe('http/doorman', () => {
     }
   })
 
+  beforeEach(() => {
+    logger.lines.length = 0
+  })
+
   it('lets in who has a password or a token, and the right to describe the cluster', async () => {
     assert.equal(await knock(basic('alice:of:alice')), undefined)
     assert.equal(await knock('Bearer good'), undefined)
     assert.equal(await knock(basic('bob:of:bob')), 'forbidden')
+  })
+
+  it('has who lacks the right, and a failed login, in the audit log', async () => {
+    await scheduler.runFor(60_000) // the same refusal is written once a minute
+    await knock(basic('bob:of:bob'))
+    await knock(basic('bob:wrong'))
+    const lines = logger.lines.map(({ fields }) => [fields['audit'], fields['principal']])
+    assert.deepEqual(lines, [
+      ['refusal', 'User:bob'],
+      ['login', undefined],
+    ])
   })
 
   it('asks everybody else to log in, and says why in the log alone', async () => {

@@ -7,6 +7,7 @@
  */
 import { type Clock, delay } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
+import { Audit } from '../kafka/audit.ts'
 import type { RightsPort, UsersPort } from '../kafka/control.ts'
 import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../security/acls.ts'
 import { PasswordChecks, PlainExchange } from '../security/plain.ts'
@@ -38,10 +39,12 @@ const FOREIGN: readonly (string | undefined)[] = ['cross-site', 'same-site']
 
 export class Doorman {
   readonly #parts: DoormanParts
+  readonly #audit: Audit
   readonly #checks = new PasswordChecks()
 
   constructor(parts: DoormanParts) {
     this.#parts = parts
+    this.#audit = new Audit(parts.clock, parts.logger)
   }
 
   /** Undefined: come in. */
@@ -57,7 +60,9 @@ export class Doorman {
     const subject = { principal: `User:${user}`, host }
     const { rights } = this.#parts
     const mayLook = rights?.allows(subject, OPERATIONS.describe, RESOURCES.cluster, CLUSTER_NAME)
-    return mayLook === false ? 'forbidden' : undefined
+    if (mayLook !== false) return undefined
+    this.#audit.refused(subject, { to: 'describe', on: 'cluster', name: CLUSTER_NAME })
+    return 'forbidden'
   }
 
   async #userOf(authorization: string, remote: string): Promise<string | undefined> {
@@ -65,7 +70,11 @@ export class Doorman {
     const found = await this.#identify(scheme.toLowerCase(), given)
     if (typeof found === 'string') return found
     const { reason } = found
-    this.#parts.logger.warn('Somebody could not log in to the HTTP pages.', { remote, reason })
+    this.#parts.logger.warn('Somebody could not log in to the HTTP pages.', {
+      audit: 'login',
+      remote,
+      reason,
+    })
     return undefined
   }
 
