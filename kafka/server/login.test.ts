@@ -160,6 +160,7 @@ describe('kafka/server/login', () => {
       await logIn('alice', 'pw')
       client.answer(saslAuthenticate, 2)
       assert.deepEqual(pick(await renew(user, password)), [SASL_AUTHENTICATION_FAILED, 0])
+      assert.equal(fixture.logger.lines.at(-1)!.fields['audit'], 'login')
       assert.ok(!isServed(), user)
     }
   })
@@ -174,8 +175,11 @@ describe('kafka/server/login', () => {
       const { body } = client.answer(saslAuthenticate, 2)
       assert.equal((body as { errorCode: number }).errorCode, SASL_AUTHENTICATION_FAILED)
       answers.push(body)
-      assert.ok(client.connection.isEnded)
+      assert.equal(fixture.logger.lines.at(-1)!.fields['audit'], 'login')
+      assert.ok(!client.connection.isEnded, 'the client has time to read the answer')
       client.send(describeUsers, 0, { users: null })
+      fixture.clock.advance(1000)
+      assert.ok(client.connection.isEnded)
       assert.equal(client.connection.answers().length, 0)
     }
     assert.deepEqual(answers[0], answers[1])
@@ -261,6 +265,7 @@ describe('kafka/server/login', () => {
   it('names the mechanisms to who asks for another', () => {
     const answer = ask(saslHandshake, 1, { mechanism: 'PLAIN' })
     assert.deepEqual(answer, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms: [MECHANISM] })
+    fixture.clock.advance(1000)
     assert.ok(client.connection.isEnded)
   })
 
@@ -283,6 +288,17 @@ describe('kafka/server/login', () => {
     client = fixture.client()
     client.connection.send(Buffer.from('GET / HTTP/1.1\r\n\r\n'))
     assert.match(fixture.logger.lines.at(-1)!.message, /This is an HTTP request/)
+  })
+
+  it('takes no more than 64 KiB for a request that comes in two pieces', () => {
+    const most = Buffer.alloc(65_000)
+    most.writeInt32BE(65_500)
+    client.connection.send(most)
+    const beforeBytes = process.memoryUsage().arrayBuffers
+    client.connection.send(Buffer.of(0))
+    const takenBytes = process.memoryUsage().arrayBuffers - beforeBytes
+    assert.ok(!client.connection.isDestroyed)
+    assert.ok(takenBytes <= 64 * 1024 + Buffer.poolSize, `${takenBytes} bytes`)
   })
 
   it('leaves listeners without a login as they are', async () => {

@@ -47,6 +47,8 @@ const HELD_BYTES_FIRST = 1024
 /** A login takes four. */
 const REQUESTS_MAX = 16
 const LOGIN_MS = 30_000
+/** kafka-python drops what it reads together with the end, and would never say why it failed. */
+const LINGER_MS = 1000
 
 export class LoginConnection implements ConnectionHandler, Served, Peer {
   readonly connectionId: number
@@ -57,6 +59,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   readonly #options: LoginOptions
   readonly #deadline: Timer
   #throttle: Timer | undefined
+  #linger: Timer | undefined
   /** Who goes on after the login. */
   #client: KafkaConnection | undefined
   #held = Buffer.alloc(0)
@@ -106,6 +109,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   onClose(error: Error | undefined): void {
     this.#deadline.cancel()
     this.#throttle?.cancel()
+    this.#linger?.cancel()
     if (this.#client !== undefined) {
       this.#client.onClose(error)
       return
@@ -124,7 +128,8 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   #hold(slab: Buffer, start: number, end: number): void {
     const neededBytes = this.#heldBytes + end - start
     if (neededBytes > this.#held.length) {
-      const grown = Buffer.alloc(Math.max(neededBytes, 2 * this.#held.length, HELD_BYTES_FIRST))
+      const wantedBytes = Math.max(neededBytes, 2 * this.#held.length, HELD_BYTES_FIRST)
+      const grown = Buffer.alloc(Math.min(wantedBytes, HELD_BYTES_MAX))
       this.#held.copy(grown, 0, 0, this.#heldBytes)
       this.#held = grown
     }
@@ -310,6 +315,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
 
   #sayRefused(reason: string): void {
     this.#options.parts.logger.warn('A client could not log in.', {
+      audit: 'login',
       remote: this.#options.connection.remote,
       listener: this.listener,
       mechanism: this.#mechanism,
@@ -320,7 +326,8 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   /** What was written leaves first. The deadline stays, for a client that does not go. */
   #end(): void {
     this.#closeReason = 'denied'
-    this.#options.connection.end()
+    const { connection, parts } = this.#options
+    this.#linger = parts.clock.after(LINGER_MS, () => connection.end())
   }
 
   #refuse(reason: CloseReason, message: string, fields: Record<string, unknown> = {}): void {

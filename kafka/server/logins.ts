@@ -157,7 +157,7 @@ export class LoginSession implements Relogin {
     const { clock, logger, failedLoginDelayMs } = this.#logins.parts
     this.#endsAtMs = Number.NEGATIVE_INFINITY
     const { user } = this
-    logger.warn('A client could not renew its login.', { user, reason })
+    logger.warn('A client could not renew its login.', { audit: 'login', user, reason })
     await delay(clock, failedLoginDelayMs)
     return { ...FAILED, errorMessage: `Login by ${this.#mechanism} failed: ${REFUSED}.` }
   }
