@@ -23,7 +23,7 @@ export interface DevSecurity {
 }
 
 const USER = 'admin'
-const MECHANISM = 'SCRAM-SHA-512'
+export const MECHANISM = 'SCRAM-SHA-512'
 const AUTHORITY_NAME = 'odradek dev'
 const AUTHORITY_DAYS = 7300
 /** Made anew at each start. */
@@ -90,53 +90,10 @@ export function secureSettings(
     'authorizer.class.name': AUTHORIZER,
     'secrets.key.file': keysIn(resolve(root, 'security')),
     'super.users': `User:${user}`,
-    'sasl.enabled.mechanisms': MECHANISM,
+    // PLAIN is for sarama, which has no SCRAM without another library and an adapter for it.
+    'sasl.enabled.mechanisms': `${MECHANISM},PLAIN`,
     'sasl.first.users': `${MECHANISM}=[name=${user},password=${password}]`,
   }
-}
-
-/** For people: a line or a few for each client. Tests run each of them. */
-export function clientLines(
-  bootstrap: string,
-  { authority, clientFile, user, password }: DevSecurity,
-): { readonly client: string; readonly lines: readonly string[] }[] {
-  const first = bootstrap.split(',')[0]!
-  const ours = `-b ${bootstrap} --command-config ${clientFile}`
-  return [
-    {
-      client: 'odradek',
-      lines: [
-        `npx odradek produce greetings hello ${ours}`,
-        `npx odradek consume greetings --from-beginning ${ours}`,
-      ],
-    },
-    {
-      client: "Kafka's tools",
-      lines: [`kafka-topics.sh --bootstrap-server ${first} --command-config ${clientFile} --list`],
-    },
-    {
-      client: 'kcat, and others with librdkafka',
-      lines: [
-        `kcat -b ${first} -X security.protocol=SASL_SSL -X ssl.ca.location=${authority} ` +
-          `-X sasl.mechanism=${MECHANISM} -X sasl.username=${user} -X sasl.password=${password} -L`,
-      ],
-    },
-    {
-      client: 'kafka-python',
-      lines: [
-        `KafkaProducer(bootstrap_servers='${first}', security_protocol='SASL_SSL', ` +
-          `ssl_cafile='${authority}', sasl_mechanism='${MECHANISM}', ` +
-          `sasl_plain_username='${user}', sasl_plain_password='${password}')`,
-      ],
-    },
-    {
-      client: 'kafkajs',
-      lines: [
-        `new Kafka({ brokers: ['${first}'], ssl: { ca: fs.readFileSync('${authority}') }, ` +
-          `sasl: { mechanism: 'scram-sha-512', username: '${user}', password: '${password}' } })`,
-      ],
-    },
-  ]
 }
 
 function clientProperties(authority: string, password: string): string {

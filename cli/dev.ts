@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
+import { clientLines } from './dev-client-lines.ts'
 import {
   DevNode,
   type DevPlan,
@@ -13,7 +14,7 @@ import {
   expectShared,
   planNodes,
 } from './dev-node.ts'
-import { clientLines, prepareSecurity } from './dev-security.ts'
+import { prepareSecurity } from './dev-security.ts'
 import { print, say } from './output.ts'
 import { expectNodeJs } from './runtime.ts'
 import { wholeNumber } from './session.ts'
