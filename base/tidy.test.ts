@@ -141,6 +141,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   picocolors: ['cli/'],
   'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],
   kafkajs: ['chaos-tests/', 'cli/dev-secure.test.ts', 'node/testing/cluster.test.ts'],
+  '@confluentinc/kafka-javascript': ['chaos-tests/compat/pasted.ts'],
+  '@platformatic/kafka': ['chaos-tests/compat/pasted.ts'],
   mocha: ['base/test-lane.ts'],
   publint: ['deploy/check/package.ts'],
   esbuild: ['deploy/release/program.ts'],

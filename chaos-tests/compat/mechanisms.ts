@@ -16,7 +16,16 @@ import { makeAuthority, makeCertificate } from '../../security/certificate-maker
 import { freePorts, type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { makeTopic } from '../cluster/wire.ts'
 import type { Report } from './report.ts'
-import { COMPAT_SOURCES, prepareKafkaLibs, preparePython, run, Unavailable } from './toolchains.ts'
+import {
+  COMPAT_SOURCES,
+  prepareConfluentJs,
+  prepareGo,
+  prepareKafkaLibs,
+  prepareKcat,
+  prepareNode22,
+  preparePython,
+  run,
+} from './toolchains.ts'
 
 const TOPIC = 'mechanisms'
 const HOWS = ['SSL', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN', 'OAUTHBEARER'] as const
@@ -43,7 +52,12 @@ interface Stage {
   readonly tokenEnds: number
 }
 
-export async function runMechanisms(report: Report, logDirectory: string): Promise<void> {
+/** `clients` are those to try, named as for `--only`. */
+export async function runMechanisms(
+  report: Report,
+  logDirectory: string,
+  clients: ReadonlySet<string>,
+): Promise<void> {
   const directory = join(logDirectory, 'mechanisms')
   mkdirSync(directory)
   const provider = await startProvider()
@@ -51,38 +65,25 @@ export async function runMechanisms(report: Report, logDirectory: string): Promi
   try {
     const made = await prepare(directory, provider)
     server = made.server
-    for (const how of HOWS) {
-      for (const [client, write] of CLIENTS) {
-        await check(report, client, `logs in by ${how}`, () => write(how, made.stage))
-      }
+    for (const [client, write, hows = HOWS] of CLIENTS) {
+      if (!clients.has(client)) continue
+      const check = (how: How) =>
+        report.check(client, `logs in by ${how}`, () => write(how, made.stage))
+      await Promise.all(hows.map(check))
     }
-    await check(report, 'java', 'logs in by a delegation token', () => javaByToken(made.stage))
+    for (const [client, write] of Object.entries({
+      java: javaByToken,
+      'franz-go': franzGoByToken,
+    })) {
+      if (!clients.has(client)) continue
+      await report.check(client, 'logs in by a delegation token', () => write(made.stage))
+    }
   } catch (error) {
     report.fail('secured', 'a node with all mechanisms', String(error))
   } finally {
     await server?.stop()
     provider.close()
   }
-}
-
-async function check(
-  report: Report,
-  client: string,
-  name: string,
-  work: () => Promise<void>,
-): Promise<void> {
-  const startedMs = performance.now()
-  const add = (detail: string) => {
-    const ms = Math.round(performance.now() - startedMs)
-    report.add(client, { check: name, ok: detail === '', ms, detail })
-  }
-  await work().then(
-    () => add(''),
-    (error: unknown) => {
-      if (error instanceof Unavailable) report.skip(client, name, error.message)
-      else add(String(error))
-    },
-  )
 }
 
 /** What makes tokens: its keys, and where they are. */
@@ -161,7 +162,7 @@ async function prepare(
     ...{ directory, authority, ...alice, store: storeOf(directory, 'alice', alice) },
     ports: { SSL: ssl!, SASL_SSL: sasl! },
     token: await provider.sign('alice'),
-    tokenEnds: realClock.nowMs() / 1000 + 3600,
+    tokenEnds: Math.floor(realClock.nowMs() / 1000) + 3600,
   }
   return { server, stage }
 }
@@ -248,16 +249,23 @@ async function javaWrites(stage: Stage, file: string): Promise<void> {
 const ALICE = `username="alice" password="${PASSWORD}"`
 const java: Write = (how, stage) => javaWrites(stage, javaSettings(how, stage, ALICE))
 
+function tokenTool(stage: Stage, words: readonly string[]): Promise<string> {
+  const file = javaSettings('SCRAM-SHA-256', stage, ALICE)
+  const where = ['--bootstrap-server', `127.0.0.1:${stage.ports.SASL_SSL}`]
+  return javaTool(stage, 'DelegationTokenCommand', [...where, '--command-config', file, ...words])
+}
+
+async function makeDelegationToken(stage: Stage): Promise<{ id: string; hmac: string }> {
+  const made = await tokenTool(stage, ['--create', '--max-life-time-period', '-1'])
+  const [, id = '', hmac = ''] = /^([\w-]{22})\s+(\S{80,})\s/m.exec(made) ?? []
+  return { id, hmac }
+}
+
 /** A second password for a while (KIP-48): Kafka's tool makes it, shows it, and ends it. */
 async function javaByToken(stage: Stage): Promise<void> {
   const how = 'SCRAM-SHA-256'
-  const file = javaSettings(how, stage, ALICE)
-  const ask = (...words: string[]) => {
-    const where = ['--bootstrap-server', `127.0.0.1:${stage.ports.SASL_SSL}`]
-    return javaTool(stage, 'DelegationTokenCommand', [...where, '--command-config', file, ...words])
-  }
-  const made = await ask('--create', '--max-life-time-period', '-1')
-  const [, id = '', hmac = ''] = /^([\w-]{22})\s+(\S{80,})\s/m.exec(made) ?? []
+  const ask = (...words: string[]) => tokenTool(stage, words)
+  const { id, hmac } = await makeDelegationToken(stage)
   const login = `username="${id}" password="${hmac}" tokenauth="true"`
   const byToken = javaSettings(how, stage, login)
   await javaWrites(stage, byToken)
@@ -272,8 +280,28 @@ async function javaByToken(stage: Stage): Promise<void> {
   if (!isOver) throw new Error('a token that was ended still lets in')
 }
 
-const python =
-  (client: string): Write =>
+/** All but where a token comes from, which each binding has its own way for. */
+function librdkafkaSettings(how: How, stage: Stage): Record<string, string> {
+  const common = {
+    'bootstrap.servers': `127.0.0.1:${portFor(how, stage)}`,
+    'ssl.ca.location': stage.authority,
+  }
+  if (how === 'SSL') {
+    const own = { 'ssl.certificate.location': stage.certificate, 'ssl.key.location': stage.key }
+    return { ...common, 'security.protocol': 'SSL', ...own }
+  }
+  const login = how !== 'OAUTHBEARER' && { 'sasl.username': 'alice', 'sasl.password': PASSWORD }
+  return { ...common, 'security.protocol': 'SASL_SSL', 'sasl.mechanism': how, ...login }
+}
+
+async function expectSuccess(command: string, words: readonly string[]): Promise<void> {
+  const { code, stdout, stderr } = await run(command, words, { limitMs: LIMIT_MS })
+  if (code !== 0) throw new Error(`${code}: ${stdout}${stderr}`)
+}
+
+/** A program whose last arguments are the mechanism and, in JSON, what it needs to come in. */
+const program =
+  (prepareCommand: () => Promise<readonly [string, ...string[]]>, login: object = {}): Write =>
   async (how, stage) => {
     const given = {
       ...stage,
@@ -282,12 +310,42 @@ const python =
       password: PASSWORD,
       ends: stage.tokenEnds,
       seconds: WRITE_SECONDS,
+      librdkafka: librdkafkaSettings(how, stage),
+      ...login,
     }
-    const script = join(COMPAT_SOURCES, 'python/mechanisms.py')
-    const words = [script, client, how, JSON.stringify(given)]
-    const { code, stdout, stderr } = await run(await preparePython(), words, { limitMs: LIMIT_MS })
-    if (code !== 0) throw new Error(`${code}: ${stdout}${stderr}`)
+    const [command, ...words] = await prepareCommand()
+    await expectSuccess(command, [...words, how, JSON.stringify(given)])
   }
+
+const python = (client: string) =>
+  program(async () => [await preparePython(), join(COMPAT_SOURCES, 'python/mechanisms.py'), client])
+
+const go = (client: string, login: object = {}) =>
+  program(async () => [await prepareGo(), 'mechanisms', client], login)
+
+async function franzGoByToken(stage: Stage): Promise<void> {
+  const { id, hmac } = await makeDelegationToken(stage)
+  await go('franz-go', { user: id, password: hmac, isDelegated: true })('SCRAM-SHA-512', stage)
+}
+
+const confluentJs = program(async () => {
+  const script = join(COMPAT_SOURCES, 'confluent-js/mechanisms.mjs')
+  return [process.execPath, script, await prepareConfluentJs()]
+})
+
+const platformatic = program(async () => {
+  const { node, directory } = await prepareNode22()
+  return [node, join(directory, 'mechanisms.mjs')]
+})
+
+const kcat: Write = async (how, stage) => {
+  await prepareKcat()
+  const settings = { ...librdkafkaSettings(how, stage), 'message.timeout.ms': '30000' }
+  const flags = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`])
+  // kcat reads its input by the kilobyte. Without -E it ends when its only connection does.
+  const lines = `for i in $(seq ${WRITE_SECONDS}); do printf '%01024d\\n' $i; sleep 1; done`
+  await expectSuccess('sh', ['-c', `${lines} | kcat -P -E -t ${TOPIC} "$@"`, 'sh', ...flags])
+}
 
 const kafkajs: Write = async (how, stage) => {
   const text = (path: string) => readFileSync(path, 'utf8')
@@ -321,9 +379,16 @@ const kafkajs: Write = async (how, stage) => {
   }
 }
 
-const CLIENTS: readonly (readonly [client: string, write: Write])[] = [
+const CLIENTS: readonly (readonly [client: string, write: Write, hows?: readonly How[]])[] = [
   ['java', java],
-  ['librdkafka', python('librdkafka')],
+  ['confluent-kafka', python('confluent-kafka')],
+  ['confluent-js', confluentJs],
+  // kcat can't be handed a token, and Debian's is built without the means to fetch one.
+  ['kcat', kcat, HOWS.filter((how) => how !== 'OAUTHBEARER')],
+  ['franz-go', go('franz-go')],
+  ['sarama', go('sarama')],
   ['kafka-python', python('kafka-python')],
+  ['aiokafka', python('aiokafka')],
   ['kafkajs', kafkajs],
+  ['platformatic', platformatic],
 ]

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DriverLine } from './driver.ts'
+import { Unavailable } from './toolchains.ts'
 
 interface Failure {
   client: string
@@ -35,6 +36,19 @@ export class Report {
     } else {
       this.#failures.push({ client, check: name, detail: line.detail ?? '' })
       print(`FAIL ${client}: ${name} (${line.ms ?? 0} ms)`)
+    }
+  }
+
+  /** A check fails by throwing, and is skipped where its toolchain is missing. */
+  async check(client: string, check: string, work: () => Promise<void>): Promise<void> {
+    const startedMs = performance.now()
+    const ms = () => Math.round(performance.now() - startedMs)
+    try {
+      await work()
+      this.add(client, { check, ok: true, ms: ms() })
+    } catch (error) {
+      if (error instanceof Unavailable) this.skip(client, check, error.message)
+      else this.add(client, { check, ok: false, ms: ms(), detail: String(error) })
     }
   }
 

@@ -20,6 +20,7 @@ import { runSecured } from './secured.ts'
 import { runSuite, SUITES } from './suites/run-suite.ts'
 import {
   COMPAT_SOURCES,
+  prepareConfluentJs,
   prepareGo,
   prepareJava,
   prepareKafkaLibs,
@@ -36,7 +37,7 @@ const HELP = `npm run interop -- [flags]
   --peer kafka            start Apache Kafka from its published jars instead of Odradek
   --nodes N               number of nodes (1); from 3 on, topics have 3 replicas
   --only NAME,NAME        some clients: CLIENTS
-  --secured               only TLS and logins, which are tried without flags too
+  --secured               only TLS and logins, which are tried without flags too; takes --only
   --fast                  leave out the stories of groups, which wait for session time-outs
   --transactions refused|supported   what to expect of a transactional id (supported)
   --jobs N                drivers at once (3)
@@ -118,6 +119,14 @@ const CLIENTS: readonly Client[] = [
   { name: 'kafkajs', prepare: async () => [process.execPath, here('kafkajs.js')], hasCross: true },
   { name: 'kafka-python', prepare: python('kafka_python_driver.py'), hasCross: true },
   { name: 'confluent-kafka', prepare: python('confluent_driver.py'), hasCross: true },
+  {
+    name: 'confluent-js',
+    prepare: async () => {
+      const driver = join(COMPAT_SOURCES, 'confluent-js/driver.mjs')
+      return [process.execPath, driver, await prepareConfluentJs()]
+    },
+    hasCross: false,
+  },
   { name: 'aiokafka', prepare: python('aiokafka_driver.py'), hasCross: true },
   {
     name: 'kcat',
@@ -300,10 +309,11 @@ async function main(): Promise<void> {
     process.exit(await runSuite({ suite, checkout, nodes: Number(flags.nodes), peer, filter }))
   }
   const logDirectory = temporaryDirectory('interop')
+  const names = new Set(flags.clients.map((client) => client.name))
   if (flags.secured === true) {
     const secured = new Report(logDirectory)
-    await runSecured(secured, logDirectory)
-    await runMechanisms(secured, logDirectory)
+    await runSecured(secured, logDirectory, names)
+    await runMechanisms(secured, logDirectory, names)
     secured.finish()
     process.exit(secured.failedCount > 0 ? 1 : 0)
   }
@@ -342,8 +352,8 @@ async function main(): Promise<void> {
   }
   const isWhole = flags.only === undefined && flags.bootstrap === undefined && !isKafka
   if (isWhole) {
-    await runSecured(report, logDirectory)
-    await runMechanisms(report, logDirectory)
+    await runSecured(report, logDirectory, names)
+    await runMechanisms(report, logDirectory, names)
   }
   report.finish()
   const hasFailed = report.failedCount > 0

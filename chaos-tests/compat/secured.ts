@@ -3,161 +3,118 @@
  * the clients that they are for; with a wrong password, or as somebody who is not there, none gets
  * in.
  */
+import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { kafkaPython, kafkaTool, PASTED, type Runner, TOPIC } from './pasted.ts'
 import type { Report } from './report.ts'
-import {
-  COMPAT_SOURCES,
-  prepareKafkaLibs,
-  prepareKcat,
-  preparePython,
-  run,
-  Unavailable,
-} from './toolchains.ts'
+import { COMPAT_SOURCES, run } from './toolchains.ts'
 
 const MAIN = fileURLToPath(new URL('../../cli/main.js', import.meta.url))
 const READY_MS = 60_000
-const LINE_MS = 60_000
 const PORT = 18_000 + (process.pid % 90) * 5
-const CLIENT = 'secured'
+const CLIENT_FILE = 'client.properties'
+/** Not every client passes on the words of the node. */
+const NO_LOGIN = /user or password is wrong|SASL authentication failed/i
+const NO_RIGHT = /AuthorizationFailed/
 
-/** What the scripts of Kafka's distribution start. */
-const TOOLS: Readonly<Record<string, string>> = {
-  'kafka-topics.sh': 'org.apache.kafka.tools.TopicCommand',
-  'kafka-configs.sh': 'kafka.admin.ConfigCommand',
-  'kafka-acls.sh': 'org.apache.kafka.tools.AclCommand',
-}
-
-/** Gives a command that runs the line. */
-type Runner = (line: string) => Promise<readonly [command: string, args: readonly string[]]>
-
-const shell = (line: string) => ['sh', ['-c', line]] as const
-
-const kafkaTool: Runner = async (line) => {
-  const libs = await prepareKafkaLibs()
-  const java = `java -XX:TieredStopAtLevel=1 -cp '${libs}/*'`
-  return shell(line.replace(/^\S+/, (script) => `${java} ${TOOLS[script]}`))
-}
-
-const python =
-  (name: string): Runner =>
-  async (line) => [await preparePython(), [join(COMPAT_SOURCES, 'python/secured.py'), name, line]]
-
-const kcat: Runner = async (line) => {
-  await prepareKcat()
-  return shell(line)
-}
-
-export async function runSecured(report: Report, logDirectory: string): Promise<void> {
-  const args = [MAIN, 'dev', '--secure', '--ephemeral', '--port', String(PORT)]
+/** `clients` are those to try, named as for `--only`. */
+export async function runSecured(
+  report: Report,
+  logDirectory: string,
+  clients: ReadonlySet<string>,
+): Promise<void> {
+  // The lines have to quote such a path, each in its language.
+  const root = join(logDirectory, "alice's cluster")
+  const args = [MAIN, 'dev', '--secure', '--data', root, '--port', String(PORT)]
   const dev = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
   const ended = once(dev, 'exit')
   try {
-    const said = await saidWhenReady(dev.stdout)
-    const lineOf = (begin: string) => {
-      const line = said.split('\n').find((one) => one.trim().startsWith(begin))
-      return line?.trim() ?? ''
+    const printed = linesByHeading(await saidWhenReady(dev.stdout))
+    assert.deepEqual([...printed.keys()], ['odradek', ...Object.keys(PASTED)])
+    const cluster = new DevCluster(root)
+    await cluster.makeTopic()
+    for (const [heading, [client, runner]] of Object.entries(PASTED)) {
+      if (!clients.has(client)) continue
+      await report.check(client, `the lines for ${heading}`, async () => {
+        const lines = printed.get(heading)!
+        await cluster.accepts(runner, lines)
+        await cluster.refuses(runner, cluster.withLogin(lines, { password: 'wrong' }), NO_LOGIN)
+        await cluster.refuses(runner, cluster.withLogin(lines, { user: 'nobody' }), NO_LOGIN)
+      })
     }
-    const tool = lineOf('kafka-topics.sh')
-    const file = / --command-config (\S+)/.exec(tool)?.[1] ?? ''
-    const others = strangers(file, logDirectory)
-    const check = new Check(report)
-    await check.line("Kafka's tools", kafkaTool, tool, [
-      tool.replace(file, others.wrong),
-      tool.replace(file, others.unknown),
-    ])
-    for (const [name, runner] of [
-      ['librdkafka', python('librdkafka')],
-      ['kcat', kcat],
-    ] as const) {
-      const line = lineOf('kcat -b')
-      await check.line(name, runner, line, [
-        line.replace(/sasl\.password=\S+/, 'sasl.password=wrong'),
-        line.replace(/sasl\.username=\S+/, 'sasl.username=nobody'),
-      ])
-    }
-    const line = lineOf('KafkaProducer')
-    await check.line('kafka-python', python('kafka-python'), line, [
-      line.replace(/_password='[^']+'/, "_password='wrong'"),
-    ])
-    for (const shown of linesOfPage()) {
-      const typed = shown
-        .replace('HOST:9092', `127.0.0.1:${PORT}`)
-        .replace('client.properties', file)
-      await check.line(shown.replace(/ .*client.properties/, ''), kafkaTool, typed, [])
-    }
-    await checkRights(check, { producer: line, tool })
+    if (clients.has('java')) await checkPage(report, cluster, printed.get('kafka-python')!)
   } catch (error) {
-    report.fail(CLIENT, 'odradek dev --secure', String(error))
+    report.fail('secured', 'odradek dev --secure', String(error))
   } finally {
     dev.kill('SIGTERM')
     await ended
   }
 }
 
-/** The page has made alice; she may write to no topic that no ACL gives her. */
-async function checkRights(
-  check: Check,
-  { producer, tool }: { readonly producer: string; readonly tool: string },
-): Promise<void> {
-  const alices = producer
-    .replace(/_username='[^']+'/, "_username='alice'")
-    .replace(/_password='[^']+'/, "_password='SECRET'")
-  const kafkaPython = python('kafka-python')
-  await check.run('kafka-python without a right', kafkaPython, { refused: [alices] })
-  const acls = tool.replace('kafka-topics.sh', 'kafka-acls.sh').replace(' --list', '')
-  const allow = `${acls} --add --allow-principal User:alice --producer --topic pasted`
-  await check.line('AclCommand gives it', kafkaTool, allow, [])
-  await check.line('kafka-python with the right', kafkaPython, alices, [])
-  const remove = allow.replace('--add', '--remove --force')
-  await check.line('AclCommand takes it', kafkaTool, remove, [])
-  await check.run('kafka-python without it again', kafkaPython, { refused: [alices] })
+/** The page makes alice; she may write to no topic that no ACL gives her. */
+async function checkPage(report: Report, cluster: DevCluster, producer: string): Promise<void> {
+  const type = (shown: string) => {
+    const line = shown.replace('HOST:9092', `127.0.0.1:${PORT}`)
+    return cluster.accepts(kafkaTool, line.replace(CLIENT_FILE, `"${cluster.clientFile}"`))
+  }
+  for (const shown of linesOfPage()) {
+    await report.check('java', shown.replace(/ .*client.properties/, ''), () => type(shown))
+  }
+  await report.check('java', 'AclCommand gives kafka-python a right and takes it', async () => {
+    const alices = cluster.withLogin(producer, { user: 'alice', password: 'SECRET' })
+    const acl =
+      `kafka-acls.sh --bootstrap-server HOST:9092 --command-config ${CLIENT_FILE} ` +
+      `--allow-principal User:alice --producer --topic ${TOPIC}`
+    await cluster.refuses(kafkaPython, alices, NO_RIGHT)
+    await type(`${acl} --add`)
+    await cluster.accepts(kafkaPython, alices)
+    await type(`${acl} --remove --force`)
+    await cluster.refuses(kafkaPython, alices, NO_RIGHT)
+  })
 }
 
-class Check {
-  readonly #report: Report
+class DevCluster {
+  readonly clientFile: string
+  readonly #root: string
 
-  constructor(report: Report) {
-    this.#report = report
+  constructor(root: string) {
+    this.#root = root
+    this.clientFile = join(root, 'security', CLIENT_FILE)
   }
 
-  /** `line` works, and none of `refused` does. */
-  async line(
-    name: string,
-    runner: Runner,
-    line: string,
-    refused: readonly string[],
-  ): Promise<void> {
-    await this.run(name, runner, { works: [line], refused })
+  /** Some clients ask for no topic to be made. */
+  async makeTopic(): Promise<void> {
+    const access = ['-b', `127.0.0.1:${PORT}`, '--command-config', this.clientFile]
+    const made = await run(process.execPath, [MAIN, 'topic', 'create', TOPIC, ...access])
+    assert.equal(made.code, 0, made.stderr)
   }
 
-  async run(
-    name: string,
-    runner: Runner,
-    { works = [], refused = [] }: { works?: readonly string[]; refused?: readonly string[] },
-  ): Promise<void> {
-    const startedMs = performance.now()
-    try {
-      const faults: string[] = []
-      for (const one of [...works, ...refused]) {
-        const [command, args] = await runner(one)
-        const { code, stdout, stderr } = await run(command, args, { limitMs: LINE_MS })
-        if ((code === 0) !== works.includes(one)) faults.push(`${one}\n${code}: ${stdout}${stderr}`)
-      }
-      const ms = Math.round(performance.now() - startedMs)
-      this.#report.add(CLIENT, {
-        check: name,
-        ok: faults.length === 0,
-        ms,
-        detail: faults.join('\n'),
-      })
-    } catch (error) {
-      if (!(error instanceof Unavailable)) throw error
-      this.#report.skip(CLIENT, name, error.message)
-    }
+  async accepts(runner: Runner, lines: string): Promise<void> {
+    const { code, stdout, stderr } = await runner(lines, this.#root)
+    assert.ok(code === 0, `${lines}\n${code}: ${stdout}${stderr}`)
+  }
+
+  async refuses(runner: Runner, lines: string, reason: RegExp): Promise<void> {
+    const { code, stdout, stderr } = await runner(lines, this.#root)
+    const said = stdout + stderr
+    assert.ok(code !== 0 && reason.test(said), `expected ${reason} of ${lines}\n${code}: ${said}`)
+  }
+
+  /** The lines with another login, whether it stands in them or in the file that they name. */
+  withLogin(lines: string, login: { user?: string; password?: string }): string {
+    const settings = readFileSync(this.clientFile, 'utf8')
+    const [, user = '', password = ''] = /username="(.+)" password="(.+)"/.exec(settings) ?? []
+    const change = (text: string) =>
+      text
+        .replace(password, login.password ?? password)
+        .replace(new RegExp(`(?<=['"=])${user}\\b`), login.user ?? user)
+    const other = 'other.properties'
+    writeFileSync(join(this.#root, 'security', other), change(settings))
+    return change(lines).replace(CLIENT_FILE, other)
   }
 }
 
@@ -167,21 +124,16 @@ function saidWhenReady(output: NodeJS.ReadableStream): Promise<string> {
     const timer = setTimeout(() => reject(new Error(`not ready: ${said}`)), READY_MS)
     output.on('data', (chunk: Buffer) => {
       said += chunk
-      if (!said.includes('new Kafka(')) return
+      if (!/new Kafka\(.*\n/.test(said)) return
       clearTimeout(timer)
       resolve(said)
     })
   })
 }
 
-/** Files of settings as `file`, for those who may not come in. */
-function strangers(file: string, directory: string): { wrong: string; unknown: string } {
-  const text = readFileSync(file, 'utf8')
-  const wrong = join(directory, 'wrong.properties')
-  const unknown = join(directory, 'unknown.properties')
-  writeFileSync(wrong, text.replace(/ password="[^"]+"/, ' password="wrong"'))
-  writeFileSync(unknown, text.replace(/ username="[^"]+"/, ' username="nobody"'))
-  return { wrong, unknown }
+function linesByHeading(said: string): Map<string, string> {
+  const blocks = [...said.matchAll(/^ {2}(\S.*):\n((?: {4}.*\n)+)/gm)]
+  return new Map(blocks.map(([, heading, lines]) => [heading!, lines!.trim()]))
 }
 
 function linesOfPage(): string[] {

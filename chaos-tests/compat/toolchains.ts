@@ -6,8 +6,8 @@
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { homedir, tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { availableParallelism, homedir, tmpdir } from 'node:os'
+import { basename, delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 /** The sources are read from the repository, not from `dist`: drivers in other languages. */
@@ -15,6 +15,8 @@ export const COMPAT_SOURCES = fileURLToPath(
   new URL('../../../chaos-tests/compat/', import.meta.url),
 )
 const PREPARE_LIMIT_MS = 9 * 60_000
+/** Of librdkafka, on a machine that is busy with other things. */
+const COMPILE_LIMIT_MS = 20 * 60_000
 
 /** A toolchain that is missing, said as the reason of a skip. */
 export class Unavailable extends Error {}
@@ -53,7 +55,8 @@ async function mustRun(...args: Parameters<typeof run>): Promise<string> {
   const { code, stdout, stderr } = await run(...args)
   if (code === 0) return stdout
   const said = `${stdout}\n${stderr}`.trim().split('\n').slice(-8).join('\n')
-  throw new Unavailable(`because ${args[0]} ${args[1].slice(0, 3).join(' ')} failed: ${said}`)
+  const outcome = code === null ? 'took too long, or was killed' : 'failed'
+  throw new Unavailable(`because ${args[0]} ${args[1].slice(0, 3).join(' ')} ${outcome}: ${said}`)
 }
 
 function hasCommand(name: string): boolean {
@@ -115,7 +118,7 @@ export async function preparePython(): Promise<string> {
 /** Gives the compiled Go driver. */
 export async function prepareGo(): Promise<string> {
   requireCommands('go')
-  const sources = ['main.go', 'checks.go', 'sarama.go', 'kafka_go.go']
+  const sources = ['main.go', 'checks.go', 'sarama.go', 'kafka_go.go', 'mechanisms.go']
   const files = ['go.mod', 'go.sum', ...sources].map((name) => `go/${name}`)
   const directory = await cached('go', files, async (target) => {
     const cwd = join(COMPAT_SOURCES, 'go')
@@ -189,17 +192,55 @@ export async function prepareOlderJava(version: string): Promise<string> {
 
 /** Gives a Node of at least 22.22 and the directory where @platformatic/kafka is installed. */
 export async function prepareNode22(): Promise<{ node: string; directory: string }> {
-  const files = ['node22/package.json', 'node22/package-lock.json', 'node22/driver.mjs']
-  const directory = await cached('node22', files, async (target) => {
-    for (const file of files) copyFileSync(join(COMPAT_SOURCES, file), join(target, file.slice(7)))
-    const npm = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--engine-strict=false']
-    await mustRun('npm', npm, { cwd: target })
-  })
+  const names = ['package.json', 'package-lock.json', 'driver.mjs', 'mechanisms.mjs']
+  const files = names.map((name) => `node22/${name}`)
+  const directory = await cached('node22', files, (target) => installPackages(files, target))
   const own = join(directory, `node_modules/node-${process.platform}-${process.arch}/bin/node`)
   if (existsSync(own)) return { node: own, directory }
   const [major, minor] = process.versions.node.split('.').map(Number)
   if (major! > 22 || (major === 22 && minor! >= 22)) return { node: process.execPath, directory }
   throw new Unavailable(`because there is no Node 22 for ${process.platform}-${process.arch}`)
+}
+
+/**
+ * Gives the directory of @confluentinc/kafka-javascript. Its install script downloads a binary that
+ * no lock file pins, so the sources in the package are built instead: unoptimised, to save minutes.
+ */
+export async function prepareConfluentJs(): Promise<string> {
+  requireCommands('make', 'cc', 'c++', 'python3')
+  const nodePrefix = dirname(dirname(process.execPath))
+  if (!existsSync(join(nodePrefix, 'include/node/node.h'))) {
+    throw new Unavailable(`because the headers of Node are not in ${nodePrefix}/include`)
+  }
+  const installed = 'node_modules/@confluentinc/kafka-javascript'
+  const files = ['confluent-js/package.json', 'confluent-js/package-lock.json']
+  const directory = await cached('confluent-js', files, async (target) => {
+    await installPackages(files, target)
+    const jobs = `--jobs=${availableParallelism()}`
+    const sources = { cwd: join(target, installed, 'deps/librdkafka'), limitMs: COMPILE_LIMIT_MS }
+    const without = ['optimization', 'debug-symbols', 'curl', 'gssapi', 'lz4-ext']
+    const features = ['--enable-ssl', ...without.map((name) => `--disable-${name}`)]
+    await mustRun('./configure', ['--no-download', `--prefix=${target}`, ...features], sources)
+    await mustRun('make', [jobs, 'libs'], sources)
+    await mustRun('make', ['install-subdirs'], sources)
+    const env = {
+      BUILD_LIBRDKAFKA: '0',
+      CXX: `c++ -I${target}/include/librdkafka`,
+      CXXFLAGS: '-O0',
+      LDFLAGS: `-L${target}/lib -Wl,-rpath,${target}/lib`,
+    }
+    // npm brings node-gyp, and puts it on the path of what it calls.
+    const build = `node-gyp rebuild ${jobs} --directory=${installed} --nodedir='${nodePrefix}'`
+    await mustRun('npm', ['exec', '--call', build], { cwd: target, env })
+  })
+  return join(directory, installed)
+}
+
+/** Copies the files, a lock file among them, and installs what that names. */
+async function installPackages(files: readonly string[], target: string): Promise<void> {
+  for (const file of files) copyFileSync(join(COMPAT_SOURCES, file), join(target, basename(file)))
+  const npm = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--engine-strict=false']
+  await mustRun('npm', npm, { cwd: target })
 }
 
 /** kcat comes from the distribution; it is installed only when CI asks for everything. */
@@ -210,6 +251,10 @@ export async function prepareKcat(): Promise<void> {
     throw new Unavailable('because kcat is not on this machine (apt-get install kcat)')
   }
   const env = { DEBIAN_FRONTEND: 'noninteractive' }
-  await mustRun('apt-get', ['update', '-qq'], { env })
-  await mustRun('apt-get', ['install', '-y', '-qq', 'kcat'], { env })
+  const install = async () => {
+    await mustRun('apt-get', ['update', '-qq'], { env })
+    await mustRun('apt-get', ['install', '-y', '-qq', 'kcat'], { env })
+  }
+  if (!inPreparation.has('kcat')) inPreparation.set('kcat', install())
+  await inPreparation.get('kcat')
 }

@@ -260,6 +260,10 @@ func main() {
 		runMember(os.Args[2], os.Args[3])
 		return
 	}
+	if len(os.Args) == 5 && os.Args[1] == "mechanisms" {
+		runMechanism(os.Args[2], os.Args[3], os.Args[4])
+		return
+	}
 	client := newClient()
 	defer client.Close()
 	admin = kadm.NewClient(client)

@@ -1,9 +1,13 @@
 """Produces for some seconds to a secured node and prints how many records: CLIENT HOW JSON."""
 
+import asyncio
 import json
+import ssl
 import sys
 import time
 
+from aiokafka import AIOKafkaProducer
+from aiokafka.abc import AbstractTokenProvider as AsyncTokenProvider
 from confluent_kafka import Producer
 from kafka import KafkaProducer
 from kafka.net.sasl.oauth import AbstractTokenProvider
@@ -18,6 +22,14 @@ class Token(AbstractTokenProvider):
         self.text = text
 
     def token(self):
+        return self.text
+
+
+class AsyncToken(AsyncTokenProvider):
+    def __init__(self, text):
+        self.text = text
+
+    async def token(self):
         return self.text
 
 
@@ -37,19 +49,33 @@ def kafka_python(how, given):
     return lambda: producer.send(TOPIC, b"hello").get(LIMIT_S)
 
 
-def librdkafka(how, given):
-    options = {"bootstrap.servers": given["bootstrap"], "ssl.ca.location": given["authority"]}
+def aiokafka(how, given):
+    context = ssl.create_default_context(cafile=given["authority"])
+    options = {"bootstrap_servers": given["bootstrap"], "ssl_context": context}
     if how == "SSL":
-        options["ssl.certificate.location"] = given["certificate"]
-        options["ssl.key.location"] = given["key"]
+        context.load_cert_chain(given["certificate"], given["key"])
+        options.update(security_protocol="SSL")
     elif how == "OAUTHBEARER":
-        options["oauth_cb"] = lambda _: (given["token"], given["ends"])
+        options.update(sasl_oauth_token_provider=AsyncToken(given["token"]))
     else:
-        options["sasl.username"] = given["user"]
-        options["sasl.password"] = given["password"]
-    options["security.protocol"] = "SSL" if how == "SSL" else "SASL_SSL"
+        options.update(sasl_plain_username=given["user"], sasl_plain_password=given["password"])
     if how != "SSL":
-        options["sasl.mechanism"] = how
+        options.update(security_protocol="SASL_SSL", sasl_mechanism=how)
+
+    async def start():
+        producer = AIOKafkaProducer(**options)
+        await producer.start()
+        return producer
+
+    loop = asyncio.new_event_loop()
+    producer = loop.run_until_complete(start())
+    return lambda: loop.run_until_complete(producer.send_and_wait(TOPIC, b"hello"))
+
+
+def confluent_kafka(how, given):
+    options = given["librdkafka"]
+    if how == "OAUTHBEARER":
+        options["oauth_cb"] = lambda _: (given["token"], given["ends"])
     producer = Producer(options)
 
     def send():
@@ -61,9 +87,10 @@ def librdkafka(how, given):
     return send
 
 
+CLIENTS = {"kafka-python": kafka_python, "aiokafka": aiokafka, "confluent-kafka": confluent_kafka}
 name, how, text = sys.argv[1:]
 given = json.loads(text)
-send = {"kafka-python": kafka_python, "librdkafka": librdkafka}[name](how, given)
+send = CLIENTS[name](how, given)
 until = time.time() + given["seconds"]
 count = 0
 while count == 0 or time.time() < until:

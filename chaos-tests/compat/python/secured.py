@@ -1,24 +1,41 @@
-"""Runs a line that `odradek dev --secure` prints, as somebody pastes it: NAME LINE."""
+"""Runs a line that `odradek dev --secure` prints, as somebody pastes it: CLIENT LINE."""
 
-import re
+import asyncio
+import logging
+import ssl
 import sys
 
-from confluent_kafka.admin import AdminClient
-from kafka import KafkaProducer  # noqa: F401, named in the line
-
+TOPIC = "pasted"
 LIMIT_S = 20
 
 
 def kafka_python(line):
-    producer = eval(line)  # the line of the command that this test has started
-    print(producer.send("pasted", b"hello").get(LIMIT_S).offset)
+    from kafka import KafkaProducer
+
+    producer = eval(line, {"KafkaProducer": KafkaProducer})
+    producer.send(TOPIC, b"hello").get(LIMIT_S)
 
 
-def librdkafka(line):
-    """The properties of a line for kcat."""
-    properties = dict(pair.split("=", 1) for pair in re.findall(r"-X (\S+)", line))
-    properties["bootstrap.servers"] = re.search(r"-b (\S+)", line)[1]
-    print(len(AdminClient(properties).list_topics(timeout=LIMIT_S).brokers))
+def aiokafka(line):
+    from aiokafka import AIOKafkaProducer
+
+    async def send():
+        async with eval(line, {"AIOKafkaProducer": AIOKafkaProducer, "ssl": ssl}) as producer:
+            await producer.send_and_wait(TOPIC, b"hello")
+
+    asyncio.run(send())
 
 
-{"kafka-python": kafka_python, "librdkafka": librdkafka}[sys.argv[1]](sys.argv[2])
+def confluent_kafka(line):
+    from confluent_kafka import Producer
+
+    producer = eval(line, {"Producer": Producer})
+    faults = []
+    producer.produce(TOPIC, b"hello", callback=lambda error, _: faults.append(error))
+    if producer.flush(LIMIT_S) > 0 or faults != [None]:
+        raise RuntimeError(f"not acknowledged: {faults}")
+
+
+CLIENTS = {"kafka-python": kafka_python, "aiokafka": aiokafka, "confluent-kafka": confluent_kafka}
+logging.basicConfig()  # why a login failed may be in the log alone
+CLIENTS[sys.argv[1]](sys.argv[2])
