@@ -66,6 +66,15 @@ describe('security/plain', () => {
     assert.equal((await logIn('second')).kind, 'done')
   })
 
+  it('refuses who comes while a thousand wait', async () => {
+    const own = new PasswordChecks()
+    const others = Array.from({ length: 1002 }, () => own.run(async () => true))
+    const exchange = new PlainExchange({ checks: own, find, secret: undefined, randomBytes })
+    const step = await exchange.step(Buffer.from('\0alice\0of alice'))
+    assert.deepEqual(step, { kind: 'refused', reason: 'too many others log in' })
+    assert.ok((await Promise.all(others)).every((wasChecked) => wasChecked))
+  })
+
   it('checks two passwords at a time, in order', async () => {
     const ends: (() => void)[] = []
     const begun: number[] = []

@@ -168,6 +168,14 @@ describe('security/tokens', () => {
     assert.match(faultOfUrl('keys')!, /no URL/)
   })
 
+  it('takes no second token after it has refused one', async () => {
+    const exchange = new TokenExchange(verifier())
+    const show = (token: string) =>
+      exchange.step(Buffer.from(`n,,\x01auth=Bearer ${token}\x01\x01`))
+    assert.equal((await show(await sign({ aud: 'shop' }))).kind, 'next')
+    assert.equal((await show(await sign())).kind, 'refused')
+  })
+
   it('reads the message of a client, and refuses in two steps', async () => {
     const tell = async (message: string) => {
       const exchange = new TokenExchange({

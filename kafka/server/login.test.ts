@@ -165,6 +165,24 @@ describe('kafka/server/login', () => {
     }
   })
 
+  it('renews a login only by its own mechanism, and after a handshake', async () => {
+    const security = { isEncrypted: false, mechanisms: [MECHANISM, 'PLAIN'] as const }
+    await fixture.server.listen('BOTH', '127.0.0.1', 9093, security)
+    client = fixture.client()
+    await logIn('alice', 'pw')
+    client.answer(saslAuthenticate, 2)
+    const shake = (mechanism: string) => ask<Ended>(saslHandshake, 1, { mechanism }).errorCode
+    assert.equal(shake('SCRAM-SHA-256'), UNSUPPORTED_SASL_MECHANISM)
+    assert.equal(shake('PLAIN'), ILLEGAL_SASL_STATE)
+    client.send(saslAuthenticate, 2, { authBytes: Buffer.from('\0alice\0pw') })
+    await new Promise(setImmediate)
+    fixture.clock.endTurn()
+    assert.deepEqual(pick(client.answer(saslAuthenticate, 2).body as Ended), [
+      ILLEGAL_SASL_STATE,
+      0,
+    ])
+  })
+
   it('tells a wrong password and an unknown user the same, later, and ends', async () => {
     const answers: unknown[] = []
     for (const user of ['alice', 'nobody']) {
@@ -233,6 +251,15 @@ describe('kafka/server/login', () => {
     const end = send(await scram.last(send(scram.first())))
     assert.ok(scram.isProof(end))
     assert.equal(ask<{ errorCode: number }>(describeUsers, 0, { users: null }).errorCode, 0)
+  })
+
+  it('ends a failed login without an answer after the oldest handshake', () => {
+    ask(saslHandshake, 0, { mechanism: MECHANISM })
+    client.connection.send(Buffer.from('\0\0\0\x05wrong'))
+    fixture.clock.advance(100)
+    fixture.clock.advance(1000)
+    assert.deepEqual(client.connection.answers(), [])
+    assert.ok(client.connection.isEnded)
   })
 
   it('checks a password that is sent, and serves nobody meanwhile', async () => {
