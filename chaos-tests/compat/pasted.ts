@@ -96,9 +96,12 @@ const python =
 export const kafkaPython = python('kafka-python')
 
 /** Packages are found from `cwd`. */
-function javaScript(source: string, { node, cwd }: { node: string; cwd: string }): Promise<Output> {
+function javaScript(
+  source: string,
+  { node, ...options }: { node: string; cwd: string; limitMs?: number },
+): Promise<Output> {
   const program = `import fs from 'node:fs'\n${source}`
-  return run(node, ['--input-type=module', '--eval', program], { ...LIMIT, cwd })
+  return run(node, ['--input-type=module', '--eval', program], { ...LIMIT, ...options })
 }
 
 const sendAsKafkajs = (line: string) => `
@@ -114,7 +117,9 @@ const kafkajs: Runner = (line) => {
 
 const confluentJs: Runner = async (line) => {
   const source = `import { KafkaJS } from '@confluentinc/kafka-javascript'${sendAsKafkajs(line)}`
-  return javaScript(source, { node: process.execPath, cwd: await prepareConfluentJs() })
+  // After a failed login it says why, and does not end.
+  const limitMs = 20_000
+  return javaScript(source, { node: process.execPath, cwd: await prepareConfluentJs(), limitMs })
 }
 
 const platformatic: Runner = async (line) => {
