@@ -68,6 +68,14 @@ class Survivor {
     return found!
   }
 
+  /** As a node without a vote that has this copy of the metadata. */
+  recoverAs(nodeId: number, lostIds: number[]) {
+    const { disk, clock, random } = this.#host.boot()
+    const parts = { disk, clock, random, logger: SILENT, probe: new LogProbe(), maybe: () => false }
+    const where = { directory, directoryId: idOf(100 + nodeId), nodeId, lostIds }
+    return this.world.complete(forceQuorum({ ...parts, ...where })).finally(() => this.#host.kill())
+  }
+
   /** Fails at the disk's operation of this number, and loses the power then. False: it came to the end. */
   async recover(failsAt = Number.POSITIVE_INFINITY): Promise<boolean> {
     const host = this.#host
@@ -107,6 +115,14 @@ describe('metadata/forced-quorum', () => {
     assert.deepEqual([leader, isr, eligibleLeaderReplicas], [-1, [], []])
     assert.ok(leaderEpoch >= 7 + far)
     assert.equal(leaderRecoveryState, UNVERIFIED)
+  })
+
+  it('makes no second quorum beside voters that can elect a leader themselves', async () => {
+    const survivor = new Survivor(2)
+    await survivor.make()
+    await assert.rejects(survivor.recoverAs(4, [2]), /not named as lost \(1\) are a majority/)
+    assert.equal((await survivor.image()).recoveryId, undefined)
+    assert.deepEqual((await survivor.recoverAs(4, [1, 2])).votersBefore, [1])
   })
 
   it('counts on ahead of every earlier recovery, whatever it begins from', () => {

@@ -93,6 +93,7 @@ export async function forceQuorum(options: ForcedQuorumOptions): Promise<ForcedQ
       )
     }
     const votersBefore = before.voters.map((voter) => voter.nodeId)
+    if (options.lostIds !== undefined) refuseSecondQuorum(votersBefore, nodeId, options.lostIds)
     const self = { nodeId, directoryId }
     const image = imageOf(storage)
     const lostIds = options.lostIds ?? surelyLost(votersBefore, nodeId)
@@ -120,6 +121,20 @@ export async function forceQuorum(options: ForcedQuorumOptions): Promise<ForcedQ
   } finally {
     await storage.close()
   }
+}
+
+/** Other voters that are a majority would go on by themselves, as a second cluster of this id. */
+function refuseSecondQuorum(
+  voters: readonly number[],
+  nodeId: number,
+  lostIds: readonly number[],
+): void {
+  const left = voters.filter((id) => id !== nodeId && !lostIds.includes(id))
+  if (left.length * 2 <= voters.length) return
+  throw new UserError(
+    `the voters that are not named as lost (${left.join(', ')}) are a majority: start them, ` +
+      'and nothing has to be recovered; if their disks are gone too, add them to --lost',
+  )
 }
 
 /**
