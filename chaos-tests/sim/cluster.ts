@@ -69,7 +69,7 @@ export class SimNode {
   running: Node | undefined
   /** Processes that were started; tells one life from the next. */
   boots = 0
-  /** When its last process ended; undefined while one runs. */
+  /** When the last process ended that served; undefined while one does. */
   endedAtMs: number | undefined
   /** False: held down by a fault. */
   isWanted = true
@@ -228,7 +228,6 @@ export class SimCluster {
     }
     const booted = node.host.boot()
     const random = this.sim.random.split(`late markers ${node.name}/${boot}`)
-    node.endedAtMs = undefined
     const isPunctual = this.#options.isPunctual === true
     const own = isPunctual ? booted : { ...booted, rpc: new LateMarkers(booted, random) }
     const { otherBuild } = this.#options
@@ -239,6 +238,7 @@ export class SimCluster {
       (running) => {
         if (!isCurrent()) return
         node.running = running
+        node.endedAtMs = undefined
         this.onStarted(node, running)
         node.startFailures = 0
         this.starts.push({ node: node.id, atMs: this.nowMs, tookMs: this.nowMs - startedMs })

@@ -4,6 +4,7 @@
  * a duty, and not luck.
  */
 import { type MetadataImage, type PartitionImage, topicById } from '../../metadata/image.ts'
+import { wantedReplicas } from '../../metadata/partition-change.ts'
 import type { SimCluster, SimNode } from './cluster.ts'
 import { VOTERS_MIN } from './make-clients.ts'
 
@@ -84,6 +85,11 @@ export class Cover {
     return true
   }
 
+  /** A recovery has made this node the only voter. */
+  onRecovered(nodeId: number): void {
+    this.#voterIds = [nodeId]
+  }
+
   /** Do all other voters run, and know all? */
   areOthersWhole(nodeId: number): boolean {
     this.#lookAtVoters()
@@ -115,10 +121,12 @@ export class Cover {
   }
 
   #isCovered(id: string, partition: PartitionImage, lostIds: readonly number[]): boolean {
-    const { isr } = partition
+    const { isr, removingReplicas } = partition
     const lastMs = Math.max(...isr.filter((one) => lostIds.includes(one)).map(this.#endOf))
     // Whoever lived longer may have gone on without it, in metadata that nobody has applied yet.
+    // There a move may have ended too.
     return isr.some((other) => {
+      if (removingReplicas.includes(other) && isMoved(partition, lostIds)) return false
       const isWhole = !lostIds.includes(other) && !this.#harmed.has(keyOf(id, partition, other))
       return isWhole && this.#endOf(other) >= lastMs
     })
@@ -154,6 +162,11 @@ export class Cover {
       if (has?.directoryId === votes?.directoryId) this.#forgetful.delete(nodeId)
     }
   }
+}
+
+/** To these nodes alone. */
+function isMoved(partition: PartitionImage, nodeIds: readonly number[]): boolean {
+  return wantedReplicas(partition).every((id) => nodeIds.includes(id))
 }
 
 const keyOf = (topicId: string, { index }: PartitionImage, nodeId: number): string =>

@@ -122,6 +122,7 @@ export class Operator {
     const votersBefore = this.#voterIds
     this.#track(async () => {
       const leader = await this.#recover(left, lost)
+      this.#parts.cover.onRecovered(leader.id)
       this.#voterIds = [...new Set([...votersBefore, leader.id])]
       for (const node of nodes) {
         node.voterIds = lost.includes(node) ? [leader.id, node.id] : this.#voterIds
