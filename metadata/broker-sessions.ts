@@ -58,6 +58,8 @@ export interface BrokerSessionsParts {
 
 const ALL_DOWN = 'all were down'
 const LOOK_AGAIN_MS = 10
+/** Within so many sessions a silent broker is fenced, unless the metadata log takes nothing. */
+const CONFIRM_SESSIONS = 3
 
 /**
  * A shutdown that nothing waits for any more, and the offset of the metadata with which that is so.
@@ -112,6 +114,25 @@ export class BrokerSessions {
     if (broker === undefined) return
     this.#liveness.died(broker, this.#nowMs())
     if (this.#parts.decisions.leads && !broker.isFenced) this.#fenceGone()
+  }
+
+  /**
+   * Resolves when each of these brokers has sent a heartbeat from now on, or is fenced. Until then
+   * the metadata may have one as in sync that has gone, and its disk with it.
+   */
+  async confirm(brokerIds: readonly number[]): Promise<void> {
+    const { decisions, clock, sessionTimeoutMs } = this.#parts
+    const sinceMs = this.#nowMs()
+    const isUnsure = (id: number) => {
+      const broker = this.#image.brokers.get(id)
+      return broker?.isFenced === false && !this.#liveness.wasHeardSince(broker, sinceMs)
+    }
+    while (decisions.leads && brokerIds.some(isUnsure)) {
+      if (this.#nowMs() - sinceMs > CONFIRM_SESSIONS * sessionTimeoutMs) {
+        throw new NotLeaderError('the controller does not know which brokers live')
+      }
+      await delay(clock, LOOK_AGAIN_MS)
+    }
   }
 
   async register(request: BrokerRegistrationRequest): Promise<BrokerRegistrationResponse> {

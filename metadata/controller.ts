@@ -79,7 +79,12 @@ import { MutationQuotas, type Mutations } from './mutation-quotas.ts'
 import { type MetadataQuorum, NotLeaderError } from './quorum.ts'
 import { QuorumRequests } from './quorum-requests.ts'
 import { decideAlterQuotas } from './quotas.ts'
-import { absentNodes, decideReassignments, listReassignments } from './reassignments.ts'
+import {
+  absentNodes,
+  decideReassignments,
+  listReassignments,
+  remainingNodes,
+} from './reassignments.ts'
 import type { MetadataRecord } from './records.ts'
 import { type AskLogEnds, RecoveredPartitions } from './recovered-partitions.ts'
 import {
@@ -392,6 +397,7 @@ export class Controller implements ControllerPort {
   }
 
   async #reassign(request: AlterPartitionReassignmentsRequest) {
+    await this.#sessions.confirm(remainingNodes(this.#parts.quorum.image, request))
     const answer = await this.#decisions.add((view) => decideReassignments(view, request))
     const nodes = absentNodes(this.#parts.quorum.image, request)
     if (nodes.length > 0) {

@@ -118,6 +118,11 @@ export class Liveness {
     return contact?.epoch === epoch && contact.isHeard
   }
 
+  wasHeardSince(broker: LivenessBroker, sinceMs: number): boolean {
+    if (!this.wasHeard(broker) || this.isKnownDead(broker)) return false
+    return this.#contacts.get(broker.id)!.heardAtMs >= sinceMs
+  }
+
   /** Has it said something within the session, and is not known to be dead? */
   isAlive({ id, epoch }: LivenessBroker, nowMs: number): boolean {
     if (this.isKnownDead({ id, epoch })) return false

@@ -211,3 +211,22 @@ export function listReassignments(
   }
   return { errorCode: NONE, errorMessage: null, topics }
 }
+
+/** The nodes that are left with a partition when this request ends its move at once. */
+export function remainingNodes(
+  image: MetadataImage,
+  request: AlterPartitionReassignmentsRequest,
+): number[] {
+  const nodes = new Set<number>()
+  for (const { name, partitions } of request.topics) {
+    for (const { partitionIndex, replicas } of partitions) {
+      const partition = image.topics.get(name)?.partitions[partitionIndex]
+      if (partition === undefined) continue
+      const wanted = replicas ?? settledReplicas(partition)
+      const isFewer = wanted.length < partition.replicas.length
+      if (!isFewer || !wanted.every((id) => partition.isr.includes(id))) continue
+      for (const id of wanted) nodes.add(id)
+    }
+  }
+  return [...nodes]
+}

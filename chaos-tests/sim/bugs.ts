@@ -555,6 +555,13 @@ export const BUGS: readonly Bug[] = [
     test: OBJECTION,
   },
   {
+    name: 'a move ends at once on a node that has fallen silent',
+    file: 'metadata/controller.js',
+    find: 'remainingNodes(this.#parts.quorum.image, request)',
+    replace: '[]',
+    test: 'chaos-tests/sim/moving.test.js',
+  },
+  {
     name: 'a node that stops leaves its disks as they were counted last',
     file: 'node/disk-generations.js',
     find: 'await Promise.race([this.#countOn(), this.#limit()]);',

@@ -30,4 +30,19 @@ describe('chaos-tests/sim: moves under load', () => {
       assert.equal((await all.read('orders')).length, count)
     })
   })
+
+  it('give up no replica for a node that has fallen silent, and is not fenced yet', async () => {
+    await Operated.play('move to a silent node', async (all) => {
+      await all.make('orders', [4, 5])
+      const written = await all.write('orders', 3)
+      for (const other of ['n1', 'n2', 'n3', 'n4']) all.cluster.sim.links.cut('n5', other)
+      await all.move('orders', [5])
+      assert.deepEqual(all.partition('orders')!.removingReplicas, [4])
+      all.wipe(5)
+      all.cluster.sim.links.healAll()
+      await all.start(5)
+      await all.until('it has moved', () => all.partition('orders')!.replicas.length === 1)
+      assert.deepEqual(await all.read('orders'), written)
+    })
+  })
 })
