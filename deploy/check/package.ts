@@ -47,6 +47,7 @@ const ENTRIES = [
   'dist/node/testing/cluster.js',
   'dist/streams/bundle/app.js',
   'dist/streams/bundle/testing/driver.js',
+  'dist/streams/bundle/watchdog-thread.js',
   'dist/streams/app.js', // of which the bundle is made: it shares modules with the rest
 ]
 const FORBIDDEN = /\.test\.|\.map$|tsbuildinfo|^dist\/(chaos|bench|deploy)/
