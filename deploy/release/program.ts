@@ -34,6 +34,9 @@ export async function writeProgram(root: string): Promise<void> {
     define: { 'import.meta.url': 'moduleUrl' },
     supported: { 'dynamic-import': false }, // a script can't import modules
     legalComments: 'none',
+    // A third smaller; names stay, for traces.
+    minifyWhitespace: true,
+    lineLimit: 200,
     banner: { js: HEAD },
     footer: { js: '})' },
     logLevel: 'warning',
