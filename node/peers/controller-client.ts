@@ -141,7 +141,7 @@ export class ControllerClient implements ControllerPort {
       if (clock.monotonicMs() + LOOK_AGAIN_AFTER_MS >= job.deadlineMs) {
         throw new NotLeaderError(`${job.name} has not been answered by a controller: ${reason}`)
       }
-      await delay(clock, LOOK_AGAIN_AFTER_MS)
+      if (!this.#isClosed) await delay(clock, LOOK_AGAIN_AFTER_MS)
     }
   }
 
