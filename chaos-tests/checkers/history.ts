@@ -264,6 +264,8 @@ export interface Watermark {
 /** One of ISR or ELR whose log ends before a watermark that somebody has shown. */
 export interface Behind {
   readonly op: 'behind'
+  /** When that watermark was first seen. */
+  readonly shownAtMs?: number
   readonly scope: string
   readonly node: number
   /** ISR and ELR: who may lead next. */

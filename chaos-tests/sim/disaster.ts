@@ -78,7 +78,8 @@ export function withoutLost(history: History, topics: readonly Topic[]): History
   return history.flatMap((entry): Entry[] => {
     if (OF_METADATA.has(entry.op)) return isRecovered ? [] : [entry]
     if (entry.op === 'watermark' || entry.op === 'behind') {
-      return isExpendable(entry.scope) && entry.atMs <= lostMs ? [] : [entry]
+      const shownAtMs = (entry.op === 'behind' ? entry.shownAtMs : undefined) ?? entry.atMs
+      return isExpendable(entry.scope) && shownAtMs <= lostMs ? [] : [entry]
     }
     if (entry.op !== 'send' || !expendable.includes(entry.topic) || entry.startMs > lostMs) {
       return [entry]

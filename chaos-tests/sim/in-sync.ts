@@ -27,11 +27,17 @@ export function hostsOf({ running }: SimCluster): Host[] {
   })
 }
 
+/** The highest watermark of a partition, and when it was first seen. */
+interface Shown {
+  readonly highWatermark: number
+  readonly shownAtMs: number
+}
+
 export class InSync {
   readonly #cluster: SimCluster
   readonly #recorder: Recorder
   /** By topic id, then by partition. */
-  readonly #watermarks = new Map<string, number[]>()
+  readonly #watermarks = new Map<string, Shown[]>()
   readonly #noted = new Set<string>()
   /** Told of metadata that are newer than all before. */
   onNewest: (image: MetadataImage) => void = () => {}
@@ -115,7 +121,9 @@ export class InSync {
     for (const { replicas } of hosts) {
       for (const one of replicas) {
         const known = this.#watermarksOf(one)
-        if (one.highWatermark > (known[one.index] ?? 0)) known[one.index] = one.highWatermark
+        const { index, highWatermark } = one
+        if (highWatermark <= (known[index]?.highWatermark ?? 0)) continue
+        known[index] = { highWatermark, shownAtMs: this.#recorder.nowMs }
       }
     }
     // It may lead, and the others be cut to it, before one that has more is back.
@@ -135,19 +143,19 @@ export class InSync {
   }
 
   #compare(node: number, one: Replica, partition: PartitionImage): void {
-    const highWatermark = this.#watermarksOf(one)[one.index] ?? 0
+    const shown = this.#watermarksOf(one)[one.index]
     const { logEndOffset: endOffset } = one
-    if (one.state === 'failed' || endOffset >= highWatermark) return
+    if (shown === undefined || one.state === 'failed' || endOffset >= shown.highWatermark) return
     const sign = `${one.topicId}/${one.index} ${node} ${endOffset}`
     if (this.#noted.has(sign)) return
     this.#noted.add(sign)
     const scope = `${one.topic}-${one.index}`
     const atMs = this.#recorder.nowMs
     const eligible = eligibleOf(partition)
-    this.#recorder.add({ op: 'behind', scope, node, eligible, endOffset, highWatermark, atMs })
+    this.#recorder.add({ op: 'behind', scope, node, eligible, endOffset, ...shown, atMs })
   }
 
-  #watermarksOf({ topicId }: Replica): number[] {
+  #watermarksOf({ topicId }: Replica): Shown[] {
     let known = this.#watermarks.get(topicId)
     if (known === undefined) {
       known = []
