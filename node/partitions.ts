@@ -529,12 +529,19 @@ export class Partitions implements DataPort {
   }
 
   #lead(partition: Partition, image: PartitionImage): void {
-    const { leader, leaderEpoch, partitionEpoch, replicas, isr } = image
+    const {
+      leader,
+      leaderEpoch,
+      partitionEpoch,
+      replicas,
+      isr,
+      eligibleLeaderReplicas: eligible,
+    } = image
     if (leader === this.#parts.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return
     }
-    partition.lead({ leaderId: leader, leaderEpoch, partitionEpoch, replicas, isr })
+    partition.lead({ leaderId: leader, leaderEpoch, partitionEpoch, replicas, isr, eligible })
   }
 
   /**

@@ -179,7 +179,7 @@ describe('a leader that lacks committed records', () => {
     await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old.disk))
     await cluster.boot(2)
     cluster.controller.moveUnclean(0, 2)
-    await cluster.world.runUntil(() => cluster.leaderOf() !== undefined, 1000)
+    await cluster.run(6000) // it waits no longer for the others
     send(cluster.leaderOf()!, ['new'], Number.POSITIVE_INFINITY, 1)
     for (const nodeId of [0, 1]) await cluster.boot(nodeId)
     await cluster.settled()
@@ -242,6 +242,24 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     await cluster.run(1000)
     await write(cluster, 20, 21)
     checkSame(cluster, values(0, 21))
+  })
+
+  it('acknowledges nothing with a follower that was behind, while an eligible one may come', async () => {
+    const cluster = await TestCluster.start({ seed: 38, minInsyncReplicas: 2, checkpointMs: 1e6 })
+    await write(cluster, 0, 5)
+    const old = copyOf(cluster.node(2).host.disk, 'data')
+    cluster.node(1).kill()
+    cluster.controller.fence(1)
+    assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(5, 10))), 0)
+    stopAll(cluster)
+    await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old))
+    for (const nodeId of [2, 1]) await cluster.boot(nodeId)
+    await cluster.world.runUntil(() => cluster.leaderOf()?.isr.length === 2, 2000)
+    assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['early'])), NOT_ENOUGH_REPLICAS)
+    await cluster.boot(0)
+    await cluster.run(2000)
+    await write(cluster, 10, 11)
+    checkSame(cluster, values(0, 11))
   })
 
   it('leads on when the other has more, but not all that it has itself', async () => {

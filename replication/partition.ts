@@ -220,19 +220,13 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
       isUnfit,
     }
     this.#leader = new Leader(term, this, this.#parts)
-    this.#yielding.onLeading(this.#awaitedReplicas(), this.#parts.clock)
+    if (this.#parts.hasCrashed === true) {
+      this.#yielding.onLeadingAfterCrash(this.#leadership, this.minIsr, this.#parts.clock)
+    }
     this.wake()
     if (this.hold.check()) this.#parts.onWatch(this)
     // The controller may not know, since it has elected this replica.
     if (this.#failure !== undefined) this.#parts.onFailure(this, this.#failure)
-  }
-
-  /** A start can't tell what its disk has lost of the last seconds before a crash. */
-  #awaitedReplicas(): readonly number[] {
-    const { leaderEpoch, replicas, isr } = this.#leadership
-    const acknowledgesAlone = this.minIsr === 1 && isr.length === 1
-    if (this.#parts.hasCrashed !== true || !acknowledgesAlone || leaderEpoch === 0) return []
-    return replicas.filter((nodeId) => nodeId !== this.#nodeId)
   }
 
   /** Every replica has what is committed. */

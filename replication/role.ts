@@ -27,6 +27,8 @@ export interface Leadership {
   readonly partitionEpoch: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
+  /** Outside an ISR that is too small, with all that was acknowledged (KIP-966). */
+  readonly eligible?: readonly number[]
 }
 
 /** What a replica reports to its fetcher, at the end of a turn. */

@@ -1,7 +1,7 @@
 /**
  * After all nodes were down, no node knows what was committed last, and the disk of the first one
  * that may lead may have lost some of it. So a leader that has not followed since its process began
- * gives way to a follower that has all it has itself, and more. Where it may acknowledge alone, it
+ * gives way to a follower that has all it has itself, and more. After a crash it
  * first gives the others some time to come back.
  *
  * Invariant: while that is not decided the leader takes no record, so the other one lacks none.
@@ -10,6 +10,7 @@ import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { Subscribe } from './messages.ts'
+import type { Leadership } from './role.ts'
 
 const SHOWN_WITHIN_MS = 5000
 
@@ -23,6 +24,14 @@ export interface Yielder {
   onYieldRefused(): void
 }
 
+/** Replicas that have not shown what they have since a crash, and until when they may. */
+interface Awaited {
+  readonly ids: Set<number>
+  /** Each of them has all that was acknowledged. */
+  readonly isOneEnough: boolean
+  readonly untilMs: number
+}
+
 export class Yielding {
   readonly #owner: Yielder
   #hasFollowed = false
@@ -34,8 +43,7 @@ export class Yielding {
   #questionedEpoch = -1
   #questionedMs = 0
   #hasLed = false
-  /** Replicas that have not shown what they have since a crash, and until when they may. */
-  #awaited: { readonly ids: Set<number>; readonly untilMs: number } | undefined
+  #awaited: Awaited | undefined
 
   constructor(owner: Yielder) {
     this.#owner = owner
@@ -60,17 +68,22 @@ export class Yielding {
     return !this.isUnderWay && nowMs - this.#questionedMs >= SHOWN_WITHIN_MS
   }
 
-  /** It begins to lead. `awaitedIds`: replicas that may have records which its disk has lost. */
-  onLeading(awaitedIds: readonly number[], clock: Clock): void {
-    if (!this.#hasLed && !this.#hasFollowed && awaitedIds.length > 0) {
-      this.#awaited = { ids: new Set(awaitedIds), untilMs: clock.monotonicMs() + SHOWN_WITHIN_MS }
-    }
+  /** A start can't tell what its disk has lost of the last seconds before a crash. */
+  onLeadingAfterCrash(leadership: Leadership, minIsr: number, clock: Clock): void {
+    const { leaderId, leaderEpoch, replicas, isr, eligible = [] } = leadership
+    const isFirst = !this.#hasLed && !this.#hasFollowed
     this.#hasLed = true
+    if (!isFirst || leaderEpoch === 0 || isr.length > 1) return
+    // Where a leader may acknowledge alone, the metadata do not keep which others have everything.
+    const isOneEnough = minIsr > 1
+    const ids = new Set(isOneEnough ? eligible : replicas.filter((id) => id !== leaderId))
+    this.#awaited = { ids, isOneEnough, untilMs: clock.monotonicMs() + SHOWN_WITHIN_MS }
   }
 
   /** As the leader: a follower has said where its log ends. */
   onShown(followerId: number): void {
-    this.#awaited?.ids.delete(followerId)
+    const awaited = this.#awaited
+    if (awaited?.ids.delete(followerId) === true && awaited.isOneEnough) this.#awaited = undefined
   }
 
   /** As the leader: a record taken now could take the offset of one that another replica has. */

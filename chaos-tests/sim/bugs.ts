@@ -548,7 +548,7 @@ export const BUGS: readonly Bug[] = [
     test: OBJECTION,
   },
   {
-    name: 'the first leader after a crash acknowledges alone before the others are back',
+    name: 'the first leader after a crash acknowledges before the others are back',
     file: 'replication/partition.js',
     find: 'this.#yielding.holdsWrites(this.#parts.clock)',
     replace: 'this.#yielding.isUnderWay',

@@ -297,7 +297,7 @@ export class TestController {
   #tellOne(nodeId: number, index: number): void {
     if (this.deaf.has(nodeId)) return
     const node = this.#nodes.get(nodeId)!
-    const leadership = this.partitions[index]!
+    const leadership = { ...this.partitions[index]!, eligible: this.#eligible[index]! }
     const { boots } = node
     const { scheduler } = this.#world
     const atUs = Math.max(this.#toldUs.get(nodeId) ?? 0, scheduler.nowUs + this.#delayUs())
