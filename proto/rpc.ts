@@ -94,6 +94,7 @@ export class GrpcRpc implements Rpc {
     this.#options = {
       'grpc.keepalive_time_ms': KEEP_ALIVE_AFTER_MS,
       'grpc.keepalive_timeout_ms': KEEP_ALIVE_WITHIN_MS,
+      'grpc.enable_channelz': 0,
     }
   }
 
@@ -149,7 +150,6 @@ export class GrpcRpc implements Rpc {
         'grpc.use_local_subchannel_pool': 1,
         'grpc.enable_retries': 0,
         'grpc.enable_http_proxy': 0,
-        'grpc.enable_channelz': 0,
         // A name that TLS takes; it is not looked at (channelCredentials).
         ...(this.#certificates === undefined ? {} : { 'grpc.ssl_target_name_override': 'odradek' }),
       },

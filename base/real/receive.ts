@@ -6,7 +6,9 @@
  */
 import net from 'node:net'
 
-const SLAB_BYTES = 64 * 1024
+/** Several large batches come with one read, and most of them need no copy. */
+const SHARED_SLAB_BYTES = 256 * 1024
+const OWN_SLAB_BYTES = 64 * 1024
 
 export type ReceiveMode = 'slab' | 'events'
 export type OnBytes = (slab: Buffer, start: number, end: number) => void
@@ -24,8 +26,8 @@ let sharedSlab: Buffer | undefined
 
 /** The `onread` option of a socket: what arrives goes to `onBytes`, and reading goes on. */
 export function onReadInto(onBytes: OnBytes): OnRead {
-  if (sharedSlab === undefined) sharedSlab = Buffer.allocUnsafeSlow(SLAB_BYTES)
-  const buffer = isSlabShared ? sharedSlab : Buffer.allocUnsafeSlow(SLAB_BYTES)
+  if (sharedSlab === undefined) sharedSlab = Buffer.allocUnsafeSlow(SHARED_SLAB_BYTES)
+  const buffer = isSlabShared ? sharedSlab : Buffer.allocUnsafeSlow(OWN_SLAB_BYTES)
   return {
     buffer,
     callback(bytes) {

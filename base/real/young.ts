@@ -13,7 +13,7 @@ let collect: Collect | undefined
 let spentBytes = 0
 
 /** Little enough that V8's own limit is not met, and that the memory is still in the caches. */
-const SPENT_BYTES = 12 * 1024 * 1024
+const SPENT_BYTES = 4 * 1024 * 1024
 
 /** So many bytes of fresh buffers were made, which will not be held for long. */
 export function spendYoung(bytes: number): void {
@@ -26,6 +26,8 @@ export function spendYoung(bytes: number): void {
 
 /** The flag shows V8's function only to contexts that are made later. */
 function collector(): Collect {
+  // Other threads take longer to wake than this work takes, and what they free is counted too late.
+  setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping')
   setFlagsFromString('--expose-gc')
   const found: unknown = runInNewContext('globalThis.gc')
   setFlagsFromString('--no-expose-gc') // not for other contexts of this process
