@@ -8,9 +8,10 @@
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
+import { parentOf } from '../base/directories.ts'
 import type { Disk } from '../base/disk.ts'
 import { StorageError } from '../base/errors.ts'
-import { SharedWork } from './background.ts'
+import { allOf, SharedWork } from './background.ts'
 
 export const RECOVERY_POINTS = 'recovery-point-offset-checkpoint'
 export const LOG_STARTS = 'log-start-offset-checkpoint'
@@ -90,6 +91,31 @@ export async function writeChecked(disk: Disk, path: string, text: string): Prom
   const lines = sums.map((sum) => `${sum}\n`)
   await disk.replaceFile(path + SUM_SUFFIX, Buffer.from(lines.join(''), 'latin1'))
   await disk.replaceFile(path, content)
+}
+
+/**
+ * As `writeChecked`, for a file that is as good damaged as missing. The first one is made in place:
+ * its syncs run side by side, where two replacements take four in a row.
+ */
+export async function writeRebuildable(disk: Disk, path: string, text: string): Promise<void> {
+  if (disk.exists(path) || disk.exists(path + SUM_SUFFIX)) return writeChecked(disk, path, text)
+  const content = Buffer.from(text, 'utf8')
+  await allOf([
+    makeSynced(disk, path + SUM_SUFFIX, Buffer.from(`${hexSum(content)}\n`, 'latin1')),
+    makeSynced(disk, path, content),
+    disk.syncDirectory(parentOf(path)),
+  ])
+}
+
+/** The file is there when this returns, and its content durable when it resolves. */
+async function makeSynced(disk: Disk, path: string, content: Buffer): Promise<void> {
+  const file = disk.open(path, 'new')
+  try {
+    file.write(content, 0, content.length, 0)
+    await file.sync()
+  } finally {
+    file.close()
+  }
 }
 
 export interface CheckedText {

@@ -1,7 +1,7 @@
 /** The files of a log by name: made, removed, and the snapshot files of its producers. */
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
-import { LEADER_EPOCHS, readIfThere, writeChecked } from './checkpoints.ts'
+import { LEADER_EPOCHS, readIfThere, writeRebuildable } from './checkpoints.ts'
 import type { LogState } from './log-state.ts'
 import { decodeSnapshot, encodeSnapshot } from './producer-snapshot.ts'
 import type { Producers } from './producers.ts'
@@ -155,7 +155,7 @@ export async function saveEpochs(state: LogState): Promise<void> {
   const text = epochs.beginSave()
   let isSaved = false
   try {
-    await writeChecked(parts.disk, `${directory}/${LEADER_EPOCHS}`, text)
+    await writeRebuildable(parts.disk, `${directory}/${LEADER_EPOCHS}`, text)
     isSaved = true
   } finally {
     epochs.endSave(isSaved)

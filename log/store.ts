@@ -629,6 +629,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const logs = this.#logs.values()
     const worker = async () => {
       for (const log of logs) {
+        // A log that is closed saves all, and more of them at once.
+        if (this.#isClosed) return
         try {
           await run(log)
         } catch (error) {
