@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { ROOT } from '../check/tools.ts'
 import { writeCompiled } from './program.ts'
-import { isUpToDate } from './up-to-date.ts'
+import { isCompiled, isUpToDate } from './up-to-date.ts'
 
 /** Loaded before: tells what V8 says of the compiled program. */
 const LISTEN = `
@@ -103,6 +103,23 @@ describe('deploy/release/program', () => {
     assert.equal(isWritten(), false)
     appendFileSync(join(folder, 'program.v8'), '-of-another-kind')
     assert.equal(isWritten(), true)
+  })
+
+  it('is compiled again when a source or an option has changed, or a folder is new', () => {
+    const write = (path: string, inSeconds: number) => {
+      const at = Date.now() / 1000 + inSeconds
+      mkdirSync(dirname(join(root, path)), { recursive: true })
+      writeFileSync(join(root, path), '')
+      utimesSync(join(root, path), at, at)
+    }
+    for (const path of ['node/tsconfig.json', 'node/peers/link.ts', 'tsconfig.base.json']) {
+      write(path, 3600)
+      assert.equal(isCompiled(root), false, path)
+      write(path, -3600)
+      assert.equal(isCompiled(root), true, path)
+    }
+    write('log/tsconfig.json', -3600)
+    assert.equal(isCompiled(root), false)
   })
 
   it('can be run by its name, as npx does', () => {

@@ -15,6 +15,7 @@ import { join } from 'node:path'
 
 /** Of the digest with which the program ends. */
 const SUM_LENGTH = 64
+const SOURCE = /\.c?ts$|tsconfig\.json$/
 
 /** Nothing was compiled, and no package installed, since it was written. */
 export function isUpToDate(root: string): boolean {
@@ -32,6 +33,18 @@ export function isUpToDate(root: string): boolean {
   if (sources.some((path) => writtenAtMs(path) > writtenMs)) return false
   const mark = `${endOf(program, SUM_LENGTH)} ${process.version} ${process.platform} ${process.arch}`
   return endOf(compiled, mark.length) === mark
+}
+
+/** No source and no option of the compiler has changed since its folder was compiled. */
+export function isCompiled(root: string): boolean {
+  const optionsMs = writtenAtMs(join(root, 'tsconfig.base.json'))
+  const rooms = readdirSync(root).filter((name) => existsSync(join(root, name, 'tsconfig.json')))
+  return rooms.every((room) => {
+    const compiledMs = writtenAtMs(join(root, 'dist', room, '.tsbuildinfo'))
+    const names = readdirSync(join(root, room), { recursive: true, encoding: 'utf8' })
+    const isOld = (name: string) => writtenAtMs(join(root, room, name)) <= compiledMs
+    return optionsMs <= compiledMs && names.filter((name) => SOURCE.test(name)).every(isOld)
+  })
 }
 
 function writtenAtMs(path: string): number {
