@@ -100,10 +100,11 @@ export async function writeChecked(disk: Disk, path: string, text: string): Prom
 export async function writeRebuildable(disk: Disk, path: string, text: string): Promise<void> {
   if (disk.exists(path) || disk.exists(path + SUM_SUFFIX)) return writeChecked(disk, path, text)
   const content = Buffer.from(text, 'utf8')
+  const syncNames = async () => disk.syncDirectory(parentOf(path))
   await allOf([
     makeSynced(disk, path + SUM_SUFFIX, Buffer.from(`${hexSum(content)}\n`, 'latin1')),
     makeSynced(disk, path, content),
-    disk.syncDirectory(parentOf(path)),
+    syncNames(),
   ])
 }
 

@@ -108,7 +108,7 @@ describe('log/housekeeping', () => {
 
   it('syncs records while a checkpoint saves many segments', async () => {
     await bench.expectQuickSyncs(bench.log.checkpoint())
-    assert.ok(bench.log.recoveryPoint > SEGMENTS)
+    assert.ok(bench.log.recoveryPoint >= SEGMENTS, 'all that was there when it began')
   })
 
   it('syncs records while retention drops many segments', async () => {
