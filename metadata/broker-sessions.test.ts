@@ -244,6 +244,16 @@ describe('metadata/broker-sessions', () => {
     assert.deepEqual([answer.shouldShutDown, answer.isFenced], [true, true])
   })
 
+  it('leaves no partition of a broker that goes to one that has just died', async () => {
+    const fixture = await ControllerFixture.start({ brokers: 3 })
+    await fixture.createWith('a', { 'min.insync.replicas': '1' }, [3, 2])
+    fixture.silence(2)
+    fixture.controller.nodeIsDead(2)
+    await fixture.beat(3, { wantShutDown: true })
+    await fixture.settle()
+    assert.deepEqual(leadership(fixture, 'a'), { leader: 3, leaderEpoch: 0, isr: [3] })
+  })
+
   it('keeps a broker that goes until somebody can take over', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [2, 1])

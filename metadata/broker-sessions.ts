@@ -348,7 +348,11 @@ export class BrokerSessions {
   }
 
   #stepOf(image: MetadataImage, broker: BrokerImage, request: BrokerHeartbeatRequest): Step {
-    return nextStep(image, broker, request, this.#progressOf(image, broker))
+    const step = nextStep(image, broker, request, this.#progressOf(image, broker))
+    if (step !== 'depart') return step
+    // It would leave its partitions to brokers that may be gone. Soon they speak, or are fenced.
+    const others = [...image.brokers.values()].filter(({ isFenced }) => !isFenced)
+    return others.every((one) => this.#liveness.isKnownAlive(one)) ? step : 'stay'
   }
 
   #progressOf(image: MetadataImage, broker: BrokerImage): BrokerProgress {

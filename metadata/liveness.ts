@@ -118,9 +118,13 @@ export class Liveness {
     return contact?.epoch === epoch && contact.isHeard
   }
 
+  /** It was heard, and there is no proof of its end. */
+  isKnownAlive(broker: LivenessBroker): boolean {
+    return this.wasHeard(broker) && !this.isKnownDead(broker)
+  }
+
   wasHeardSince(broker: LivenessBroker, sinceMs: number): boolean {
-    if (!this.wasHeard(broker) || this.isKnownDead(broker)) return false
-    return this.#contacts.get(broker.id)!.heardAtMs >= sinceMs
+    return this.isKnownAlive(broker) && this.#contacts.get(broker.id)!.heardAtMs >= sinceMs
   }
 
   /** Has it said something within the session, and is not known to be dead? */
