@@ -1,5 +1,6 @@
 /** How a node talks to clients and to other nodes: with certificates where the settings say so. */
 import { readFileSync } from 'node:fs'
+import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { realClock } from '../base/real/clock.ts'
 import { RealNetwork } from '../base/real/network.ts'
@@ -44,7 +45,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
   const rpc = new GrpcRpc({ clock: realClock, takesPlain, ...(nodes && { certificates: nodes }) })
   const hasCertificate = clients !== undefined || nodes !== undefined
   if (hasCertificate) renewal.start()
-  if (nodes === undefined || takesPlain) warnOfPlainLinks(settings, logger)
+  if (nodes === undefined || takesPlain) checkPlainLinks(settings, logger)
   return {
     rpc,
     network: tls && new RealNetwork({ tls }),
@@ -80,9 +81,17 @@ function listenersWith(
   })
 }
 
-function warnOfPlainLinks(settings: Settings, logger: Logger): void {
+/** Who passes for a node has all rights, so a node that checks rights refuses them. */
+function checkPlainLinks(settings: Settings, logger: Logger): void {
   const host = settings.controllerListener?.host ?? 'localhost'
   if (LOOPBACK.includes(host)) return
+  const checksRights = settings.text('authorizer.class.name').trim() !== ''
+  if (checksRights && !settings.boolean('ssl.links.optional')) {
+    throw new UserError(
+      'rights protect nothing while nodes talk in the clear: give the controller listener SSL in ' +
+        'listener.security.protocol.map; until all nodes have certificates, set ssl.links.optional=true',
+    )
+  }
   const message = 'Nodes talk in the clear: whoever reaches the listener may pass for one.'
   logger.warn(message, { host })
 }

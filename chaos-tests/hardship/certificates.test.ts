@@ -4,6 +4,7 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/mocha-reporter.ts'
+import { AUTHORIZER } from '../../config/security.ts'
 import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
 import { failedStart, propertiesOf } from './nodes.ts'
 
@@ -51,6 +52,14 @@ describe('hardship/certificates', () => {
         [{ 'ssl.keystore.location': mixed }, /key does not belong to the certificate of this/],
         [{ 'ssl.keystore.location': foreign }, /no authority of ssl\.truststore has signed/],
         [{ 'cluster.id': OTHER }, new RegExp(`is of cluster ${CLUSTER}: write cluster\\.id=`)],
+        [
+          {
+            listeners: 'PLAINTEXT://127.0.0.1:0,CONTROLLER://:0',
+            'listener.security.protocol.map': 'PLAINTEXT:SSL,CONTROLLER:PLAINTEXT',
+            'authorizer.class.name': AUTHORIZER,
+          },
+          /rights protect nothing while nodes talk in the clear/,
+        ],
       ]
       for (const [change, expected] of cases) {
         const { code, stderr } = await failedStart({ ...good, ...change })

@@ -3,7 +3,9 @@
  * meanwhile: no send may fail, and each record is there once.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { connect } from 'node:net'
+import { connect as connectByTls } from 'node:tls'
 import type { Network } from '../../base/network.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
@@ -12,6 +14,7 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import type { Login } from '../../kafka/client/connection.ts'
 import { Consumer } from '../../kafka/client/consumer.ts'
+import { splitAddress } from '../../kafka/client/nodes.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { TestAuthority } from '../../proto/testing/certificates.ts'
 import { freePorts, sleep } from '../cluster/processes.ts'
@@ -99,6 +102,13 @@ class Operator {
     await this.#restart(k, { ...this.#listenersOf(k, ''), ...gone })
   }
 
+  /** Puts a new certificate in place of the old one, and waits until clients are shown it. */
+  async renew(k: number): Promise<void> {
+    const before = await serialAt(this.secured[k]!)
+    this.authority.make(this.#clusterId, k + 1)
+    await until(async () => (await serialAt(this.secured[k]!)) !== before)
+  }
+
   network(): RealNetwork {
     const { authorities } = this.authority.certificates(this.#clusterId, 1)
     return new RealNetwork({ trust: { authorities, checksHost: false } })
@@ -128,7 +138,7 @@ class Operator {
 describe('hardship/securing', function () {
   this.timeout(10 * LIMIT_MS)
 
-  it('gives a running cluster TLS and a login, node by node, without a failed request', async () => {
+  it('gives a running cluster TLS, a login and new certificates, without a failed request', async () => {
     const group = await ServerGroup.start({ peer: 'odradek', count: NODES })
     const clusterId = await clusterIdOf(group.nodes[0]!.ports.http)
     const operator = new Operator(group, { ports: await freePorts(NODES), clusterId })
@@ -143,6 +153,7 @@ describe('hardship/securing', function () {
       await until(() => login.written.length > 10)
       await plain.stop()
       for (let k = 0; k < NODES; k++) await operator.finish(k)
+      await Promise.all(secured.map((_, k) => operator.renew(k)))
       const count = login.written.length
       await until(() => login.written.length > count + 10)
       await login.stop()
@@ -192,12 +203,20 @@ async function read(cluster: Cluster, count: number): Promise<string[]> {
   return values
 }
 
-async function until(isSo: () => boolean): Promise<void> {
+async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
   const untilMs = performance.now() + LIMIT_MS
-  while (!isSo()) {
+  while (!(await isSo())) {
     assert.ok(performance.now() < untilMs, 'in time')
     await sleep(PAUSE_MS)
   }
+}
+
+async function serialAt(address: string): Promise<string> {
+  const socket = connectByTls({ ...splitAddress(address), rejectUnauthorized: false })
+  await once(socket, 'secureConnect')
+  const { serialNumber } = socket.getPeerCertificate()
+  socket.destroy()
+  return serialNumber
 }
 
 function isOpen(port: number): Promise<boolean> {
