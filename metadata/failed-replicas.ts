@@ -40,6 +40,8 @@ export function decideFailedReplica(view: View, report: FailedReplica): Decision
     if (report.leaderEpoch > partition.leaderEpoch) return nothing(NOT_CONTROLLER)
   }
   const rules = new ClusterRules(image, view.settings).of(topic.name)
+  // Without a leader it could not catch up, and so come back into service, when there is room.
+  if (report.isFull && isLastActive(partition, report.brokerId, rules)) return nothing(NONE)
   const afterBadBytes = report.isDropping ? afterLoss : afterDamage
   const decide = report.isDamaged ? afterBadBytes : afterStorageFailure
   const record = decide(topic.id, partition, report.brokerId, rules)
@@ -83,9 +85,13 @@ function afterStorageFailure(
   // Which directory it waits for is not to be forgotten.
   if (!rules.isKept(partition, brokerId)) return undefined
   const directories = new Map([[brokerId, LOST_DIRECTORY]])
-  const isLast = partition.isr.every((id) => id === brokerId || !rules.isActive(partition, id))
+  const isLast = isLastActive(partition, brokerId, rules)
   const uncertain = new Set(isLast || rules.isDurable ? [] : [brokerId])
   return changePartition(topicId, partition, { directories, uncertain }, rules)
+}
+
+function isLastActive(partition: PartitionImage, brokerId: number, rules: PartitionRules): boolean {
+  return partition.isr.every((id) => id === brokerId || !rules.isActive(partition, id))
 }
 
 /** It follows a leader, so another replica has everything. */

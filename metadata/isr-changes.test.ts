@@ -114,7 +114,7 @@ describe('metadata/failed-replicas', () => {
   const report = async (
     fixture: ControllerFixture,
     brokerId: number,
-    reason: 'storage' | 'damaged' | 'dropping',
+    reason: 'storage' | 'full' | 'damaged' | 'dropping',
     leaderEpoch = fixture.partition('a').leaderEpoch,
   ) => {
     const { errorCode } = await fixture.complete(
@@ -124,7 +124,8 @@ describe('metadata/failed-replicas', () => {
         topicId: fixture.image.topics.get('a')!.id,
         partitionIndex: 0,
         leaderEpoch,
-        isDamaged: reason !== 'storage',
+        isDamaged: reason === 'damaged' || reason === 'dropping',
+        isFull: reason === 'full',
         isDropping: reason === 'dropping',
       }),
     )
@@ -147,6 +148,15 @@ describe('metadata/failed-replicas', () => {
     assert.equal((await fixture.alterIsr('a', [2, 1])).errorCode, 0)
     await fixture.kill(2)
     assert.equal(fixture.partition('a').leader, 1, 'it had caught up')
+  })
+
+  it('moves a leader whose disk is full only while another replica can lead', async () => {
+    const fixture = await ControllerFixture.start({ brokers: 2 })
+    await fixture.create('a', [1, 2])
+    assert.equal(await report(fixture, 1, 'full'), 0)
+    assert.deepEqual([fixture.partition('a').leader, fixture.partition('a').isr], [2, [2]])
+    assert.equal(await report(fixture, 2, 'full'), 0)
+    assert.equal(fixture.partition('a').leader, 2, 'it goes on when there is room again')
   })
 
   for (const [flush, leader] of [

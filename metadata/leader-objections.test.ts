@@ -129,6 +129,7 @@ describe('metadata/leader-objections', () => {
       leaderEpoch: -1,
       isDamaged: true,
       isDropping: false,
+      isFull: false,
     }
     const heard = await fixture.complete(fixture.controller.ask(reportFailedReplica, report))
     assert.equal(heard.errorCode, 0)

@@ -36,13 +36,14 @@ export type ErrorAnswer = typeof response
  * A replica that can't go on. Leader epoch -1: any. By itself: out of service until its broker
  * registers again. `isDamaged`: bytes are wrong, and it will be repaired from another leader, if there
  * can be one. `isDropping` too: it is about to drop records that it has, to fetch them again, and is no
- * last resort until it is in sync. NONE also when there was nothing to do.
+ * last resort until it is in sync. `isFull`: a leader's disk has no room for now, which counts only while
+ * another replica can lead. NONE also when there was nothing to do.
  */
 export const reportFailedReplica = defineApi({
   ...betweenNodes,
   key: 10_001,
   name: 'ReportFailedReplica',
-  request: struct({ ...replica, isDamaged: bool(), isDropping: bool() }),
+  request: struct({ ...replica, isDamaged: bool(), isDropping: bool(), isFull: bool() }),
   response,
   rights: 'nodes',
 })

@@ -571,12 +571,10 @@ export class Partitions implements DataPort {
     for (const listener of this.#listeners) listener.onLeading(partition)
   }
 
-  /** To the controller it is the same whether a disk is full or broken: the replica can't write. */
   #onImpairment(
     { topicId, index, leaderEpoch }: Partition,
-    why: 'damaged' | 'dropping' | 'full',
+    reason: 'damaged' | 'dropping' | 'full',
   ): Promise<boolean> {
-    const reason = why === 'full' ? 'storage' : why
     return this.#failures.report({ topicId, partitionIndex: index, leaderEpoch, reason })
   }
 

@@ -31,7 +31,7 @@ const HEARD: ReadonlySet<number> = new Set([
 
 /** What is told of one replica. */
 export interface Failure extends Pick<FailedReplica, 'topicId' | 'partitionIndex' | 'leaderEpoch'> {
-  readonly reason: 'storage' | 'damaged' | 'dropping'
+  readonly reason: 'storage' | 'full' | 'damaged' | 'dropping'
 }
 
 interface Waiting {
@@ -143,5 +143,5 @@ export function failureReport(
 ): FailedReplica {
   const isDropping = reason === 'dropping'
   const isDamaged = isDropping || reason === 'damaged'
-  return { ...where, brokerId, brokerEpoch, isDamaged, isDropping }
+  return { ...where, brokerId, brokerEpoch, isDamaged, isDropping, isFull: reason === 'full' }
 }

@@ -244,7 +244,7 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     checkSame(cluster, values(0, 21))
   })
 
-  it('acknowledges nothing with a follower that was behind, while an eligible one may come', async () => {
+  it('takes nothing with a follower that was behind while an eligible one may come', async () => {
     const cluster = await TestCluster.start({ seed: 38, minInsyncReplicas: 2, checkpointMs: 1e6 })
     await write(cluster, 0, 5)
     const old = copyOf(cluster.node(2).host.disk, 'data')

@@ -555,6 +555,7 @@ export class ControllerModel {
       leaderEpoch: partition.leaderEpoch,
       isDamaged: this.#random.below(2) !== 0,
       isDropping: false,
+      isFull: false,
     }
     this.#write(decideFailedReplica(this.#view, report).records)
   }

@@ -162,6 +162,7 @@ function answerTests(scene: () => Scene): void {
       leaderEpoch: 9,
       isDamaged: true,
       isDropping: false,
+      isFull: false,
     }
     two!.controller.on(reportFailedReplica, async (received) => {
       assert.deepEqual(received, report)
@@ -169,7 +170,7 @@ function answerTests(scene: () => Scene): void {
     })
     const heard = await scene().complete(one!.client.ask(reportFailedReplica, report))
     assert.equal(heard.errorCode, 74)
-    const { isDamaged: _, isDropping: __, ...objection } = report
+    const { isDamaged: _, isDropping: __, isFull: ___, ...objection } = report
     two!.controller.on(objectToLeader, async (received) => {
       assert.deepEqual(received, objection)
       return { errorCode: 84 }

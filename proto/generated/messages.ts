@@ -195,6 +195,7 @@ export interface FailedReplica {
   readonly leaderEpoch: number
   readonly isDamaged: boolean
   readonly isDropping: boolean
+  readonly isFull: boolean
 }
 
 export interface ForwardResponse {
