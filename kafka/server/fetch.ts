@@ -33,7 +33,12 @@ import {
 } from './fetch-session.ts'
 import { LeaderHints } from './leader-hints.ts'
 import type { BufferPool, MemoryWaiter } from './memory.ts'
-import { PARTED_FROM_BYTES, PartedReads, type PartedRecords } from './parted-answer.ts'
+import {
+  PART_BYTES_MIN,
+  PARTED_FROM_BYTES,
+  PartedReads,
+  type PartedRecords,
+} from './parted-answer.ts'
 import type { ServerProbe } from './probe.ts'
 import type { HotRequest } from './produce.ts'
 import type { ClientAccount } from './quotas.ts'
@@ -530,11 +535,15 @@ export class FetchHandler implements Flushable, FetchLooker {
     ticket.plannedBytes = ticket.end - ticket.start
     owner.onPlanned(ticket)
     let done = readBytes
+    let toldTo = ticket.start
     for (const records of parts) {
       while (done < records.sizeBytes) {
-        ticket.readyTo = records.at + done
-        owner.onPart()
-        await new Promise<void>((resolve) => clock.soon(resolve))
+        if (toldTo === ticket.start || records.at + done - toldTo >= PART_BYTES_MIN) {
+          toldTo = records.at + done
+          ticket.readyTo = toldTo
+          owner.onPart()
+          await new Promise<void>((resolve) => clock.soon(resolve))
+        }
         const bytes = ticket.isAbandoned ? 0 : this.#parted.read(records, done, buffer)
         if (bytes === 0) {
           ticket.isReading = false

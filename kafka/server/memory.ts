@@ -19,6 +19,9 @@ export interface MemoryWaiter {
 const ANSWER_SHARE = 0.75
 /** Beyond this, answers are made as small as can be: a few clients that do not read leave room. */
 const WHOLE_ANSWER_SHARE = 0.5
+/** Beyond this, an answer leaves room for `READERS` of its size: else the first take all of it. */
+const SHARED_FROM_SHARE = 0.125
+const READERS = 32
 
 export class MemoryAccountant implements Flushable {
   queued = false
@@ -51,7 +54,8 @@ export class MemoryAccountant implements Flushable {
   /** The same for one that could be smaller. */
   hasRoomForWholeAnswer(sizeBytes: number): boolean {
     const limitBytes = this.budgetBytes * WHOLE_ANSWER_SHARE
-    return this.usedBytes === 0 || this.usedBytes + sizeBytes <= limitBytes
+    const count = this.usedBytes > this.budgetBytes * SHARED_FROM_SHARE ? READERS : 1
+    return this.usedBytes === 0 || this.usedBytes + count * sizeBytes <= limitBytes
   }
 
   /**

@@ -14,6 +14,8 @@ import type { FetchEntry } from './fetch-entries.ts'
 
 /** What leaves at a time: each part costs a write, and a turn of the loop. */
 const PART_BYTES = 512 * 1024
+/** Fewer bytes wait for those of the next partition. */
+export const PART_BYTES_MIN = PART_BYTES / 2
 /** Smaller answers are made at once. */
 export const PARTED_FROM_BYTES = 768 * 1024
 

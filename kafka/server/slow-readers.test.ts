@@ -49,6 +49,19 @@ describe('kafka/server and slow readers', () => {
     assert.deepEqual(client.correlationIds(), [0])
   })
 
+  it('keeps answers large for a reader that comes behind many others', async () => {
+    await prepare({ memoryBytes: 48 * 1024 * 1024 })
+    for (let i = 0; i < 350; i++) partition().store(batchOf(1, 2000))
+    partition().commit()
+    for (const one of Array.from({ length: 35 }, () => fixture.client())) {
+      one.connection.isReading = false
+      one.send(fetch, 4, fetchRequest(0))
+    }
+    const before = fixture.server.probe.bytesOut
+    client.send(fetch, 4, fetchRequest(0))
+    assert.ok(fixture.server.probe.bytesOut - before > 2 * 65_536, 'twice the least')
+  })
+
   it('reads no further while a large answer comes from the device', async () => {
     await prepare({ waitingAnswerBytesMax: 5000 })
     for (let i = 0; i < 8; i++) partition().store(batchOf(1, 2000))
