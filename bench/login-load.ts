@@ -1,5 +1,6 @@
 /* Logs in again and again, several at a time, each on a new connection: a process of its own. */
 
+import { delay } from '../base/clock.ts'
 import { realClock } from '../base/real/clock.ts'
 import { RealNetwork } from '../base/real/network.ts'
 import { realRandom } from '../base/real/random.ts'
@@ -16,6 +17,8 @@ export interface LoginJob {
   readonly authorities: string | undefined
   readonly seconds: number
   readonly atOnce: number
+  /** No more begin in a second. */
+  readonly perSecond: number
 }
 
 export interface LoginResult {
@@ -44,8 +47,11 @@ export async function logIn(job: LoginJob): Promise<LoginResult> {
   const tookMs: number[] = []
   const beganMs = performance.now()
   const untilMs = beganMs + job.seconds * 1000
+  let dueMs = beganMs
   const one = async () => {
     while (performance.now() < untilMs) {
+      dueMs += 1000 / job.perSecond
+      await delay(realClock, dueMs - performance.now())
       const atMs = performance.now()
       const connection = await BrokerConnection.connect({ network, clock: realClock }, options)
       tookMs.push(performance.now() - atMs)

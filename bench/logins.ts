@@ -24,7 +24,10 @@ const VALUE_BYTES = 1000
 const AT_ONCE = 16
 const STOP_MS = 5000
 
-export async function loginsRow({ target, seconds, warmSeconds }: RowContext): Promise<Figures> {
+export async function loginsRow(
+  { target, seconds, warmSeconds }: RowContext,
+  perSecond: number,
+): Promise<Figures> {
   const folder = mkdtempSync(join(tmpdir(), 'odradek-logins-'))
   const security = prepareSecurity(folder, [1])
   const [kafka, controller, http, secured] = await freePorts(4)
@@ -67,6 +70,7 @@ export async function loginsRow({ target, seconds, warmSeconds }: RowContext): P
       authorities: readFileSync(security.authority, 'utf8'),
       seconds,
       atOnce: AT_ONCE,
+      perSecond,
     })
     const beside = sender.take()
     const cpu = cpuSeconds(server.pid) - middle - ((middle - before) * result.seconds) / seconds
