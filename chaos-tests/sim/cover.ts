@@ -138,10 +138,10 @@ export class Cover {
 
   #isMetadataCovered(nodeId: number): boolean {
     if (this.#voterIds.length === 0) return false
-    if (this.#voterIds.includes(nodeId)) return this.#areMost(this.#voterIds, nodeId)
-    // The last controller may have given it a vote just before it went.
-    const isSure = this.#cluster.controller() !== undefined
-    return isSure || this.#areMost([...this.#voterIds, nodeId], nodeId)
+    // The last controller may have changed the voters just before it went.
+    const isSecond = [...this.#forgetful.keys()].some((id) => id !== nodeId)
+    if (isSecond && this.#cluster.controller() === undefined) return false
+    return !this.#voterIds.includes(nodeId) || this.#areMost(this.#voterIds, nodeId)
   }
 
   /** That a majority of them knows all, without one of them. */
