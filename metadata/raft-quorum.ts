@@ -40,6 +40,7 @@ import { RaftLog } from './raft-log.ts'
 import { encodeRecord, type MetadataRecord } from './records.ts'
 import { addTo, ReplayedImage } from './replayed-image.ts'
 import { takeSnapshot } from './snapshot-writer.ts'
+import { brokersForAddedVoters } from './stored-image.ts'
 import { replacedVoterId, setAsideDamaged, writeVoterId } from './voter-identity.ts'
 
 export interface RaftQuorumOptions {
@@ -82,6 +83,8 @@ const RETAINED_OFFSETS = 10_000
 const STOP_MS = 500
 
 export class RaftQuorum implements MetadataQuorum {
+  /** As the log had them at the start, where voters can be found by nothing else. */
+  storedBrokers: MetadataImage['brokers'] | undefined
   readonly #options: RaftQuorumOptions
   readonly #replayed = new ReplayedImage()
   readonly #leadershipListeners: LeadershipListener[] = []
@@ -181,6 +184,7 @@ export class RaftQuorum implements MetadataQuorum {
     }
     this.#storage = storage
     storage.checkpoints.onDamaged = () => this.#startSnapshot()
+    this.storedBrokers = brokersForAddedVoters(storage, voterIds)
     this.#load(storage)
     this.#noteLeader(NO_MEMBER_ID)
     const driver = this.#newDriver(storage)

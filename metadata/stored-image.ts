@@ -26,3 +26,16 @@ export function imageOf(storage: RaftLog): MetadataImage {
   }
   return builder.finish(endOffset - 1, 0).image
 }
+
+/**
+ * The brokers, if the log has a voter that the settings do not name. After a restart of all nodes
+ * nothing is applied until there is a leader, and to elect one such voters have to find each other.
+ */
+export function brokersForAddedVoters(
+  storage: RaftLog,
+  namedIds: readonly number[],
+): MetadataImage['brokers'] | undefined {
+  const { voters = [], outgoing = [] } = storage.state.memberships.at(-1)?.membership ?? {}
+  const areAllNamed = [...voters, ...outgoing].every(({ nodeId }) => namedIds.includes(nodeId))
+  return areAllNamed ? undefined : imageOf(storage).brokers
+}

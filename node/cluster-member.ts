@@ -160,7 +160,7 @@ export class ClusterMember {
       this.#port = await this.mesh.listen(listener.host, listener.port)
     }
     await this.quorum.start()
-    this.mesh.meet()
+    this.mesh.meet(this.quorum.storedBrokers)
     this.controller.start()
   }
 

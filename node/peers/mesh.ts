@@ -198,18 +198,20 @@ export class Mesh {
       self,
       peers,
       isNew: () => quorum.image.brokers.size === 0,
-      onTold: (addresses) => this.#meet(quorum.image, addresses),
+      onTold: (addresses) => this.#meet(quorum.image, new Map([...this.#addresses, ...addresses])),
     })
     this.#ends.push(() => discovery.close())
   }
 
   /**
    * Also when the quorum has loaded a snapshot, of which nobody is told: who leads may have joined
-   * after the settings of this node were written, and be known from there alone.
+   * after the settings of this node were written, and be known from there alone. `brokers`: of a log
+   * that is not applied yet.
    */
-  meet(): void {
+  meet(brokers?: MetadataImage['brokers']): void {
     assert(this.#membership !== undefined, 'the mesh has been joined')
-    this.#meet(this.#membership.quorum.image)
+    const stored = brokers && peerAddresses([], { brokers }, this.#parts.controllerListeners)
+    this.#meet(this.#membership.quorum.image, stored)
   }
 
   /** Resolves with the port. Throws UserError when it can't listen. */
@@ -245,7 +247,7 @@ export class Mesh {
     await this.#listening?.close()
   }
 
-  /** `told`: by others, while there is no image. */
+  /** `told`: by others or by the log, while the image lacks them. */
   #meet(image: MetadataImage, told: ReadonlyMap<number, PeerAddress> = new Map()): void {
     const { voters, controllerListeners } = this.#parts
     this.#addresses = new Map([...told, ...peerAddresses(voters, image, controllerListeners)])
