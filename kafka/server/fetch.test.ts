@@ -416,6 +416,46 @@ describe('kafka/server/fetch', () => {
       assert.deepEqual(errorsOf(client.fetched(12)), [0, 0, 0])
     })
 
+    describe('from the device', () => {
+      const finish = async (...indexes: number[]) => {
+        for (const index of indexes) partition(index).finishReads()
+        await settle()
+      }
+      let usedBytes = 0
+
+      beforeEach(() => {
+        usedBytes = fixture.server.memory.usedBytes
+        partition(1).isCold = true
+        client.send(fetch, 12, requestOf(12, asks))
+      })
+
+      it('is read side by side, and leaves in order', async () => {
+        await finish(2)
+        assert.equal(client.connection.writes, 0)
+        await finish(0)
+        assert.deepEqual([client.connection.writes, client.correlationIds()], [1, []])
+        await finish(1)
+        const records = partsOf(client.fetched(12)).map((part) => part.records)
+        const stored = [0, 1, 2].flatMap((index) => partition(index).batches.slice(0, 19))
+        assert.ok(Buffer.concat(records).equals(Buffer.concat(stored)))
+      })
+
+      it('ends the connection before damaged records', async () => {
+        partition(1).isDamaged = true
+        await finish(0, 1, 2)
+        assert.deepEqual([client.connection.isDestroyed, client.correlationIds()], [true, []])
+        assert.equal(partition(1).corruptions.length, 1)
+      })
+
+      it('keeps its memory until the last read has ended, when its reader goes', async () => {
+        client.connection.finish()
+        await finish(0, 1)
+        assert.ok(fixture.server.memory.usedBytes > usedBytes + 2 * MB)
+        await finish(2)
+        assert.equal(fixture.server.memory.usedBytes, usedBytes)
+      })
+    })
+
     it('is made at once when transactions were aborted in it', () => {
       partition(1).aborted.push({ producerId: 7, firstOffset: 3, lastOffset: 9 })
       const [, part] = partsOf(fetched(12, asks, { isolationLevel: 1 }))

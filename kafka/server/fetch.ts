@@ -376,8 +376,9 @@ export class FetchHandler implements Flushable, FetchLooker {
     if (ticket.account !== undefined && this.#isThrottled(ticket, ticket.account)) return
     // In a session each partition is there once, whatever the request said.
     if (this.#beginSession(ticket)) planner.plan(ticket.entries, limits)
+    if (this.#answerInParts(ticket, limits)) return
     if (planner.isCold) this.#answerCold(ticket, limits)
-    else if (!this.#answerInParts(ticket, limits)) this.#answer(ticket, limits)
+    else this.#answer(ticket, limits)
   }
 
   /**
@@ -468,7 +469,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   /** False: the answer is made at once. */
   #answerInParts(ticket: FetchTicket, limits: PlanLimits): boolean {
     const planner = this.#planner
-    const { included } = planner
+    const { included, isCold } = planner
     if (planner.recordBytes < PARTED_FROM_BYTES || included.count > KEPT_ENTRIES) return false
     const promised = this.#promises(ticket, limits)
     if (promised === undefined) return false
@@ -493,17 +494,21 @@ export class FetchHandler implements Flushable, FetchLooker {
       if (included.startsTopic(i + 1)) encoder.endTopic()
     }
     encoder.end(frame)
-    const readBytes = this.#parted.read(parts[0]!, 0, writer.buffer)
-    if (readBytes > 0) {
+    const readBytes = isCold ? 0 : this.#parted.read(parts[0]!, 0, writer.buffer)
+    const isBegun = isCold || readBytes > 0
+    if (isBegun) {
       ticket.error = frame.partitionError
       writer.finish(ticket)
-      void this.#readParts(ticket, parts, readBytes)
+      ticket.isReading = true
+      ticket.plannedBytes = ticket.end - ticket.start
+      ticket.owner!.onPlanned(ticket)
+      void (isCold ? this.#readColdParts(ticket, parts) : this.#readParts(ticket, parts, readBytes))
     } else {
       writer.abandon()
       planner.plan(ticket.entries, limits)
     }
     writer.close()
-    return readBytes > 0
+    return isBegun
   }
 
   /** Bytes of records for each that is included; undefined where that is not known before a read. */
@@ -531,9 +536,6 @@ export class FetchHandler implements Flushable, FetchLooker {
     const { clock } = this.#parts
     const { buffer } = ticket.chunk!
     const owner = ticket.owner as FetchOwner
-    ticket.isReading = true
-    ticket.plannedBytes = ticket.end - ticket.start
-    owner.onPlanned(ticket)
     let done = readBytes
     let toldTo = ticket.start
     for (const records of parts) {
@@ -546,18 +548,33 @@ export class FetchHandler implements Flushable, FetchLooker {
         }
         const bytes = ticket.isAbandoned ? 0 : this.#parted.read(records, done, buffer)
         if (bytes === 0) {
-          ticket.isReading = false
-          // A connection that ends gives up its tickets, and then this one is done.
-          if (ticket.isAbandoned) this.#finish(ticket)
-          else owner.onTorn()
+          this.#endParts(ticket, false)
           return
         }
         done += bytes
       }
       done = 0
     }
+    this.#endParts(ticket, true)
+  }
+
+  /** As `#readParts`, of records that may have to come from the device. */
+  async #readColdParts(ticket: FetchTicket, parts: readonly PartedRecords[]): Promise<void> {
+    const { buffer } = ticket.chunk!
+    const isWhole = await this.#parted.readCold(parts, buffer, ({ at, sizeBytes }) => {
+      if (ticket.isAbandoned) return false
+      ticket.readyTo = at + sizeBytes
+      ;(ticket.owner as FetchOwner).onPart()
+      return true
+    })
+    this.#endParts(ticket, isWhole)
+  }
+
+  #endParts(ticket: FetchTicket, isWhole: boolean): void {
     ticket.isReading = false
-    this.#finish(ticket)
+    // A connection that ends gives up its tickets, and then this one is done.
+    if (isWhole || ticket.isAbandoned) this.#finish(ticket)
+    else (ticket.owner as FetchOwner).onTorn()
   }
 
   #largeEncoder(answerBytes: number): FetchEncoder {

@@ -16,6 +16,8 @@ import type { FetchEntry } from './fetch-entries.ts'
 const PART_BYTES = 512 * 1024
 /** Fewer bytes wait for those of the next partition. */
 export const PART_BYTES_MIN = PART_BYTES / 2
+/** Of one answer, under way at once: the device works while earlier records are checked and sent. */
+const READS_AHEAD = 3
 /** Smaller answers are made at once. */
 export const PARTED_FROM_BYTES = 768 * 1024
 
@@ -49,16 +51,55 @@ export class PartedReads {
       let copied = partition.copy(plan, limitOffset, buffer, at, few)
       // The next batch is larger than a part.
       if (copied === 0 && few < left) copied = partition.copy(plan, limitOffset, buffer, at, left)
-      if (copied > 0) {
-        partition.recordsOut += countRecords(buffer, at, at + copied)
-        partition.bytesOut += copied
-        return copied
-      }
+      if (copied > 0) return counted(partition, buffer, at, copied)
     } catch (error) {
-      if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
-      partition.onCorruption(error)
+      reportUnreadable(partition, error)
     }
     this.#torn.add(partition)
     return 0
   }
+
+  /**
+   * Reads on the thread pool, a few partitions ahead. `onRead` is called for each in order, and gives
+   * whether to go on. Resolves when nothing is written to `buffer` any more; true: all are there.
+   */
+  async readCold(
+    parts: readonly PartedRecords[],
+    buffer: Buffer,
+    onRead: (records: PartedRecords) => boolean,
+  ): Promise<boolean> {
+    const reads = parts.slice(0, READS_AHEAD).map((records) => this.#readWhole(records, buffer))
+    for (const [i, records] of parts.entries()) {
+      if ((await reads[i]) === 0 || !onRead(records)) {
+        await Promise.all(reads)
+        return false
+      }
+      const next = parts[i + READS_AHEAD]
+      if (next !== undefined) reads.push(this.#readWhole(next, buffer))
+    }
+    return true
+  }
+
+  async #readWhole(records: PartedRecords, buffer: Buffer): Promise<number> {
+    const { partition, plan, limitOffset, sizeBytes, at } = records
+    try {
+      const copied = await partition.copyAsync(plan, limitOffset, buffer, at, sizeBytes)
+      if (copied === sizeBytes) return counted(partition, buffer, at, copied)
+    } catch (error) {
+      reportUnreadable(partition, error)
+    }
+    this.#torn.add(partition)
+    return 0
+  }
+}
+
+function counted(partition: PartitionPort, buffer: Buffer, at: number, bytes: number): number {
+  partition.recordsOut += countRecords(buffer, at, at + bytes)
+  partition.bytesOut += bytes
+  return bytes
+}
+
+function reportUnreadable(partition: PartitionPort, error: unknown): void {
+  if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
+  partition.onCorruption(error)
 }
