@@ -38,14 +38,15 @@ describe('node/testing: transactions of our own client', () => {
     return producer
   }
 
-  /** Of all partitions, up to their ends. */
+  /** Up to the watermarks: markers follow the answer to a commit, so stable ends may lag. */
   const read = async (topic: string, isolation: 'committed' | 'uncommitted' = 'committed') => {
     const consumer = new Consumer(cluster, { startAt: 'earliest', isolation, maxWaitMs: 50 })
     await consumer.assign([0, 1].map((partition) => ({ topic, partition })))
+    const ends = new Consumer(cluster, { startAt: 'earliest', isolation: 'uncommitted' })
     const values: string[] = []
     const isAtEnd = async () => {
       for (const { partition, offset } of consumer.positions()) {
-        if (offset < (await consumer.offset(topic, partition, 'latest'))) return false
+        if (offset < (await ends.offset(topic, partition, 'latest'))) return false
       }
       return true
     }
