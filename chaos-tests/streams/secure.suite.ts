@@ -63,7 +63,10 @@ describe('chaos-tests/streams: a secured cluster', () => {
     await refuses({ login }, /hang up.*tls: .*login: /)
     await refuses({ login, tls: true }, /certificate.*tls: \{ ca/)
     await refuses({ tls, login: { ...login, password: 'wrong' } }, /refuse the login of/)
-    await refuses({ tls, login: { ...login, mechanism: 'PLAIN' } }, /not take PLAIN, but SCRAM/)
+    await refuses(
+      { tls, login: { ...login, mechanism: 'SCRAM-SHA-256' } },
+      /not take SCRAM-SHA-256, but .*SCRAM-SHA-512/,
+    )
     await refuses({ tls }, /hang up.*login: /)
   })
 
