@@ -1,5 +1,6 @@
 /** Our operators and those of Kafka Streams itself, where there is a JVM. */
 import assert from 'node:assert/strict'
+import { skip } from '../../base/mocha-reporter.ts'
 import { Unavailable } from '../compat/toolchains.ts'
 import { checkRandom } from './compared/check.ts'
 import { JavaSide } from './compared/java-side.ts'
@@ -18,7 +19,7 @@ describe('operators beside Kafka Streams itself', () => {
       java = await JavaSide.start()
     } catch (error) {
       if (!(error instanceof Unavailable)) throw error
-      this.skip()
+      skip(this, error.message)
     }
   })
   after(() => java?.[Symbol.asyncDispose]())

@@ -4,6 +4,7 @@ import type { ChildProcess } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { skip } from '../../base/mocha-reporter.ts'
 import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { prepareKafkaLibs, run, Unavailable } from '../compat/toolchains.ts'
 import { Client, type Pair } from './client.ts'
@@ -33,7 +34,7 @@ describe('docs/streams.md on Apache Kafka', function () {
       kafkaLibs = await prepareKafkaLibs()
     } catch (error) {
       if (!(error instanceof Unavailable)) throw error
-      this.skip()
+      skip(this, error.message)
     }
     folder = compileExamples()
   })
