@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { crc32c, crc32cPortable, isCrc32cNative } from './crc32c.ts'
+import { Folder } from './crc32c-fold.ts'
 import { SimRandom } from './sim/random.ts'
 
 describe('base/crc32c', () => {
@@ -27,6 +28,26 @@ describe('base/crc32c', () => {
       assert.equal(crc32c(bytes, start, length, crc32c(bytes, 0, start)), whole)
       assert.equal(crc32cPortable(bytes, start, length, crc32c(bytes, 0, start)), whole)
     }
+  })
+
+  it('is the same when a long input is folded, around the ends of steps and pieces', () => {
+    const random = new SimRandom('fold')
+    const bytes = random.bytes(300_000).subarray(3)
+    const folder = new Folder()
+    const around = (length: number) => Array.from({ length: 130 }, (_, i) => length - 1 + i)
+    const lengths = [3409, 9999, 65_536, 65_536 + 3344, 2 * 65_536 + 3344].flatMap(around)
+    for (let run = 0; run < 100; run++) lengths.push(3408 + random.below(280_000))
+    for (const length of lengths) {
+      const start = random.below(bytes.length - length)
+      const end = start + length
+      const previous = random.bytes(4).readUInt32BE()
+      const expected = crc32cPortable(bytes, start, end, previous)
+      const rest = folder.fold(bytes, start, end, previous)
+      assert.ok(rest.length < 3408)
+      assert.equal(crc32cPortable(rest, 0, rest.length, 0xffffffff), expected, `${length} bytes`)
+      assert.equal(crc32c(bytes, start, end, previous), expected, `${length} bytes`)
+    }
+    assert.equal(crc32c(bytes), bitwise(bytes))
   })
 })
 

@@ -1,13 +1,19 @@
 /**
  * CRC-32C (Castagnoli), the checksum of record batches and of everything that we keep. Slice-by-8
  * in JavaScript below the length at which a call of the native module pays; all of it in JavaScript
- * where that module can't be loaded. The only door to @node-rs/crc32.
+ * where that module can't be loaded. Long inputs are shortened first (`crc32c-fold.ts`). The only
+ * door to @node-rs/crc32.
  */
 import { createRequire } from 'node:module'
 import { assert } from './assert.ts'
+import { Folder } from './crc32c-fold.ts'
 
 /** A native call costs about as much as this many bytes in JavaScript. */
 const NATIVE_FROM_BYTES = 200
+/** Below this the native module is as fast. */
+const FOLDED_FROM_BYTES = 10_000
+/** The `previous` that stands for a register of zeros. */
+const ZERO_REGISTER = 0xffffffff
 const POLYNOMIAL = 0x82f63b78
 const SLICES = 8
 
@@ -16,6 +22,8 @@ type NativeCrc32c = (input: Uint8Array, initial: number) => number
 const native = loadNative()
 const tables = makeTables()
 const [table0, table1, table2, table3, table4, table5, table6, table7] = tables
+/** Made for the first long input; null where it can't be. */
+let folder: Folder | null | undefined
 
 /** True when the native module does the long ones. */
 export const isCrc32cNative = native !== undefined
@@ -31,6 +39,14 @@ export function crc32c(
   previous = 0,
 ): number {
   assert(start >= 0 && start <= end && end <= buffer.length, 'a range of the buffer')
+  if (end - start < FOLDED_FROM_BYTES) return sum(buffer, start, end, previous)
+  if (folder === undefined) folder = makeFolder()
+  if (folder === null) return sum(buffer, start, end, previous)
+  const rest = folder.fold(buffer, start, end, previous)
+  return sum(rest, 0, rest.length, ZERO_REGISTER)
+}
+
+function sum(buffer: Uint8Array, start: number, end: number, previous: number): number {
   if (end - start < NATIVE_FROM_BYTES || native === undefined) {
     return crc32cPortable(buffer, start, end, previous)
   }
@@ -89,5 +105,14 @@ function loadNative(): NativeCrc32c | undefined {
     return loaded.crc32c
   } catch {
     return undefined
+  }
+}
+
+/** Nor is one without WebAssembly (`--jitless`), or with a limit on its address space. */
+function makeFolder(): Folder | null {
+  try {
+    return new Folder()
+  } catch {
+    return null
   }
 }

@@ -1,0 +1,146 @@
+/**
+ * Shortens a long input to a few kilobytes with the same CRC-32C, by XOR alone: in WebAssembly, 16
+ * bytes at a time, that is twice as fast as the native module (docs/decisions/0015-reading.md).
+ *
+ * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of CRC-32C's polynomial, and so is its 128th
+ * power, in which each x stands for a lane of 16 bytes. Adding a multiple changes no CRC. So a lane
+ * may be dropped once it is added to five later ones, and only the last 209 lanes remain.
+ */
+import { assert } from './assert.ts'
+
+const LANE_BYTES = 16
+const DEGREE = 209
+const LOWER_EXPONENTS = [0, 14, 39, 54, 144]
+const LANES_A_STEP = 4
+const STEP_BYTES = LANES_A_STEP * LANE_BYTES
+/** How far ahead a lane is added. */
+const REACH_BYTES = DEGREE * LANE_BYTES
+
+// The module's memory: the rest that remains, the lanes before a piece, the piece, zeros behind it.
+const REST_AT = 0
+const PIECE_AT = 8192
+const PIECE_BYTES = 65_536
+const PAGES = 2
+
+/** To each lane of [at, end) adds five lanes of those from `earlier` on, which move along. */
+type AddLanes = (at: number, end: number, earlier: number) => void
+
+export class Folder {
+  readonly #add: AddLanes
+  readonly #memory: Uint8Array
+  readonly #words: DataView
+
+  /** Throws where there is no WebAssembly with SIMD, or no address space for its memory. */
+  constructor() {
+    const { exports } = new WebAssembly.Instance(new WebAssembly.Module(moduleBytes()))
+    this.#add = exports.add
+    this.#memory = new Uint8Array(exports.memory.buffer)
+    this.#words = new DataView(exports.memory.buffer)
+  }
+
+  /**
+   * Bytes that give, summed from a register of zeros, what buffer[start, end) gives after
+   * `previous`. They are lent until the next call.
+   */
+  fold(buffer: Uint8Array, start: number, end: number, previous: number): Uint8Array {
+    assert(end - start >= REACH_BYTES + STEP_BYTES, 'there is something to drop')
+    const memory = this.#memory
+    const restStart = end - REACH_BYTES - ((end - start - REACH_BYTES) % STEP_BYTES)
+    const earlier = PIECE_AT - REACH_BYTES
+    let pieceEnd = PIECE_AT
+    for (let at = start; at < restStart; at += PIECE_BYTES) {
+      if (at === start) memory.fill(0, earlier, PIECE_AT)
+      else memory.copyWithin(earlier, pieceEnd - REACH_BYTES, pieceEnd)
+      const pieceBytes = Math.min(PIECE_BYTES, restStart - at)
+      this.#load(buffer, at, pieceBytes, PIECE_AT)
+      if (at === start) this.#addRegister(~previous)
+      pieceEnd = PIECE_AT + pieceBytes
+      this.#add(PIECE_AT, pieceEnd, earlier)
+    }
+    // The lanes of the rest stay, so they are added to no others.
+    memory.fill(0, pieceEnd, pieceEnd + REACH_BYTES + STEP_BYTES)
+    this.#load(buffer, restStart, end - restStart, REST_AT)
+    this.#add(REST_AT, REST_AT + REACH_BYTES, pieceEnd - REACH_BYTES)
+    return memory.subarray(REST_AT, REST_AT + end - restStart)
+  }
+
+  #load(buffer: Uint8Array, start: number, sizeBytes: number, at: number): void {
+    this.#memory.set(new Uint8Array(buffer.buffer, buffer.byteOffset + start, sizeBytes), at)
+  }
+
+  /** What the register holds at the start counts as if it were added to the first four bytes. */
+  #addRegister(register: number): void {
+    this.#words.setInt32(PIECE_AT, this.#words.getInt32(PIECE_AT, true) ^ register, true)
+  }
+}
+
+/** As much of it as is used here: TypeScript has its types among those of browsers. */
+declare const WebAssembly: {
+  Module: new (bytes: Uint8Array) => object
+  Instance: new (module: object) => { exports: { add: AddLanes; memory: { buffer: ArrayBuffer } } }
+}
+
+// The binary format of WebAssembly 2.0, chapter 5.
+const MAGIC_AND_VERSION = [0x00, 0x61, 0x73, 0x6d, 1, 0, 0, 0]
+const SECTION = { type: 1, function: 3, memory: 5, export: 7, code: 10 }
+const EXPORTED = { function: 0, memory: 2 }
+const FUNCTION_TYPE = 0x60
+const I32 = 0x7f
+const LOOP = [0x03, 0x40]
+const END = [0x0b]
+const REPEAT_IF = [0x0d, 0]
+const I32_ADD = [0x6a]
+const I32_LESS = [0x49]
+const V128_XOR = [0xfd, 0x51]
+const get = (local: number): number[] => [0x20, local]
+const set = (local: number): number[] => [0x21, local]
+const constant = (value: number): number[] => [0x41, ...number(value)]
+const loadLane = (offset: number): number[] => [0xfd, 0x00, 0, ...number(offset)]
+const storeLane = (offset: number): number[] => [0xfd, 0x0b, 0, ...number(offset)]
+
+/** The instructions of `AddLanes`. It ends at a whole step, so it may go beyond `end`. */
+function addLanes(): number[] {
+  const [at, end, earlier] = [0, 1, 2]
+  const code = [LOOP]
+  for (let offset = 0; offset < STEP_BYTES; offset += LANE_BYTES) {
+    code.push(get(at), get(at), loadLane(offset))
+    for (const exponent of LOWER_EXPONENTS) {
+      code.push(get(earlier), loadLane(offset + exponent * LANE_BYTES), V128_XOR)
+    }
+    code.push(storeLane(offset))
+  }
+  for (const local of [at, earlier])
+    code.push(get(local), constant(STEP_BYTES), I32_ADD, set(local))
+  code.push(get(at), get(end), I32_LESS, REPEAT_IF, END, END)
+  return code.flat()
+}
+
+function moduleBytes(): Uint8Array {
+  const section = (id: number, ...items: number[][]) => {
+    return [id, ...sized([items.length, ...items.flat()])]
+  }
+  const exported = (name: string, kind: number) => [...sized([...Buffer.from(name)]), kind, 0]
+  const noLocals = 0
+  return Uint8Array.from([
+    ...MAGIC_AND_VERSION,
+    ...section(SECTION.type, [FUNCTION_TYPE, ...sized([I32, I32, I32]), ...sized([])]),
+    ...section(SECTION.function, [0]),
+    ...section(SECTION.memory, [1, PAGES, PAGES]),
+    ...section(
+      SECTION.export,
+      exported('add', EXPORTED.function),
+      exported('memory', EXPORTED.memory),
+    ),
+    ...section(SECTION.code, sized([noLocals, ...addLanes()])),
+  ])
+}
+
+function sized(bytes: readonly number[]): number[] {
+  return [...number(bytes.length), ...bytes]
+}
+
+/** LEB128 in two bytes, which reads the same with and without a sign. */
+function number(value: number): number[] {
+  assert(value >= 0 && value < 8192, 'a small number')
+  return [0x80 | (value & 0x7f), value >> 7]
+}
