@@ -187,9 +187,12 @@ class HeaderWindow {
   #file: DiskFile | undefined
   #start = 0
   #length = 0
+  #readBytes = WINDOW_READ_BYTES
 
-  reset(file: DiskFile): void {
+  /** `firstBytes`: of the first read, where one header is likely to be all that is wanted. */
+  reset(file: DiskFile, firstBytes = WINDOW_READ_BYTES): void {
     this.#file = file
+    this.#readBytes = firstBytes
     this.#start = 0
     this.#length = 0
   }
@@ -200,7 +203,8 @@ class HeaderWindow {
     if (position + RECORDS_AT > limitBytes) return -1
     const at = position - this.#start
     if (at >= 0 && at + RECORDS_AT <= this.#length) return at
-    const wanted = Math.min(WINDOW_READ_BYTES, limitBytes - position)
+    const wanted = Math.min(this.#readBytes, limitBytes - position)
+    this.#readBytes = WINDOW_READ_BYTES
     this.#length = this.#file.read(this.buffer, 0, wanted, position)
     this.#start = position
     return this.#length < RECORDS_AT ? -1 : 0

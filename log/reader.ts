@@ -27,6 +27,8 @@ export class ReadPlan {
    */
   error = 0
   segment: unknown = undefined
+  /** Of the segment, when it was found. */
+  cuts = 0
   position = 0
   firstBatchBytes = 0
   /** Estimate of the bytes below the limit, >= 1 when there is something to read. */
@@ -110,7 +112,7 @@ export class LogReader {
     if (hint !== undefined) {
       parts.probe.hintHits++
       hint.segment.load()
-      this.#state.shared.window.reset(hint.segment.file.use())
+      this.#state.shared.window.reset(hint.segment.file.use(), RECORDS_AT)
       hint.segment.walk(hint.position, fromOffset, fromOffset, found)
       i = segments.indexOf(hint.segment, i)
     } else {
@@ -128,6 +130,7 @@ export class LogReader {
     if (found.outcome === 'beyond' || found.baseOffset >= limit) return
     const segment = segments[i]!
     plan.segment = segment
+    plan.cuts = segment.cuts
     plan.position = found.position
     plan.firstBatchBytes = found.sizeBytes
     plan.nextOffset = Math.max(fromOffset, found.baseOffset)
@@ -207,7 +210,12 @@ export class LogReader {
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
     const segment = this.#segmentOf(plan)
     if (segment === undefined) return 0
-    return segment.boundaryBefore(plan.position + limitBytes, upTo) - plan.position
+    try {
+      return segment.boundaryBefore(plan.position + limitBytes, upTo) - plan.position
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return 0 // the read meets it again
+    }
   }
 
   async copyAsync(
@@ -220,20 +228,19 @@ export class LogReader {
     const segment = this.#segmentOf(plan)
     const wanted = wantedBytes(segment, plan, limitBytes)
     if (segment === undefined || wanted < RECORDS_AT) return 0
-    const { cuts } = segment
     const length = await segment.readAsync(target, at, wanted, plan.position)
-    if (segment.isGone || segment.cuts !== cuts) return 0
+    if (this.#segmentOf(plan) !== segment) return 0
     const taken = this.#take(segment, plan, upTo, target, at, length, true)
     this.#moveOn(segment, plan, upTo)
     return taken
   }
 
-  /** Undefined when there is nothing to read, or the segment has gone meanwhile. */
+  /** Undefined when there is nothing to read, or the segment has gone or was cut meanwhile. */
   #segmentOf(plan: ReadPlan): Segment | undefined {
     const { segment } = plan
     if (segment === undefined) return undefined
     assert(segment instanceof Segment, 'a plan is made by locate')
-    return segment.isGone ? undefined : segment
+    return segment.isGone || segment.cuts !== plan.cuts ? undefined : segment
   }
 
   /** At the end of a closed segment the plan goes on in the next. */
@@ -244,6 +251,7 @@ export class LogReader {
     if (next === undefined || plan.nextOffset >= upTo) return false
     next.load() // whether it has gaps, and what its index says of offsets
     plan.segment = next
+    plan.cuts = next.cuts
     plan.position = 0
     return true
   }

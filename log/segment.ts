@@ -378,7 +378,7 @@ export class Segment {
     return this.hasGaps ? base >= expected : base === expected
   }
 
-  /** When the index has an entry for this position, the batch must end at its offset. */
+  /** The last end of a batch below `upTo` that the index knows, at `position` or before. */
   boundaryBefore(position: number, upTo: number): number {
     if (position >= this.writtenBytes && this.nextOffset <= upTo) return this.writtenBytes
     this.load()
@@ -390,6 +390,7 @@ export class Segment {
     return entry < 0 ? 0 : index.positionAt(entry)
   }
 
+  /** When the index has an entry for this position, the batch must end at its offset. */
   agreesWithIndex(position: number, lastOffset: number): boolean {
     if (!this.hasGaps || this.index === undefined || this.needsRebuild) return true
     const entry = this.index.floorOfPosition(position)

@@ -31,7 +31,7 @@ export class AnswerQueue {
 
   get hasReady(): boolean {
     const first = this.#first
-    return first !== undefined && (first.isDone || first.readyTo > first.leftTo)
+    return first !== undefined && (first.isDone || first.parts.length > 0)
   }
 
   get holdsChunks(): boolean {
@@ -54,7 +54,8 @@ export class AnswerQueue {
   /** The ticket's answer is complete. */
   onDone(ticket: Ticket): void {
     this.plannedBytes -= ticket.plannedBytes
-    if (ticket.chunk !== undefined) this.readyBytes += ticket.end - leavesFrom(ticket)
+    if (ticket.chunk !== undefined) this.readyBytes += ticket.end - ticket.start
+    for (const { sizeBytes } of ticket.parts) this.readyBytes += sizeBytes
   }
 
   /**
@@ -68,25 +69,40 @@ export class AnswerQueue {
     for (;;) {
       const ticket = this.#first
       if (ticket === undefined) break
-      const from = leavesFrom(ticket)
-      const until = ticket.isDone ? ticket.end : ticket.readyTo
-      if (ticket.chunk !== undefined && until > from) {
-        bytes += until - from
-        if (ticket.isDone) this.readyBytes -= until - from
-        if (ticket.chunk !== chunk || from !== end) {
-          if (chunk !== undefined) out.push(chunk.buffer.subarray(start, end))
-          chunk = ticket.chunk
-          start = from
-        }
-        end = until
-        ticket.leftTo = until
-        this.#hold(ticket.chunk, this.writtenBytes + bytes)
+      if (ticket.parts.length > 0) {
+        if (chunk !== undefined) out.push(chunk.buffer.subarray(start, end))
+        chunk = undefined
+        bytes += this.#collectParts(ticket, out, this.writtenBytes + bytes)
       }
       if (!ticket.isDone) break
+      if (ticket.chunk !== undefined && ticket.end > ticket.start) {
+        bytes += ticket.end - ticket.start
+        this.readyBytes -= ticket.end - ticket.start
+        if (ticket.chunk !== chunk || ticket.start !== end) {
+          if (chunk !== undefined) out.push(chunk.buffer.subarray(start, end))
+          chunk = ticket.chunk
+          start = ticket.start
+        }
+        end = ticket.end
+        this.#hold(ticket.chunk, this.writtenBytes + bytes)
+      }
       this.#leave(ticket, nowMs)
     }
     if (chunk !== undefined) out.push(chunk.buffer.subarray(start, end))
     this.writtenBytes += bytes
+    return bytes
+  }
+
+  /** Returns their bytes. */
+  #collectParts(ticket: Ticket, out: Uint8Array[], writtenBytes: number): number {
+    let bytes = 0
+    for (const { chunk, sizeBytes } of ticket.parts.splice(0)) {
+      out.push(chunk.buffer.subarray(0, sizeBytes))
+      bytes += sizeBytes
+      this.#hold(chunk, writtenBytes + bytes)
+      chunk.release()
+    }
+    if (ticket.isDone) this.readyBytes -= bytes
     return bytes
   }
 
@@ -120,6 +136,11 @@ export class AnswerQueue {
     this.#heldUntil.splice(0, gone)
   }
 
+  /** The client has taken what it was sent. */
+  onRoom(): void {
+    this.#first?.onRoom()
+  }
+
   /** Asks all that wait to answer at once. */
   hurry(): void {
     let ticket = this.#first
@@ -147,8 +168,4 @@ export class AnswerQueue {
     this.heapBytes = 0
     this.readyBytes = 0
   }
-}
-
-function leavesFrom({ start, leftTo }: Ticket): number {
-  return Math.max(start, leftTo)
 }

@@ -34,6 +34,8 @@ import { Ticket } from './ticket.ts'
  * `stallMs` while others wait for memory: a client that holds some and does not move is cut off.
  */
 const STALL_MS_SHORT = 3000
+/** Not below the limit of any network, so that `onDrain` follows. */
+const CONGESTED_BYTES = 128 * 1024
 
 export class KafkaConnection
   implements ConnectionHandler, Flushable, MemoryWaiter, FrameOwner, ProduceOwner, FetchOwner, Peer
@@ -322,8 +324,15 @@ export class KafkaConnection
     this.#answers.onPlanned(ticket)
   }
 
+  get isCongested(): boolean {
+    return this.#unsentBytes >= CONGESTED_BYTES
+  }
+
+  /** At once: the next part that is read, for whichever client, has the same memory. */
   onPart(): void {
-    if (!this.queued) this.#parts.turn.connections(this)
+    if (this.isClosed) return
+    this.#send()
+    this.#settle()
   }
 
   onTorn(): void {
@@ -368,6 +377,7 @@ export class KafkaConnection
     this.#unsentBytes = this.#connection.queuedBytes()
     this.#answers.settle(this.#unsentBytes)
     if (this.#unsentBytes < before) this.activeMs = this.#parts.clock.monotonicMs()
+    if (!this.isCongested) this.#answers.onRoom()
   }
 
   #proceed(): void {

@@ -13,7 +13,7 @@ import {
   KAFKA_STORAGE_ERROR,
   NOT_LEADER_OR_FOLLOWER,
 } from '../../wire/errors.ts'
-import type { Isolation } from '../broker.ts'
+import type { Isolation, PartitionPort } from '../broker.ts'
 import { type AnswerWriter, putUvarint, uvarintBytes } from './answer-writer.ts'
 import type { FetchEntry, IncludedEntries } from './fetch-entries.ts'
 import { FLEXIBLE_SINCE, TOPIC_IDS_SINCE } from './fetch-request.ts'
@@ -109,16 +109,14 @@ export class FetchEncoder {
   }
 
   /**
-   * As `partition`, with room for `recordBytes` that are read later. Returns where they go in the
-   * buffer; -1 when there are none.
+   * As `partition`, without its `recordBytes`. Returns where they belong, counted from the start of
+   * the answer; -1 when there are none.
    */
-  reserve(frame: AnswerFrame, entry: FetchEntry, recordBytes: number): number {
+  withoutRecords(frame: AnswerFrame, entry: FetchEntry, recordBytes: number): number {
     if (this.#openPartition(frame, entry) === -1) return -1
     const { writer } = this
     writer.length(recordBytes, this.#isFlexible)
-    writer.reserve(recordBytes + 1)
-    const at = writer.position
-    writer.position += recordBytes
+    const at = writer.offset
     if (this.#isFlexible) writer.int8(0)
     return at
   }
@@ -227,8 +225,7 @@ export class FetchEncoder {
   }
 
   #onUnreadable(frame: AnswerFrame, entry: FetchEntry, error: unknown): number {
-    if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
-    entry.partition!.onCorruption(error)
+    reportUnreadable(entry.partition!, error)
     return this.#rewrite(frame, entry, KAFKA_STORAGE_ERROR)
   }
 
@@ -294,6 +291,12 @@ export class FetchEncoder {
     }
     writer.position = end + bytes
   }
+}
+
+/** Tells the partition what a read has met; throws what is no matter of its storage. */
+export function reportUnreadable(partition: PartitionPort, error: unknown): void {
+  if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
+  partition.onCorruption(error)
 }
 
 /** Of the batches in buffer[start, end). */

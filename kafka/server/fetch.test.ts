@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
 import { fetch as api } from '../api/01-fetch.ts'
 import type { Api } from '../api/define.ts'
+import { countRecords } from './fetch-answer.ts'
 import { batchOf, type Client, decodeAnswer, Fixture, topicId } from './testing/fixture.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: decoded answers are looked at field by field
@@ -371,11 +373,20 @@ describe('kafka/server/fetch', () => {
       }
     }
 
+    const resume = () => {
+      client.connection.isReading = true
+      client.connection.take()
+      client.connection.handler!.onDrain()
+    }
+
     for (const version of [4, 11, 12, 16]) {
-      it(`v${version}: leaves while the rest is read`, async () => {
+      it(`v${version}: is read as the client takes it`, async () => {
+        client.connection.isReading = false
         client.send(fetch, version, requestOf(version, asks))
         assert.deepEqual([client.connection.writes, client.correlationIds()], [1, []])
+        assert.equal(partition(1).bytesOut, 0)
         const next = client.send(fetch, version, requestOf(version, [{ offset: 124 }]))
+        resume()
         await settle()
         assert.ok(client.connection.writes > 4)
         const [large, small] = client.connection.answers()
@@ -404,7 +415,17 @@ describe('kafka/server/fetch', () => {
       assert.deepEqual(errorsOf(fetched(12, asks)), [0, 56, 0])
     })
 
+    it('is read to its end when the client takes long, since its records may go', async () => {
+      client.connection.isReading = false
+      client.send(fetch, 12, requestOf(12, asks))
+      fixture.clock.advance(1001)
+      for (const index of [0, 1, 2]) partition(index).isDamaged = true
+      resume()
+      assert.deepEqual(errorsOf(client.fetched(12)), [0, 0, 0])
+    })
+
     it('is given up when its reader goes', async () => {
+      client.connection.isReading = false
       client.send(fetch, 12, requestOf(12, asks))
       client.connection.finish()
       await settle()
@@ -425,7 +446,7 @@ describe('kafka/server/fetch', () => {
 
       beforeEach(() => {
         usedBytes = fixture.server.memory.usedBytes
-        partition(1).isCold = true
+        for (const index of [0, 1, 2]) partition(index).isCold = true
         client.send(fetch, 12, requestOf(12, asks))
       })
 
@@ -450,10 +471,93 @@ describe('kafka/server/fetch', () => {
       it('keeps its memory until the last read has ended, when its reader goes', async () => {
         client.connection.finish()
         await finish(0, 1)
-        assert.ok(fixture.server.memory.usedBytes > usedBytes + 2 * MB)
+        assert.ok(fixture.server.memory.usedBytes > usedBytes + 0.9 * MB)
         await finish(2)
         assert.equal(fixture.server.memory.usedBytes, usedBytes)
       })
+
+      describe('and what follows it', () => {
+        const following = asks.map((ask) => ({ ...ask, offset: 95 }))
+        const rest = [0, 1, 2]
+
+        beforeEach(async () => {
+          await finish(0, 1, 2)
+          client.fetched(12)
+        })
+
+        it('is read before the client asks for it, and counted when it leaves', async () => {
+          await finish(0, 1, 2)
+          assert.equal(partition(0).recordsOut, 95)
+          const records = partsOf(fetched(12, following)).map((part) => part.records)
+          const stored = rest.flatMap((index) => partition(index).batches.slice(19))
+          assert.ok(Buffer.concat(records).equals(Buffer.concat(stored)))
+          assert.equal(partition(0).recordsOut, 125)
+          assert.equal(fixture.server.memory.usedBytes, usedBytes)
+        })
+
+        it('is not served beyond what a client asks for', async () => {
+          await finish(0, 1, 2)
+          const fewer = following.map((ask) => ({ ...ask, maxBytes: 160_000 }))
+          client.send(fetch, 12, requestOf(12, fewer))
+          await finish(0, 1, 2)
+          const [part] = partsOf(client.fetched(12))
+          assert.ok(part.records.equals(Buffer.concat(partition(0).batches.slice(19, 22))))
+        })
+
+        it('is not served when it is damaged', async () => {
+          partition(1).isDamaged = true
+          await finish(0, 1, 2)
+          client.send(fetch, 12, requestOf(12, following))
+          await finish(0, 1, 2)
+          assert.deepEqual([client.connection.isDestroyed, client.correlationIds()], [true, []])
+        })
+
+        it('is given up when nobody asks for it', async () => {
+          await finish(0, 1, 2)
+          assert.ok(fixture.server.memory.usedBytes > usedBytes)
+          fixture.clock.advance(2000)
+          assert.equal(fixture.server.memory.usedBytes, usedBytes)
+        })
+      })
+    })
+
+    it('is whole with batches of any size, warm and cold, for a client of any pace', async () => {
+      const random = new SimRandom('parts')
+      const usedBytes = fixture.server.memory.usedBytes
+      for (const index of [0, 1, 2]) {
+        const sizes = Array.from({ length: 12 }, () => random.pick([10, 3000, 90_000, 700_000]))
+        fill(index, ...sizes.map((sizeBytes) => batchOf(5, Math.ceil(sizeBytes / 5))))
+      }
+      client.connection.isReading = false
+      const offsets = [0, 0, 0]
+      for (let run = 0; run < 30; run++) {
+        const limits = offsets.map(() => random.pick([750_000, MB, 3 * MB]))
+        for (const index of [0, 1, 2]) partition(index).isCold = random.chance(0.5)
+        const wanted = offsets.map((offset, index) => ({ index, offset, maxBytes: limits[index]! }))
+        client.send(fetch, 12, requestOf(12, wanted))
+        while (fixture.server.probe.inFlight > 0) {
+          partition(random.below(3)).finishReads()
+          client.connection.take(random.below(MB))
+          if (client.connection.queuedBytes() === 0) client.connection.handler!.onDrain()
+          await new Promise(setImmediate)
+          fixture.clock.endTurn()
+        }
+        client.connection.take()
+        client.connection.handler!.onDrain()
+        for (const [index, { records }] of partsOf(client.fetched(12)).entries()) {
+          const stored = partition(index).batches.slice(offsets[index]! / 5)
+          assert.ok(records.length > 0 && records.length <= limits[index]!)
+          assert.ok(records.equals(Buffer.concat(stored, records.length)), `run ${run}`)
+          const end = offsets[index]! + countRecords(records, 0, records.length)
+          offsets[index] = end % partition(index).logEndOffset
+        }
+      }
+      for (let turns = 0; turns < 3; turns++) {
+        for (const index of [0, 1, 2]) partition(index).finishReads()
+        await settle()
+      }
+      fixture.clock.advance(2000)
+      assert.equal(fixture.server.memory.usedBytes, usedBytes)
     })
 
     it('is made at once when transactions were aborted in it', () => {

@@ -17,6 +17,7 @@ import { EMPTY_ARRAY, type Reader } from '../../wire/reader.ts'
 import type { DataPort, DataWaiter, Isolation, PartitionPort } from '../broker.ts'
 import { type ClientRights, NO_RIGHTS } from '../rights.ts'
 import { AnswerWriter } from './answer-writer.ts'
+import type { ColdReads } from './cold-reads.ts'
 import type { DeadlineWheel } from './deadlines.ts'
 import { type AnswerFrame, FetchEncoder } from './fetch-answer.ts'
 import { FetchEntries, FetchEntry } from './fetch-entries.ts'
@@ -34,9 +35,9 @@ import {
 import { LeaderHints } from './leader-hints.ts'
 import type { BufferPool, MemoryWaiter } from './memory.ts'
 import {
-  PART_BYTES_MIN,
   PARTED_FROM_BYTES,
-  PartedReads,
+  PartedAnswer,
+  type PartedOwner,
   type PartedRecords,
 } from './parted-answer.ts'
 import type { ServerProbe } from './probe.ts'
@@ -86,6 +87,8 @@ export class FetchTicket
   isListed = false
   /** Being answered by reads that take time. */
   isReading = false
+  /** While its answer leaves in parts. */
+  parted: PartedAnswer | undefined = undefined
   /** No more waiting for data: answer with what there is. */
   isDue = false
   partitionError = 0
@@ -142,6 +145,10 @@ export class FetchTicket
     this.#handler.lookAgain(this)
   }
 
+  override onRoom(): void {
+    this.parted?.onRoom()
+  }
+
   onSuperseded(): void {
     this.#handler.onSuperseded(this)
   }
@@ -163,17 +170,17 @@ const FETCH = 1
 const SMALL_BYTES = 4096
 /** When memory is short, answers shrink down to this before they wait. */
 const SHORT_BYTES = 64 * 1024
+/** So long after a partition has torn an answer, those with its records are made at once. */
+const TORN_MS = 60_000
 const FREE_TICKETS_MAX = 1024
 /** What a partition of a request takes on the heap until it is answered. */
 const ENTRY_BYTES = 96
 
-export interface FetchOwner extends TicketOwner {
+export interface FetchOwner extends TicketOwner, PartedOwner {
   readonly rights: ClientRights
   accept(ticket: Ticket): void
   /** The client was told to wait: nothing is read from it for so long. */
   throttle(waitMs: number): void
-  /** The next part of an answer is there: up to `ticket.readyTo` it may leave. */
-  onPart(): void
   /** The rest of an answer that has begun to leave can't be had. */
   onTorn(): void
 }
@@ -183,6 +190,7 @@ export interface FetchParts {
   readonly clock: Clock
   readonly turn: Turn
   readonly pool: BufferPool
+  readonly coldReads: ColdReads
   readonly probe: ServerProbe
   readonly wheel: DeadlineWheel
   readonly sessions: FetchSessionCache
@@ -198,7 +206,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   readonly #request = new FetchRequest()
   readonly #planner: FetchPlanner
   readonly #encoder: FetchEncoder
-  readonly #parted = new PartedReads()
+  readonly #tornAtMs = new WeakMap<PartitionPort, number>()
   readonly #free: FetchTicket[] = []
   #listed: FetchTicket[] = []
   /** Fetches that wait for memory. */
@@ -323,7 +331,10 @@ export class FetchHandler implements Flushable, FetchLooker {
 
   /** The connection went. */
   onAbandoned(ticket: FetchTicket): void {
-    if (ticket.isReading) return // it is done when the read is
+    if (ticket.isReading) {
+      ticket.parted?.proceed()
+      return // it is done when the read is
+    }
     this.#stopWaiting(ticket)
     this.#finish(ticket)
   }
@@ -469,46 +480,74 @@ export class FetchHandler implements Flushable, FetchLooker {
   /** False: the answer is made at once. */
   #answerInParts(ticket: FetchTicket, limits: PlanLimits): boolean {
     const planner = this.#planner
-    const { included, isCold } = planner
+    const { included } = planner
     if (planner.recordBytes < PARTED_FROM_BYTES || included.count > KEPT_ENTRIES) return false
     const promised = this.#promises(ticket, limits)
     if (promised === undefined) return false
-    const encoder = this.#largeEncoder(planner.answerBytes)
-    const { writer } = encoder
+    const records = this.#encodeWithoutRecords(ticket, limits, promised)
+    const { clock, pool, coldReads } = this.#parts
+    const parted = new PartedAnswer({
+      clock,
+      pool,
+      coldReads,
+      owner: ticket.owner as FetchOwner,
+      ticket,
+      records,
+      onUnreadable: (partition) => this.#tornAtMs.set(partition, clock.monotonicMs()),
+      onEnd: (isWhole) => this.#endParts(ticket, isWhole),
+    })
+    if (!parted.prepare()) {
+      ticket.dropChunk()
+      planner.plan(ticket.entries, limits)
+      return false
+    }
+    ticket.isReading = true
+    ticket.parted = parted
+    ticket.partedBytes = parted.sizeBytes
+    ticket.plannedBytes = parted.sizeBytes
+    ticket.owner!.onPlanned(ticket)
+    parted.proceed()
+    return true
+  }
+
+  /** Gives the ticket all other fields of its answer. */
+  #encodeWithoutRecords(
+    ticket: FetchTicket,
+    limits: PlanLimits,
+    promised: readonly number[],
+  ): PartedRecords[] {
+    const planner = this.#planner
+    const { included } = planner
+    const encoder = this.#encoder
     const frame = this.#frame(ticket)
-    const parts: PartedRecords[] = []
+    const records: PartedRecords[] = []
     encoder.begin(frame, included.topicCount)
     for (let i = 0; i < included.count; i++) {
       if (included.startsTopic(i)) encoder.beginTopic(included, i)
       const entry = planner.entryAt(i, limits)
       const row = included.rowAt(i)
-      const sizeBytes = promised[i]!
-      const at = encoder.reserve(frame, entry, sizeBytes)
+      const { limitOffset, wantedBytes } = entry
+      const range = {
+        partition: entry.partition!,
+        plan: entry.plan!,
+        limitOffset,
+        sizeBytes: promised[i]!,
+      }
+      const ahead = range.sizeBytes > 0 ? this.#parts.coldReads.take(range) : undefined
+      if (ahead !== undefined) range.sizeBytes = ahead.range.sizeBytes
+      const at = encoder.withoutRecords(frame, entry, range.sizeBytes)
       included.entries.remember(row, entry)
       if (at !== -1) {
-        const { limitOffset, plan } = entry
-        parts.push({ partition: entry.partition!, plan: plan!, limitOffset, sizeBytes, at })
+        records.push({ ...range, wantedBytes, ahead, at })
         entry.plan = undefined // it is read later, and the entry used again
         ticket.session?.entries.moveToEnd(row)
       }
       if (included.startsTopic(i + 1)) encoder.endTopic()
     }
     encoder.end(frame)
-    const readBytes = isCold ? 0 : this.#parted.read(parts[0]!, 0, writer.buffer)
-    const isBegun = isCold || readBytes > 0
-    if (isBegun) {
-      ticket.error = frame.partitionError
-      writer.finish(ticket)
-      ticket.isReading = true
-      ticket.plannedBytes = ticket.end - ticket.start
-      ticket.owner!.onPlanned(ticket)
-      void (isCold ? this.#readColdParts(ticket, parts) : this.#readParts(ticket, parts, readBytes))
-    } else {
-      writer.abandon()
-      planner.plan(ticket.entries, limits)
-    }
-    writer.close()
-    return isBegun
+    ticket.error = frame.partitionError
+    encoder.writer.finish(ticket)
+    return records
   }
 
   /** Bytes of records for each that is included; undefined where that is not known before a read. */
@@ -516,7 +555,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     const promised: number[] = []
     for (let i = 0; i < this.#planner.included.count; i++) {
       const entry = this.#planner.entryAt(i, limits)
-      const bytes = entry.wantedBytes > 0 ? this.#parted.promise(entry) : 0
+      const bytes = entry.wantedBytes > 0 ? this.#wholeBytes(entry) : 0
       if (entry.wantedBytes > 0 && bytes === 0) return undefined
       const { partition, fetchOffset, limitOffset } = entry
       if (bytes > 0 && ticket.isolation === 'committed') {
@@ -527,51 +566,17 @@ export class FetchHandler implements Flushable, FetchLooker {
     return promised
   }
 
-  /** The first `done` bytes are there. What it throws is a fault of ours, as in `#answerCold`. */
-  async #readParts(
-    ticket: FetchTicket,
-    parts: readonly PartedRecords[],
-    readBytes: number,
-  ): Promise<void> {
-    const { clock } = this.#parts
-    const { buffer } = ticket.chunk!
-    const owner = ticket.owner as FetchOwner
-    let done = readBytes
-    let toldTo = ticket.start
-    for (const records of parts) {
-      while (done < records.sizeBytes) {
-        if (toldTo === ticket.start || records.at + done - toldTo >= PART_BYTES_MIN) {
-          toldTo = records.at + done
-          ticket.readyTo = toldTo
-          owner.onPart()
-          await new Promise<void>((resolve) => clock.soon(resolve))
-        }
-        const bytes = ticket.isAbandoned ? 0 : this.#parted.read(records, done, buffer)
-        if (bytes === 0) {
-          this.#endParts(ticket, false)
-          return
-        }
-        done += bytes
-      }
-      done = 0
-    }
-    this.#endParts(ticket, true)
-  }
-
-  /** As `#readParts`, of records that may have to come from the device. */
-  async #readColdParts(ticket: FetchTicket, parts: readonly PartedRecords[]): Promise<void> {
-    const { buffer } = ticket.chunk!
-    const isWhole = await this.#parted.readCold(parts, buffer, ({ at, sizeBytes }) => {
-      if (ticket.isAbandoned) return false
-      ticket.readyTo = at + sizeBytes
-      ;(ticket.owner as FetchOwner).onPart()
-      return true
-    })
-    this.#endParts(ticket, isWhole)
+  /** 0: not known before they are read. */
+  #wholeBytes({ partition, plan, limitOffset, wantedBytes }: FetchEntry): number {
+    const tornAtMs = this.#tornAtMs.get(partition!)
+    if (tornAtMs !== undefined && this.#parts.clock.monotonicMs() - tornAtMs < TORN_MS) return 0
+    return Math.max(0, partition!.wholeBytes(plan!, limitOffset, wantedBytes))
   }
 
   #endParts(ticket: FetchTicket, isWhole: boolean): void {
     ticket.isReading = false
+    ticket.parted = undefined
+    ticket.dropChunk()
     // A connection that ends gives up its tickets, and then this one is done.
     if (isWhole || ticket.isAbandoned) this.#finish(ticket)
     else (ticket.owner as FetchOwner).onTorn()

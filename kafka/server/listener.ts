@@ -26,6 +26,7 @@ import { Audit } from '../audit.ts'
 import type { Broker } from '../broker.ts'
 import { ALL_RIGHTS, CheckedRights } from '../rights.ts'
 import { AnswerWriter } from './answer-writer.ts'
+import { ColdReads } from './cold-reads.ts'
 import { KafkaConnection } from './connection.ts'
 import { ConnectionCounts, RefusedConnection } from './connection-limits.ts'
 import { DeadlineWheel } from './deadlines.ts'
@@ -108,6 +109,7 @@ export class KafkaServer {
   readonly #broker: Broker
   readonly #checks = new PasswordChecks()
   #nextConnectionId = 1
+  readonly #coldReads: ColdReads
   #sweep: Timer | undefined
   #isClosing = false
   #onEmpty: (() => void) | undefined
@@ -135,6 +137,7 @@ export class KafkaServer {
     this.counts = new ConnectionCounts(clock, this.quotas, this.options)
     this.#wheel = new DeadlineWheel(clock)
     const answerBytesMax = this.options.fetchBytesMax + ANSWER_BYTES_MARGIN
+    this.#coldReads = new ColdReads(clock, this.pool)
     this.#writer = new AnswerWriter(this.pool, answerBytesMax)
     const { data, transactions, rights } = broker
     const audit = new Audit(clock, logger)
@@ -161,6 +164,7 @@ export class KafkaServer {
         clock,
         turn,
         pool: this.pool,
+        coldReads: this.#coldReads,
         probe: this.probe,
         wheel: this.#wheel,
         sessions: this.sessions,
@@ -294,6 +298,7 @@ export class KafkaServer {
     if (this.#connections.size > 0) return
     this.#sweep?.cancel()
     this.#sweep = undefined
+    this.#coldReads.empty()
     this.pool.empty()
     this.#onEmpty?.()
   }

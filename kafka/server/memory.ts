@@ -58,6 +58,11 @@ export class MemoryAccountant implements Flushable {
     return this.usedBytes === 0 || this.usedBytes + count * sizeBytes <= limitBytes
   }
 
+  /** For what may not be needed: no answer gets smaller by it. */
+  hasRoomToSpare(sizeBytes: number): boolean {
+    return this.usedBytes + roundUp(sizeBytes) <= this.budgetBytes * SHARED_FROM_SHARE
+  }
+
   /**
    * May `who` go on receiving? Within the budget yes; beyond it one at a time, until
    * `settle(who)`.
@@ -210,11 +215,11 @@ function free(buffer: Buffer): void {
 export function roundUp(sizeBytes: number): number {
   if (sizeBytes <= SMALLEST_BYTES) return SMALLEST_BYTES
   if (sizeBytes > LARGEST_KEPT_BYTES) return Math.ceil(sizeBytes / MEASURE_BYTES) * MEASURE_BYTES
-  const power = 2 ** (32 - Math.clz32(sizeBytes - 1))
+  const power = 1 << (32 - Math.clz32(sizeBytes - 1))
   return sizeBytes <= power * 0.75 ? power * 0.75 : power
 }
 
 function classOf(lentBytes: number): number {
   const power = 31 - Math.clz32(lentBytes / SMALLEST_BYTES)
-  return lentBytes === SMALLEST_BYTES * 2 ** power ? 2 * power : 2 * power + 1
+  return lentBytes === SMALLEST_BYTES << power ? 2 * power : 2 * power + 1
 }

@@ -86,6 +86,7 @@ export class ServerProbe {
     }
     api.requestBytes.observe(ticket.requestBytes)
     if (ticket.chunk !== undefined) api.responseBytes.observe(ticket.end - ticket.start)
+    else if (ticket.partedBytes > 0) api.responseBytes.observe(ticket.partedBytes)
   }
 
   onUnanswered(ticket: Ticket): void {

@@ -15,6 +15,12 @@ export interface TicketOwner {
   onDone(ticket: Ticket): void
 }
 
+/** The first `sizeBytes` of a chunk. */
+export interface AnswerPart {
+  readonly chunk: Chunk
+  readonly sizeBytes: number
+}
+
 /**
  * Reused through a free list. Extends Deadline so that a waiting request needs no second object.
  */
@@ -39,9 +45,9 @@ export class Ticket extends Deadline {
   chunk: Chunk | undefined = undefined
   start = 0
   end = 0
-  /** Of an answer that leaves in parts: up to here it is there, and has left. */
-  readyTo = 0
-  leftTo = 0
+  /** Of an answer that leaves in parts, instead of `chunk`: its size, and those that may leave. */
+  partedBytes = 0
+  readonly parts: AnswerPart[] = []
   isDone = false
   /** The connection went while work for it was still under way. */
   isAbandoned = false
@@ -59,8 +65,7 @@ export class Ticket extends Deadline {
     this.throttleMs = 0
     this.localMs = 0
     this.chunk = undefined
-    this.readyTo = 0
-    this.leftTo = 0
+    this.partedBytes = 0
     this.isDone = false
     this.isAbandoned = false
   }
@@ -87,10 +92,18 @@ export class Ticket extends Deadline {
   /** The node stops: an answer that only waits for more should leave now. */
   hurry(): void {}
 
-  /** The answer has left, or never will. */
-  recycle(): void {
+  /** It is the next to be answered, and the client has taken what it was sent. */
+  onRoom(): void {}
+
+  dropChunk(): void {
     this.chunk?.release()
     this.chunk = undefined
+  }
+
+  /** The answer has left, or never will. */
+  recycle(): void {
+    while (this.parts.length > 0) this.parts.pop()!.chunk.release()
+    this.dropChunk()
     this.owner = undefined
     this.nextInLine = undefined
     this.onRecycled()
