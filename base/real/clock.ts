@@ -3,6 +3,8 @@ import type { Clock, Timer } from '../clock.ts'
 
 /** A longer delay would wrap around in the timer of Node and fire at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1
+/** Longer timers are set a millisecond late: one that is early wakes an idle process twice. */
+const COARSE_FROM_MS = 50
 
 class RealTimer implements Timer {
   readonly #dueMs: number
@@ -12,7 +14,7 @@ class RealTimer implements Timer {
   constructor(delayMs: number, run: () => void) {
     this.#dueMs = performance.now() + delayMs
     this.#run = run
-    this.#arm(delayMs)
+    this.#arm(delayMs >= COARSE_FROM_MS ? delayMs + 1 : delayMs)
   }
 
   cancel(): void {
