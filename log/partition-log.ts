@@ -106,6 +106,12 @@ export class PartitionLog implements CleanableLog {
     return this.#state.syncedOffset
   }
 
+  /** Written to the newest segment, and not durable. */
+  get unsyncedBytes(): number {
+    const { active } = this.#state
+    return active.writtenBytes - active.syncedBytes
+  }
+
   /** A power loss does not take the log itself, nor the id of its topic. */
   get isLasting(): boolean {
     return this.#state.makeDurable === undefined
@@ -185,6 +191,11 @@ export class PartitionLog implements CleanableLog {
 
   get latestEpoch(): number {
     return this.#state.epochs.latest
+  }
+
+  /** The next checkpoint writes them. */
+  get hasUnsavedEpochs(): boolean {
+    return this.#state.epochs.unsavedFrom !== undefined
   }
 
   /** A write or sync failed for good. */

@@ -44,6 +44,9 @@ import { Watermark } from './watermark.ts'
 import { WritableReplica } from './writable.ts'
 import { type Yielder, Yielding } from './yielding.ts'
 
+/** Out of sync no writer waits for this replica, but those of others wait behind a large sync. */
+const CATCH_UP_SYNC_BYTES = 200_000
+
 export class Partition extends WritableReplica implements SyncOwner, EndOwner, Led, Yielder {
   minInsyncReplicas: number
   override readonly tail: LogTail
@@ -377,8 +380,8 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
     this.#write()
     if (this.state === 'failed') return
     if (this.written.size > 0) this.written.release(this.log.writtenOffset)
-    // Out of sync nothing waits for this disk: the log syncs every so many bytes by itself.
-    if (!this.#following.isBehind(this.log.writtenOffset)) this.#syncs.start()
+    const isBehind = this.#following.isBehind(this.log.writtenOffset)
+    if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
     if (this.#leader !== undefined) this.#advance(this.#leader)
     else this.#follow()
   }

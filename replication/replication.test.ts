@@ -262,7 +262,7 @@ describe('replication', () => {
     assert.equal(cluster.node(2).partition(0).logEndOffset, 6000)
   })
 
-  it('syncs seldom while it has less than is committed, and all of it in the end', async () => {
+  it('syncs in small steps while it has less than is committed, and all in the end', async () => {
     const cluster = await TestCluster.start({ seed: 32 })
     cluster.node(2).kill()
     cluster.controller.fence(2)
@@ -270,13 +270,13 @@ describe('replication', () => {
     const bulk = Array.from({ length: 10 }, () => 'z'.repeat(20_000))
     for (let i = 0; i < 60; i++) assert.equal(await acked(cluster, send(leader, bulk)), 0)
     await cluster.boot(2)
-    const { disk } = cluster.node(2).host
-    const before = disk.syncCount
-    await cluster.world.runUntil(
-      () => cluster.node(2).partitions[0]?.log.syncedOffset === 600,
-      5000,
-    )
-    assert.ok(disk.syncCount - before < 6, `${disk.syncCount - before} syncs`)
+    let mostBytes = 0
+    await cluster.world.runUntil(() => {
+      const log = cluster.node(2).partitions[0]?.log
+      mostBytes = Math.max(mostBytes, log?.unsyncedBytes ?? 0)
+      return log?.syncedOffset === 600
+    }, 5000)
+    assert.ok(mostBytes > 0 && mostBytes < 6_000_000, `${mostBytes} of 12 MB waited for one sync`)
     await cluster.world.runUntil(() => leader.isr.length === 3, 5000)
   })
 

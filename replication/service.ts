@@ -44,6 +44,8 @@ const NO_THROTTLES: readonly Throttle[] = []
 
 export class ReplicaService {
   readonly #parts: ReplicaServiceParts
+  /** Sent to followers in sync: how much, and when last. */
+  readonly live = { bytes: 0, atMs: Number.NEGATIVE_INFINITY }
   /** Of the messages to all followers. */
   readonly recent = new RecentReads()
   /** Of all followers of this node together. */

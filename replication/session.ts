@@ -41,6 +41,8 @@ const QUIET_MS = 50
 const MESSAGE_BYTES = 1024 * 1024
 /** What one partition gets at a time while others wait. */
 const SHARE_BYTES = 256 * 1024
+/** One who catches up is read so many times what those in sync were sent meanwhile. */
+const CATCH_UP_TIMES = 4
 /** A watermark that nothing else carries leaves after this. */
 const WATERMARK_MS = 5
 
@@ -70,6 +72,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #liveMs = Number.NEGATIVE_INFINITY
   /** Of the stream, what was sent while none did. */
   #quietBytes = 0
+  /** The service's count when the last read from the device began. */
+  #liveBytesAtRead = 0
   /** In this turn. */
   #hasSentBehind = false
   #isBlocked = false
@@ -509,7 +513,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const { highWatermark, logStartOffset } = partition
     subscription.toldWatermark = highWatermark
     subscription.toldLogStart = logStartOffset
-    if (!subscription.isLive) {
+    if (subscription.isLive) {
+      this.#service.live.bytes += recordBytes
+      this.#service.live.atMs = this.#parts.clock.monotonicMs()
+    } else {
       const throttles = this.#service.throttlesOf(partition, this.#followerId)
       for (const throttle of throttles) throttle.spend(recordBytes)
     }
@@ -526,7 +533,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#isReading = true
     subscription.isReading = true
     const { partition, plan } = subscription
-    const wantedBytes = Math.max(plan.firstBatchBytes, Math.min(plan.availableBytes, MESSAGE_BYTES))
+    const wantedBytes = Math.max(
+      plan.firstBatchBytes,
+      Math.min(plan.availableBytes, this.#nextColdBytes()),
+    )
     const message = this.#buffers.take(HEADER_BYTES + DATA_HEADER_BYTES + wantedBytes)
     const start = HEADER_BYTES + DATA_HEADER_BYTES
     const upTo = partition.log.writtenOffset
@@ -539,6 +549,15 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         this.#wake()
       },
     )
+  }
+
+  /** The syncs of writers wait behind each read: little at a time, as long as it still gains. */
+  #nextColdBytes(): number {
+    const { bytes, atMs } = this.#service.live
+    const gainingBytes = CATCH_UP_TIMES * (bytes - this.#liveBytesAtRead)
+    this.#liveBytesAtRead = bytes
+    if (this.#parts.clock.monotonicMs() - atMs > QUIET_MS) return MESSAGE_BYTES
+    return Math.min(Math.max(SHARE_BYTES, gainingBytes), MESSAGE_BYTES)
   }
 
   #onRead(subscription: Subscription, message: Buffer, copied: number): void {
