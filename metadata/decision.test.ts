@@ -128,7 +128,7 @@ describe('metadata/decision', () => {
     assert.equal(quorum.image.topics.size, 1_200)
     assert.deepEqual(
       quorum.batches.map(({ length }) => length),
-      [500, 500, 200],
+      [250, 250, 250, 250, 200],
     )
   })
 })

@@ -47,7 +47,7 @@ export interface DecisionParts {
 }
 
 /** A batch takes no more decisions once it has so many records. */
-const BATCH_RECORDS = 500
+const BATCH_RECORDS = 250
 
 /**
  * More than a controller that keeps up ever has; further requests are refused, to be tried again.

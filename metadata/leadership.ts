@@ -9,7 +9,7 @@ import { changePartition, type PartitionRules } from './partition-change.ts'
 import { type MetadataRecord, NO_LEADER } from './records.ts'
 
 /** Each node applies a batch in one turn of its loop, and thousands of leaders take long. */
-export const CHANGES_PER_BATCH = 500
+export const CHANGES_PER_BATCH = 250
 
 /** What no partition that is well needs, lazily, one record a partition. */
 export function* repairs(rules: ClusterRules): Generator<MetadataRecord> {

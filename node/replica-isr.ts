@@ -12,7 +12,7 @@ import { type IsrChange, type IsrPort, type IsrVerdict, sayLeaving } from '../re
 import { REQUEST_TIMED_OUT } from '../wire/errors.ts'
 
 /** Decided, and applied by each node, in one turn of its loop. */
-const CHANGES_PER_REQUEST = 500
+const CHANGES_PER_REQUEST = 250
 const RECOVERED = 0
 
 export interface ControllerIsrParts {
