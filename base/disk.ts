@@ -48,6 +48,14 @@ export interface DiskSpace {
   readonly freeBytes: number
 }
 
+export interface RemovalOptions {
+  /**
+   * Its space is given back in steps, which holds up the device less. Who has the file open sees it
+   * shrink; another name of it keeps all.
+   */
+  readonly isGradual: boolean
+}
+
 /** A directory lock that ends with the process at the latest. */
 export interface DiskLock {
   release(): void
@@ -71,7 +79,7 @@ export interface Disk {
   /** Replaces `to` atomically when it is a file. */
   rename(from: string, to: string): void
   /** Unlinks a file on the thread pool (a large one blocks for tens of ms). */
-  remove(path: string): Promise<void>
+  remove(path: string, options?: RemovalOptions): Promise<void>
   /** Removes a directory and all that is in it, on the thread pool. No error when missing. */
   removeDirectory(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>

@@ -17,7 +17,7 @@ import { Found, LOG_SUFFIX, type Segment, segmentName } from './segment.ts'
 /** Read on the thread pool, written in one call: 0.2 ms of the event loop. */
 const PIECE_BYTES = 256 * 1024
 /** A sync of more would hold up those of others. */
-const SYNC_BYTES = 16 * 1024 * 1024
+const SYNC_BYTES = 4 * 1024 * 1024
 /** Others need room too. */
 const ROOM_LEFT_BYTES = 16 * 1024 * 1024
 

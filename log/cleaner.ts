@@ -64,6 +64,8 @@ export interface CleanedSegment {
   deletionsGoneTo: number
   /** Whole batches in offset order, each with a right CRC; also fills offset and time index. */
   append(source: Buffer, start: number, end: number): void
+  /** Makes durable what was appended. Rejects with StorageError. */
+  sync(): Promise<void>
   /** For the aborted-transaction index; by rising last offset. */
   appendAborted(range: AbortedRange): void
 }
@@ -176,6 +178,9 @@ export interface CleaningResult {
 class LogChanged extends Error {
   override readonly name = 'LogChanged'
 }
+
+/** A sync of a whole segment would hold up those of writers for half a second. */
+const SYNC_BYTES = 4 * 1024 * 1024
 
 export class Cleaner {
   readonly #clock: Clock
@@ -382,10 +387,15 @@ class Pass {
     const cleaned = log.startCleaned(group[0]!.baseOffset)
     const writer = new Writer(cleaned, this.#tally)
     const before = cleaner.deletionsGoneTo
+    let syncedBytes = 0
     try {
       for (const segment of group) {
         await this.#eachBatch(segment, async (buffer, position) => {
           await cleaner.cleanBatch(buffer, position, writer)
+          if (cleaned.sizeBytes - syncedBytes >= SYNC_BYTES) {
+            syncedBytes = cleaned.sizeBytes
+            await cleaned.sync()
+          }
           return true
         })
       }

@@ -255,6 +255,10 @@ const PRODUCER_EXPIRATION_MS = 86_400_000
 const SNAPSHOT_BYTES = 16_777_216
 /** Of the thread pool's 16. */
 const UPKEEP_SYNCS = 8
+/** Fewer would share fewer flushes of the device. */
+const FIRST_SYNCS = 64
+/** With more logs that wait for a sync, the pool has no thread for upkeep. */
+const CROWDED_SYNCS = 16
 
 export class LogShared {
   readonly files: FileCache
@@ -263,6 +267,10 @@ export class LogShared {
   readonly verdict = new BatchVerdict()
   /** Syncs for which no record waits. */
   readonly upkeepSyncs = new Slots(UPKEEP_SYNCS)
+  /** Of each log in this process: thousands may come at once, and logs in use pass them. */
+  readonly firstSyncs = new Slots(FIRST_SYNCS)
+  /** Logs whose records wait for a sync. */
+  syncingLogs = 0
   /** Files go one after another: many at once would hold up the syncs for which records wait. */
   readonly unlinks = new Slots(1)
   readonly indexes = new IndexMemory()
@@ -278,5 +286,9 @@ export class LogShared {
     this.checkpoints = options.checkpoints
     this.flushes = options.flushes
     this.snapshotBytes = options.snapshotBytes ?? SNAPSHOT_BYTES
+  }
+
+  get isCrowded(): boolean {
+    return this.syncingLogs > CROWDED_SYNCS
   }
 }

@@ -256,7 +256,7 @@ export class Housekeeping {
     const { clock, disk } = parts
     const timer = clock.after(this.#state.config.fileDeleteDelayMs, () => {
       this.#removals?.delete(path)
-      const removal = shared.unlinks.run(() => disk.remove(path))
+      const removal = shared.unlinks.run(() => disk.remove(path, { isGradual: true }))
       removal.catch((error: unknown) => {
         if (!(error instanceof StorageError)) throw error // a start removes it
       })

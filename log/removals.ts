@@ -126,7 +126,7 @@ export class Removals {
     const { disk } = this.#parts
     try {
       for (const { name, isDirectory } of disk.list(path)) {
-        if (!isDirectory) await disk.remove(`${path}/${name}`)
+        if (!isDirectory) await disk.remove(`${path}/${name}`, { isGradual: true })
       }
     } catch (error) {
       if (!(error instanceof StorageError)) throw error // what is left goes with the directory

@@ -79,6 +79,16 @@ export class Replacement implements CleanedSegment {
     }
   }
 
+  async sync(): Promise<void> {
+    const { file } = this.segment
+    const opened = file.pin()
+    try {
+      await opened.sync()
+    } finally {
+      file.unpin()
+    }
+  }
+
   appendAborted(range: AbortedRange): void {
     const { producerId, firstOffset, lastOffset, lastStableOffset } = range
     this.segment.aborted!.push({ producerId, firstOffset, lastOffset, lastStableOffset })

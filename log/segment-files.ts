@@ -66,7 +66,7 @@ export async function removeIndexes(state: LogState, segment: Segment): Promise<
 export async function removeIfThere(state: LogState, path: string): Promise<void> {
   if (!state.parts.disk.exists(path)) return
   try {
-    await state.shared.unlinks.run(() => state.parts.disk.remove(path))
+    await state.shared.unlinks.run(() => state.parts.disk.remove(path, { isGradual: true }))
     state.isDirectoryDirty = true
   } catch (error) {
     if (!(error instanceof StorageError) || error.code !== 'ENOENT') throw error

@@ -565,6 +565,75 @@ describe('log/store', () => {
     await bench.complete(bench.store.close())
   })
 
+  it('syncs a compacted segment as it grows: writers wait behind no large sync', async () => {
+    const bench = new Bench(8, { ...COMPACTED, segmentBytes: 14_000_000 })
+    await bench.open()
+    await bench.create()
+    for (let i = 0; i < 30; i++) bench.append(`k${Math.max(i, 1)}`, 'v'.repeat(500_000))
+    await bench.sync()
+    const sizes = [0]
+    bench.disk.fault = (operation, path) => {
+      if (operation === 'sync' && path.endsWith('.log.cleaned')) sizes.push(bench.disk.sizeOf(path))
+      return undefined
+    }
+    await bench.scheduler.runFor(60_000)
+    assert.ok(sizes.at(-1)! > 12_000_000, 'it was compacted')
+    assert.ok(
+      sizes.every((size, i) => size - (sizes[i - 1] ?? 0) < 6_000_000),
+      sizes.join(),
+    )
+  })
+
+  describe('while hundreds of new logs wait for their first sync', () => {
+    const COUNT = 300
+    let bench: Bench
+    let logs: PartitionLog[]
+
+    beforeEach(async () => {
+      bench = new Bench(9, DEFAULT_LOG_CONFIG)
+      await bench.open({ isServing: false })
+      await bench.create()
+      bench.append('k', 'v')
+      await bench.sync()
+      logs = []
+      for (let i = 0; i < COUNT; i++) logs.push(await bench.create(`new-${i}`))
+      for (const log of logs) bench.append('k', 'v', log)
+    })
+
+    it('a log in use finds few of them before it', async () => {
+      const before = bench.disk.syncCount
+      const syncs = logs.map((log) => log.sync())
+      bench.append('k', 'w')
+      const own = bench.log.sync()
+      assert.ok(bench.disk.syncCount - before < COUNT, `${bench.disk.syncCount - before} syncs`)
+      await bench.complete(own)
+      assert.ok(logs.filter((log) => log.syncedOffset === 0).length > COUNT / 2)
+      await bench.complete(Promise.all(syncs))
+      assert.ok(logs.every((log) => log.syncedOffset === 1))
+    })
+
+    it('a checkpoint saves the epochs of some, and of the others afterwards', async () => {
+      const unsaved = () => logs.filter((log) => log.hasUnsavedEpochs).length
+      const { disk, scheduler } = bench
+      const syncDirectory = disk.syncDirectory.bind(disk)
+      let release = () => {}
+      const slow = new Promise<void>((resolve) => {
+        release = resolve
+      })
+      disk.syncDirectory = (path) =>
+        (path === ROOT ? slow : Promise.resolve()).then(() => syncDirectory(path))
+      const syncs = logs.map((log) => log.sync())
+      bench.store.startMaintenance((log) => log.logEndOffset)
+      await scheduler.runFor(9000)
+      assert.ok(unsaved() > COUNT / 2 && unsaved() < COUNT, `${unsaved()} wait`)
+      await scheduler.runFor(2000)
+      release()
+      await bench.complete(Promise.all(syncs))
+      await scheduler.runFor(2000)
+      assert.equal(unsaved(), 0)
+    })
+  })
+
   it('removes the files of deleted logs one after another: syncs find a free thread', async () => {
     const bench = new Bench(7, { ...DEFAULT_LOG_CONFIG, segmentBytes: 100 })
     await bench.open()

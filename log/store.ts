@@ -5,7 +5,7 @@
  * leader epochs) is durable.
  */
 import { assert } from '../base/assert.ts'
-import type { Clock, Timer } from '../base/clock.ts'
+import { type Clock, delay, type Timer } from '../base/clock.ts'
 import { parentOf } from '../base/directories.ts'
 import type { Disk } from '../base/disk.ts'
 import { StorageError } from '../base/errors.ts'
@@ -27,7 +27,7 @@ import {
 } from './found-logs.ts'
 import { LogDirectory } from './log-directory.ts'
 import { type FailedLog, type ListedLog, type LogPlace, Openings } from './openings.ts'
-import { PartitionLog } from './partition-log.ts'
+import { type LogParts, PartitionLog } from './partition-log.ts'
 import { LogProbe } from './probe.ts'
 import { REMOVED, Removals } from './removals.ts'
 import { Scrubber, type ScrubbingOptions } from './scrubber.ts'
@@ -81,6 +81,9 @@ const LONG_AGO_MS = 0
 const CLOSE_PARALLEL = 32
 /** With `UPKEEP_SYNCS` less than the threads of the pool: the rest is for those who wait. */
 const UPKEEP_PARALLEL = 4
+/** At each checkpoint, however many records wait for the disk. */
+const SMALL_SAVES_MIN = 100
+const CROWDED_MS = 20
 const NAME = /^([a-zA-Z0-9._-]{1,249})-(\d{1,10})$/
 const METADATA_TOPIC = '__cluster_metadata'
 
@@ -90,6 +93,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #parts: StoreParts
   readonly #options: StoreOptions
   readonly #shared: LogShared
+  /** The same for all logs. */
+  readonly #logParts: LogParts
   readonly #directories: readonly LogDirectory[]
   readonly #logs = new Map<string, PartitionLog>()
   /** Of no partition here any more, and kept as they are. */
@@ -117,6 +122,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #lastMaintenanceMs = 0
   /** Of writes to a full disk, when maintenance was last considered. */
   #refusals = 0
+  /** The last checkpoint has passed over logs. */
+  #areSavesLeft = false
   /** Those that were found. */
   #areOpened = false
   #isClosed = false
@@ -143,6 +150,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       flushes: this.#flushes,
       ...(producerExpirationMs === undefined ? {} : { producerExpirationMs }),
     })
+    this.#logParts = { ...options.parts, probe: this.probe, shared: this.#shared }
     const { unlinks } = this.#shared
     this.#out = new Removals({ disk, random, logger, directories, unlinks, leave })
     if (cleaning !== 'off') {
@@ -309,7 +317,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
       isCleanShutdown: directory.isClean && !isRetry,
       hasFailedSync: isRetry,
-      parts: { ...this.#parts, probe: this.probe, shared: this.#shared },
+      parts: this.#logParts,
     })
   }
 
@@ -462,7 +470,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         topic,
         partition,
         config,
-        parts: { ...this.#parts, probe: this.probe, shared: this.#shared },
+        parts: this.#logParts,
         lostBytes: this.#neverSynced.get(name) ?? 0,
         makeDurable: () => this.#makeDurable(parent, directory),
       })
@@ -583,9 +591,14 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#scrubber = new Scrubber({ clock, logger, probe, logs: () => this.logs() }, scrubbing)
   }
 
+  get #checkpointMs(): number {
+    return this.#options.checkpointMs ?? CHECKPOINT_MS
+  }
+
   #schedule(): void {
     if (this.#isClosed) return
-    this.#timer = this.#parts.clock.after(this.#options.checkpointMs ?? CHECKPOINT_MS, () => {
+    this.#timer = this.#parts.clock.after(this.#areSavesLeft ? 0 : this.#checkpointMs, () => {
+      this.#areSavesLeft = false
       this.#upkeep = this.#tick().finally(() => this.#schedule())
     })
   }
@@ -660,10 +673,27 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await Promise.all(this.#directories.map((one) => one.withRoom(() => one.recoveryPoints.make())))
   }
 
-  /** Writes the checkpoints that changed. Rejects with StorageError. */
+  /**
+   * Writes the checkpoints that changed. Small logs have only their leader epochs to save, but
+   * thousands at once: they wait while records do, and at last for the next checkpoint. Rejects
+   * with StorageError.
+   */
   async checkpoint(): Promise<void> {
-    await this.#eachLog((log) => {
-      return this.#placeOf(log.directory).parent.withRoom(() => log.checkpoint())
+    const { clock } = this.#parts
+    const shared = this.#shared
+    const untilMs = clock.monotonicMs() + this.#checkpointMs
+    let smallSaves = 0
+    await this.#eachLog(async (log) => {
+      const isSmallSave = log.hasUnsavedEpochs && log.sizeBytes() < shared.snapshotBytes
+      if (isSmallSave && ++smallSaves > SMALL_SAVES_MIN) {
+        const isInTime = () => clock.monotonicMs() < untilMs && !this.#isClosed
+        while (shared.isCrowded && isInTime()) await delay(clock, CROWDED_MS)
+        if (shared.isCrowded) {
+          this.#areSavesLeft = true
+          return
+        }
+      }
+      await this.#placeOf(log.directory).parent.withRoom(() => log.checkpoint())
     })
     await Promise.all(this.#directories.map((directory) => this.#save(directory)))
   }

@@ -19,6 +19,7 @@ export class Syncer {
   readonly #state: LogState
   readonly #log: Flushable
   #unsyncedSinceMs = -1
+  #hasSynced = false
 
   constructor(state: LogState, log: Flushable) {
     this.#state = state
@@ -58,6 +59,18 @@ export class Syncer {
    * tried again.
    */
   async sync(): Promise<void> {
+    const { shared } = this.#state
+    const isFirst = !this.#hasSynced
+    this.#hasSynced = true
+    shared.syncingLogs++
+    try {
+      await (isFirst ? shared.firstSyncs.run(() => this.#sync()) : this.#sync())
+    } finally {
+      shared.syncingLogs--
+    }
+  }
+
+  async #sync(): Promise<void> {
     const state = this.#state
     const { clock, probe } = state.parts
     const target = state.writtenOffset

@@ -7,13 +7,15 @@
 import fs from 'node:fs'
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
-import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace } from '../disk.ts'
+import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace, RemovalOptions } from '../disk.ts'
 import { type StorageCode, StorageError } from '../errors.ts'
 import { BoundedQueue } from '../queue.ts'
 import { lockFile } from './lock.ts'
 
 const IN_FLIGHT_MAX = 64
 const WAITING_MAX = 1_000_000
+/** A gigabyte at once holds up the syncs of others for tenths of a second. */
+const REMOVAL_STEP_BYTES = 8 * 1024 * 1024
 
 const STORAGE_CODES: ReadonlySet<string> = new Set<StorageCode>([
   'EIO',
@@ -159,6 +161,7 @@ export class RealDisk implements Disk {
   open(path: string, mode: 'read' | 'write' | 'new'): DiskFile {
     return attempt(path, 'open', () => {
       const fd = fs.openSync(path, FLAGS[mode], 0o644)
+      if (mode === 'new') return new RealFile(this.#pool, path, fd, 0)
       const stat = fs.fstatSync(fd)
       if (stat.isFile()) return new RealFile(this.#pool, path, fd, stat.size)
       fs.closeSync(fd)
@@ -195,8 +198,23 @@ export class RealDisk implements Disk {
     attempt(from, 'rename', () => patiently(process.platform, () => fs.renameSync(from, to)))
   }
 
-  async remove(path: string): Promise<void> {
-    return this.#pool.run(path, 'remove', (done) => fs.unlink(path, done))
+  async remove(path: string, options?: RemovalOptions): Promise<void> {
+    const fd = options?.isGradual === true ? openIfLarge(path) : undefined
+    try {
+      await this.#pool.run(path, 'remove', (done) => fs.unlink(path, done))
+      if (fd !== undefined) await this.#shrink(path, fd)
+    } finally {
+      if (fd !== undefined) await this.#pool.run(path, 'close', (done) => fs.close(fd, done))
+    }
+  }
+
+  /** Only what has no name any more: a backup may be made of hard links. */
+  async #shrink(path: string, fd: number): Promise<void> {
+    const { nlink, size } = attempt(path, 'stat', () => fs.fstatSync(fd))
+    if (nlink > 0) return
+    for (let left = size - REMOVAL_STEP_BYTES; left > 0; left -= REMOVAL_STEP_BYTES) {
+      await this.#pool.run(path, 'remove', (done) => fs.ftruncate(fd, left, done))
+    }
   }
 
   async removeDirectory(path: string): Promise<void> {
@@ -250,6 +268,16 @@ export class RealDisk implements Disk {
     }
     this.rename(temporary, path)
     await this.syncDirectory(dirname(path))
+  }
+}
+
+/** Undefined also where it can't be opened: it is removed at once then. */
+function openIfLarge(path: string): number | undefined {
+  try {
+    return fs.lstatSync(path).size > REMOVAL_STEP_BYTES ? fs.openSync(path, 'r+') : undefined
+  } catch (error) {
+    if (!isErrno(error)) throw error
+    return undefined
   }
 }
 

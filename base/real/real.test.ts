@@ -40,6 +40,23 @@ describe('base/real', () => {
       }
     })
 
+    it('removes a large file in steps, and leaves all of it to a hard link', async () => {
+      const [path, backup] = [join(directory, 'large'), join(directory, 'backup')]
+      fs.writeFileSync(path, '')
+      fs.truncateSync(path, 30_000_000)
+      fs.linkSync(path, backup)
+      const fd = fs.openSync(path, 'r')
+      const disk = new RealDisk()
+      await disk.remove(path, { isGradual: true })
+      assert.equal(fs.statSync(backup).size, 30_000_000)
+      await disk.remove(backup, { isGradual: true })
+      const { size } = fs.fstatSync(fd)
+      fs.closeSync(fd)
+      assert.ok(size <= 8 * 1024 * 1024, `${size} bytes went with the last step`)
+      assert.deepEqual(fs.readdirSync(directory), [])
+      await assert.rejects(disk.remove(path, { isGradual: true }), /ENOENT/)
+    })
+
     it('renames on Windows what a virus scanner has open for a moment', () => {
       const held = (times: number, code: string) => () => {
         if (times-- > 0) throw Object.assign(new Error(code), { code, syscall: 'rename' })

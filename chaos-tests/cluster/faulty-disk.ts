@@ -11,7 +11,14 @@
  */
 import fs from 'node:fs'
 import { assert } from '../../base/assert.ts'
-import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace } from '../../base/disk.ts'
+import type {
+  Disk,
+  DiskEntry,
+  DiskFile,
+  DiskLock,
+  DiskSpace,
+  RemovalOptions,
+} from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 
 type Call = 'read' | 'write' | 'sync' | 'name'
@@ -222,9 +229,9 @@ export class FaultyDisk implements Disk {
     this.#disk.rename(from, to)
   }
 
-  async remove(path: string): Promise<void> {
+  async remove(path: string, options?: RemovalOptions): Promise<void> {
     await this.#orders.wait('name', path)
-    return this.#disk.remove(path)
+    return this.#disk.remove(path, options)
   }
 
   async removeDirectory(path: string): Promise<void> {

@@ -104,6 +104,8 @@ function request(apiKey: number, version: number): FrameWriter {
 export interface BatchOptions {
   /** One record for each value; built by `sampleValues` where the content does not matter. */
   values: readonly Uint8Array[]
+  /** Of each record; none when not given. */
+  keys?: readonly Uint8Array[]
   /** Compressed records and their codec's number, for a codec that the caller has applied. */
   compress?: { codec: number; apply: (records: Buffer) => Buffer }
   producerId?: number
@@ -131,7 +133,10 @@ export function recordBatch(options: BatchOptions): Buffer {
   const nowMs = Date.now()
   const records = new FrameWriter()
   for (const [i, value] of options.values.entries()) {
-    const body = new FrameWriter().int8(0).varint(0).varint(i).varint(-1)
+    const body = new FrameWriter().int8(0).varint(0).varint(i)
+    const key = options.keys?.[i]
+    if (key === undefined) body.varint(-1)
+    else body.varint(key.length).raw(key)
     const record = body.varint(value.length).raw(value).varint(0).bytes()
     records.varint(record.length).raw(record)
   }

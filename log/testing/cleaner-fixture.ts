@@ -51,6 +51,9 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
     return this.bytes.length
   }
 
+  /** Memory has nothing to wait for. */
+  async sync(): Promise<void> {}
+
   get firstTimestampMs(): number {
     return this.headers()[0]?.maxTimestampMs ?? -1
   }

@@ -3,7 +3,14 @@
  * the thread pool come back into the simulation by `tell`. Invariant: once `end` was called nothing
  * is changed any more, nothing comes back, and when it resolves nothing is open.
  */
-import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace } from '../../base/disk.ts'
+import type {
+  Disk,
+  DiskEntry,
+  DiskFile,
+  DiskLock,
+  DiskSpace,
+  RemovalOptions,
+} from '../../base/disk.ts'
 
 export interface FolderDiskParts {
   readonly disk: Disk
@@ -64,8 +71,8 @@ export class FolderDisk implements Disk {
     if (!this.#hasEnded) this.#parts.disk.rename(this.#at(from), this.#at(to))
   }
 
-  remove(path: string): Promise<void> {
-    return this.#call(() => this.#parts.disk.remove(this.#at(path)))
+  remove(path: string, options?: RemovalOptions): Promise<void> {
+    return this.#call(() => this.#parts.disk.remove(this.#at(path), options))
   }
 
   removeDirectory(path: string): Promise<void> {
