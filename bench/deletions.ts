@@ -110,7 +110,7 @@ async function makeSmall(client: Cluster, port: number, names: readonly string[]
   )
 }
 
-async function removeTopics(client: Cluster, names: readonly string[]): Promise<void> {
+export async function removeTopics(client: Cluster, names: readonly string[]): Promise<void> {
   const topics = names.map((name) => ({ name, topicId: ZERO_UUID }))
   const request = { topics, topicNames: [...names], timeoutMs: GIVE_UP_MS }
   await client.request(undefined, deleteTopics, request, GIVE_UP_MS)

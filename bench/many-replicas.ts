@@ -1,6 +1,6 @@
 /*
  * Thousands of partitions with three replicas on three nodes: made, written to for the first time,
- * and a node that stops and returns. Beside the times: the longest time that a node's loop stood
+ * a node that stops and returns, and deleted. Beside the times: the longest time that a node's loop stood
  * still, how often a broker was fenced, and how the partitions are led in the end.
  */
 import { existsSync, readFileSync } from 'node:fs'
@@ -14,10 +14,10 @@ import { ServerGroup, waitUntilWhole } from '../chaos-tests/cluster/server-group
 import { sendAll } from '../chaos-tests/cluster/wire.ts'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { Cluster } from '../kafka/client/cluster.ts'
+import { removeTopics } from './deletions.ts'
 import type { Figures, RowContext } from './rows.ts'
 
 const NODES = 3
-const PARTITIONS_OF_A_TOPIC = 100
 const GIVE_UP_MS = 180_000
 const LOOK_AGAIN_MS = 100
 /** What follows a change, on nodes that have much to do. */
@@ -27,7 +27,18 @@ const SETTLE_MS = 3000
 const ENVIRONMENT = { UV_THREADPOOL_SIZE: '16' }
 const loopFileOf = (directory: string) => join(directory, 'loop-delay.txt')
 
-export async function manyReplicasRow({ target }: RowContext, count: number): Promise<Figures> {
+export interface Shape {
+  readonly topics: number
+  /** Of each topic. */
+  readonly partitions: number
+}
+
+interface Topics {
+  readonly names: readonly string[]
+  readonly partitions: number
+}
+
+export async function manyReplicasRow({ target }: RowContext, shape: Shape): Promise<Figures> {
   const isOurs = target.options.peer === 'odradek'
   const group = await ServerGroup.start({
     ...target.options,
@@ -43,31 +54,36 @@ export async function manyReplicasRow({ target }: RowContext, count: number): Pr
   const parts = { network: realNetwork, clock: realClock }
   const observer = new Cluster(parts, { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS })
   try {
-    return await measure(group, observer, count)
+    return await measure(group, observer, shape)
   } finally {
     await observer.close()
     await group.remove()
   }
 }
 
-async function measure(group: ServerGroup, observer: Cluster, count: number): Promise<Figures> {
-  const names = Array.from({ length: count / PARTITIONS_OF_A_TOPIC }, (_, at) => `many-${at}`)
+async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Promise<Figures> {
+  const names = Array.from({ length: shape.topics }, (_, at) => `many-${at}`)
+  const topics = { names, partitions: shape.partitions }
   const [, , last] = group.nodes
   await sleep(SETTLE_MS)
   const startedAtMs = Date.now()
-  const createdS = await timed(() => make(observer, names))
+  const createdS = await timed(() => make(observer, topics))
   const createdAtMs = Date.now()
-  const writtenS = await timed(() => writeToEach(group, observer, names))
+  const writtenS = await timed(() => writeToEach(group, observer, topics))
   await sleep(SETTLE_MS)
   await waitUntilWhole(observer, names, GIVE_UP_MS)
   const writtenAtMs = Date.now()
-  const leaders = await leadersOf(observer, names)
+  const leaders = await leadersOf(observer, topics)
   const led = group.nodes.map((_, at) => leaders.filter((leader) => leader === at + 1).length)
   const fenced = countFences(group)
   const stopS = await timed(() => last!.stop())
   await sleep(SETTLE_MS)
   const returnS = await timed(() => last!.start())
   await waitUntilWhole(observer, names, GIVE_UP_MS)
+  const returnedAtMs = Date.now()
+  await sleep(SETTLE_MS)
+  await removeTopics(observer, names)
+  await sleep(SETTLE_MS)
   return {
     'created s': createdS,
     'written s': writtenS,
@@ -75,7 +91,8 @@ async function measure(group: ServerGroup, observer: Cluster, count: number): Pr
     'return s': returnS,
     'held created ms': longestOf(group.nodes, startedAtMs, createdAtMs),
     'held written ms': longestOf(group.nodes, createdAtMs, writtenAtMs),
-    'held later ms': longestOf(group.nodes, writtenAtMs, Date.now()),
+    'held later ms': longestOf(group.nodes, writtenAtMs, returnedAtMs),
+    'held deleted ms': longestOf(group.nodes, returnedAtMs, Date.now()),
     fenced,
     'led by one at most': Math.max(...led),
   }
@@ -88,41 +105,39 @@ async function timed(run: () => Promise<unknown>): Promise<number> {
 }
 
 /** Resolves when each partition has a leader. */
-async function make(observer: Cluster, names: readonly string[]): Promise<void> {
-  const options = { numPartitions: PARTITIONS_OF_A_TOPIC, replicationFactor: NODES }
+async function make(observer: Cluster, { names, partitions }: Topics): Promise<void> {
+  const options = { numPartitions: partitions, replicationFactor: NODES }
   const topics = names.map((name) => ({ name, ...options, assignments: [], configs: [] }))
   const request = { topics, timeoutMs: GIVE_UP_MS, validateOnly: false }
   const answer = await observer.request(undefined, createTopics, request, GIVE_UP_MS)
   const bad = answer.topics.find(({ errorCode }) => errorCode !== 0)
   if (bad !== undefined) throw new Error(`${bad.name} was not made: ${bad.errorMessage}`)
-  while ((await leadersOf(observer, names)).some((leader) => leader < 0)) await sleep(LOOK_AGAIN_MS)
+  while ((await leadersOf(observer, { names, partitions })).some((leader) => leader < 0))
+    await sleep(LOOK_AGAIN_MS)
 }
 
-async function leadersOf(observer: Cluster, names: readonly string[]): Promise<number[]> {
+async function leadersOf(
+  observer: Cluster,
+  { names, partitions: length }: Topics,
+): Promise<number[]> {
   const { topics } = await observer.metadata(names)
   return topics.flatMap(({ partitions }) => {
     const known = new Map(partitions.map((one) => [one.partitionIndex, one.leaderId]))
-    return Array.from({ length: PARTITIONS_OF_A_TOPIC }, (_, index) => known.get(index) ?? -1)
+    return Array.from({ length }, (_, index) => known.get(index) ?? -1)
   })
 }
 
 /** One record with acks=all to each partition, of whose leader the metadata tell. */
-async function writeToEach(
-  group: ServerGroup,
-  observer: Cluster,
-  names: readonly string[],
-): Promise<void> {
+async function writeToEach(group: ServerGroup, observer: Cluster, topics: Topics): Promise<void> {
   const batch = recordBatch({ values: [Buffer.from('x')] })
-  const frames = names.flatMap((name) =>
-    Array.from({ length: PARTITIONS_OF_A_TOPIC }, (_, index) =>
-      produceFrame(name, index, batch, -1),
-    ),
+  const frames = topics.names.flatMap((name) =>
+    Array.from({ length: topics.partitions }, (_, index) => produceFrame(name, index, batch, -1)),
   )
   const untilMs = performance.now() + GIVE_UP_MS
   const missing = new Set(frames)
   while (missing.size > 0) {
     if (performance.now() > untilMs) throw new Error(`${missing.size} partitions take no record`)
-    const leaders = await leadersOf(observer, names)
+    const leaders = await leadersOf(observer, topics)
     const sent = group.nodes.map(async ({ ports }, at) => {
       const own = frames.filter((frame, i) => missing.has(frame) && leaders[i] === at + 1)
       const failed = new Set(own.length === 0 ? own : await sendAll(ports.kafka, own))

@@ -22,7 +22,7 @@ import { type Fault, failoverRow, groupStartRow, makeReplicatedTopic } from './f
 import { idleRow } from './idle.ts'
 import type { LoadJob } from './load.ts'
 import { loginsRow } from './logins.ts'
-import { manyReplicasRow } from './many-replicas.ts'
+import { manyReplicasRow, type Shape } from './many-replicas.ts'
 import { peakResidentBytes, type Run, residentBytes, runLoadProcess } from './measure.ts'
 import { npmStartRow } from './npm-start.ts'
 import { pacedRow } from './paced.ts'
@@ -348,12 +348,12 @@ const transactionCost = (
   run: (context) => transactionCostRow(context, shape),
 })
 
-const manyReplicas = (name: string, count: number): Row => ({
+const manyReplicas = (name: string, shape: Shape): Row => ({
   name,
   isStory: true,
   runs: 1,
   inShort: false,
-  run: (context) => manyReplicasRow(context, count),
+  run: (context) => manyReplicasRow(context, shape),
 })
 
 const streamsState = (name: string, keys: number): Row => ({
@@ -498,6 +498,8 @@ export const ROWS: readonly Row[] = [
   },
   streamsState('streams-state-1m', 1_000_000),
   streamsState('streams-state-5m', 5_000_000),
-  manyReplicas('many-1000x3', 1000),
-  manyReplicas('many-10000x3', 10_000),
+  manyReplicas('many-1000x3', { topics: 10, partitions: 100 }),
+  manyReplicas('many-10000x3', { topics: 100, partitions: 100 }),
+  manyReplicas('many-topics', { topics: 10_000, partitions: 1 }),
+  manyReplicas('many-in-one', { topics: 1, partitions: 10_000 }),
 ]

@@ -5,6 +5,7 @@ import { alterConfigs } from '../kafka/api/33-alter-configs.ts'
 import { createPartitions } from '../kafka/api/37-create-partitions.ts'
 import { incrementalAlterConfigs } from '../kafka/api/44-incremental-alter-configs.ts'
 import { allocateProducerIds } from '../kafka/api/67-allocate-producer-ids.ts'
+import { ZERO_UUID } from '../wire/schema.ts'
 import { PRODUCER_ID_BLOCK } from './allocations.ts'
 import type { Controller } from './controller.ts'
 import { overridesOf, RESOURCE } from './image.ts'
@@ -80,7 +81,39 @@ describe('metadata/controller', () => {
     )
     assert.equal(cluster.voter.image.topics.size, 21)
     const sizes = batches.slice(before).map(({ length }) => length)
-    assert.ok(Math.max(...sizes) < 600, `batches of ${sizes}`)
+    assert.ok(Math.max(...sizes) < 300, `batches of ${sizes}`)
+  })
+
+  it('deletes them in portions too, unless a topic is asked for twice', async () => {
+    const cluster = await start(3)
+    const names = Array.from({ length: 10 }, (_, at) => `t${at}`)
+    await create(
+      cluster,
+      names.map((name) => asked(name, { numPartitions: 100 })),
+    )
+    const remove = async (wanted: readonly string[]) => {
+      const topics = wanted.map((name) => ({ name, topicId: ZERO_UUID }))
+      const request = {
+        topics,
+        topicNames: [],
+        timeoutMs: 0,
+      }
+      const { responses } = await cluster.fixture.complete(
+        cluster.controller.ask(deleteTopics, request),
+      )
+      return responses.map(({ name, errorCode }) => `${name} ${errorCode}`)
+    }
+    assert.deepEqual(await remove(['t0', 't1', 't2', 't0']), ['t0 42', 't1 0', 't2 0'])
+    const { batches } = cluster.voter
+    const before = batches.length
+    assert.deepEqual(
+      await remove(names),
+      names.map((name, at) => `${name} ${at === 1 || at === 2 ? 3 : 0}`),
+    )
+    assert.deepEqual(
+      batches.slice(before).map(({ length }) => length),
+      [2, 2, 2, 2],
+    )
   })
 
   it('creates topics with the sizes that were asked for, or the defaults', async () => {

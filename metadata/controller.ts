@@ -14,7 +14,11 @@ import {
   type CreateTopicsResponse,
   createTopics,
 } from '../kafka/api/19-create-topics.ts'
-import { deleteTopics } from '../kafka/api/20-delete-topics.ts'
+import {
+  type DeleteTopicsRequest,
+  type DeleteTopicsResponse,
+  deleteTopics,
+} from '../kafka/api/20-delete-topics.ts'
 import { createAcls } from '../kafka/api/30-create-acls.ts'
 import { deleteAcls } from '../kafka/api/31-delete-acls.ts'
 import { alterConfigs } from '../kafka/api/33-alter-configs.ts'
@@ -102,6 +106,7 @@ import {
   decideCreatePartitions,
   decideCreateTopics,
   decideDeleteTopics,
+  deletionPortionsOf,
   portionsOf,
 } from './topic-changes.ts'
 import { decideAlterUsers, firstUserRecords, type NewUser } from './users.ts'
@@ -280,7 +285,7 @@ export class Controller implements ControllerPort {
     const voters = new QuorumRequests(quorum, () => this.#parts.settings())
 
     this.#answer(createTopics, (request, caller) => this.#create(request, caller))
-    this.#mutate(deleteTopics, decideDeleteTopics)
+    this.#answer(deleteTopics, (request, caller) => this.#delete(request, caller))
     this.#mutate(createPartitions, (view, request, mutations) =>
       decideCreatePartitions(view, random, request, mutations),
     )
@@ -389,6 +394,19 @@ export class Controller implements ControllerPort {
       topics.push(...answer.topics)
     }
     return this.mutationQuotas.told({ topics }, mutations)
+  }
+
+  async #delete(request: DeleteTopicsRequest, caller?: Caller): Promise<DeleteTopicsResponse> {
+    const { image } = this.#parts.quorum
+    const mutations = this.mutationQuotas.of(image, caller)
+    const answers: DeleteTopicsResponse[] = []
+    for (const portion of deletionPortionsOf(image, request)) {
+      answers.push(
+        await this.#decisions.add((view) => decideDeleteTopics(view, portion, mutations)),
+      )
+    }
+    const responses = answers.flatMap((answer) => answer.responses)
+    return this.mutationQuotas.told({ responses }, mutations)
   }
 
   async #elect(request: ElectLeadersRequest) {

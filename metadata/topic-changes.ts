@@ -37,7 +37,7 @@ import {
 } from './topic-plan.ts'
 
 /** Elements that occur more than once. */
-function repeated<T>(values: Iterable<T>): Set<T> {
+export function repeated<T>(values: Iterable<T>): Set<T> {
   const seen = new Set<T>()
   const twice = new Set<T>()
   for (const value of values) (seen.has(value) ? twice : seen).add(value)
@@ -50,7 +50,9 @@ const DUPLICATE_NAME: Refusal = {
 }
 
 /** Each node applies a batch in one turn of its loop. One topic is always one batch. */
-const PARTITIONS_PER_BATCH = 500
+const PARTITIONS_PER_BATCH = 250
+/** A topic with its settings takes as long as so many partitions. */
+const TOPIC_WEIGHT = 5
 
 /**
  * The same request in portions, to be decided one after the other. Whole where topics depend on each
@@ -58,25 +60,46 @@ const PARTITIONS_PER_BATCH = 500
  */
 export function portionsOf(request: CreateTopicsRequest): readonly CreateTopicsRequest[] {
   const topics = [...request.topics]
-  const sizes = topics.map(({ assignments, numPartitions }) => {
-    return Math.max([...assignments].length, numPartitions, 1)
-  })
-  const total = sizes.reduce((sum, size) => sum + size, 0)
-  const isSmall = total <= PARTITIONS_PER_BATCH
-  const isTooLarge = total > PARTITIONS_PER_REQUEST_MAX
-  if (isSmall || isTooLarge || request.validateOnly) return [request]
+  const sizeOf = ({ assignments, numPartitions }: (typeof topics)[number]) => {
+    return Math.max(assignments.length, numPartitions, 1)
+  }
+  const total = topics.reduce((sum, topic) => sum + sizeOf(topic), 0)
+  if (total > PARTITIONS_PER_REQUEST_MAX || request.validateOnly) return [request]
   if (repeated(topics.map(({ name }) => name)).size > 0) return [request]
-  const portions: (typeof topics)[] = []
-  let room = 0
-  for (const [at, topic] of topics.entries()) {
-    room -= sizes[at]!
-    if (portions.length === 0 || room < 0) {
+  return portioned(topics, sizeOf).map((portion) => ({ ...request, topics: portion }))
+}
+
+/** As `portionsOf`. Whole where a topic is asked for twice, by whichever means. */
+export function deletionPortionsOf(
+  image: MetadataImage,
+  request: DeleteTopicsRequest,
+): readonly DeleteTopicsRequest[] {
+  const topics = [...request.topics]
+  const nameOf = ({ name, topicId }: (typeof topics)[number]) => {
+    return name ?? topicById(image, topicId)?.name ?? `/${topicId}`
+  }
+  if (repeated(topics.map(nameOf)).size > 0) return [request]
+  const portions = portioned(
+    topics,
+    (topic) => image.topics.get(nameOf(topic))?.partitions.length ?? 0,
+  )
+  return portions.map((portion) => ({ ...request, topics: portion }))
+}
+
+/** At least one. `sizeOf`: its partitions. */
+function portioned<T>(topics: readonly T[], sizeOf: (topic: T) => number): T[][] {
+  const portions: T[][] = [[]]
+  let room = PARTITIONS_PER_BATCH
+  for (const topic of topics) {
+    const weight = Math.max(sizeOf(topic), TOPIC_WEIGHT)
+    if (weight > room && portions.at(-1)!.length > 0) {
       portions.push([])
-      room = PARTITIONS_PER_BATCH - sizes[at]!
+      room = PARTITIONS_PER_BATCH
     }
+    room -= weight
     portions.at(-1)!.push(topic)
   }
-  return portions.map((portion) => ({ ...request, topics: portion }))
+  return portions
 }
 
 export function decideCreateTopics(

@@ -2,6 +2,7 @@
  * Who may log in: the controller's decisions about users, and what nodes tell of them. Kafka's records,
  * so that its tools read them; of a password only what a login is checked with is kept.
  */
+
 import type { Random } from '../base/random.ts'
 import type {
   DescribeUsersRequest,
@@ -31,6 +32,7 @@ import {
 import type { Decision, View } from './decision.ts'
 import { type MetadataImage, parseUserKey, userKey } from './image.ts'
 import { type MetadataRecord, noOpRecord, type RecordOf } from './records.ts'
+import { repeated } from './topic-changes.ts'
 
 const SECRET_BYTES = 32
 /** A name is in the first message of each login. */
@@ -101,12 +103,13 @@ export function describeUsers(
   }
   const asked = users === null ? [] : [...users].map(({ name }) => name)
   const names = asked.length === 0 ? [...known.keys()].sort() : [...new Set(asked)]
+  const twice = repeated(asked)
   const results = names.map((user) => {
     const credentialInfos = known.get(user) ?? []
     const refused = (errorCode: number, errorMessage: string) => {
       return { user, errorCode, errorMessage, credentialInfos: [] }
     }
-    if (asked.filter((name) => name === user).length > 1) {
+    if (twice.has(user)) {
       return refused(DUPLICATE_RESOURCE, `The request names user '${user}' more than once.`)
     }
     if (credentialInfos.length === 0) {

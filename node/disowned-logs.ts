@@ -10,6 +10,7 @@ import { Backoff } from '../base/backoff.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
+import { Slices } from '../log/background.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { ListedLog, LogStore } from '../log/store.ts'
 import type { MetadataDelta } from '../metadata/apply.ts'
@@ -104,7 +105,9 @@ export class DisownedLogs {
    */
   async removeStrays(): Promise<void> {
     const { nodeId, logger, store } = this.#parts
+    const slices = new Slices(this.#parts.clock)
     for (const { topic, partition, topicId: found } of this.#found.splice(0)) {
+      if (slices.isOver()) await slices.rest()
       const image = this.#parts.image()
       const named = image.topics.get(topic)
       // Names of topics stay: with the id of another one it is the file that is wrong.

@@ -377,13 +377,18 @@ export class Partitions implements DataPort {
     this.#watched.close()
     await this.settled()
     this.#disowned.close()
+    const slices = new Slices(this.#parts.clock)
     this.#fetchers.close()
     this.#failures.close()
     this.#objections.close()
     this.#yields.close()
     this.#evidence.close()
+    if (slices.isOver()) await slices.rest()
     this.service.close()
-    for (const partition of this.all()) partition.close()
+    for (const partition of this.all()) {
+      if (slices.isOver()) await slices.rest()
+      partition.close()
+    }
   }
 
   #host(topic: TopicImage): void {

@@ -396,8 +396,8 @@ export class Fetcher implements LeaderSink, Flushable {
 
   close(): void {
     this.#isClosed = true
-    for (const partition of [...this.#followed.keys()]) this.remove(partition)
     this.#retryTimer?.cancel()
     this.#disconnect()
+    for (const partition of [...this.#followed.keys()]) this.remove(partition)
   }
 }

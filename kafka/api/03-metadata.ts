@@ -195,8 +195,8 @@ async function createMissing(
   if (names.length === 0 || !topics.isAutoCreating()) return new Map()
   const mayAll = rights.allows('create', 'cluster')
   const mayCreate = (name: string) => mayAll || rights.check('create', 'topic', name)
-  const refused = names.filter((name) => !mayCreate(name))
-  const wanted = new Set(names.filter((name) => !refused.includes(name)))
+  const refused = new Set(names.filter((name) => !mayCreate(name)))
+  const wanted = new Set(names.filter((name) => !refused.has(name)))
   const errors = new Map(
     wanted.size === 0 ? [] : await created(topics.autoCreate(context, [...wanted])),
   )

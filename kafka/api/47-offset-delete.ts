@@ -60,14 +60,18 @@ export const offsetDelete = defineApi({
     // The group is asked even about nothing: it may not exist, which is an error of its own.
     const response = await groups.offsetDelete(context, { ...request, topics })
     if (response.errorCode !== NONE) return response
-    const answers = new Map(response.topics.map((topic) => [topic.name, topic.partitions]))
+    const answers = new Map(
+      response.topics.flatMap(({ name, partitions }) =>
+        partitions.map((answer) => [`${name}/${answer.partitionIndex}`, answer] as const),
+      ),
+    )
     return {
       ...response,
       topics: request.topics.map(({ name, partitions }) => ({
         name,
         partitions: partitions.map(({ partitionIndex }) =>
           exists(name, partitionIndex)
-            ? answers.get(name)!.find((answer) => answer.partitionIndex === partitionIndex)!
+            ? answers.get(`${name}/${partitionIndex}`)!
             : { partitionIndex, errorCode: UNKNOWN_TOPIC_OR_PARTITION },
         ),
       })),

@@ -61,15 +61,21 @@ export function amended<Q extends Struct, S extends Struct>(
   return amend === undefined ? response : (amend(images, request, response) as Written<S>)
 }
 
+/** A request may name thousands. One that it names twice is refused, and not amended. */
+function byName<T extends { readonly name: string }>(topics: readonly T[]): Map<string, T> {
+  return new Map(topics.map((topic) => [topic.name, topic]))
+}
+
 function amendCreateTopics(
   { before, after }: Images,
   request: CreateTopicsRequest,
   response: CreateTopicsResponse,
 ): CreateTopicsResponse {
   if (request.validateOnly) return response
+  const asked = byName(request.topics)
   const topics = response.topics.map((answer) => {
     const topic = after.topics.get(answer.name)
-    const wanted = request.topics.find(({ name }) => name === answer.name)
+    const wanted = asked.get(answer.name)
     if (answer.errorCode !== TOPIC_ALREADY_EXISTS || topic === undefined) return answer
     if (wanted === undefined || before.topics.get(answer.name) !== undefined) return answer
     const { length } = topic.partitions
@@ -111,9 +117,10 @@ function amendCreatePartitions(
   response: CreatePartitionsResponse,
 ): CreatePartitionsResponse {
   if (request.validateOnly) return response
+  const asked = byName(request.topics)
   const results = response.results.map((answer) => {
     if (answer.errorCode !== INVALID_PARTITIONS) return answer
-    const wanted = request.topics.find(({ name }) => name === answer.name)
+    const wanted = asked.get(answer.name)
     const countBefore = before.topics.get(answer.name)?.partitions.length ?? 0
     const countAfter = after.topics.get(answer.name)?.partitions.length ?? 0
     if (wanted?.count !== countAfter || countBefore >= countAfter) return answer
