@@ -56,6 +56,11 @@ describe('deploy/release/program', () => {
     assert.equal(said('--max-lazy'), 'rejected: true, one')
   })
 
+  it('runs with what V8 made of it when it has letters beyond ASCII', () => {
+    writeCompiled(folder, `(function () { process.stdout.write('a“b'.replace(/[“”]/, 'é')) })`)
+    assert.equal(said(), 'rejected: false, aéb')
+  })
+
   it('is named in the traces of its errors', () => {
     writeCompiled(folder, `(function () { process.stdout.write(new Error().stack) })`)
     assert.match(said(), /^rejected: false, Error\n {4}at program\.cjs:1:/)

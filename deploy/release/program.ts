@@ -94,10 +94,20 @@ export async function modulesOf(root: string, entries: readonly string[]): Promi
 /** `node/odradek.cts` reads both, and finds by the digest whether they belong together. */
 export function writeCompiled(folder: string, code: string): void {
   const sum = createHash('sha256').update(code).digest('hex')
-  const program = `${code}//${sum}`
+  const program = `${inAscii(code)}//${sum}`
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
   writeFileSync(join(folder, 'program.v8'), Buffer.concat([compiled(program), Buffer.from(mark)]))
   writeFileSync(join(folder, 'program.cjs'), program)
+}
+
+/**
+ * The program is read as Latin-1. esbuild escapes other letters in strings, but not in regular
+ * expressions: there they would be misread, and V8 would refuse what it has made of the program.
+ */
+function inAscii(code: string): string {
+  return code.replace(/[\u0080-\uffff]/g, (letter) => {
+    return `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`
+  })
 }
 
 /** All functions, not only those that run when the program is loaded. */
