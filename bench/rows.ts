@@ -150,17 +150,25 @@ function produceRow(
   }
 }
 
-/** Fills each partition with `batches` large batches; gives the offset behind them. */
+interface Filling {
+  readonly partitions: number
+  /** So many large ones, or as many records in batches of `recordCount`. */
+  readonly batches: number
+  readonly recordCount?: number
+}
+
+/** Fills each partition; gives the offset behind its records. */
 async function fill(
   { target }: RowContext,
   topic: string,
-  { partitions, batches }: { partitions: number; batches: number },
+  { partitions, batches, recordCount = LARGE.recordCount }: Filling,
 ): Promise<number> {
   const { port, pid } = target
   await makeTopic(port, { name: topic, partitions })
   // waitUntilWritable left one record; the batches follow it.
   const toOffset = batches * LARGE.recordCount
-  const job = { ...LOAD, ...LARGE, port, topic, partitions, connections: 6, toOffset, isOnce: true }
+  const shape = { ...LARGE, recordCount, partitions, connections: 6 }
+  const job = { ...LOAD, ...shape, port, topic, toOffset, isOnce: true }
   const run = await runLoadProcess({ ...job, seconds: FILL_SECONDS_MAX, warmSeconds: 0 }, [pid])
   if (run.error !== undefined) throw new Error(run.error)
   return 1 + toOffset
@@ -187,7 +195,7 @@ function fetchRow(name: string, isCold: boolean, isTail: boolean): Row {
 /** What consumers with a backlog do: each reads all partitions, several in a request. */
 function consumeRow(
   name: string,
-  part: { partitions: number; partitionBytes: number; connections?: number; batches?: number },
+  part: Partial<Filling> & { partitions: number; partitionBytes: number; connections?: number },
 ): Row {
   return {
     name,
@@ -196,7 +204,7 @@ function consumeRow(
     run: async (context) => {
       const topic = nextTopic()
       const { batches = CONSUMED_BATCHES, ...job } = part
-      const end = await fill(context, topic, { partitions: job.partitions, batches })
+      const end = await fill(context, topic, { ...job, batches })
       // The last answers are as large as the others.
       const toOffset = end - Math.ceil(job.partitionBytes / 64_000) * LARGE.recordCount
       const range = { fromOffset: 1, toOffset }
@@ -403,6 +411,8 @@ export const ROWS: readonly Row[] = [
   consumeRow('consume-50x64k', { partitions: 50, partitionBytes: 64 * KB }),
   consumeRow('consume-50x1m', { partitions: 50, partitionBytes: 1024 * KB }),
   consumeRow('consume-50x4m', { partitions: 50, partitionBytes: 4096 * KB }),
+  consumeRow('consume-batches-16k', { partitions: 6, partitionBytes: 1024 * KB, recordCount: 16 }),
+  consumeRow('consume-batches-1k', { partitions: 6, partitionBytes: 1024 * KB, recordCount: 1 }),
   consumeRow('consumers-6', { partitions: 6, partitionBytes: 1024 * KB, connections: 6 }),
   consumeRow('consumers-50', { partitions: 6, partitionBytes: 1024 * KB, connections: 50 }),
   consumeRow('consume-backlog', {
