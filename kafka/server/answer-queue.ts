@@ -55,7 +55,7 @@ export class AnswerQueue {
   onDone(ticket: Ticket): void {
     this.plannedBytes -= ticket.plannedBytes
     if (ticket.chunk !== undefined) this.readyBytes += ticket.end - ticket.start
-    for (const { sizeBytes } of ticket.parts) this.readyBytes += sizeBytes
+    for (const { start, end } of ticket.parts) this.readyBytes += end - start
   }
 
   /**
@@ -96,9 +96,9 @@ export class AnswerQueue {
   /** Returns their bytes. */
   #collectParts(ticket: Ticket, out: Uint8Array[], writtenBytes: number): number {
     let bytes = 0
-    for (const { chunk, sizeBytes } of ticket.parts.splice(0)) {
-      out.push(chunk.buffer.subarray(0, sizeBytes))
-      bytes += sizeBytes
+    for (const { chunk, start, end } of ticket.parts.splice(0)) {
+      out.push(chunk.buffer.subarray(start, end))
+      bytes += end - start
       this.#hold(chunk, writtenBytes + bytes)
       chunk.release()
     }

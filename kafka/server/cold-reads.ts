@@ -12,6 +12,7 @@ import type { PartitionPort } from '../broker.ts'
 import { Chunk } from './answer-writer.ts'
 import { reportUnreadable } from './fetch-answer.ts'
 import type { BufferPool } from './memory.ts'
+import { type Place, placeOf } from './shared-reads.ts'
 
 /** Of the thread pool's 16. */
 const READS_AT_ONCE = 4
@@ -28,19 +29,18 @@ export interface RecordRange {
 
 export class ColdRead {
   readonly range: RecordRange
+  readonly place: Place
   /** Has the records in front, once they are read. */
   readonly chunk: Chunk
   state: 'reading' | 'read' | 'failed' = 'reading'
   /** Nobody has asked for it since the last sweep. */
   isOld = false
   onDone: (() => void) | undefined
-  readonly #from: Pick<ReadPlan, 'segment' | 'cuts' | 'position'>
   #isWanted = true
 
   constructor(range: RecordRange, pool: BufferPool, slots: Slots) {
-    const { segment, cuts, position } = range.plan
     this.range = range
-    this.#from = { segment, cuts, position }
+    this.place = placeOf(range.plan)
     this.chunk = new Chunk(pool.lend(range.sizeBytes), pool)
     this.chunk.uses++ // until nothing is written to it any more
     // What it throws is a fault of ours: the unhandled rejection ends the process.
@@ -48,7 +48,7 @@ export class ColdRead {
   }
 
   beginsAt({ segment, cuts, position }: ReadPlan): boolean {
-    const from = this.#from
+    const from = this.place
     return from.segment === segment && from.cuts === cuts && from.position === position
   }
 

@@ -521,16 +521,54 @@ describe('kafka/server/fetch', () => {
       })
     })
 
-    it('is whole with batches of any size, warm and cold, for a client of any pace', async () => {
+    describe('that others ask for too', () => {
+      const ask = (wanted = asks) => {
+        client = fixture.client()
+        return partsOf(fetched(12, wanted)).map((part) => part.records)
+      }
+      const stored = (index: number, from: number, to: number) =>
+        Buffer.concat(partition(index).batches.slice(from, to))
+
+      beforeEach(() => {
+        ask()
+        ask()
+      })
+
+      it('is not read for the third, who may begin and end elsewhere', () => {
+        for (const index of [0, 1, 2]) partition(index).isDamaged = true
+        const records = ask(asks.map((one) => ({ ...one, offset: 12, maxBytes: 760_000 })))
+        for (const index of [0, 1, 2]) assert.ok(records[index].equals(stored(index, 2, 17)))
+        assert.equal(partition(0).recordsOut, 2 * 95 + 75)
+      })
+
+      it('goes on in the log behind what was read for them', () => {
+        const records = ask(asks.map((one) => ({ ...one, offset: 50 })))
+        for (const index of [0, 1, 2]) assert.ok(records[index].equals(stored(index, 10, 25)))
+      })
+
+      it('is read again after a second', () => {
+        const { memory } = fixture.server
+        const usedBytes = memory.usedBytes
+        fixture.clock.advance(1000)
+        assert.ok(memory.usedBytes < usedBytes - 2 * MB)
+        partition(0).isDamaged = true
+        client = fixture.client()
+        assert.deepEqual(errorsOf(fetched(12, asks)), [56, 0, 0])
+      })
+    })
+
+    it('is whole with batches of any size, warm and cold, for clients of any pace', async () => {
       const random = new SimRandom('parts')
       const usedBytes = fixture.server.memory.usedBytes
       for (const index of [0, 1, 2]) {
         const sizes = Array.from({ length: 12 }, () => random.pick([10, 3000, 90_000, 700_000]))
         fill(index, ...sizes.map((sizeBytes) => batchOf(5, Math.ceil(sizeBytes / 5))))
       }
-      client.connection.isReading = false
-      const offsets = [0, 0, 0]
+      const readers = [0, 1, 2].map(() => ({ one: fixture.client(), offsets: [0, 0, 0] }))
       for (let run = 0; run < 30; run++) {
+        const { one, offsets } = random.pick(readers)
+        client = one
+        client.connection.isReading = false
         const limits = offsets.map(() => random.pick([750_000, MB, 3 * MB]))
         for (const index of [0, 1, 2]) partition(index).isCold = random.chance(0.5)
         const wanted = offsets.map((offset, index) => ({ index, offset, maxBytes: limits[index]! }))

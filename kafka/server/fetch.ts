@@ -43,6 +43,7 @@ import {
 import type { ServerProbe } from './probe.ts'
 import type { HotRequest } from './produce.ts'
 import type { ClientAccount } from './quotas.ts'
+import type { SharedReads } from './shared-reads.ts'
 import { Ticket, type TicketOwner } from './ticket.ts'
 
 /** Entries that a ticket keeps for its next request. */
@@ -191,6 +192,7 @@ export interface FetchParts {
   readonly turn: Turn
   readonly pool: BufferPool
   readonly coldReads: ColdReads
+  readonly sharedReads: SharedReads
   readonly probe: ServerProbe
   readonly wheel: DeadlineWheel
   readonly sessions: FetchSessionCache
@@ -485,11 +487,12 @@ export class FetchHandler implements Flushable, FetchLooker {
     const promised = this.#promises(ticket, limits)
     if (promised === undefined) return false
     const records = this.#encodeWithoutRecords(ticket, limits, promised)
-    const { clock, pool, coldReads } = this.#parts
+    const { clock, pool, coldReads, sharedReads } = this.#parts
     const parted = new PartedAnswer({
       clock,
       pool,
       coldReads,
+      sharedReads,
       owner: ticket.owner as FetchOwner,
       ticket,
       records,

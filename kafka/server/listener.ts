@@ -41,6 +41,7 @@ import type { ServerParts } from './parts.ts'
 import { ServerProbe } from './probe.ts'
 import { ProduceHandler } from './produce.ts'
 import { ClientQuotas } from './quotas.ts'
+import { SharedReads } from './shared-reads.ts'
 import { SlowRequests } from './slow-requests.ts'
 
 const SESSION_PARTITIONS_MAX = 500_000
@@ -110,6 +111,7 @@ export class KafkaServer {
   readonly #checks = new PasswordChecks()
   #nextConnectionId = 1
   readonly #coldReads: ColdReads
+  readonly #sharedReads: SharedReads
   #sweep: Timer | undefined
   #isClosing = false
   #onEmpty: (() => void) | undefined
@@ -136,9 +138,9 @@ export class KafkaServer {
     this.quotas = new ClientQuotas(clock, this.options.quotas)
     this.counts = new ConnectionCounts(clock, this.quotas, this.options)
     this.#wheel = new DeadlineWheel(clock)
-    const answerBytesMax = this.options.fetchBytesMax + ANSWER_BYTES_MARGIN
     this.#coldReads = new ColdReads(clock, this.pool)
-    this.#writer = new AnswerWriter(this.pool, answerBytesMax)
+    this.#sharedReads = new SharedReads(clock, this.options.memoryBytes)
+    this.#writer = new AnswerWriter(this.pool, this.#answerBytesMax)
     const { data, transactions, rights } = broker
     const audit = new Audit(clock, logger)
     const slow = new SlowRequests(broker, clock, apis)
@@ -159,19 +161,7 @@ export class KafkaServer {
         writer: this.#writer,
         probe: this.probe,
       }),
-      fetch: new FetchHandler({
-        data,
-        clock,
-        turn,
-        pool: this.pool,
-        coldReads: this.#coldReads,
-        probe: this.probe,
-        wheel: this.#wheel,
-        sessions: this.sessions,
-        writer: this.#writer,
-        answerBytesMax,
-        fetchBytesMax: this.options.fetchBytesMax,
-      }),
+      fetch: this.#fetchHandler(),
       slow,
       quotas: this.quotas,
       rightsOf: (client) => {
@@ -277,6 +267,28 @@ export class KafkaServer {
     return accepted
   }
 
+  get #answerBytesMax(): number {
+    return this.options.fetchBytesMax + ANSWER_BYTES_MARGIN
+  }
+
+  #fetchHandler(): FetchHandler {
+    const { clock, turn } = this.#world
+    return new FetchHandler({
+      data: this.#broker.data,
+      clock,
+      turn,
+      pool: this.pool,
+      coldReads: this.#coldReads,
+      sharedReads: this.#sharedReads,
+      probe: this.probe,
+      wheel: this.#wheel,
+      sessions: this.sessions,
+      writer: this.#writer,
+      answerBytesMax: this.#answerBytesMax,
+      fetchBytesMax: this.options.fetchBytesMax,
+    })
+  }
+
   #turnAway(
     listener: string,
     connection: Connection,
@@ -299,6 +311,7 @@ export class KafkaServer {
     this.#sweep?.cancel()
     this.#sweep = undefined
     this.#coldReads.empty()
+    this.#sharedReads.empty()
     this.pool.empty()
     this.#onEmpty?.()
   }

@@ -15,7 +15,8 @@ import { Chunk } from './answer-writer.ts'
 import type { ColdRead, ColdReads, RecordRange } from './cold-reads.ts'
 import { countRecords, reportUnreadable } from './fetch-answer.ts'
 import type { BufferPool } from './memory.ts'
-import type { Ticket } from './ticket.ts'
+import { placeOf, type SharedReads } from './shared-reads.ts'
+import type { AnswerPart, Ticket } from './ticket.ts'
 
 /** Smaller answers are made at once. */
 export const PARTED_FROM_BYTES = 256 * 1024
@@ -50,6 +51,7 @@ export interface PartedOptions {
   readonly clock: Clock
   readonly pool: BufferPool
   readonly coldReads: ColdReads
+  readonly sharedReads: SharedReads
   readonly owner: PartedOwner
   /** Has the answer without its records. */
   readonly ticket: Ticket
@@ -67,9 +69,8 @@ interface Slice {
 }
 
 interface Part {
-  readonly chunk: Chunk
-  readonly sizeBytes: number
-  /** Records that follow `chunk` in one of their own. */
+  readonly pieces: readonly AnswerPart[]
+  /** Records that follow the pieces, once they are read. */
   readonly cold: { readonly read: ColdRead; readonly records: PartedRecords } | undefined
 }
 
@@ -132,17 +133,20 @@ export class PartedAnswer {
   }
 
   #handOn(): void {
-    const { ticket, owner } = this.#options
+    const { ticket, owner, sharedReads } = this.#options
     const before = ticket.parts.length
     while (this.#parts.length > 0 && !this.#isTorn) {
       const { cold } = this.#parts[0]!
       if (cold?.read.state === 'failed') this.#tear(cold.records.partition)
       if (cold !== undefined && cold.read.state !== 'read') break
-      ticket.parts.push(this.#parts.shift()!)
+      ticket.parts.push(...this.#parts.shift()!.pieces)
       if (cold === undefined) continue
-      const { partition, sizeBytes, plan } = cold.records
-      ticket.parts.push({ chunk: cold.read.chunk, sizeBytes })
-      count(partition, cold.read.chunk.buffer, 0, sizeBytes)
+      const { partition, plan } = cold.records
+      const { chunk, place, range } = cold.read
+      const piece = { chunk, start: 0, end: range.sizeBytes }
+      ticket.parts.push(piece)
+      count(partition, piece)
+      sharedReads.note(partition, place, piece, owner)
       if (plan.isCold) this.#continued.push(cold)
     }
     if (ticket.parts.length > before) owner.onPart()
@@ -183,26 +187,63 @@ export class PartedAnswer {
   }
 
   #nextPart(): Part {
-    return this.#isAtCold ? this.#coldPart() : this.#warmPart()
+    return this.#sharedPart() ?? (this.#isAtCold ? this.#coldPart() : this.#warmPart())
   }
 
-  /** All records of one partition: where a read ends is not known before it has. */
+  /** What was just read for another client; undefined when the next records were not. */
+  #sharedPart(): Part | undefined {
+    const { records: all, sharedReads } = this.#options
+    const pieces: AnswerPart[] = []
+    const untilBytes = this.#leftBytes - PART_BYTES_MAX
+    while (this.#index < all.length && this.#leftBytes > untilBytes) {
+      const records = all[this.#index]!
+      if (records.ahead !== undefined) break
+      const { partition, plan, sizeBytes } = records
+      const piece = sharedReads.take(partition, plan, sizeBytes - this.#doneBytes)
+      if (piece === undefined) break
+      pieces.push(...this.#fieldsUpTo(records.at), piece)
+      count(partition, piece)
+      this.#spend(piece.end - piece.start)
+      this.#moveOn(records, piece.end - piece.start)
+    }
+    if (this.#index === all.length) pieces.push(...this.#fieldsUpTo(this.#fields.length))
+    return pieces.length === 0 ? undefined : { pieces, cold: undefined }
+  }
+
+  /** The rest of one partition's records: where a read ends is not known before it has. */
   #coldPart(): Part {
     const { records: all, coldReads } = this.#options
-    const records = all[this.#index++]!
-    const sizeBytes = records.at - this.#fieldsAt
-    const chunk = this.#lend(sizeBytes)
-    this.#fields.copy(chunk.buffer, 0, this.#fieldsAt, records.at)
-    this.#fieldsAt = records.at
-    this.#spend(records.sizeBytes)
-    const read = records.ahead ?? coldReads.read(records)
+    const records = all[this.#index]!
+    const pieces = this.#fieldsUpTo(records.at)
+    const sizeBytes = records.sizeBytes - this.#doneBytes
+    this.#spend(sizeBytes)
+    this.#moveOn(records, sizeBytes)
+    const read = records.ahead ?? coldReads.read({ ...records, sizeBytes })
     read.onDone = () => this.proceed()
-    return { chunk, sizeBytes, cold: { read, records } }
+    return { pieces, cold: { read, records } }
+  }
+
+  /** None or one. */
+  #fieldsUpTo(at: number): AnswerPart[] {
+    if (at === this.#fieldsAt) return []
+    const { chunk, start } = this.#options.ticket
+    const piece = { chunk: chunk!, start: start + this.#fieldsAt, end: start + at }
+    piece.chunk.uses++
+    this.#spend(at - this.#fieldsAt)
+    this.#fieldsAt = at
+    return [piece]
+  }
+
+  #moveOn(records: PartedRecords, bytes: number): void {
+    this.#doneBytes += bytes
+    if (this.#doneBytes < records.sizeBytes) return
+    this.#doneBytes = 0
+    this.#index++
   }
 
   /** As many records as fit, with the other fields between them. */
   #warmPart(): Part {
-    const { records: all } = this.#options
+    const { records: all, pool } = this.#options
     const fields = this.#fields
     const slices: Slice[] = []
     const firstFieldsAt = this.#fieldsAt
@@ -215,28 +256,21 @@ export class PartedAnswer {
       slices.push({ records, sizeBytes: bytes, at })
       sizeBytes = at + bytes
       this.#fieldsAt = records.at
-      this.#doneBytes += bytes
-      if (this.#doneBytes < records.sizeBytes) break
-      this.#doneBytes = 0
-      this.#index++
+      this.#moveOn(records, bytes)
+      if (this.#doneBytes > 0) break
     }
     const lastBytes = this.#index === all.length ? fields.length - this.#fieldsAt : 0
     sizeBytes += lastBytes
-    const chunk = this.#lend(sizeBytes)
+    this.#spend(sizeBytes)
+    const chunk = new Chunk(pool.lend(sizeBytes), pool)
     let from = firstFieldsAt
     for (const { records, at } of slices) {
       fields.copy(chunk.buffer, at - (records.at - from), from, records.at)
       from = records.at
     }
     fields.copy(chunk.buffer, sizeBytes - lastBytes, from, from + lastBytes)
-    for (const slice of slices) if (!this.#isTorn) this.#read(slice, chunk.buffer)
-    return { chunk, sizeBytes, cold: undefined }
-  }
-
-  #lend(sizeBytes: number): Chunk {
-    const { pool } = this.#options
-    this.#spend(sizeBytes)
-    return new Chunk(pool.lend(sizeBytes), pool)
+    for (const slice of slices) if (!this.#isTorn) this.#read(slice, chunk)
+    return { pieces: [{ chunk, start: 0, end: sizeBytes }], cold: undefined }
   }
 
   #spend(sizeBytes: number): void {
@@ -259,8 +293,10 @@ export class PartedAnswer {
     return leftBytes
   }
 
-  #read({ records, sizeBytes, at }: Slice, buffer: Buffer): void {
+  #read({ records, sizeBytes, at }: Slice, chunk: Chunk): void {
     const { partition, plan, limitOffset } = records
+    const { buffer } = chunk
+    const place = placeOf(plan)
     let done = 0
     try {
       // A copy ends before damage; the next one throws.
@@ -272,8 +308,13 @@ export class PartedAnswer {
     } catch (error) {
       reportUnreadable(partition, error)
     }
-    if (done === sizeBytes) count(partition, buffer, at, sizeBytes)
-    else this.#tear(partition)
+    if (done < sizeBytes) {
+      this.#tear(partition)
+      return
+    }
+    const piece = { chunk, start: at, end: at + sizeBytes }
+    count(partition, piece)
+    this.#options.sharedReads.note(partition, place, piece, this.#options.owner)
   }
 
   #tear(partition: PartitionPort): void {
@@ -282,11 +323,14 @@ export class PartedAnswer {
   }
 
   #end(isWhole: boolean): void {
-    const { coldReads } = this.#options
+    const { coldReads, sharedReads } = this.#options
     this.#release()
     this.#options.onEnd(isWhole)
     if (!isWhole) return
-    for (const { read, records } of this.#continued) coldReads.readAhead(read, records.wantedBytes)
+    for (const { read, records } of this.#continued) {
+      // Each of several readers would read it ahead for itself.
+      if (!sharedReads.isShared(records.partition)) coldReads.readAhead(read, records.wantedBytes)
+    }
   }
 
   #release(): void {
@@ -294,15 +338,15 @@ export class PartedAnswer {
     this.#isOver = true
     this.#patience?.cancel()
     pool.memory.release(this.#leftBytes)
-    for (const { chunk, cold } of this.#parts.splice(0)) {
-      chunk.release()
+    for (const { pieces, cold } of this.#parts.splice(0)) {
+      for (const { chunk } of pieces) chunk.release()
       cold?.read.giveUp()
     }
     for (const { ahead } of records.slice(this.#index)) ahead?.giveUp()
   }
 }
 
-function count(partition: PartitionPort, buffer: Buffer, at: number, sizeBytes: number): void {
-  partition.recordsOut += countRecords(buffer, at, at + sizeBytes)
-  partition.bytesOut += sizeBytes
+function count(partition: PartitionPort, { chunk, start, end }: AnswerPart): void {
+  partition.recordsOut += countRecords(chunk.buffer, start, end)
+  partition.bytesOut += end - start
 }

@@ -15,10 +15,11 @@ export interface TicketOwner {
   onDone(ticket: Ticket): void
 }
 
-/** The first `sizeBytes` of a chunk. */
+/** Bytes of a chunk, and one use of it. */
 export interface AnswerPart {
   readonly chunk: Chunk
-  readonly sizeBytes: number
+  readonly start: number
+  readonly end: number
 }
 
 /**

@@ -165,25 +165,29 @@ export class FakePartition implements PartitionPort {
       plan.error = 1
       return
     }
-    plan.position = this.batches.findIndex((batch) => lastOffsetAt(batch, 0) >= fromOffset)
-    if (plan.position === -1) return
-    for (let i = plan.position; i < this.batches.length; i++) {
-      const batch = this.batches[i]!
+    const before = this.batches.filter((batch) => lastOffsetAt(batch, 0) < fromOffset)
+    plan.position = before.reduce((sum, batch) => sum + batch.length, 0)
+    for (const batch of this.#batchesFrom(plan.position)) {
       if (baseOffsetAt(batch, 0) >= upTo) break
       if (plan.firstBatchBytes === 0) plan.firstBatchBytes = batchSizeAt(batch, 0)
       plan.availableBytes += batch.length
     }
   }
 
+  #batchesFrom(position: number): Buffer[] {
+    let index = 0
+    for (let at = 0; at < position; index++) at += this.batches[index]!.length
+    return this.batches.slice(index)
+  }
+
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
     if (this.isDamaged) throw new CorruptionError('fake', 'wrong CRC')
     let bytes = 0
-    for (let i = plan.position; i < this.batches.length; i++) {
-      const batch = this.batches[i]!
+    for (const batch of this.#batchesFrom(plan.position)) {
       if (baseOffsetAt(batch, 0) >= upTo || bytes + batch.length > limitBytes) break
       batch.copy(target, at + bytes)
       bytes += batch.length
-      plan.position = i + 1
+      plan.position += batch.length
       plan.nextOffset = lastOffsetAt(batch, 0) + 1
     }
     return bytes
@@ -191,7 +195,7 @@ export class FakePartition implements PartitionPort {
 
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
     let bytes = 0
-    for (const batch of this.batches.slice(plan.position)) {
+    for (const batch of this.#batchesFrom(plan.position)) {
       if (baseOffsetAt(batch, 0) >= upTo || bytes + batch.length > limitBytes) break
       bytes += batch.length
     }
