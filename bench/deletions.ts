@@ -10,6 +10,7 @@ import { realNetwork } from '../base/real/network.ts'
 import { produceFrame, recordBatch, sampleValues } from '../chaos-tests/cluster/frames.ts'
 import { prepareServer, sleep } from '../chaos-tests/cluster/processes.ts'
 import { makeTopic, sendAll, waitUntilWritable } from '../chaos-tests/cluster/wire.ts'
+import { run as command } from '../chaos-tests/compat/toolchains.ts'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../kafka/api/20-delete-topics.ts'
 import { incrementalAlterConfigs } from '../kafka/api/44-incremental-alter-configs.ts'
@@ -55,6 +56,8 @@ export async function deletionsRow(context: RowContext, load: Load): Promise<Fig
     const job = { ...load, port, topic: LARGE.name, seconds, warmSeconds: 0 }
     const run = await runLoadProcess(job, [server.pid])
     if (run.error !== undefined) throw new Error(run.error)
+    // What was written faster than the disk takes it would count as work beside the writer.
+    await command('sync', [])
     return run.bytes / 1e6
   }
   try {

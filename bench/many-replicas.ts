@@ -18,6 +18,8 @@ import { removeTopics } from './deletions.ts'
 import type { Figures, RowContext } from './rows.ts'
 
 const NODES = 3
+/** Kafka refuses a request that makes more than 10,000 records of metadata. */
+const KAFKA_REQUESTS = 4
 const GIVE_UP_MS = 180_000
 const LOOK_AGAIN_MS = 100
 /** What follows a change, on nodes that have much to do. */
@@ -67,7 +69,8 @@ async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Pro
   const [, , last] = group.nodes
   await sleep(SETTLE_MS)
   const startedAtMs = Date.now()
-  const createdS = await timed(() => make(observer, topics))
+  const requests = last!.peer === 'kafka' ? KAFKA_REQUESTS : 1
+  const createdS = await timed(() => make(observer, topics, requests))
   const createdAtMs = Date.now()
   const writtenS = await timed(() => writeToEach(group, observer, topics))
   await sleep(SETTLE_MS)
@@ -105,13 +108,24 @@ async function timed(run: () => Promise<unknown>): Promise<number> {
 }
 
 /** Resolves when each partition has a leader. */
-async function make(observer: Cluster, { names, partitions }: Topics): Promise<void> {
+async function make(
+  observer: Cluster,
+  { names, partitions }: Topics,
+  requests: number,
+): Promise<void> {
   const options = { numPartitions: partitions, replicationFactor: NODES }
   const topics = names.map((name) => ({ name, ...options, assignments: [], configs: [] }))
-  const request = { topics, timeoutMs: GIVE_UP_MS, validateOnly: false }
-  const answer = await observer.request(undefined, createTopics, request, GIVE_UP_MS)
-  const bad = answer.topics.find(({ errorCode }) => errorCode !== 0)
-  if (bad !== undefined) throw new Error(`${bad.name} was not made: ${bad.errorMessage}`)
+  const size = Math.ceil(topics.length / requests)
+  for (let at = 0; at < topics.length; at += size) {
+    const request = {
+      topics: topics.slice(at, at + size),
+      timeoutMs: GIVE_UP_MS,
+      validateOnly: false,
+    }
+    const answer = await observer.request(undefined, createTopics, request, GIVE_UP_MS)
+    const bad = answer.topics.find(({ errorCode }) => errorCode !== 0)
+    if (bad !== undefined) throw new Error(`${bad.name} was not made: ${bad.errorMessage}`)
+  }
   while ((await leadersOf(observer, { names, partitions })).some((leader) => leader < 0))
     await sleep(LOOK_AGAIN_MS)
 }
