@@ -47,7 +47,7 @@ describe('deploy/pages', () => {
       ...docs.map((name) => `docs/${name}`),
       ...parts.map((part) => `${part}README.md`),
     ]
-    for (const page of [...pages, 'CONTRIBUTING.md']) {
+    for (const page of [...pages, 'CONTRIBUTING.md', 'SECURITY.md']) {
       const folder = page.slice(0, page.lastIndexOf('/') + 1)
       for (const [, target] of read(page).matchAll(/\]\((?!https?:)([^)]+)\)/g)) {
         const [path, anchor] = target!.split('#')
