@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { Consumer } from '../kafka/client/consumer.ts'
 import { encodeBatch } from '../log/records.ts'
+import { encodeMarker } from '../log/transactions.ts'
 import { startCluster } from '../node/testing/cluster.ts'
 import { restore, summaryOf, targetOf } from './restore.ts'
 import { withCluster } from './session.ts'
@@ -59,6 +60,66 @@ describe('cli/restore', () => {
     bytes.writeInt32BE(1_000_000, 8)
     writeFileSync(name, Buffer.concat([bytes, encodeBatch([RECORD], { baseOffset: 13 })]))
     assert.match(summaryOf(folder, target), /^orders:0: 2 records, offsets 13 to 13/)
+  })
+
+  describe('with transactions', () => {
+    /** `A` is a record of producer A, `A+` and `A-` are its markers, and `.` is a plain record. */
+    function writeLog(segments: Readonly<Record<number, string>>): void {
+      rmSync(folder, { recursive: true })
+      mkdirSync(folder)
+      for (const [base, text] of Object.entries(segments)) {
+        const batches = text.split(' ').flatMap((word, at) => {
+          // `_` is an offset that compaction removed, and `!` makes a batch corrupt.
+          if (word === '_') return []
+          const producer = { producerId: word.charCodeAt(0), producerEpoch: 0 }
+          const marker = { ...producer, coordinatorEpoch: 0, timestampMs: AT_MS }
+          const options = word === '.' ? {} : { ...producer, isTransactional: true }
+          const batch = /[+-]/.test(word)
+            ? encodeMarker({ ...marker, isAbort: word.includes('-') })
+            : encodeBatch([{ ...RECORD, value: Buffer.from(`${Number(base) + at}`) }], options)
+          batch.writeBigInt64BE(BigInt(Number(base) + at), 0)
+          if (word.endsWith('!')) batch[batch.length - 1]! ^= 1
+          return [batch]
+        })
+        writeFileSync(join(folder, `${base.padStart(20, '0')}.log`), Buffer.concat(batches))
+      }
+    }
+
+    it('sends neither aborted nor open transactions', async () => {
+      writeLog({ 0: 'A B . A- A', 5: 'C B+ A+ B A A- .' })
+      await using nodes = await startCluster({ nodes: 1 })
+      const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+      await withCluster(options, async (cluster) => {
+        await cluster.leaders('orders', true)
+        await restore(cluster, folder, target)
+        const consumer = new Consumer(cluster, { startAt: 'earliest' })
+        await consumer.assign([target])
+        const found: string[] = []
+        while (!found.includes('11')) {
+          for (const { value } of await consumer.poll()) found.push(String(value))
+        }
+        assert.deepEqual(found, ['1', '2', '4', '11'])
+      })
+    })
+
+    it('includes open transactions on request, but never aborted ones', () => {
+      writeLog({ 0: 'A A- . B' })
+      assert.match(summaryOf(folder, target), /: 1 records, offsets 2 to 2/)
+      const all = summaryOf(folder, target, { includeUndecided: true })
+      assert.match(all, /: 2 records, offsets 2 to 3/)
+    })
+
+    it('does not commit a transaction whose abort marker is corrupt or in a missing segment', () => {
+      writeLog({ 0: 'A A-! A A+' })
+      assert.match(summaryOf(folder, target), /: 1 records, offsets 2 to 2/)
+      writeLog({ 0: 'A', 2: 'A A+' })
+      assert.match(summaryOf(folder, target), /: 1 records, offsets 2 to 2/)
+    })
+
+    it('keeps committed transactions that span the gaps of a compacted log', () => {
+      writeLog({ 0: 'A _ A', 9: 'A+' })
+      assert.match(summaryOf(folder, target), /: 2 records, offsets 0 to 2/)
+    })
   })
 
   it('sends the records again as they were, without those that are damaged', async () => {

@@ -1,6 +1,7 @@
 /**
  * odradek topic restore FOLDER: sends the records of a log that a node has set aside (`*-stray`) to a
- * topic again, behind what it has by now. Nothing in the folder is changed.
+ * topic again, behind what it has by now. Nothing in the folder is changed. Only the records that
+ * a read_committed consumer would receive are sent.
  */
 import { readdirSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
@@ -15,8 +16,20 @@ import { decodeBatch, type LogRecord, readBatchHeader, verifyBatch } from '../lo
 import { resync } from '../log/resync.ts'
 import { print, say } from './output.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from './session.ts'
+import { type StoredBatch, withOutcomes } from './stored-transactions.ts'
 
-interface RestoreOptions extends SharedOptions {
+interface Selection {
+  /** Also send the records of transactions whose outcome is not in the log. */
+  readonly includeUndecided?: boolean
+}
+
+/** Numbers of records that were left out, by the outcome of their transaction. */
+interface Skipped {
+  aborted: number
+  undecided: number
+}
+
+interface RestoreOptions extends SharedOptions, Selection {
   readonly to?: string
   readonly dryRun?: boolean
 }
@@ -35,10 +48,11 @@ export function addRestoreCommand(topic: Command): void {
   )
     .option('--to <partition>', "TOPIC:INDEX, when it is not the one in the folder's name")
     .option('--dry-run', 'only say what the folder has')
+    .option('--include-undecided', 'Also send transactions that have no commit or abort marker')
     .action(async (folder: string, options: RestoreOptions) => {
       const target = targetOf(folder, options.to)
-      if (options.dryRun === true) print(summaryOf(folder, target))
-      else await withCluster(options, (cluster) => restore(cluster, folder, target))
+      if (options.dryRun === true) print(summaryOf(folder, target, options))
+      else await withCluster(options, (cluster) => restore(cluster, folder, target, options))
     })
 }
 
@@ -58,22 +72,34 @@ export function targetOf(folder: string, to: string | undefined): Target {
   )
 }
 
-export function summaryOf(folder: string, { topic, partition }: Target): string {
+export function summaryOf(
+  folder: string,
+  { topic, partition }: Target,
+  selection: Selection = {},
+): string {
+  const skipped = { aborted: 0, undecided: 0 }
   let count = 0
   let first: LogRecord | undefined
   let last: LogRecord | undefined
-  for (const record of recordsOf(folder)) {
+  for (const record of recordsOf(folder, selection, skipped)) {
     count++
     first ??= record
     last = record
   }
-  if (first === undefined || last === undefined) return `${topic}:${partition}: no records`
+  if (first === undefined || last === undefined)
+    return `${topic}:${partition}: no records${noteOf(skipped)}`
   const from = new Date(first.timestampMs).toISOString()
   const until = new Date(last.timestampMs).toISOString()
-  return `${topic}:${partition}: ${count} records, offsets ${first.offset} to ${last.offset}, ${from} to ${until}`
+  return `${topic}:${partition}: ${count} records, offsets ${first.offset} to ${last.offset}, ${from} to ${until}${noteOf(skipped)}`
 }
 
-export async function restore(cluster: Cluster, folder: string, target: Target): Promise<void> {
+export async function restore(
+  cluster: Cluster,
+  folder: string,
+  target: Target,
+  selection: Selection = {},
+): Promise<void> {
+  const skipped = { aborted: 0, undecided: 0 }
   const { topic, partition } = target
   const { topics } = await cluster.metadata([topic])
   const count = topics[0]?.errorCode === 0 ? topics[0].partitions.length : 0
@@ -91,21 +117,35 @@ export async function restore(cluster: Cluster, folder: string, target: Target):
     waiting = []
     bytes = 0
   }
-  for (const { key, value, headers, timestampMs } of recordsOf(folder)) {
+  for (const { key, value, headers, timestampMs } of recordsOf(folder, selection, skipped)) {
     const named = headers.map((header) => ({ key: header.key, value: header.value }))
     waiting.push({ key, value, headers: named, timestampMs, partition })
     bytes += (key?.length ?? 0) + (value?.length ?? 0)
     if (waiting.length >= SEND_RECORDS || bytes >= SEND_BYTES) await send()
   }
   await send()
-  say(`sent ${sent} records to ${topic}:${partition}`)
+  say(`sent ${sent} records to ${topic}:${partition}${noteOf(skipped)}`)
+}
+
+function noteOf({ aborted, undecided }: Skipped): string {
+  let note = ''
+  if (aborted > 0) note += `\nSkipped ${aborted} records of aborted transactions`
+  if (undecided > 0) {
+    note += `\nSkipped ${undecided} records of transactions that are open or whose marker may be lost`
+    note += '; --include-undecided sends them too'
+  }
+  return note
 }
 
 /** In the order of the log. What is damaged is left out, and said. */
-function* recordsOf(folder: string): Generator<LogRecord> {
-  for (const batch of batchesOf(folder)) {
-    const { isControl, baseOffset } = readBatchHeader(batch, 0)
-    if (isControl) continue
+function* recordsOf(folder: string, selection: Selection, skipped: Skipped): Generator<LogRecord> {
+  const batches = (isLastPass: boolean) => batchesOf(folder, isLastPass ? say : () => {})
+  for (const { bytes: batch, outcome } of withOutcomes(batches)) {
+    const { recordCount, baseOffset } = readBatchHeader(batch, 0)
+    if (outcome === 'aborted' || (outcome === 'undecided' && selection.includeUndecided !== true)) {
+      skipped[outcome] += recordCount
+      continue
+    }
     try {
       yield* decodeBatch(batch)
     } catch (error) {
@@ -127,23 +167,28 @@ function segmentsOf(folder: string): string[] {
 }
 
 /** The intact ones, each in a buffer of its own; what lies between them is said. */
-function* batchesOf(folder: string): Generator<Buffer> {
+function* batchesOf(folder: string, report: (message: string) => void): Generator<StoredBatch> {
+  let followsCorruption = false
   const disk = new RealDisk()
   for (const name of segmentsOf(folder)) {
     const file = disk.open(join(folder, name), 'read')
     try {
       const bounds = { writtenBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
       let offset = 0
+      let segmentOffset: number | undefined = Number.parseInt(name, 10)
       for (let at = 0; at < bounds.writtenBytes; ) {
         const batch = batchAt(file, at)
         if (batch !== undefined) {
-          yield batch
+          yield { bytes: batch, segmentOffset, followsCorruption }
+          segmentOffset = undefined
+          followsCorruption = false
           offset = lastOffsetAt(batch, 0) + 1
           at += batch.length
           continue
         }
         const end = resync(bounds, file, at + 1, offset)?.position ?? bounds.writtenBytes
-        say(`${name}: ${end - at} bytes from ${at} on are damaged, and left out`)
+        followsCorruption = true
+        report(`${name}: ${end - at} bytes from ${at} on are damaged, and left out`)
         at = end
       }
     } finally {
