@@ -11,9 +11,13 @@ import { ask } from './ask.ts'
 import { coordinatorOf } from './coordinator.ts'
 import { fromEachNode } from './each-node.ts'
 import { addResetCommand } from './group-reset.ts'
+import { countUnread } from './lag.ts'
 import { forEach } from './outcomes.ts'
 import { print, printRows, say } from './output.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from './session.ts'
+
+/** Number of partitions whose lag is measured at the same time. */
+const CONCURRENT_PARTITIONS = 16
 
 export function addGroupCommands(program: Command): void {
   const group = program
@@ -123,22 +127,26 @@ export async function committedOffsets(cluster: Cluster, name: string, read: Ite
     timeoutMs: cluster.options.timeoutMs,
   })
   const consumer = new Consumer(cluster, { startAt: 'latest' })
-  const rows: { topic: string; partition: number; committed: number; end: number; lag: number }[] =
-    []
-  for (const { name: topic, partitions } of found) {
-    for (const { partitionIndex: partition, committedOffset: committed } of partitions) {
-      const end = await consumer.offset(topic, partition, 'latest')
-      rows.push({ topic, partition, committed, end, lag: Math.max(0, end - committed) })
-    }
-  }
-  const known = new Set(rows.map(({ topic, partition }) => `${topic}:${partition}`))
+  const places = found.flatMap(({ name: topic, partitions }) =>
+    partitions.map(({ partitionIndex: partition, committedOffset: committed }) => {
+      return { topic, partition, committed }
+    }),
+  )
+  const known = new Set(places.map(({ topic, partition }) => `${topic}:${partition}`))
   for (const text of read) {
     if (known.has(text)) continue
     const at = text.lastIndexOf(':')
-    const [topic, partition] = [text.slice(0, at), Number(text.slice(at + 1))]
+    places.push({ topic: text.slice(0, at), partition: Number(text.slice(at + 1)), committed: -1 })
+  }
+  const withLag = async ({ topic, partition, committed }: (typeof places)[number]) => {
     const end = await consumer.offset(topic, partition, 'latest')
-    const start = await consumer.offset(topic, partition, 'earliest')
-    rows.push({ topic, partition, committed: -1, end, lag: end - start })
+    const start = committed < end ? await consumer.offset(topic, partition, 'earliest') : committed
+    const range = { topic, partition, fromOffset: Math.max(committed, start), endOffset: end }
+    return { topic, partition, committed, end, lag: await countUnread(cluster, range) }
+  }
+  const rows = []
+  for (let at = 0; at < places.length; at += CONCURRENT_PARTITIONS) {
+    rows.push(...(await Promise.all(places.slice(at, at + CONCURRENT_PARTITIONS).map(withLag))))
   }
   return rows.sort((one, other) => {
     return one.topic === other.topic

@@ -11,10 +11,12 @@ import type { AdminSource, Readiness } from './admin.ts'
 import { Doorman, type HttpRefusal, type Visitor } from './doorman.ts'
 import { FAMILIES, registerFamilies, sourceOf } from './metrics/all.ts'
 import { KAFKA_FAMILIES } from './metrics/kafka.ts'
+import type { Source } from './metrics/source.ts'
 import { lacksOf } from './readiness.ts'
 
 export class NodeAdmin implements AdminSource {
   readonly #node: Node
+  readonly #source: Source
   readonly #metrics: PrometheusMetrics
   readonly #kafkaMetrics: PrometheusMetrics
   /** Undefined: the pages ask for no login. */
@@ -27,6 +29,7 @@ export class NodeAdmin implements AdminSource {
     this.#kafkaMetrics = new PrometheusMetrics(world.clock, { hasProcess: false })
     if (node.settings.boolean('http.login')) this.#doorman = doormanOf(node, world)
     const source = sourceOf(node, world)
+    this.#source = source
     registerFamilies(metrics, FAMILIES, source)
     registerFamilies(this.#kafkaMetrics, KAFKA_FAMILIES, source)
   }
@@ -44,11 +47,13 @@ export class NodeAdmin implements AdminSource {
     return { isReady: reasons.length === 0, state, reasons }
   }
 
-  metrics(exposition: Exposition): Promise<readonly Buffer[]> {
+  async metrics(exposition: Exposition): Promise<readonly Buffer[]> {
+    if (this.#source.level !== 'none') await this.#source.lags.refresh()
     return this.#metrics.render(exposition)
   }
 
-  kafkaMetrics(exposition: Exposition): Promise<readonly Buffer[]> {
+  async kafkaMetrics(exposition: Exposition): Promise<readonly Buffer[]> {
+    if (this.#source.level !== 'none') await this.#source.lags.refresh()
     return this.#kafkaMetrics.render(exposition)
   }
 
@@ -126,13 +131,13 @@ export class NodeAdmin implements AdminSource {
     return [...this.#node.groups.snapshot()]
   }
 
-  /** With each committed offset's lag; null where the partition is not on this node. */
-  group(name: string) {
+  /** Includes the lag of each committed offset, which is null if no replica responds. */
+  async group(name: string) {
     const group = this.#node.groups.groupSnapshot(name)
     if (group === undefined) return undefined
-    const offsets = group.offsets.map((one) => {
-      const end = this.#node.partitions.find(one.topic, one.partition)?.lastStableOffset
-      return { ...one, lag: end === undefined ? null : Math.max(0, end - one.offset) }
+    const lags = await this.#node.lags.measure(group.offsets)
+    const offsets = group.offsets.map((one, at) => {
+      return { ...one, lag: lags[at]?.isKnown ? lags[at].records : null }
     })
     return { ...group, offsets }
   }

@@ -32,6 +32,7 @@ export interface AdminSource {
   topics(): unknown
   topic(name: string): unknown | undefined
   groups(): unknown
+  /** May return a promise, because the lag comes from the partition leaders. */
   group(name: string): unknown | undefined
   /** Of the whole cluster. */
   throughput(): Promise<unknown>
@@ -266,11 +267,11 @@ function page(source: AdminSource, path: string, accept: string): Answer | Promi
 }
 
 /** One topic, one group. */
-function named(source: AdminSource, path: string): Answer {
+async function named(source: AdminSource, path: string): Promise<Answer> {
   const match = /^\/api\/v1\/(topics|groups)\/([^/]+)$/.exec(path)
   const name = match === null ? undefined : decode(match[2]!)
   if (match === null || name === undefined) return refusal(404, 'there is no such page')
-  const found = match[1] === 'topics' ? source.topic(name) : source.group(name)
+  const found = match[1] === 'topics' ? source.topic(name) : await source.group(name)
   if (found !== undefined) return json(200, found)
   return refusal(404, `there is no ${match[1] === 'topics' ? 'topic' : 'group'} of that name here`)
 }

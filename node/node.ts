@@ -37,7 +37,7 @@ import { type MetadataQuorum, NotLeaderError, QuorumTimeoutError } from '../meta
 import type { RaftQuorum } from '../metadata/raft-quorum.ts'
 import { knownDirectory } from '../metadata/replica-facts.ts'
 import { RunMarks } from '../metadata/run-marks.ts'
-import { CLUSTER_THROUGHPUT, CLUSTER_TRANSACT } from '../proto/methods.ts'
+import { CLUSTER_LAG, CLUSTER_THROUGHPUT, CLUSTER_TRANSACT } from '../proto/methods.ts'
 import type { RaftProbe } from '../raft/probe.ts'
 import { ReplicationProbe } from '../replication/probe.ts'
 import { ownersBy } from '../security/principal-rules.ts'
@@ -45,6 +45,7 @@ import { QuotaTable } from '../security/quotas.ts'
 import { NodeController } from './adapters/controller.ts'
 import { NodeTopics } from './adapters/topics.ts'
 import { NodeBroker } from './broker.ts'
+import { ClusterLags } from './cluster-lags.ts'
 import { ClusterMember, type Endpoint } from './cluster-member.ts'
 import { ClusterThroughput } from './cluster-throughput.ts'
 import { Coordinators } from './coordinators.ts'
@@ -52,6 +53,7 @@ import { DiskGenerations } from './disk-generations.ts'
 import { firstUsers } from './first-users.ts'
 import { autoCreation } from './internal-topics.ts'
 import { connectionLimits, serverOptions } from './options.ts'
+import { PartitionLags } from './partition-lags.ts'
 import { Partitions } from './partitions.ts'
 import { ProducerIds } from './producer-ids.ts'
 import { ThroughputMeter } from './throughput.ts'
@@ -89,6 +91,7 @@ export class Node {
   readonly store: LogStore
   readonly replicationProbe = new ReplicationProbe()
   readonly throughput: ClusterThroughput
+  readonly lags: ClusterLags
   readonly #meter: ThroughputMeter
   state: NodeState = 'starting'
   readonly #parts: NodeParts
@@ -143,6 +146,14 @@ export class Node {
       quorum.image,
     )
     const { partitions } = this
+    this.lags = new ClusterLags({
+      self: member.self,
+      clock,
+      local: new PartitionLags({ clock, find: (topic, index) => partitions.find(topic, index) }),
+      logEnds: member.logEnds,
+      image: () => quorum.image,
+      peer: (id) => member.mesh.peer(id),
+    })
     const creation = autoCreation(settings, {
       brokerCount: () => quorum.image.brokers.size,
       internalTopic: (name) => this.coordinators.topic(name),
@@ -323,6 +334,9 @@ export class Node {
     member.serveReplicas(partitions)
     member.mesh.server.routeCall(CLUSTER_THROUGHPUT, (request, identity) =>
       this.throughput.answer(request, identity),
+    )
+    member.mesh.server.routeCall(CLUSTER_LAG, (request, identity) =>
+      this.lags.answer(request, identity),
     )
     member.mesh.server.routeCall(CLUSTER_TRANSACT, (request, identity) =>
       this.coordinators.transactionCalls.answer(request, identity),

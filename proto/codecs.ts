@@ -4,6 +4,8 @@ import type {
   FirstFrame,
   ForwardRequest,
   ForwardResponse,
+  LagRequest,
+  LagResponse,
   LogEndsRequest,
   LogEndsResponse,
   RaftFrame,
@@ -40,6 +42,8 @@ export const statusRequest = codec<StatusRequest>('StatusRequest')
 export const statusResponse = codec<StatusResponse>('StatusResponse')
 export const throughputRequest = codec<ThroughputRequest>('ThroughputRequest')
 export const throughputResponse = codec<ThroughputResponse>('ThroughputResponse')
+export const lagRequest = codec<LagRequest>('LagRequest')
+export const lagResponse = codec<LagResponse>('LagResponse')
 export const logEndsRequest = codec<LogEndsRequest>('LogEndsRequest')
 export const logEndsResponse = codec<LogEndsResponse>('LogEndsResponse')
 export const transactRequest = codec<TransactRequest>('TransactRequest')

@@ -7,6 +7,7 @@ export const CLUSTER_SESSION = 'cluster/session'
 export const CLUSTER_FORWARD = 'cluster/forward'
 export const CLUSTER_STATUS = 'cluster/status'
 export const CLUSTER_THROUGHPUT = 'cluster/throughput'
+export const CLUSTER_LAG = 'cluster/lag'
 export const CLUSTER_ENDS = 'cluster/ends'
 export const CLUSTER_TRANSACT = 'cluster/transact'
 
@@ -26,6 +27,7 @@ export const METHODS: readonly RpcMethod[] = [
   { name: CLUSTER_FORWARD, isStream: false },
   { name: CLUSTER_STATUS, isStream: false },
   { name: CLUSTER_THROUGHPUT, isStream: false },
+  { name: CLUSTER_LAG, isStream: false },
   { name: CLUSTER_ENDS, isStream: false },
   { name: CLUSTER_TRANSACT, isStream: false },
 ]

@@ -59,6 +59,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     },
     server: { probe: new ServerProbe() },
     groups: { probe: new CoordinatorProbe(), figures: () => [] },
+    lags: { measure: () => Promise.resolve([]) },
     transactions: { transactions: new TransactionProbe(), snapshot: () => [] },
     tables: { probe: new TablesProbe() },
     store: { probe: new LogProbe(), failedLogs: () => [] },
@@ -113,8 +114,6 @@ function partition(index: number): ScrapedPartition {
       producerCount: 1,
       sizeBytes: () => 1000,
       segmentCount: () => 1,
-      locate: () => {},
-      copyAsync: () => Promise.resolve(0),
     },
   }
 }

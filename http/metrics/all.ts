@@ -31,7 +31,7 @@ export function sourceOf(node: ScrapedNode, parts: SourceParts): Source {
   const lags = new GroupLags({
     clock: parts.clock,
     groups: () => node.groups.figures(),
-    find: (topic, index) => node.partitions.find(topic, index),
+    measure: (positions) => node.lags.measure(positions),
   })
   return new Source(node, { ...parts, lags })
 }

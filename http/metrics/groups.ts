@@ -125,7 +125,7 @@ const LAG: readonly Family[] = [
   {
     name: 'odradek_group_lag_records',
     type: 'gauge',
-    help: 'Records that a group has not committed yet: last stable minus committed offset.',
+    help: 'Records between the committed offset of a group and the last stable offset; 0 if only transaction markers and aborted records remain.',
     collect(source, emit) {
       if (source.level === 'none') return
       if (hasPartitionSeries(source)) {
@@ -156,17 +156,16 @@ export const GROUP_FAMILIES: readonly Family[] = [...GROUPS, ...COORDINATOR, ...
 interface Committed {
   readonly labels: Labels
   readonly offset: number
-  /** Undefined: the partition is not on this node. */
+  /** Undefined if no replica of the partition has responded. */
   readonly lag: number | undefined
 }
 
-function* committed({ node }: Source): Generator<Committed> {
+function* committed({ node, lags }: Source): Generator<Committed> {
   for (const { groupId: group, offsets } of node.groups.figures()) {
     for (const [topic, partitions] of offsets) {
       for (const [index, { offset }] of partitions) {
-        const end = node.partitions.find(topic, index)?.lastStableOffset
         const labels = { group, topic, partition: String(index) }
-        yield { labels, offset, lag: end === undefined ? undefined : Math.max(0, end - offset) }
+        yield { labels, offset, lag: lags.records(group, topic, index, offset) }
       }
     }
   }
@@ -181,32 +180,28 @@ function hasPartitionSeries(source: Source): boolean {
   return count <= OFFSET_SERIES_MAX
 }
 
-function* sumsByTopic({ node }: Source): Generator<[Labels, number]> {
+function* sumsByTopic({ node, lags }: Source): Generator<[Labels, number]> {
   for (const { groupId: group, offsets } of node.groups.figures()) {
     for (const [topic, partitions] of offsets) {
-      let sum = 0
+      let sum: number | undefined
       for (const [index, { offset }] of partitions) {
-        sum += Math.max(
-          0,
-          (node.partitions.find(topic, index)?.lastStableOffset ?? offset) - offset,
-        )
+        const lag = lags.records(group, topic, index, offset)
+        if (lag !== undefined) sum = (sum ?? 0) + lag
       }
-      yield [{ group, topic }, sum]
+      if (sum !== undefined) yield [{ group, topic }, sum]
     }
   }
 }
 
 /** 0 when the group has read all; undefined when nothing is known. */
 function oldestMs(
-  { node, lags }: Source,
+  { lags }: Source,
   { groupId, offsets }: GroupFigures,
   topic: string,
 ): number | undefined {
   let oldest: number | undefined
   for (const [index, { offset }] of offsets.get(topic) ?? []) {
-    const end = node.partitions.find(topic, index)?.lastStableOffset
-    if (end === undefined) continue
-    const ageMs = end <= offset ? 0 : lags.ageMs(groupId, topic, index, offset)
+    const ageMs = lags.ageMs(groupId, topic, index, offset)
     if (ageMs !== undefined && (oldest === undefined || ageMs > oldest)) oldest = ageMs
   }
   return oldest

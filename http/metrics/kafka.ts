@@ -83,9 +83,10 @@ const EXPORTER_GROUPS: readonly Family[] = [
     collect(source, emit) {
       const sums = new Map<string, { labels: Record<string, string>; lag: number }>()
       eachCommitted(source, ({ consumergroup, topic }, _offset, lag) => {
+        if (lag === undefined) return
         const key = `${consumergroup}\n${topic}`
         const row = sums.get(key) ?? { labels: { consumergroup, topic }, lag: 0 }
-        row.lag += lag ?? 0
+        row.lag += lag
         sums.set(key, row)
       })
       for (const { labels, lag } of sums.values()) emit(labels, lag)
@@ -339,12 +340,10 @@ function eachCommitted(
   ) => void,
 ): void {
   if (source.level !== 'partition') return
-  const { groups, partitions } = source.node
-  for (const { groupId: consumergroup, offsets } of groups.figures()) {
+  for (const { groupId: consumergroup, offsets } of source.node.groups.figures()) {
     for (const [topic, committed] of offsets) {
       for (const [index, { offset }] of committed) {
-        const end = partitions.find(topic, index)?.lastStableOffset
-        const lag = end === undefined ? undefined : Math.max(0, end - offset)
+        const lag = source.lags.records(consumergroup, topic, index, offset)
         visit({ consumergroup, topic, partition: String(index) }, offset, lag)
       }
     }

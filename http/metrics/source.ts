@@ -17,6 +17,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { LogProbe } from '../../log/probe.ts'
 import type { ElectionKind } from '../../metadata/election-figures.ts'
 import type { MetadataImage, PartitionImage } from '../../metadata/image.ts'
+import type { ClusterLags } from '../../node/cluster-lags.ts'
 import type { RpcProbe } from '../../node/peers/rpc-probe.ts'
 import type { RaftRole } from '../../raft/driver.ts'
 import type { RaftProbe } from '../../raft/probe.ts'
@@ -67,10 +68,7 @@ export type ScrapedPartition = Pick<
         >[]
       }
     | undefined
-  readonly log: Pick<
-    PartitionLog,
-    'directory' | 'producerCount' | 'sizeBytes' | 'segmentCount' | 'locate' | 'copyAsync'
-  >
+  readonly log: Pick<PartitionLog, 'directory' | 'producerCount' | 'sizeBytes' | 'segmentCount'>
 }
 
 export interface ScrapedNode {
@@ -96,6 +94,7 @@ export interface ScrapedNode {
     readonly probe: CoordinatorProbe
     figures(): Iterable<GroupFigures>
   }
+  readonly lags: Pick<ClusterLags, 'measure'>
   readonly transactions: {
     readonly transactions: TransactionProbe
     snapshot(): Iterable<[string, Pick<Transaction, 'state' | 'startedMs'>]>

@@ -252,6 +252,28 @@ export interface PartitionRate {
   readonly bytesPerSecond: number
 }
 
+export interface LagRequest {
+  readonly hello: Hello | null
+  readonly positions: readonly CommittedPosition[]
+}
+
+export interface CommittedPosition {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface LagResponse {
+  readonly hello: Hello | null
+  readonly lags: readonly PartitionLag[]
+}
+
+export interface PartitionLag {
+  readonly isKnown: boolean
+  readonly records: number
+  readonly oldestTimestampMs: number
+}
+
 export interface TransactRequest {
   readonly hello: Hello | null
   readonly request: Buffer
