@@ -1,7 +1,13 @@
 // WriteTxnMarkers, v1-2: from the coordinator of a transaction to the leaders of its partitions, and
 // from administrators who abort one that hangs (KIP-664)
 // v2 version of the transaction (KIP-890)
-import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  COORDINATOR_LOAD_IN_PROGRESS,
+  COORDINATOR_NOT_AVAILABLE,
+  NOT_COORDINATOR,
+  NOT_LEADER_OR_FOLLOWER,
+} from '../../wire/errors.ts'
 import {
   array,
   bool,
@@ -60,7 +66,7 @@ export const writeTxnMarkers = defineApi({
       markers: markers.map((marker) =>
         marker.transactionResult
           ? refused(marker, CLUSTER_AUTHORIZATION_FAILED)
-          : written.markers[next++]!,
+          : withPartitionErrors(written.markers[next++]!),
       ),
     }
   },
@@ -68,6 +74,29 @@ export const writeTxnMarkers = defineApi({
     markers: markers.map((marker) => refused(marker, errorCode)),
   }),
 })
+
+const COORDINATOR_ERRORS = [
+  COORDINATOR_LOAD_IN_PROGRESS,
+  COORDINATOR_NOT_AVAILABLE,
+  NOT_COORDINATOR,
+]
+
+/**
+ * Markers for `__consumer_offsets` pass through the group coordinator. Kafka's admin client treats
+ * its errors as fatal, so they are reported as NOT_LEADER_OR_FOLLOWER, which it retries.
+ */
+function withPartitionErrors({ producerId, topics }: WriteTxnMarkersResponse['markers'][number]) {
+  return {
+    producerId,
+    topics: topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map(({ partitionIndex, errorCode }) => ({
+        partitionIndex,
+        errorCode: COORDINATOR_ERRORS.includes(errorCode) ? NOT_LEADER_OR_FOLLOWER : errorCode,
+      })),
+    })),
+  }
+}
 
 function refused(
   { producerId, topics }: WriteTxnMarkersRequest['markers'][number],

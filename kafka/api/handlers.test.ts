@@ -1,5 +1,6 @@
 /** Handlers: what they refuse by themselves, what they ask, and how answers look in old versions. */
 import assert from 'node:assert/strict'
+import { COORDINATOR_LOAD_IN_PROGRESS, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { readLines } from '../../wire/testing/golden.ts'
 import { listOffsets } from './02-list-offsets.ts'
@@ -229,6 +230,18 @@ describe('admin', () => {
         [2, 0],
       ],
     )
+  })
+
+  it('reports a loading group coordinator to an aborting admin as a retriable error', async () => {
+    const name = '__consumer_offsets'
+    const partitions = [{ partitionIndex: 0, errorCode: COORDINATOR_LOAD_IN_PROGRESS }]
+    const written = { markers: [{ producerId: 1, topics: [{ name, partitions }] }] }
+    const broker = fakeBroker({ transactions: { writeMarkers: async () => written } })
+    const marker = { producerId: 1, producerEpoch: 0, coordinatorEpoch: 0 }
+    const { markers } = await ask(writeTxnMarkers, 1, broker, {
+      markers: [{ ...marker, transactionResult: false, topics: [{ name, partitionIndexes: [0] }] }],
+    })
+    assert.equal(markers[0]!.topics[0]!.partitions[0]!.errorCode, NOT_LEADER_OR_FOLLOWER)
   })
 
   it('lets producers wait for an id, and look for no coordinator', async () => {
