@@ -206,7 +206,8 @@ export class RaftQuorum implements MetadataQuorum {
     const hasOthers = voterIds.some((id) => id !== nodeId)
     try {
       const replaced = replacedVoterId(disk, directory)
-      this.#isReplaced = replaced !== undefined
+      // The file also exists, with the directory's own ID, for a log that is only about to be moved.
+      this.#isReplaced = replaced !== undefined && replaced !== directoryId
       this.#directoryId = replaced ?? directoryId
       const log = await RaftLog.open(options)
       if (this.#options.wasMember !== true || log.state.endOffset > 0) return log

@@ -16,6 +16,7 @@ function answer(group: Group, more: Partial<VoteMessage>): VoteResponseMessage |
     lastTerm: 0,
     isTransfer: false,
     deadLeaderId: -1,
+    voterDirectoryId: '',
     ...more,
   }
   group.act(1, ({ core }) => core.step(message))
@@ -300,5 +301,32 @@ describe('raft/election: campaigns', () => {
     group.elapse(3000)
     assert.ok(group.leader().core.state.term > 7)
     assert.equal(group.get(3).core.state.leaderId, group.leader().id === 3 ? 3 : group.leader().id)
+  })
+})
+
+describe('raft/election: a member that replaced its log', () => {
+  it('votes for a leader that added it as a voter and crashed before replicating that', () => {
+    const group = new Group({ voters: [1], learners: [2] })
+    group.wipe(2, true)
+    group.start(2)
+    group.elapse(3000)
+    const voters = [1, 2].map((id) => group.get(id).core.state.self)
+    group.act(1, ({ core }) => assert.equal(core.changeVoters(voters), undefined))
+    group.drop(() => true)
+    assert.ok(group.get(2).core.state.isMute, 'member 2 has not received the new voters')
+    group.stop(1, false)
+    group.start(1)
+    assert.equal(group.get(1).core.state.isSoleVoter, false)
+    group.elapse(10_000)
+    assert.ok([1, 2].some((id) => group.get(id).core.role === 'leader'))
+  })
+
+  it('does not vote when the candidate lists its old directory, or any directory', () => {
+    for (const voterDirectoryId of ['', directoryOf(1)]) {
+      const group = new Group({ voters: [1, 2, 3] })
+      group.wipe(1, true)
+      group.start(1)
+      assert.equal(answer(group, { voterDirectoryId })?.refusal, 'mute')
+    }
   })
 })

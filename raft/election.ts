@@ -6,7 +6,14 @@
  */
 import { assert } from '../base/assert.ts'
 import type { Member, VoteMessage, VoteRefusal, VoteResponseMessage } from './messages.ts'
-import { countVotes, isSameMember, isVoter, type VoteOutcome, voterIds } from './quorum.ts'
+import {
+  countVotes,
+  isSameMember,
+  isVoter,
+  listedDirectoryId,
+  type VoteOutcome,
+  voterIds,
+} from './quorum.ts'
 import type { RaftState } from './state.ts'
 
 /** Refusals of members that have records, or hear a leader, which has. */
@@ -51,6 +58,7 @@ export class Election {
         lastTerm: log.lastTerm,
         isTransfer: options.isTransfer,
         deadLeaderId: state.isLeaderDead ? state.deadLeaderId : -1,
+        voterDirectoryId: listedDirectoryId(log.membership, nodeId),
       } as const
       state.send(nodeId, body, term)
     }
@@ -112,7 +120,9 @@ export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boo
   if (!message.isTransfer && (isLeading || state.isInLease)) return 'lease'
   // There was a leader before, though this member has lost its records.
   if (state.hadRecords && message.endOffset === 0) return 'log'
-  if (state.isMute) return 'mute'
+  // A replaced log must not vote in place of the old one. If the candidate lists its new directory
+  // ID, it has been added as a voter, and may need to vote before it can receive that change.
+  if (state.isMute && message.voterDirectoryId !== state.self.directoryId) return 'mute'
   const { log, voted } = state
   const candidate: Member = { nodeId: message.from, directoryId: message.directoryId }
   if (!isAtLeastAsLong(message, log.lastTerm, log.endOffset)) return 'log'

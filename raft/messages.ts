@@ -67,6 +67,11 @@ export interface VoteMessage extends Addressed {
   readonly isTransfer: boolean
   /** A leader that the sender has proof is dead; -1 none. The receiver looks for itself. */
   readonly deadLeaderId: number
+  /**
+   * The directory ID under which the candidate lists the receiver (the voter key of KIP-853). It is
+   * empty if the candidate would count the vote of any directory, or runs an older release.
+   */
+  readonly voterDirectoryId: string
 }
 
 /** Why a vote was refused, for people and traces. */

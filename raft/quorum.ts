@@ -24,6 +24,12 @@ export function isListed(membership: Membership, { nodeId, directoryId }: Member
   return membership.voters.some(same) || membership.outgoing.some(same)
 }
 
+/** Returns the directory ID of a voter, or '' if either list accepts any directory of that node. */
+export function listedDirectoryId({ voters, outgoing }: Membership, nodeId: number): string {
+  const listed = [...voters, ...outgoing].filter((voter) => voter.nodeId === nodeId)
+  return listed.some(({ directoryId }) => directoryId === '') ? '' : (listed[0]?.directoryId ?? '')
+}
+
 /** Each voter of either list once, by node. */
 export function voterIds(membership: Membership): number[] {
   const ids = new Set<number>()

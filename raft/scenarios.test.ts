@@ -139,6 +139,7 @@ describe('raft: elections', () => {
       lastTerm: 0,
       isTransfer: false,
       deadLeaderId: -1,
+      voterDirectoryId: '',
     })
     for (const from of [2, 2, 3, 2]) group.act(1, ({ core }) => core.step(ask(from)))
     const answers = group.network.filter((one) => one.type === 'vote-response')

@@ -99,7 +99,7 @@ export class RaftState {
     return !this.#mustBeListed || isListed(membership, this.self)
   }
 
-  /** It may not say yes to anybody: it has lost what it knew, and is no voter again yet. */
+  /** True if this member's log was replaced, and its new log does not list it as a voter yet. */
   get isMute(): boolean {
     return this.#mustBeListed && !isListed(this.log.membership, this.self)
   }

@@ -34,6 +34,7 @@ const contents: Readonly<Record<MessageType, Record<string, fc.Arbitrary<unknown
     lastTerm: position,
     isTransfer: fc.boolean(),
     deadLeaderId: orNone,
+    voterDirectoryId: fc.string(),
   },
   'vote-response': {
     isPreVote: fc.boolean(),

@@ -114,6 +114,7 @@ export function fromProto(message: RaftMessage): Message {
       endOffset: integer(vote.endOffset),
       lastTerm: integer(vote.lastTerm),
       deadLeaderId: integer(vote.deadLeaderId),
+      voterDirectoryId: vote.voterDirectoryId,
     }
   }
   if (voteResponse) {

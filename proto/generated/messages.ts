@@ -54,6 +54,7 @@ export interface RaftVote {
   readonly lastTerm: number
   readonly isTransfer: boolean
   readonly deadLeaderId: number
+  readonly voterDirectoryId: string
 }
 
 export interface RaftVoteResponse {
