@@ -63,9 +63,11 @@ async function live(
   for (let round = 0; !context.isOver; round++) {
     const startMs = recorder.nowMs
     let joinedMs = startMs
-    // Who reads on meanwhile may hear of it much later.
+    let joinedLossCount = lossCount
+    // A cooperative member keeps reading during the join, and may see its result much later.
     const joining = member.join().finally(() => {
       joinedMs = recorder.nowMs
+      joinedLossCount = member.lossCount
     })
     if (spec.isCooperative === true && reading !== undefined) {
       const isLost = () => member.lossCount > lossCount
@@ -89,6 +91,9 @@ async function live(
       startMs,
       endMs: joinedMs,
     })
+    // The member was removed from the group after this join, so the assignment is already lost. The
+    // classic protocol does not check ownership: a later commit would overwrite the new owner's.
+    if (member.lossCount > joinedLossCount) continue
     const before: readonly Place[] = reading?.places ?? []
     if (member.mustRejoin) await giveUp(context, spec, { member, before, share })
     reading = new Reading(context, session, consumer)
