@@ -43,7 +43,7 @@ const USAGE = `usage: npm run chaos -- [OPTION]...
   --acts NAME,...  only runs that somebody operates, by these acts alone, or by 'all'
   --coverage     fails when a branch or a fault was reached by no seed
   --beside DIR   another build of Odradek on every second node
-  --verbose      a line for each seed
+  --verbose      a line for each seed, and the faults and code paths that no seed exercised
 Faults: ${FAULT_NAMES.join(' ')}
 Acts: ${ACT_NAMES.join(' ')}`
 
@@ -204,7 +204,7 @@ function otherRun({ plan, traceHash }: RunResult, again: RunResult): string {
 /** What a row of seeds has come to. */
 class Tally {
   readonly reached = new Set<string>()
-  failures = 0
+  readonly failedSeeds = new Set<number>()
   seeds = 0
   virtualMs = 0
   #events = 0
@@ -216,7 +216,11 @@ class Tally {
     this.#acknowledged += result.acknowledged
     this.addTime(result)
     for (const name of reachedIn(result)) this.reached.add(name)
-    if (result.violations.length > 0) this.failures++
+    if (result.violations.length > 0) this.failedSeeds.add(result.plan.seed)
+  }
+
+  get failures(): number {
+    return this.failedSeeds.size
   }
 
   addTime({ virtualMs, eventCount }: RunResult): void {
@@ -250,6 +254,19 @@ async function besideEachOther(work: (play: Play) => Promise<void>): Promise<voi
   }
 }
 
+/** Returns the last line of the output. `missedCount` is nonzero only with `--coverage`. */
+function verdictOf(seedCount: number, failedSeeds: readonly number[], missedCount: number): string {
+  const seeds = `${seedCount} ${seedCount === 1 ? 'seed' : 'seeds'}`
+  if (failedSeeds.length > 0) {
+    return (
+      `FAILED: ${failedSeeds.length} of ${seeds} did not pass (${failedSeeds.join(', ')}). ` +
+      `To investigate, repeat the command with --seed ${failedSeeds[0]}.`
+    )
+  }
+  if (missedCount === 0) return `PASSED: no guarantee was violated in ${seeds}.`
+  return `FAILED: no guarantee was violated in ${seeds}, but ${missedCount} faults or code paths were not exercised.`
+}
+
 async function runSeeds(): Promise<number> {
   const from = Number(values.from)
   const most = (option: string | undefined) =>
@@ -275,7 +292,7 @@ async function runSeeds(): Promise<number> {
         const again = await runPlan(plan, play)
         tally.addTime(again)
         if (again.traceHash !== traceHash) {
-          tally.failures++
+          tally.failedSeeds.add(plan.seed)
           print(otherRun(result, again))
         }
       }
@@ -286,8 +303,12 @@ async function runSeeds(): Promise<number> {
   })
   print(tally.line())
   const missed = missedIn(tally.reached)
-  if (missed.length > 0) print(`not reached: ${missed.join(', ')}`)
-  return tally.failures + (values.coverage ? missed.length : 0)
+  if (missed.length > 0 && (values.coverage || values.verbose)) {
+    print(`Faults and code paths that no seed exercised: ${missed.join(', ')}`)
+  }
+  const missedCount = values.coverage ? missed.length : 0
+  print(verdictOf(tally.seeds, [...tally.failedSeeds], missedCount))
+  return tally.failures + missedCount
 }
 
 async function runOne(plan: Plan): Promise<number> {
@@ -302,10 +323,12 @@ async function runOne(plan: Plan): Promise<number> {
   )
   if (!isSame) print(otherRun(result, again))
   if (result.violations.length > 0) report(result)
-  else print(`all promises were kept: ${keep(result)}`)
+  else print(`The history and logs are in ${keep(result)}`)
   for (const { checker, message } of result.violations.slice(0, 10)) print(`${checker}: ${message}`)
   if (result.violations.length > 0 && Number(values.shrink) > 0) await makeSmaller(result)
-  return result.violations.length + (isSame ? 0 : 1)
+  const isPassed = isSame && result.violations.length === 0
+  print(isPassed ? verdictOf(1, [], 0) : `FAILED: seed ${plan.seed} did not pass.`)
+  return isPassed ? 0 : 1
 }
 
 async function makeSmaller({ plan, violations }: RunResult): Promise<void> {
