@@ -1,9 +1,12 @@
 /** odradek dev: a cluster on this machine, one child process a node, until Ctrl-C. */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
+import { RealDisk } from '../base/real/disk.ts'
+import { rejectForeignDirectories } from '../metadata/foreign-directories.ts'
 import { clientLines } from './dev-client-lines.ts'
 import {
   DevNode,
@@ -19,6 +22,7 @@ import { print, say } from './output.ts'
 import { expectNodeJs } from './runtime.ts'
 import { wholeNumber } from './session.ts'
 import { splitFlags } from './settings-file.ts'
+import { asSentence } from './storage-sentence.ts'
 
 interface DevOptions {
   readonly nodes: string
@@ -59,6 +63,7 @@ async function dev(options: DevOptions): Promise<void> {
     expectIdle(root)
     const open = planNodes(root, count, wholeNumber(options.port, '--port'))
     expectShared(Object.keys(flags), open)
+    expectNotForeign([root, ...open.map(({ directory }) => directory)])
     await expectFree(open)
     const plans = options.secure === true ? secured(root, open) : open
     if (options.secure === true) expectShared(Object.keys(flags), plans)
@@ -67,6 +72,15 @@ async function dev(options: DevOptions): Promise<void> {
     process.exitCode = await run(nodes, isStopping)
   } finally {
     if (options.ephemeral === true) rmSync(root, { recursive: true, force: true })
+  }
+}
+
+/** The nodes check their own directories too, but only after their settings have been written. */
+function expectNotForeign(directories: readonly string[]): void {
+  try {
+    rejectForeignDirectories(new RealDisk(), directories)
+  } catch (error) {
+    throw asSentence(error)
   }
 }
 

@@ -1,10 +1,13 @@
 /** odradek doctor: looks for what keeps a node from starting, and clients from reaching it. */
+
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
 import { UserError } from '../base/errors.ts'
+import { RealDisk } from '../base/real/disk.ts'
 import { loadSettings } from '../config/load.ts'
 import type { Settings } from '../config/settings.ts'
 import { ClientError } from '../kafka/client/connection.ts'
+import { rejectForeignDirectories } from '../metadata/foreign-directories.ts'
 import { brokersOf } from './cluster.ts'
 import {
   advertisedFindings,
@@ -21,6 +24,7 @@ import {
 import { formatOf, printRows } from './output.ts'
 import { commandConfigOption, EXIT, withAnyCluster } from './session.ts'
 import { readSettingsFile } from './settings-file.ts'
+import { asSentence } from './storage-sentence.ts'
 import { certificatesOf } from './transports.ts'
 
 interface DoctorOptions {
@@ -92,6 +96,7 @@ async function nodeFindings(settings: Settings): Promise<Finding[]> {
   const findings = [finding('settings', 'ok', `node ${settings.nodeId} may start with them`)]
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
   for (const directory of directories) findings.push(diskFinding(directory))
+  findings.push(...ownerFindings([...directories]))
   findings.push(...certificateFindings(settings))
   const http = httpOf(settings)
   const isRunning = async () => (await clockOf(http)) !== undefined
@@ -105,6 +110,17 @@ async function nodeFindings(settings: Settings): Promise<Finding[]> {
     findings.push(await portFinding('http.address', httpAddress, isRunning))
   }
   return findings
+}
+
+function ownerFindings(directories: readonly string[]): Finding[] {
+  try {
+    rejectForeignDirectories(new RealDisk(), directories)
+    return []
+  } catch (error) {
+    const described = asSentence(error)
+    if (!(described instanceof UserError)) throw error
+    return [finding('disk', 'fail', described.message)]
+  }
 }
 
 function certificateFindings(settings: Settings): Finding[] {

@@ -1,4 +1,5 @@
 /** odradek cluster recover FILE: goes on with one node after the disks of most voters are lost. */
+
 import type { Command } from 'commander'
 import type { DiskLock } from '../base/disk.ts'
 import { UserError } from '../base/errors.ts'
@@ -9,7 +10,12 @@ import { realRandom } from '../base/real/random.ts'
 import { loadSettings } from '../config/load.ts'
 import { LogProbe } from '../log/probe.ts'
 import { forceQuorum } from '../metadata/forced-quorum.ts'
-import { lockMetadataDirectory, readMetaProperties } from '../metadata/meta-properties.ts'
+import { rejectForeignDirectories } from '../metadata/foreign-directories.ts'
+import {
+  checkOwners,
+  lockMetadataDirectory,
+  readMetaProperties,
+} from '../metadata/meta-properties.ts'
 import { findMetadataLog, readStored, type Stored } from '../metadata/metadata-place.ts'
 import { say } from './output.ts'
 import { wholeNumber } from './session.ts'
@@ -44,6 +50,8 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
   const { nodeId, logDirectories, metadataDirectory: wanted } = settings
   const disk = new RealDisk()
   const directories = [...new Set([...logDirectories, wanted])].filter((one) => disk.exists(one))
+  rejectForeignDirectories(disk, directories)
+  checkOwners(disk, directories, { nodeId })
   const locks: (DiskLock | undefined)[] = []
   try {
     for (const directory of directories)
@@ -63,9 +71,6 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
     const meta = readMetaProperties(disk, directory)
     if (meta === undefined) {
       throw new UserError(`${directory} is new: there is nothing in it to recover from`)
-    }
-    if (meta.nodeId !== nodeId) {
-      throw new UserError(`${directory} belongs to node ${meta.nodeId}, and this is node ${nodeId}`)
     }
     if (options.acceptLoss !== true) {
       throw new UserError(lossOf(nodeId, await readStored({ ...parts, directory })))

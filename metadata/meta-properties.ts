@@ -70,7 +70,7 @@ export function readMetaProperties(disk: Disk, directory: string): MetaPropertie
   return { clusterId, nodeId, directoryId }
 }
 
-/** Kafka's tools name the cluster before its first start. */
+/** True if `meta.properties` has no checksum: Kafka's tools or an operator wrote it. */
 export function isOfKafka(disk: Disk, directory: string): boolean {
   return originOf(disk.readFile(`${directory}/${META_PROPERTIES}`).toString('utf8')) === 'kafka'
 }
@@ -175,19 +175,18 @@ export interface IdentityOptions {
 }
 
 /**
- * Checks all directories first, then completes those that are new. Throws UserError for a directory
- * of another node or cluster, or when two directories do not belong together.
+ * Reads `meta.properties` of each directory without writing anything. Throws UserError for a
+ * directory of another node or cluster.
  */
-export async function claimDirectories(options: IdentityOptions): Promise<Claim> {
-  const { disk, random, nodeId, directories } = options
-  assert(directories.length > 0, 'a node has a directory')
-  const { metadataDirectory = directories[0]!, wantedMetadataDirectory = metadataDirectory } =
-    options
-  const all = [...new Set([...directories, metadataDirectory, wantedMetadataDirectory])]
+export function checkOwners(
+  disk: Disk,
+  directories: readonly string[],
+  owner: Pick<IdentityOptions, 'nodeId' | 'clusterId'>,
+): { found: ReadonlyMap<string, MetaProperties | undefined>; clusterId: string | undefined } {
+  const { nodeId } = owner
   const found = new Map<string, MetaProperties | undefined>()
-  let clusterId = options.clusterId
-  for (const directory of all) {
-    await makeDurably(disk, directory)
+  let clusterId = owner.clusterId
+  for (const directory of directories) {
     const meta = readMetaProperties(disk, directory)
     found.set(directory, meta)
     if (meta === undefined) continue
@@ -202,6 +201,21 @@ export async function claimDirectories(options: IdentityOptions): Promise<Claim>
     }
     clusterId ??= meta.clusterId
   }
+  return { found, clusterId }
+}
+
+/**
+ * Checks all directories first, then completes those that are new. Throws UserError for a directory
+ * of another node or cluster, or when two directories do not belong together.
+ */
+export async function claimDirectories(options: IdentityOptions): Promise<Claim> {
+  const { disk, random, nodeId, directories } = options
+  assert(directories.length > 0, 'a node has a directory')
+  const { metadataDirectory = directories[0]!, wantedMetadataDirectory = metadataDirectory } =
+    options
+  const all = [...new Set([...directories, metadataDirectory, wantedMetadataDirectory])]
+  const { found, clusterId } = checkOwners(disk, all, options)
+  for (const directory of all) await makeDurably(disk, directory)
   const directoryIds = new Map<string, string>()
   for (const directory of all) {
     const meta = found.get(directory)

@@ -6,6 +6,7 @@
  * that is committed there; logs are opened and replicas hosted; clients are listened to; the broker
  * registers, and serves once the controller lets it in.
  */
+
 import type { Clock, Timer } from '../base/clock.ts'
 import type { DiskLock } from '../base/disk.ts'
 import type { Logger } from '../base/logger.ts'
@@ -23,10 +24,12 @@ import { LogProbe } from '../log/probe.ts'
 import { type ListedLog, LogStore } from '../log/store.ts'
 import type { MetadataDelta } from '../metadata/apply.ts'
 import type { ElectionKind } from '../metadata/election-figures.ts'
+import { rejectForeignDirectories } from '../metadata/foreign-directories.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../metadata/image.ts'
 import {
   adoptClusterId,
   type Claim,
+  checkOwners,
   claimDirectories,
   type Identity,
   lockMetadataDirectory,
@@ -207,6 +210,7 @@ export class Node {
     onFatal: (error: unknown) => void,
   ): Promise<Node> {
     const { disk, random, clock } = world
+    identifyDirectories(world, settings)
     const lines = new PartitionLines(clock, world.logger.child({ node: settings.nodeId }))
     const logger: Logger = lines
     const directories = settings.logDirectories
@@ -451,6 +455,14 @@ function sayStart(logger: Logger, settings: Settings, store: LogStore): void {
     before: LAST_END[store.lastEnd],
   })
   for (const note of notes) logger.info(note)
+}
+
+/** Runs before the first write, including locks. Throws UserError unless all are new or this node's. */
+function identifyDirectories({ disk }: World, settings: Settings): void {
+  const all = [...new Set([...settings.logDirectories, settings.metadataDirectory])]
+  const clusterId = settings.optionalText('cluster.id') ?? undefined
+  rejectForeignDirectories(disk, all)
+  checkOwners(disk, all, { nodeId: settings.nodeId, clusterId })
 }
 
 /** Whose the directories are, and where the metadata log lies. Throws UserError. */

@@ -8,6 +8,7 @@
  *     const kafka = new Kafka({ brokers: cluster.brokers })
  *     await cluster.nodes[0].kill()
  */
+
 import { assert } from '../../base/assert.ts'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -16,6 +17,7 @@ import { realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { type SimHost, SimWorld } from '../../base/sim/world.ts'
 import { loadSettings } from '../../config/load.ts'
+import { rejectForeignDirectories } from '../../metadata/foreign-directories.ts'
 import { newUuid } from '../../metadata/meta-properties.ts'
 import { Node } from '../node.ts'
 import { Bridge } from './bridge.ts'
@@ -82,6 +84,7 @@ export class TestCluster {
     this.#world = new SimWorld(options.seed ?? 1)
     this.#pump = new Pump(this.#world.scheduler, realClock)
     const { directory } = options
+    if (directory !== undefined) rejectForeignDirectories(new RealDisk(), [directory])
     this.#isOnDisk = directory !== undefined
     const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`)
     const voters = names.map((name, at) => `${at + 1}@${name}:${CLUSTER_PORT}`).join(',')

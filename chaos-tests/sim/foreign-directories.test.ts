@@ -1,0 +1,117 @@
+/** A node that is started on the directories of another product, or of another node. */
+import assert from 'node:assert/strict'
+import { parentOf } from '../../base/directories.ts'
+import type { Disk } from '../../base/disk.ts'
+import { UserError } from '../../base/errors.ts'
+import { rejectForeignDirectories } from '../../metadata/foreign-directories.ts'
+import { vouchedFor } from '../../metadata/meta-properties.ts'
+import { Operated } from './operated.ts'
+
+type Files = Readonly<Record<string, string>>
+
+const IDS = ['cluster.id=MkU3OEVBNTcwNTJENDM2Qg', 'directory.id=AfMHtw0xguSabi9SFvYbRQ']
+const HEADER = '#\n#Sat Dec 26 00:50:33 UTC 2026\n'
+const SEGMENT = '00000000000000000000.log'
+
+// The file names are those that Apache Kafka 4.3.1 leaves behind.
+const FORMATTED: Files = {
+  'meta.properties': `${HEADER}node.id=1\n${IDS.join('\n')}\nversion=1\n`,
+  'bootstrap.checkpoint': 'features',
+}
+const LOGS: Files = {
+  '.lock': '',
+  '.kafka_cleanshutdown': '{"version":0,"brokerEpoch":12}',
+  'recovery-point-offset-checkpoint': '0\n1\norders 0 5\n',
+  [`orders-0/${SEGMENT}`]: 'records',
+}
+const METADATA: Files = {
+  [`__cluster_metadata-0/${SEGMENT}`]: 'records',
+  '__cluster_metadata-0/quorum-state': '{"leaderId":1}',
+}
+
+const CASES: Readonly<Record<string, readonly [files: Files, owner: string]>> = {
+  'a combined Kafka node': [{ ...FORMATTED, ...LOGS, ...METADATA }, 'Apache Kafka'],
+  'a Kafka controller': [{ ...FORMATTED, ...METADATA }, 'Apache Kafka'],
+  'the logs of a Kafka broker': [{ ...FORMATTED, ...LOGS }, 'Apache Kafka'],
+  'a Kafka node that was only formatted': [FORMATTED, 'Apache Kafka'],
+  'a Kafka broker without meta.properties': [LOGS, 'Apache Kafka'],
+  'copied Kafka partitions': [{ [`orders-0/${SEGMENT}`]: 'records' }, 'Apache Kafka'],
+  'a Kafka node on which an earlier release failed to start': [
+    { ...FORMATTED, ...LOGS, ...METADATA, 'quorum-state': 'vote', '.reserve-0': '' },
+    'Apache Kafka',
+  ],
+  'a Kafka broker in ZooKeeper mode': [
+    { ...LOGS, 'meta.properties': `${HEADER}broker.id=1\nversion=0\n${IDS[0]}\n` },
+    'ZooKeeper mode',
+  ],
+  Redpanda: [{ 'redpanda/controller/0_0/0-1-v1.log': 'records' }, 'Redpanda'],
+  'another Odradek node': [
+    { ...LOGS, 'meta.properties': String(vouchedFor([...IDS, 'node.id=7', 'version=1'])) },
+    'node 7',
+  ],
+}
+
+async function write(disk: Disk, directory: string, files: Files): Promise<void> {
+  for (const [name, text] of Object.entries(files)) {
+    disk.makeDirectory(parentOf(`${directory}/${name}`))
+    await disk.replaceFile(`${directory}/${name}`, Buffer.from(text))
+  }
+}
+
+function contentsOf(disk: Disk, directory: string): unknown[] {
+  return disk.list(directory).map(({ name, isDirectory }) => {
+    const path = `${directory}/${name}`
+    return [name, isDirectory ? contentsOf(disk, path) : disk.readFile(path)]
+  })
+}
+
+/** Plays a story on one stopped node that has `files` in /disks/other. */
+function withFiles(files: Files, settings: Files, story: (all: Operated) => Promise<void>) {
+  const options = { nodes: 1, voterIds: [1], startIds: [], settingsOf: () => settings }
+  const prepared = async (all: Operated) => {
+    await all.onDisk(1, (disk) => write(disk, '/disks/other', files))
+    await story(all)
+  }
+  return Operated.play('foreign directories', prepared, options)
+}
+
+function assertRejected(files: Files, settings: Files, owner: string): Promise<void> {
+  return withFiles(files, settings, async (all) => {
+    const before = contentsOf(all.node(1).host.disk, '/disks')
+    all.boot(1)
+    await all.until('the start fails', () => all.cluster.crashes.length > 0)
+    const message = String(all.cluster.crashes.splice(0)[0]!.error)
+    assert.ok(message.includes('/disks/other') && message.includes(owner), message)
+    assert.deepEqual(contentsOf(all.node(1).host.disk, '/disks'), before)
+  })
+}
+
+describe('chaos-tests/sim: foreign directories', () => {
+  for (const [name, [files, owner]] of Object.entries(CASES)) {
+    it(`does not write to any directory if one belongs to ${name}`, async () => {
+      await assertRejected(files, { 'log.dirs': '/disks/new,/disks/other' }, owner)
+      const settings = { 'log.dirs': '/disks/new', 'metadata.log.dir': '/disks/other' }
+      await assertRejected(files, settings, owner)
+    })
+  }
+
+  it('does not create a directory inside one of Kafka', async () => {
+    const settings = { 'log.dirs': '/disks/other/odradek/1' }
+    await assertRejected({ ...FORMATTED, ...LOGS }, settings, 'Apache Kafka')
+  })
+
+  it('starts on a new file system', async () => {
+    const files = { 'lost+found/#12': '', README: 'mounted for Odradek' }
+    await withFiles(files, { 'log.dirs': '/disks/other' }, (all) => all.start(1))
+  })
+
+  it('accepts directories that kafka-storage formatted and an earlier release used', async () => {
+    await withFiles({ ...FORMATTED, 'quorum-state': 'vote' }, {}, (all) =>
+      all.onDisk(1, async (disk) => {
+        await write(disk, '/disks/unused', FORMATTED)
+        rejectForeignDirectories(disk, ['/disks/other', '/disks/unused'])
+        assert.throws(() => rejectForeignDirectories(disk, ['/disks/unused']), UserError)
+      }),
+    )
+  })
+})

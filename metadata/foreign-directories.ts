@@ -1,0 +1,126 @@
+/**
+ * Identifies data directories without writing to them. Odradek uses Kafka's file names and settings,
+ * so it is easily pointed at the directories of an Apache Kafka broker, which one write could break.
+ * Every command calls this before it creates, locks or changes anything in a data directory.
+ */
+import { parentOf } from '../base/directories.ts'
+import type { Disk } from '../base/disk.ts'
+import { UserError } from '../base/errors.ts'
+import { parseProperties } from '../config/properties.ts'
+import { LAST_RUN, RECOVERY_POINTS, WATERMARKS } from '../log/checkpoints.ts'
+import { isOfKafka, META_PROPERTIES } from './meta-properties.ts'
+import { QUORUM_STATE } from './quorum-state.ts'
+import { METADATA_LOG } from './raft-log.ts'
+
+interface Owner {
+  readonly product: string
+  /** The file that identifies the product, relative to the directory. */
+  readonly evidence: string
+}
+
+const KAFKA = 'Apache Kafka'
+
+/** Files that Odradek never writes. They identify a directory whatever else it contains. */
+const FOREIGN_FILES: readonly Owner[] = [
+  // Odradek keeps this file next to the metadata log, not inside it.
+  { product: KAFKA, evidence: `${METADATA_LOG}/${QUORUM_STATE}` },
+  { product: 'Redpanda', evidence: 'redpanda/controller' },
+  { product: 'Redpanda', evidence: 'redpanda/kvstore' },
+  { product: 'Redpanda', evidence: 'pid.lock' },
+  { product: 'Redpanda', evidence: 'startup_log' },
+  { product: 'Apache ZooKeeper', evidence: 'version-2/snapshot.0' },
+  { product: 'Apache ZooKeeper', evidence: 'myid' },
+]
+
+/** Files that identify Kafka in a directory that Odradek has never used. */
+const KAFKA_FILES = [META_PROPERTIES, 'bootstrap.checkpoint', RECOVERY_POINTS, WATERMARKS]
+
+/** Checksum files and reserved space, which only Odradek writes. */
+const OWN_FILE = /\.sums?$|^\.reserve-/
+const PARTITION = /-\d+$/
+
+/**
+ * Throws UserError if one of a node's directories belongs to another product, or would have to be
+ * created inside such a directory (Kafka does not start if it finds an unknown subdirectory).
+ */
+export function rejectForeignDirectories(disk: Disk, directories: readonly string[]): void {
+  for (const directory of directories) {
+    const existing = nearestExisting(disk, directory)
+    if (existing === undefined) continue
+    // A parent may be any directory, even one that cannot be listed: only a broker's is examined.
+    if (existing !== directory && !disk.exists(`${existing}/${META_PROPERTIES}`)) continue
+    const owner = foreignOwnerOf(disk, existing, directories)
+    if (owner === undefined) continue
+    const subject = existing === directory ? directory : `${directory} is inside ${existing}, which`
+    throw new UserError(
+      `${subject} is a data directory of ${owner.product} (it contains ${owner.evidence}). ` +
+        'Odradek cannot use it and has not changed it. Use new, empty directories (log.dirs and ' +
+        'metadata.log.dir, or --data); they need no formatting. To copy the records, see ' +
+        '"Directories of other systems" in docs/operating.md',
+    )
+  }
+}
+
+function nearestExisting(disk: Disk, directory: string): string | undefined {
+  for (let path = directory; ; path = parentOf(path)) {
+    if (disk.exists(path)) return path
+    if (path === parentOf(path)) return undefined
+  }
+}
+
+function foreignOwnerOf(disk: Disk, directory: string, all: readonly string[]): Owner | undefined {
+  const has = (name: string) => disk.exists(`${directory}/${name}`)
+  const foreign = FOREIGN_FILES.find(({ evidence }) => has(evidence))
+  if (foreign !== undefined) return foreign
+  if (has(META_PROPERTIES)) {
+    // A corrupt file is reported when it is parsed, which is also before the first write.
+    if (!isOfKafka(disk, directory)) return undefined
+    if (propertyOf(disk, directory, 'version') === '0') {
+      return { product: `${KAFKA} in ZooKeeper mode`, evidence: META_PROPERTIES }
+    }
+  }
+  // An operator may have restored meta.properties by hand, and earlier releases accepted
+  // directories that were formatted by kafka-storage.
+  if (wasUsedByOdradek(disk, directory) || isUnusedSibling(disk, directory, all)) return undefined
+  const evidence = KAFKA_FILES.find(has) ?? kafkaPartitionIn(disk, directory)
+  return evidence === undefined ? undefined : { product: KAFKA, evidence }
+}
+
+function wasUsedByOdradek(disk: Disk, directory: string): boolean {
+  return disk
+    .list(directory)
+    .some(({ name }) => name === LAST_RUN || name === QUORUM_STATE || OWN_FILE.test(name))
+}
+
+/** True for a formatted directory without logs whose cluster and node are those of a used one. */
+function isUnusedSibling(disk: Disk, directory: string, all: readonly string[]): boolean {
+  const isFormatted = (path: string) => disk.exists(`${path}/${META_PROPERTIES}`)
+  const identityOf = (path: string) =>
+    `${propertyOf(disk, path, 'cluster.id')} ${propertyOf(disk, path, 'node.id')}`
+  if (!isFormatted(directory) || disk.exists(`${directory}/${RECOVERY_POINTS}`)) return false
+  if (partitionsIn(disk, directory).length > 0) return false
+  return all
+    .filter((other) => isFormatted(other) && wasUsedByOdradek(disk, other))
+    .some((other) => identityOf(other) === identityOf(directory))
+}
+
+/** Returns a partition that has segments but none of Odradek's checksum files. */
+function kafkaPartitionIn(disk: Disk, directory: string): string | undefined {
+  return partitionsIn(disk, directory).find((partition) => {
+    if (partition === METADATA_LOG) return false
+    const names = disk.list(`${directory}/${partition}`).map(({ name }) => name)
+    return names.some((name) => /^\d{20}\.log$/.test(name)) && !names.some((n) => OWN_FILE.test(n))
+  })
+}
+
+function partitionsIn(disk: Disk, directory: string): string[] {
+  return disk
+    .list(directory)
+    .filter(({ name, isDirectory }) => isDirectory && PARTITION.test(name))
+    .map(({ name }) => name)
+}
+
+function propertyOf(disk: Disk, directory: string, name: string): string | undefined {
+  const text = disk.readFile(`${directory}/${META_PROPERTIES}`).toString('utf8')
+  return parseProperties(text).find((property) => property.name === name)?.value
+}
