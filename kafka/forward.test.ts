@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { FORWARD_BYTES_MAX } from '../base/size-limits.ts'
 import { ZERO_UUID } from '../wire/schema.ts'
 import { readLines } from '../wire/testing/golden.ts'
 import { alterPartition } from './api/56-alter-partition.ts'
@@ -10,7 +11,6 @@ import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
-  FORWARD_BYTES_MAX,
   type ForwardErrorCode,
 } from './forward.ts'
 

@@ -7,14 +7,13 @@
  * int16 key, int16 version, message (without header). What comes in is checked as if a client had
  * sent it; what goes out has a size limit.
  */
+import { FORWARD_BYTES_MAX } from '../base/size-limits.ts'
 import { WireError } from '../wire/reader.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
 import { Writer } from '../wire/writer.ts'
 import type { Api } from './api/define.ts'
 import { definitionOf } from './api/definitions.ts'
 
-/** What clients may send (kafka/server), records aside, may be passed on. */
-export const FORWARD_BYTES_MAX = 16 * 1024 * 1024
 const PREFIX_BYTES = 4
 
 export type ForwardErrorCode =

@@ -8,10 +8,17 @@
  */
 import { assert } from '../base/assert.ts'
 import type { Settings } from '../config/settings.ts'
+import { Unavailable } from '../kafka/unavailable.ts'
+import { INVALID_REQUEST } from '../wire/errors.ts'
 import { replay } from './apply.ts'
 import { levelFor } from './features.ts'
 import type { MetadataImage } from './image.ts'
-import { type MetadataQuorum, NotLeaderError, ProposalRefusedError } from './quorum.ts'
+import {
+  ChangeTooLargeError,
+  type MetadataQuorum,
+  NotLeaderError,
+  ProposalRefusedError,
+} from './quorum.ts'
 import type { MetadataRecord } from './records.ts'
 
 /** What a decision may look at. */
@@ -77,7 +84,7 @@ export class Decisions {
   /**
    * Resolves with the answer once the records are committed and applied here. Rejects with
    * NotLeaderError, with the failure of the storage, with Unavailable for records that some node
-   * could not read, or with what `decide` throws. Urgent ones come before those that wait already.
+   * could not read or that exceed the size limit, or with what `decide` throws. Urgent ones come before those that wait already.
    */
   add<T>(decide: (view: View) => Decision<T>, isUrgent = false): Promise<T> {
     if (!this.leads) return Promise.reject(notLeading())
@@ -152,6 +159,8 @@ export class Decisions {
       if (error instanceof ProposalRefusedError && taken.length > 1) {
         this.#alone = taken.length
         this.#waiting.unshift(...taken.map(({ waiting }) => waiting))
+      } else if (error instanceof ChangeTooLargeError) {
+        taken[0]!.waiting.reject(new Unavailable(INVALID_REQUEST, error.message, { cause: error }))
       } else for (const { waiting } of taken) waiting.reject(error)
     }
   }

@@ -17,6 +17,16 @@ export class ProposalRefusedError extends Error {
   override readonly name = 'ProposalRefusedError'
 }
 
+/** The records do not fit into one Raft entry. Nothing was appended. */
+export class ChangeTooLargeError extends ProposalRefusedError {
+  constructor(sizeBytes: number, limitBytes: number) {
+    super(
+      `The metadata change of ${sizeBytes} bytes exceeds the limit of ${limitBytes} bytes and ` +
+        'was not applied. Split it into several smaller requests.',
+    )
+  }
+}
+
 /** A wait or a transfer did not come to its end in time. */
 export class QuorumTimeoutError extends Error {
   override readonly name = 'QuorumTimeoutError'

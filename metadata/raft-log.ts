@@ -5,11 +5,13 @@
  * snapshot covers what is below; a log that is shorter than it is known to have been is damaged,
  * and is not opened.
  */
+
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
+import { METADATA_BATCH_BYTES_MAX } from '../base/size-limits.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../log/config.ts'
 import {
   baseOffsetAt,
@@ -45,8 +47,6 @@ export const METADATA_LOG = `${METADATA_TOPIC}-0`
 const READ_BYTES = 1024 * 1024
 /** How long what is durable may go unnoted. */
 const NOTE_AFTER_MS = 1000
-/** One change of metadata is one batch, however many partitions it makes. */
-export const BATCH_BYTES_MAX = 64 * 1024 * 1024
 
 /** How the metadata log is kept: whole, and synced before anything in it counts. */
 const METADATA_LOG_CONFIG: LogConfig = {
@@ -56,7 +56,7 @@ const METADATA_LOG_CONFIG: LogConfig = {
   isCompacted: false,
   retentionMs: -1,
   retentionBytes: -1,
-  maxMessageBytes: BATCH_BYTES_MAX,
+  maxMessageBytes: METADATA_BATCH_BYTES_MAX,
   timestampAfterMaxMs: Number.MAX_SAFE_INTEGER,
   flush: 'group',
 }

@@ -26,6 +26,7 @@ import type { MetadataImage } from './image.ts'
 import { newUuid } from './meta-properties.ts'
 import {
   type AppliedListener,
+  ChangeTooLargeError,
   type LeadershipListener,
   type MetadataQuorum,
   NotLeaderError,
@@ -326,11 +327,21 @@ export class RaftQuorum implements MetadataQuorum {
     const rows = records.map((record) => {
       return { timestampMs, key: null, value: encodeRecord(record) }
     })
+    const { entryBytesMax } = { ...DEFAULT_TIMING, ...this.#options.timing }
+    let sizeBytes = 0
     const proposal = driver
-      .propose(rows.length, (baseOffset, leaderEpoch) =>
-        encodeBatch(rows, { baseOffset, leaderEpoch }),
+      .propose(rows.length, (baseOffset, leaderEpoch) => {
+        const batch = encodeBatch(rows, { baseOffset, leaderEpoch })
+        sizeBytes = batch.length
+        return batch
+      })
+      .then(
+        (endOffset) => endOffset - 1,
+        (error: unknown) => {
+          if (!(error instanceof ProposalRefused) || sizeBytes <= entryBytesMax) rethrow(error)
+          throw new ChangeTooLargeError(sizeBytes, entryBytesMax)
+        },
       )
-      .then((endOffset) => endOffset - 1, rethrow)
     this.#pending.add(proposal)
     const forget = () => this.#pending.delete(proposal)
     proposal.then(forget, forget)

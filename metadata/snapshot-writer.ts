@@ -1,4 +1,5 @@
 /** An image as the batches of a checkpoint: a header, the records, a footer. */
+import { SNAPSHOT_BATCH_BYTES } from '../base/size-limits.ts'
 import { encodeBatch } from '../log/records.ts'
 import type { Snapshot } from '../raft/storage.ts'
 import type { Checkpoints } from './checkpoints.ts'
@@ -30,12 +31,16 @@ function* batchesOf(id: Id, { records, nowMs }: SnapshotContent): Generator<Buff
   yield snapshotHeaderBatch(id.membership, options)
   let baseOffset = 3
   let rows: { timestampMs: number; key: null; value: Buffer }[] = []
+  let sizeBytes = 0
   for (const record of records) {
-    rows.push({ timestampMs: nowMs, key: null, value: encodeRecord(record) })
-    if (rows.length < BATCH_RECORDS) continue
+    const value = encodeRecord(record)
+    rows.push({ timestampMs: nowMs, key: null, value })
+    sizeBytes += value.length
+    if (rows.length < BATCH_RECORDS && sizeBytes < SNAPSHOT_BATCH_BYTES) continue
     yield encodeBatch(rows, { baseOffset, leaderEpoch: id.term })
     baseOffset += rows.length
     rows = []
+    sizeBytes = 0
   }
   if (rows.length > 0) {
     yield encodeBatch(rows, { baseOffset, leaderEpoch: id.term })

@@ -5,6 +5,7 @@
  *
  * A server that loses its client sees 'cancelled', whatever the reason was.
  */
+
 import * as grpc from '@grpc/grpc-js'
 import { type Address, hostPort, listenError } from '../base/address.ts'
 import { assert } from '../base/assert.ts'
@@ -19,6 +20,7 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../base/rpc.ts'
+import { RPC_REQUEST_BYTES_MAX, RPC_RESPONSE_BYTES_MAX } from '../base/size-limits.ts'
 import { identityIn, type NodeCertificates, refusalOf } from './certificates.ts'
 import { asBuffer, GrpcStream } from './grpc-stream.ts'
 import { LinkCertificates } from './link-certificates.ts'
@@ -27,13 +29,6 @@ import { MixedListener, orPlain } from './mixed-links.ts'
 import { channelTo } from './name-resolver.ts'
 import { ChannelSockets } from './sockets.ts'
 
-/** From whoever calls, who may be anybody. */
-const MESSAGE_BYTES_MAX = 128 * 1024 * 1024
-/**
- * From a node that was called. A leader sends a batch as it is, and no request of Kafka, so no
- * batch, is larger: `socket.request.max.bytes` may be, or have been, anything below.
- */
-const ANSWER_BYTES_MAX = 2 ** 31 - 1
 const FLOW_CONTROL_WINDOW_BYTES = 4 * 1024 * 1024
 /** Together under a second: how long a peer may be silent. */
 const KEEP_ALIVE_AFTER_MS = 400
@@ -86,7 +81,7 @@ export class GrpcRpc implements Rpc {
   readonly #isMixed: boolean
 
   constructor(options: GrpcRpcOptions) {
-    this.#messageBytesMax = options.messageBytesMax ?? MESSAGE_BYTES_MAX
+    this.#messageBytesMax = options.messageBytesMax ?? RPC_REQUEST_BYTES_MAX
     this.#clock = options.clock
     this.#methods = options.methods ?? METHODS
     this.#certificates = options.certificates && new LinkCertificates(options.certificates)
@@ -108,7 +103,7 @@ export class GrpcRpc implements Rpc {
     const server = new grpc.Server({
       ...this.#options,
       'grpc.max_receive_message_length': this.#messageBytesMax,
-      'grpc.max_send_message_length': ANSWER_BYTES_MAX,
+      'grpc.max_send_message_length': RPC_RESPONSE_BYTES_MAX,
       'grpc.max_concurrent_streams': STREAMS_PER_CONNECTION_MAX,
     })
     const streams = new Set<GrpcStream>()
@@ -142,7 +137,7 @@ export class GrpcRpc implements Rpc {
       {
         ...this.#options,
         ...channel.options,
-        'grpc.max_receive_message_length': ANSWER_BYTES_MAX,
+        'grpc.max_receive_message_length': RPC_RESPONSE_BYTES_MAX,
         'grpc.max_send_message_length': this.#messageBytesMax,
         'grpc-node.flow_control_window': FLOW_CONTROL_WINDOW_BYTES,
         'grpc.initial_reconnect_backoff_ms': RECONNECT_AFTER_MS,

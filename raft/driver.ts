@@ -5,11 +5,13 @@
  * Invariants: while the log is cut or replaced nothing is handled, only kept; promises of proposals
  * are settled in the order of the log, after the state machine has applied them.
  */
+
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Random } from '../base/random.ts'
+import { RAFT_MAILBOX_BYTES_MAX } from '../base/size-limits.ts'
 import { RaftCore } from './core.ts'
 import { RaftDisk } from './disk.ts'
 import type { Founding } from './election.ts'
@@ -104,7 +106,6 @@ export interface DriverStatus {
 /** Entries are applied in portions, and for so long a turn: some change thousands of logs. */
 const APPLY_BYTES = 32 * 1024
 const APPLY_MS = 10
-const MAILBOX_BYTES_MAX = 32 * 1024 * 1024
 
 export class RaftDriver {
   readonly #options: DriverOptions
@@ -197,7 +198,7 @@ export class RaftDriver {
     if (this.#isStopped) return
     const bytes = sizeOf(message)
     // Messages may be lost: better than memory without limit.
-    if (this.#mailboxBytes + bytes > MAILBOX_BYTES_MAX && this.#mailbox.length > 0) {
+    if (this.#mailboxBytes + bytes > RAFT_MAILBOX_BYTES_MAX && this.#mailbox.length > 0) {
       this.probe.messagesDropped++
       return
     }

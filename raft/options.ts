@@ -1,5 +1,7 @@
 /** What a member is made of, and its numbers with their defaults. */
+
 import type { Random } from '../base/random.ts'
+import { METADATA_CHANGE_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX } from '../base/size-limits.ts'
 import type { Member, Membership } from './messages.ts'
 import type { ElectionEndings } from './probe.ts'
 import type { RaftStorage } from './storage.ts'
@@ -52,8 +54,8 @@ export const DEFAULT_TIMING: RaftTiming = {
   windowMessages: 128,
   snapshotPartBytes: 256 * 1024,
   cacheBytes: 8 * 1024 * 1024,
-  entryBytesMax: 16 * 1024 * 1024,
-  uncommittedBytesMax: 64 * 1024 * 1024,
+  entryBytesMax: METADATA_CHANGE_BYTES_MAX,
+  uncommittedBytesMax: RAFT_UNCOMMITTED_BYTES_MAX,
   uncommittedMax: 10_000,
   promotionLagMax: 1000,
   leaseReads: false,

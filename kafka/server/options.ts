@@ -1,5 +1,5 @@
 /** The settings of the server, under Kafka's names where Kafka has them. */
-import { FORWARD_BYTES_MAX } from '../forward.ts'
+import { FORWARD_BYTES_MAX } from '../../base/size-limits.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import { DEFAULT_QUOTA_OPTIONS, type QuotaOptions } from './quotas.ts'
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { METADATA_CHANGE_BYTES_MAX, RAFT_QUEUE_BYTES_MAX } from '../../base/size-limits.ts'
 import { raftFrame } from '../../proto/codecs.ts'
 import { RAFT_EXCHANGE } from '../../proto/methods.ts'
 import type { Message } from '../../raft/messages.ts'
@@ -133,7 +134,7 @@ function transportTests(stage: () => Stage, members: () => Member[]): void {
 
   it('keeps a bounded queue for a slow receiver, and goes on after it', async () => {
     const [one, two] = members()
-    const count = 30
+    const count = RAFT_QUEUE_BYTES_MAX / (1024 * 1024) + 22
     const large = Array.from({ length: count }, () => append(1, 2, 1024 * 1024))
     say(one!, 2, ...large)
     const { droppedCount } = one!.transport
@@ -141,6 +142,13 @@ function transportTests(stage: () => Stage, members: () => Member[]): void {
     await stage().until(() => two!.arrived.length === count - droppedCount)
     say(one!, 2, read(1, 2, 9))
     await stage().until(() => two!.arrived.at(-1)?.message.type === 'read')
+  })
+
+  it('carries the largest entry that Raft accepts, between other messages', async () => {
+    const [one, two] = members()
+    say(one!, 2, append(1, 2, 1024 * 1024), append(1, 2, METADATA_CHANGE_BYTES_MAX), read(1, 2, 9))
+    assert.equal(one!.transport.droppedCount, 0)
+    await stage().until(() => two!.arrived.length === 3)
   })
 
   it('drops what is for a node that is away', async () => {

@@ -3,8 +3,10 @@
  * on the stream that it opened, and answers a node that it does not know on the stream that came
  * from it. What can't be sent is dropped: Raft asks again.
  */
+
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
+import { RAFT_QUEUE_BYTES_MAX } from '../../base/size-limits.ts'
 import { ProtocolError, raftFrame } from '../../proto/codecs.ts'
 import { RAFT_EXCHANGE } from '../../proto/methods.ts'
 import { type Message, type MessageType, sizeOf } from '../../raft/messages.ts'
@@ -15,8 +17,6 @@ import { fromProto, toProto } from './raft-codec.ts'
 
 /** A frame is closed when it has got this far. */
 const FRAME_BYTES = 1024 * 1024
-/** What waits for one node; more is dropped. */
-const QUEUE_BYTES_MAX = 8 * 1024 * 1024
 
 const LEADERS_ONLY: ReadonlySet<MessageType> = new Set(['append', 'heartbeat', 'snapshot'])
 
@@ -44,7 +44,7 @@ export class PeerRaftTransport implements RaftTransport {
   send(to: number, message: Message): void {
     const line = this.#line(to)
     const sizeBytes = sizeOf(message)
-    if (line.queuedBytes + sizeBytes > QUEUE_BYTES_MAX) {
+    if (line.queuedBytes + sizeBytes > RAFT_QUEUE_BYTES_MAX) {
       this.droppedCount++
       return
     }

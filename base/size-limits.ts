@@ -1,0 +1,36 @@
+/**
+ * Size limits that depend on each other. A metadata change passes through request forwarding, a Raft
+ * entry, the metadata log, the Raft transport, gRPC and the receiver's mailbox. If one of them had a
+ * lower limit than Raft, an accepted change could never commit and would block all later changes.
+ */
+const MIB = 1024 * 1024
+
+/** The largest atomic metadata change, which is one record batch and one Raft entry. */
+export const METADATA_CHANGE_BYTES_MAX = 16 * MIB
+
+/** The largest Kafka request other than Produce, and the largest message that a broker forwards. */
+export const FORWARD_BYTES_MAX = METADATA_CHANGE_BYTES_MAX
+
+/** The send queue for one Raft peer holds the largest entry in addition to an ordinary backlog. */
+export const RAFT_QUEUE_BYTES_MAX = METADATA_CHANGE_BYTES_MAX + 8 * MIB
+
+/** Received Raft messages that wait to be processed. A whole send queue fits. */
+export const RAFT_MAILBOX_BYTES_MAX = RAFT_QUEUE_BYTES_MAX + 8 * MIB
+
+/** Raft proposals that are not committed yet. */
+export const RAFT_UNCOMMITTED_BYTES_MAX = 4 * METADATA_CHANGE_BYTES_MAX
+
+/** The largest batch that the metadata log accepts. */
+export const METADATA_BATCH_BYTES_MAX = 4 * METADATA_CHANGE_BYTES_MAX
+
+/** A batch of a metadata snapshot is closed at this size, so it exceeds it by at most one record. */
+export const SNAPSHOT_BATCH_BYTES = METADATA_CHANGE_BYTES_MAX / 16
+
+/** The largest gRPC message from a caller, which includes Raft frames and forwarded requests. */
+export const RPC_REQUEST_BYTES_MAX = 8 * METADATA_CHANGE_BYTES_MAX
+
+/**
+ * The largest gRPC message from the node that was called. A leader replicates a batch unchanged, and
+ * `message.max.bytes` may be, or may once have been, any 32-bit size, so this is the largest one.
+ */
+export const RPC_RESPONSE_BYTES_MAX = 2 ** 31 - 1
