@@ -15,6 +15,7 @@ import { ZERO_UUID } from '../wire/schema.ts'
 import { coordinatorOf } from './coordinator.ts'
 import { committedOffsets } from './group.ts'
 import { abortHanging, findHanging, type HangingFilter } from './hanging-transactions.ts'
+import { abort } from './transaction.ts'
 
 const IDS = [1, 2, 3, 4]
 const SETTINGS = {
@@ -112,6 +113,27 @@ describe('cli/hanging-transactions', () => {
       })
     }
     await assert.rejects(hanging(), isTransient)
+  })
+
+  it('aborts by ID a transaction that a stale coordinator believes to be complete', async () => {
+    await begin('stale')
+    await begin('live')
+    for (const { transactions } of nodes) {
+      const describeIds = transactions.describe.bind(transactions)
+      transactions.describe = async (...args) => ({
+        transactionStates: (await describeIds(...args)).transactionStates.map((state) =>
+          state.transactionalId === 'stale'
+            ? { ...state, transactionState: 'CompleteCommit', topics: [] }
+            : state,
+        ),
+      })
+    }
+    assert.deepEqual(
+      (await hanging()).map(({ transactionalId }) => transactionalId),
+      ['stale'],
+    )
+    await run(abort(cluster, 'stale', true))
+    assert.deepEqual(await hanging(), [])
   })
 
   it('group describe counts neither markers nor aborted records as lag', async () => {

@@ -224,7 +224,7 @@ async function describe(cluster: Cluster, id: string, format: Format): Promise<v
 }
 
 /** Whoever takes the id ends what is open under it. */
-async function abort(cluster: Cluster, id: string, isAnswered: boolean): Promise<void> {
+export async function abort(cluster: Cluster, id: string, isAnswered: boolean): Promise<void> {
   const { transactionState, producerId } = await find(cluster, id)
   if (transactionState !== 'Ongoing') {
     // The coordinator may have lost track of a transaction that is still open in its partitions.
