@@ -46,6 +46,8 @@ export interface DiskEntry {
 export interface DiskSpace {
   readonly sizeBytes: number
   readonly freeBytes: number
+  /** Set if this process may also use the blocks that the file system reserves for root. */
+  readonly writableBytes?: number
 }
 
 export interface RemovalOptions {

@@ -5,12 +5,12 @@
 
 export type StorageCode =
   | 'EIO' // the device failed
-  | 'ENOSPC' // the device is full; may pass
+  | 'ENOSPC' // the device is full, or a disk quota is exceeded (EDQUOT)
   | 'EROFS'
   | 'EACCES'
   | 'ENOENT'
   | 'EEXIST'
-  | 'EMFILE'
+  | 'EMFILE' // the process or the system (ENFILE) is out of file descriptors
   | 'ENOTEMPTY'
   | 'ENOTDIR'
   | 'EISDIR'
@@ -21,6 +21,7 @@ export class StorageError extends Error {
   override readonly name = 'StorageError'
   readonly code: StorageCode
   readonly path: string
+  readonly action: string
   /** `reason`: for people, who can do more with it than with the code. */
   constructor(
     code: StorageCode,
@@ -31,7 +32,25 @@ export class StorageError extends Error {
     super(`${action} ${path}: ${options?.reason ?? code}`, options)
     this.code = code
     this.path = path
+    this.action = action
   }
+}
+
+/**
+ * Returns true if the operation lacked disk space or a file descriptor and may be repeated later.
+ * An fsync that reports ENOSPC does not qualify, because the kernel may have dropped the dirty
+ * pages. The exception is the temporary file of `replaceFile`, which a retry writes from scratch.
+ */
+export function isShortage(error: unknown): error is StorageError & { code: 'ENOSPC' | 'EMFILE' } {
+  if (!(error instanceof StorageError)) return false
+  if (error.code === 'EMFILE') return true
+  const isFailedSync = error.action.startsWith('sync') && !error.path.endsWith('.tmp')
+  return error.code === 'ENOSPC' && !isFailedSync
+}
+
+/** Names the resource that ran out, for log messages. */
+export function shortageOf(error: StorageError): 'disk space' | 'file descriptors' {
+  return error.code === 'EMFILE' ? 'file descriptors' : 'disk space'
 }
 
 /** Bytes on disk that fail their checksum or their format. Never served; always said. */

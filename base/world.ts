@@ -24,6 +24,8 @@ export interface World {
   readonly fetch?: typeof fetch
   /** Undefined: this node has no certificate. */
   certificateEndsMs?(): number | undefined
+  /** Maximum number of open files and sockets; undefined if unknown or unlimited. */
+  descriptorLimit?(): number | undefined
   /** True sometimes in simulation, never in production: bends a rare path where it is allowed. */
   maybe(name: string): boolean
   /**

@@ -440,6 +440,8 @@ export class Appender {
   roll(nowMs: number): void {
     const state = this.#state
     this.write()
+    // The torn bytes would be sealed into the segment, and the producer snapshot would be wrong.
+    if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, 'roll')
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')
     assert(state.writtenOffset === state.logEndOffset, 'a snapshot is of written records')
@@ -484,9 +486,4 @@ function faultOf(
 export function storageErrorCode(error: unknown): number {
   if (!(error instanceof StorageError)) throw error
   return KAFKA_STORAGE_ERROR
-}
-
-/** May pass by itself: no space, or no free descriptor. */
-export function isPassing(error: unknown): boolean {
-  return error instanceof StorageError && (error.code === 'ENOSPC' || error.code === 'EMFILE')
 }

@@ -5,6 +5,7 @@
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
+import { isShortage } from '../base/errors.ts'
 
 /**
  * One run at a time, and one more for all calls that came while it was under way.
@@ -99,8 +100,12 @@ export class Slots {
 
 /** Rejects as the first that does, but not before all have ended. */
 export async function allOf(work: readonly Promise<unknown>[]): Promise<void> {
-  await Promise.allSettled(work)
-  await Promise.all(work)
+  const results = await Promise.allSettled(work)
+  const errors: unknown[] = results.flatMap((one) =>
+    one.status === 'rejected' ? [one.reason] : [],
+  )
+  // A shortage is retried, so it must not hide a failed fsync.
+  if (errors.length > 0) throw errors.find((error) => !isShortage(error)) ?? errors[0]
 }
 
 const SLICE_MS = 2

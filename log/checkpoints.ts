@@ -157,6 +157,9 @@ export class CheckpointTable {
   readonly #disk: Disk
   readonly #offsets: Offsets
   #isChanged = false
+  /** Names for which the file may hold a higher offset than the table, with a change number. */
+  readonly #lowered = new Map<string, number>()
+  #lowerings = 0
   readonly #writing = new SharedWork(() => this.#write())
 
   /**
@@ -190,13 +193,26 @@ export class CheckpointTable {
 
   set(name: string, offset: number): void {
     assert(Number.isSafeInteger(offset) && offset >= 0, 'a checkpoint holds offsets')
-    if (this.#offsets.get(name) === offset) return
+    const before = this.#offsets.get(name)
+    if (before === offset) return
+    if (offset < (before ?? 0)) this.#lowered.set(name, ++this.#lowerings)
     this.#offsets.set(name, offset)
     this.#isChanged = true
   }
 
   delete(name: string): void {
-    if (this.#offsets.delete(name)) this.#isChanged = true
+    if (!this.#offsets.delete(name)) return
+    this.#lowered.set(name, ++this.#lowerings)
+    this.#isChanged = true
+  }
+
+  /**
+   * Resolves when the file has no offset above `offset` for this name. It writes only if that is
+   * necessary, so most truncations need no disk space. Rejects with StorageError.
+   */
+  async lower(name: string, offset: number): Promise<void> {
+    if ((this.#offsets.get(name) ?? 0) > offset) this.set(name, offset)
+    if (this.#lowered.has(name) || !this.wasIntact) await this.save()
   }
 
   /** Rejects with StorageError: the next `save` writes again. */
@@ -207,8 +223,12 @@ export class CheckpointTable {
 
   async #write(): Promise<void> {
     this.#isChanged = false
+    const lowerings = this.#lowerings
     try {
       await writeChecked(this.#disk, this.path, renderOffsets(this.#offsets))
+      for (const [name, change] of this.#lowered) {
+        if (change <= lowerings) this.#lowered.delete(name)
+      }
     } catch (error) {
       this.#isChanged = true
       throw error

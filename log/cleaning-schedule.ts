@@ -7,9 +7,8 @@
  * segments that it had then. Mending a replica cuts off those that are damaged.
  */
 import type { Clock, Timer } from '../base/clock.ts'
-import { CorruptionError, StorageError } from '../base/errors.ts'
+import { CorruptionError, isShortage, StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
-import { isPassing } from './appender.ts'
 import { Slices } from './background.ts'
 import {
   type CleanableSegment,
@@ -179,7 +178,7 @@ export class Cleaning {
     const { topic, partition } = log
     const fields = { topic, partition, error: error.message }
     if (log.isFailed || log.isClosed) return // it has logged that itself, or was deleted
-    if (isPassing(error)) {
+    if (isShortage(error)) {
       logger.warn('Compaction of a log had to stop; it is tried again.', fields)
       return
     }

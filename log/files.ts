@@ -15,7 +15,7 @@ import { RECORDS_AT } from './format.ts'
 import type { LogProbe } from './probe.ts'
 import type { Segment } from './segment.ts'
 
-const OPEN_FILES_MAX = 2000
+export const OPEN_FILES_MAX = 2000
 /** After a look at all in vain, so much of the limit is opened beyond it before the next one. */
 const LOOK_AGAIN_AFTER = 1 / 32
 const WINDOW_BYTES = 16_384
@@ -100,6 +100,8 @@ export class FileCache {
       opened = this.#disk.open(file.path, file.mode)
     } catch (error) {
       if (!(error instanceof StorageError) || error.code !== 'EMFILE') throw error
+      // A cache without a limit promises that an open file stays open.
+      if (this.#limit === Number.POSITIVE_INFINITY) throw error
       for (let i = this.#open.length >> 1; i > 0 && this.#evict(); i--);
       opened = this.#disk.open(file.path, file.mode)
     }

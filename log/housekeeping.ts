@@ -192,6 +192,8 @@ export class Housekeeping {
     const { active } = state
     const isSaved = active.isEmpty || active.writtenBytes !== active.sizeBytes
     if (isSaved || !active.isIndexLoaded()) return
+    // After a failed write, the producer state includes batches that are not in the log.
+    if (this.#appender().needsRepair) return
     const size = state.sizeBytes()
     if (Math.abs(size - this.#bytesAtSnapshot) < snapshotBytes) return
     this.#bytesAtSnapshot = size

@@ -7,9 +7,8 @@
 import type { Clock } from '../base/clock.ts'
 import { makeDurably, parentOf } from '../base/directories.ts'
 import type { Disk, DiskLock } from '../base/disk.ts'
-import { UserError } from '../base/errors.ts'
+import { isShortage, UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
-import { isPassing } from './appender.ts'
 import { SharedWork } from './background.ts'
 import {
   CheckpointTable,
@@ -24,6 +23,7 @@ import {
   writeChecked,
 } from './checkpoints.ts'
 import { Reserve } from './reserve.ts'
+import { FullDiskGate } from './shortage.ts'
 
 const LOCK = '.lock'
 /** A checkpoint and its sum are a few blocks each, and what they replace goes at once. */
@@ -58,6 +58,7 @@ export class LogDirectory {
   readonly #forgotten = new Set<string>()
   /** Open logs in it. */
   logCount = 0
+  readonly gate: FullDiskGate
   readonly #names: SharedWork
   readonly #startsKept: SharedWork
   readonly #disk: Disk
@@ -71,6 +72,7 @@ export class LogDirectory {
     const { disk } = parts
     this.#disk = disk
     this.#reserve = new Reserve({ ...parts, directory: path, ...RESERVE })
+    this.gate = new FullDiskGate(parts, path)
     this.#lock = lock
     this.#names = new SharedWork(() => disk.syncDirectory(path))
     this.#startsKept = new SharedWork(async () => {
@@ -82,7 +84,10 @@ export class LogDirectory {
     const time = readChecked(disk, `${path}/${EXPIRY_TIME}`)
     if (time?.isIntact) this.expiryTimeMs = Number(time.text)
     this.areStartsKept = disk.exists(`${path}/${STARTS_KEPT}`)
-    this.ignoresCase = disk.exists(`${path}/${LOCK.toUpperCase()}`)
+    // On a full disk the lock is a dangling symbolic link, which `exists` does not find.
+    this.ignoresCase = [LOCK, RECOVERY_POINTS].some((name) =>
+      disk.exists(`${path}/${name.toUpperCase()}`),
+    )
     const hasRun = disk.exists(`${path}/${LAST_RUN}`)
     this.hasRun = hasRun
     this.recoveryPoints = new CheckpointTable(disk, `${path}/${RECOVERY_POINTS}`, hasRun)
@@ -120,7 +125,9 @@ export class LogDirectory {
       try {
         return await run()
       } catch (error) {
-        if (!isPassing(error) || !this.#reserve.giveUp()) throw error
+        if (!isShortage(error) || error.code !== 'ENOSPC') throw error
+        this.gate.onFull()
+        if (!this.#reserve.giveUp()) throw error
       }
     }
   }
@@ -176,10 +183,7 @@ export class LogDirectory {
 
   /** Resolves when no durable checkpoint of a log is above `offset`. */
   async lower(name: string, offset: number): Promise<void> {
-    for (const table of this.#tables) {
-      if ((table.get(name) ?? 0) > offset) table.set(name, offset)
-      await table.save()
-    }
+    for (const table of this.#tables) await this.withRoom(() => table.lower(name, offset))
   }
 
   /** Resolves when it is durable that a log has no records, and begins at `offset`. */
@@ -187,7 +191,9 @@ export class LogDirectory {
     this.cleaned.delete(name)
     this.logStarts.set(name, offset)
     this.recoveryPoints.set(name, offset)
-    for (const table of [this.cleaned, this.logStarts, this.recoveryPoints]) await table.save()
+    for (const table of [this.cleaned, this.logStarts, this.recoveryPoints]) {
+      await this.withRoom(() => table.save())
+    }
   }
 
   /** Rejects with StorageError. */
@@ -224,6 +230,7 @@ export class LogDirectory {
   }
 
   async release(): Promise<void> {
+    this.gate.close()
     await this.#reserve.close()
     this.#lock.release()
   }

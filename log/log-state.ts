@@ -9,12 +9,14 @@ import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
 import type { Logger } from '../base/logger.ts'
+import { allOf } from './background.ts'
 import type { LogConfig } from './config.ts'
 import { LeaderEpochs } from './epochs.ts'
 import type { LogFile, LogShared } from './files.ts'
 import type { LogProbe } from './probe.ts'
 import { Producers } from './producers.ts'
 import { Segment } from './segment.ts'
+import { type FullDiskGate, ShortageRetries } from './shortage.ts'
 import { Tombstones } from './tombstones.ts'
 
 /** The parts of a World that a log needs, and what it shares with others. */
@@ -28,6 +30,8 @@ export interface LogParts {
   spendYoung?(bytes: number): void
   /** Asked when the disk is full: true when a write may be tried again, at once. */
   makeRoom?(): boolean
+  /** Shared by the logs of one log directory. The metadata log has none. */
+  readonly gate?: FullDiskGate
   /** A log that is opened alone makes its own. */
   readonly shared?: LogShared
 }
@@ -88,6 +92,7 @@ export class LogState {
   readonly epochs = new LeaderEpochs()
   readonly producers = new Producers()
   readonly tombstones: Tombstones
+  readonly retries: ShortageRetries
   config: LogConfig
   segments: Segment[] = []
   logStartOffset = 0
@@ -126,6 +131,7 @@ export class LogState {
     this.config = options.config
     this.parts = options.parts
     this.shared = shared
+    this.retries = new ShortageRetries(options.parts)
     this.tombstones = new Tombstones(options.parts.disk, options.directory)
   }
 
@@ -183,7 +189,8 @@ export class LogState {
 
   async #syncDirectory(): Promise<void> {
     const { makeDurable } = this
-    await Promise.all([this.parts.disk.syncDirectory(this.directory), makeDurable?.()])
+    const names = this.parts.disk.syncDirectory(this.directory)
+    await (makeDurable === undefined ? names : allOf([names, makeDurable()]))
     this.makeDurable = undefined
   }
 

@@ -5,11 +5,11 @@
  * Invariants: syncs follow each other, and so do housekeeping and compaction, but one does not wait
  * for the other; a change of the log's end, a repair and a close wait for both. Appends
  * go on beside all of them except while the end is changed. A log whose write or sync failed takes
- * no append again.
+ * no append again, unless the cause was a shortage of disk space or file descriptors.
  */
 import { assert } from '../base/assert.ts'
-import { StorageError } from '../base/errors.ts'
-import { Appender, isPassing } from './appender.ts'
+import { isShortage, StorageError } from '../base/errors.ts'
+import { Appender } from './appender.ts'
 import { type AsideCopy, copyAside } from './aside.ts'
 import { Lock } from './background.ts'
 import type { CleanableSegment, CleanedSegment } from './cleaner.ts'
@@ -19,6 +19,7 @@ import { Housekeeping } from './housekeeping.ts'
 import type { LogState } from './log-state.ts'
 import { discard, prepareReplacement, swapIn } from './replacement.ts'
 import { Syncer } from './syncer.ts'
+import type { Truncation } from './truncation.ts'
 
 export class LogWork {
   readonly #state: LogState
@@ -33,6 +34,8 @@ export class LogWork {
   #isClosed = false
   #isClosing = false
   #isEndChanging = false
+  #isRepairing = false
+  #shortage: StorageError | undefined = undefined
   /** Its end is copied: for so long no segment is replaced or removed. */
   #copying: Promise<AsideCopy | undefined> | undefined = undefined
   /** A write failed inside an append: `write` throws it, to the owner of what went with it. */
@@ -52,6 +55,15 @@ export class LogWork {
     return this.#failure
   }
 
+  /** As PartitionLog. */
+  get shortage(): StorageError | undefined {
+    const { parts, directory } = this.#state
+    if (parts.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
+      this.#shortage = new StorageError('ENOSPC', directory, 'append to')
+    }
+    return this.#shortage
+  }
+
   get isClosed(): boolean {
     return this.#isClosed
   }
@@ -67,9 +79,10 @@ export class LogWork {
     if (this.#failure !== undefined || this.#isEndChanging) return undefined
     if (this.#pendingError !== undefined) return undefined
     const appender = this.#writer()
-    if (!appender.needsRepair) return appender
-    this.#state.parts.probe.fullDiskRefusals++
-    this.#startRepair(appender)
+    const { gate, probe } = this.#state.parts
+    if (!appender.needsRepair && gate?.isFull !== true) return appender
+    probe.fullDiskRefusals++
+    this.#startRepair()
     return undefined
   }
 
@@ -104,13 +117,21 @@ export class LogWork {
   }
 
   onWriteError(error: unknown): void {
-    const { parts } = this.#state
-    if (isPassing(error)) {
-      parts.probe.fullDiskRefusals++
-      if (this.#appender?.needsRepair) this.#startRepair(this.#appender)
-      return
+    if (this.#survives(error)) this.#startRepair()
+  }
+
+  /** Records a shortage and returns true, or takes the log offline for any other error. */
+  #survives(error: unknown): boolean {
+    if (!isShortage(error)) {
+      this.#fail(error)
+      return false
     }
-    this.#fail(error)
+    const { gate, probe } = this.#state.parts
+    this.#shortage = error
+    if (error.code !== 'ENOSPC') return true
+    probe.fullDiskRefusals++
+    gate?.onFull()
+    return true
   }
 
   #fail(error: unknown): void {
@@ -127,21 +148,20 @@ export class LogWork {
     })
   }
 
-  #startRepair(appender: Appender): void {
-    if (this.#isEndChanging) return
-    this.#isEndChanging = true
+  #startRepair(): void {
+    const appender = this.#appender
+    if (appender?.needsRepair !== true || this.#isRepairing || this.#isEndChanging) return
+    this.#isRepairing = true
     const repair = this.#exclusively(async () => {
       try {
-        if (appender.needsRepair) await appender.repair()
+        const isOpen = !this.#isClosed && this.#failure === undefined
+        if (isOpen && appender.needsRepair) await appender.repair()
       } finally {
-        this.#isEndChanging = false
+        this.#isRepairing = false
       }
     })
-    repair.catch((error: unknown) => {
-      // Not again at once, which would be for ever: the next append asks for it.
-      if (isPassing(error)) this.#state.parts.probe.fullDiskRefusals++
-      else this.#fail(error)
-    })
+    // After a shortage, the next append or maintenance pass starts the repair again.
+    repair.catch((error: unknown) => this.#survives(error))
   }
 
   #exclusively<T>(run: () => Promise<T>): Promise<T> {
@@ -149,34 +169,51 @@ export class LogWork {
   }
 
   /** As PartitionLog. */
-  async sync(): Promise<void> {
+  sync(): Promise<void> {
+    return this.#state.retries.run(() => this.#trySync())
+  }
+
+  /** Rejects during a shortage instead of waiting for its end. */
+  async #trySync(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     await this.#syncLock.run(async () => {
       if (this.#isClosed) return
+      if (this.#failure !== undefined) throw this.#failure
       try {
         await this.#syncer.sync()
       } catch (error) {
-        this.#fail(error)
+        this.#survives(error)
         throw error
       }
     })
   }
 
-  /** Where the log ends is not known any more when this rejects: it is out of service. */
-  async changeEnd(change: () => Promise<void>): Promise<void> {
-    if (this.#failure !== undefined) throw this.#failure
-    this.#appender?.write()
+  /**
+   * Truncates the log, waiting out shortages. The lock is released between attempts to prepare, so
+   * that retention can free space. When this rejects, the log is offline or closing.
+   */
+  changeEnd(prepare: () => Promise<Truncation>): Promise<void> {
+    return this.#state.retries.run(() => this.#tryChangeEnd(prepare))
+  }
+
+  async #tryChangeEnd(prepare: () => Promise<Truncation>): Promise<void> {
     while (this.#isEndChanging) await this.#lock.settled()
+    if (this.#failure !== undefined) throw this.#failure
     this.#isEndChanging = true
+    let isPrepared = false
     try {
+      this.#appender?.write()
       await this.#copying?.catch(ignoreStorageError)
       await this.#exclusively(async () => {
         // It would go on in the directory of the next log of this name.
         if (this.#isClosed) throw new StorageError('ENOENT', this.#state.directory, 'truncate')
-        await change()
+        const truncate = await prepare()
+        isPrepared = true
+        await truncate()
       })
     } catch (error) {
-      this.#fail(error)
+      if (isPrepared) this.#fail(error)
+      else this.#survives(error)
       throw error
     } finally {
       this.#isEndChanging = false
@@ -205,9 +242,18 @@ export class LogWork {
   /** As PartitionLog. */
   async maintain(nowMs: number): Promise<void> {
     if (this.#isEndChanging) return
-    if (this.#syncer.isDue()) await this.sync()
+    this.#startRepair()
+    // Retention must run even if there is no space to sync or roll, because it frees the space.
+    const tolerate = (error: unknown) => {
+      if (!this.#survives(error)) throw error
+    }
+    if (this.#syncer.isDue()) await this.#trySync().catch(tolerate)
     await this.#keepHouse(async () => {
-      this.#housekeeping.rollIfOld(nowMs)
+      try {
+        this.#housekeeping.rollIfOld(nowMs)
+      } catch (error) {
+        tolerate(error)
+      }
       await this.#housekeeping.retain(nowMs, this.highWatermark)
     })
     if (this.#housekeeping.isRebuildDue()) await this.#rebuildIndexes()
@@ -220,7 +266,7 @@ export class LogWork {
 
   async #rebuildIndexes(): Promise<void> {
     await this.#keepHouse(async () => {
-      await this.sync()
+      await this.#trySync()
       await this.#housekeeping.rebuildIndexes()
     })
   }
@@ -282,11 +328,13 @@ export class LogWork {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosing = true
+    this.#state.retries.stop()
     try {
       if (this.#failure === undefined && !this.#state.isUntouched) {
         while (this.#isEndChanging) await this.#lock.settled()
+        if (this.#failure !== undefined) throw this.#failure
         this.write()
-        await this.sync()
+        await this.#trySync()
         await this.#exclusively(async () => {
           if (this.#appender?.needsRepair) await this.#appender.repair()
           await this.#housekeeping.saveAll()
@@ -302,6 +350,7 @@ export class LogWork {
 
   #release(): void {
     this.#isClosed = true
+    this.#state.retries.stop()
     this.#housekeeping.stop()
     this.#state.shared.flushes?.remove(this.#log)
     this.#state.release()

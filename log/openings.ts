@@ -8,8 +8,8 @@
  */
 import { Backoff } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
+import { StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
-import { isPassing } from './appender.ts'
 import { Slices } from './background.ts'
 import type { LogConfig } from './config.ts'
 import type { PartitionLog } from './partition-log.ts'
@@ -129,7 +129,9 @@ export class Openings {
     } catch (error) {
       if (!isWanted()) return
       const backoff = before?.backoff ?? new Backoff(RETRY_MS, RETRY_MAX_MS)
-      const isTriedAgain = isPassing(error)
+      // This includes an fsync that failed with ENOSPC, because a retry rewrites the suspect bytes.
+      const isTriedAgain =
+        error instanceof StorageError && (error.code === 'ENOSPC' || error.code === 'EMFILE')
       const dueMs = isTriedAgain ? this.#parts.clock.monotonicMs() + backoff.next() : undefined
       const directory = `${parent}/${name}`
       this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs })

@@ -6,9 +6,9 @@
  * in the very bytes that leave.
  */
 import { assert } from '../base/assert.ts'
-import { StorageError } from '../base/errors.ts'
+import { isShortage, StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
-import { isPassing, storageErrorCode } from './appender.ts'
+import { storageErrorCode } from './appender.ts'
 import type { AsideCopy } from './aside.ts'
 import type {
   AbortedRange,
@@ -34,9 +34,15 @@ import { LogReader, type ReadPlan } from './reader.ts'
 import { newState, openState } from './recovery.ts'
 import { discard, Replacement } from './replacement.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
+import type { ShortageRetries } from './shortage.ts'
 import { type FoundOffset, searchMaxTimestamp, searchTime } from './time-search.ts'
 import { removeNote } from './truncated-end.ts'
-import { truncateFully, truncateLog, trustedEnd } from './truncation.ts'
+import {
+  prepareFullTruncation,
+  prepareTruncation,
+  type Truncation,
+  trustedEnd,
+} from './truncation.ts'
 
 export type { AsideCopy } from './aside.ts'
 export { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
@@ -156,7 +162,7 @@ export class PartitionLog implements CleanableLog {
       if (isSaved && !this.isEndChanging) this.logStartSaved(logStartOffset)
     } catch (error) {
       // Segments before the start may go soon: that makes room.
-      if (isPassing(error)) this.#state.parts.probe.fullDiskRefusals++
+      if (isShortage(error)) this.#state.parts.probe.fullDiskRefusals++
       throw error
     }
   }
@@ -189,6 +195,11 @@ export class PartitionLog implements CleanableLog {
     return Math.min(Math.max(undecided, logStartOffset), highWatermark)
   }
 
+  /** Frees the memory of the transactions that ended below the high watermark. */
+  forgetDecidedTransactions(highWatermark: number): void {
+    this.#state.producers.forgetDecided(highWatermark)
+  }
+
   get latestEpoch(): number {
     return this.#state.epochs.latest
   }
@@ -209,6 +220,16 @@ export class PartitionLog implements CleanableLog {
 
   get failure(): unknown {
     return this.#work.failure
+  }
+
+  /** The most recent shortage of disk space or file descriptors that made a write fail. */
+  get shortage(): StorageError | undefined {
+    return this.#work.shortage
+  }
+
+  /** Repeats steps that lack disk space or file descriptors, until the log is closed. */
+  get retries(): ShortageRetries {
+    return this.#state.retries
   }
 
   /** Durable records that a start found lost or damaged: not served. For the owner to decide. */
@@ -275,7 +296,8 @@ export class PartitionLog implements CleanableLog {
   appendAsFollower(source: Buffer, start: number, end: number): void {
     const appender = this.#work.writable()
     if (appender === undefined) {
-      throw new StorageError('UNKNOWN', this.directory, 'append to', { cause: this.failure })
+      const code = this.isFailed ? 'UNKNOWN' : (this.shortage?.code ?? 'UNKNOWN')
+      throw new StorageError(code, this.directory, 'append to', { cause: this.failure })
     }
     try {
       appender.appendAsFollower(source, start, end)
@@ -292,7 +314,8 @@ export class PartitionLog implements CleanableLog {
 
   /**
    * Makes durable what is written; resolves with the offset below which all is. Rejects with
-   * StorageError: the log is then out of service, since a sync is never tried again.
+   * StorageError: the log is then out of service, since a failed fsync is never tried again. A
+   * shortage of disk space or file descriptors only delays it.
    */
   async sync(): Promise<number> {
     await this.#work.sync()
@@ -430,7 +453,7 @@ export class PartitionLog implements CleanableLog {
       epochs.truncateFromEnd(logEndOffset)
       return
     }
-    await this.#changeEnd(() => truncateLog(this.#state, offset))
+    await this.#changeEnd(() => prepareTruncation(this.#state, offset))
   }
 
   /**
@@ -445,12 +468,12 @@ export class PartitionLog implements CleanableLog {
 
   /** Empties the log; it goes on at `offset`. */
   async truncateFullyAndStartAt(offset: number): Promise<void> {
-    await this.#changeEnd(() => truncateFully(this.#state, offset))
+    await this.#changeEnd(() => prepareFullTruncation(this.#state, offset))
   }
 
-  async #changeEnd(change: () => Promise<void>): Promise<void> {
+  async #changeEnd(prepare: () => Promise<Truncation>): Promise<void> {
     try {
-      await this.#work.changeEnd(change)
+      await this.#work.changeEnd(prepare)
     } finally {
       this.#reader.forgetHints()
     }

@@ -93,9 +93,9 @@ function retreatSequence(sequence: number, by: number): number {
 }
 
 export class Producers {
-  readonly #byId = new Map<number, Producer>()
+  #byId = new Map<number, Producer>()
   /** Open transactions in the order of their first offsets. */
-  readonly #open = new Map<number, Producer>()
+  #open = new Map<number, Producer>()
   /** Ended ones whose marker may lie above the watermark, in the order of their markers. */
   #undecided: EndedTransaction[] = []
 
@@ -119,6 +119,16 @@ export class Producers {
 
   /** A transaction whose marker is not below the watermark still counts as open for readers. */
   firstUndecidedOffset(highWatermark: number): number | undefined {
+    this.forgetDecided(highWatermark)
+    let first = this.firstOpenOffset
+    for (const { firstOffset } of this.#undecided) {
+      if (first === undefined || firstOffset < first) first = firstOffset
+    }
+    return first
+  }
+
+  /** Drops the ended transactions whose markers are below the high watermark. */
+  forgetDecided(highWatermark: number): void {
     let decided = 0
     while (
       decided < this.#undecided.length &&
@@ -127,11 +137,20 @@ export class Producers {
       decided++
     }
     if (decided > 0) this.#undecided = this.#undecided.slice(decided)
-    let first = this.firstOpenOffset
-    for (const { firstOffset } of this.#undecided) {
-      if (first === undefined || firstOffset < first) first = firstOffset
-    }
-    return first
+  }
+
+  /**
+   * Switches in one step to state that was rebuilt from the log in [startOffset, endOffset).
+   * A snapshot omits transactions that have ended but are not replicated yet, so those are kept.
+   */
+  replaceWith(rebuilt: Producers, startOffset: number, endOffset: number): void {
+    const replayedFrom = rebuilt.#undecided[0]?.lastOffset ?? endOffset
+    const kept = this.#undecided.filter(({ lastOffset }) => {
+      return lastOffset >= startOffset && lastOffset < replayedFrom
+    })
+    this.#byId = rebuilt.#byId
+    this.#open = rebuilt.#open
+    this.#undecided = kept.concat(rebuilt.#undecided)
   }
 
   /** The cached batch with these sequences: this one was appended before. */

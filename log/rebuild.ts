@@ -47,6 +47,17 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
 /** Offset, time and transaction index of a closed segment, from its records. */
 export async function rebuildSegment(state: LogState, segment: Segment): Promise<void> {
   assert(segment.isSealed, 'the active segment has its indexes in memory')
+  // Running out of file descriptors must not interrupt the scan and leave partial indexes.
+  const isPinned = !segment.isEmpty
+  if (isPinned) segment.file.pin()
+  try {
+    await rebuildIndexes(state, segment)
+  } finally {
+    if (isPinned) segment.file.unpin()
+  }
+}
+
+async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> {
   const { parts } = state
   parts.probe.rebuiltIndexes++
   parts.logger.warn('The indexes of a segment were made again from its records.', {
@@ -115,10 +126,13 @@ export async function producersAt(
   return producers
 }
 
-/** After batches that the state of producers has did not reach the log. */
+/**
+ * Rebuilds the producer state after a failed write or a truncation. Readers keep seeing the old
+ * state until the new one is complete; a partial one would expose open transactions.
+ */
 export async function rebuildProducers(state: LogState): Promise<void> {
-  state.producers.clear()
-  await producersAt(state, state.writtenOffset, state.producers)
+  const rebuilt = await producersAt(state, state.writtenOffset)
+  state.producers.replaceWith(rebuilt, state.segments[0]!.baseOffset, state.writtenOffset)
 }
 
 /**

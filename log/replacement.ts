@@ -131,6 +131,7 @@ export async function swapIn(
   remove: (path: string) => void,
 ): Promise<void> {
   assert(cleaned instanceof Replacement, 'the replacement is of this log')
+  const { retries } = state
   const { disk } = state.parts
   const { segment } = cleaned
   const from = (state.segments as readonly CleanableSegment[]).indexOf(replaced[0]!)
@@ -140,19 +141,23 @@ export async function swapIn(
   // again.
   for (const suffix of [...INDEX_SUFFIXES, LOG_SUFFIX]) {
     const path = segment.stem + suffix
-    if (disk.exists(path + CLEANED_SUFFIX)) disk.rename(path + CLEANED_SUFFIX, path + SWAP_SUFFIX)
+    if (!disk.exists(path + CLEANED_SUFFIX)) continue
+    await retries.run(() => disk.rename(path + CLEANED_SUFFIX, path + SWAP_SUFFIX))
   }
-  await state.syncNames()
+  await retries.run(() => state.syncNames())
   // Readers go on in the old files until the new one is in its place.
-  for (const gone of old) gone.file.pin()
+  for (const gone of old) await retries.run(() => gone.file.pin())
   const slices = new Slices(state.parts.clock)
   try {
     for (const { stem } of old) {
       if (slices.isOver()) await slices.rest()
-      for (const suffix of FILE_SUFFIXES) renameAway(state, stem + suffix, remove)
+      await retries.run(() => {
+        for (const suffix of FILE_SUFFIXES) renameAway(state, stem + suffix, remove)
+      })
     }
-    await state.syncNames()
-    await renameSwapped(state, segment.stem)
+    await retries.run(() => state.syncNames())
+    assert(disk.exists(segment.stem + LOG_SUFFIX + SWAP_SUFFIX), 'the replacement is there')
+    await retries.run(() => renameSwapped(state, segment.stem))
     assert(state.segments[from] === old[0], 'the lock keeps the segments where they are')
     state.segments.splice(from, old.length, placed(state, segment))
     state.parts.probe.deletedSegments.compaction += old.length - 1
@@ -307,7 +312,6 @@ async function finishSwap(
 /** The last step: from `.swap` to the names of a segment. The log file is the first. */
 export async function renameSwapped(state: LogState, stem: string): Promise<void> {
   const { disk } = state.parts
-  assert(disk.exists(stem + LOG_SUFFIX + SWAP_SUFFIX), 'the replacement is there')
   for (const suffix of [LOG_SUFFIX, ...INDEX_SUFFIXES]) {
     const path = stem + suffix
     if (disk.exists(path + SWAP_SUFFIX)) disk.rename(path + SWAP_SUFFIX, path)

@@ -8,10 +8,10 @@ import { assert } from '../base/assert.ts'
 import { type Clock, delay, type Timer } from '../base/clock.ts'
 import { parentOf } from '../base/directories.ts'
 import type { Disk } from '../base/disk.ts'
-import { StorageError } from '../base/errors.ts'
+import { isShortage, StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Random } from '../base/random.ts'
-import { Slices } from './background.ts'
+import { allOf, Slices } from './background.ts'
 import { PARTITION_METADATA, parseTopicId, readIfThere, renderTopicId } from './checkpoints.ts'
 import type { CleanerCheckpoint } from './cleaner.ts'
 import { Cleaning, type CleaningOptions } from './cleaning-schedule.ts'
@@ -51,6 +51,8 @@ export interface StoreOptions {
   /** How often retention, rolls by time and expiry of producers are looked at. */
   readonly maintenanceMs?: number
   readonly producerExpirationMs?: number
+  /** Number of segment files that are kept open. */
+  readonly openFilesMax?: number
   /** Undefined: as Kafka's defaults. 'off': compacted topics keep all records. */
   readonly cleaning?: CleaningOptions | 'off'
 }
@@ -93,8 +95,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #parts: StoreParts
   readonly #options: StoreOptions
   readonly #shared: LogShared
-  /** The same for all logs. */
-  readonly #logParts: LogParts
+  /** Shared by the logs of each directory. */
+  readonly #logParts: ReadonlyMap<LogDirectory, LogParts>
   readonly #directories: readonly LogDirectory[]
   readonly #logs = new Map<string, PartitionLog>()
   /** Of no partition here any more, and kept as they are. */
@@ -106,6 +108,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #topicIds = new Map<string, string>()
   /** Bytes of logs that no sync had reached, and that the start has removed, by name. */
   readonly #neverSynced = new Map<string, number>()
+  /** Directories that a failed `create` left behind. */
+  readonly #unfinished = new Set<string>()
   readonly #missing = new MissingLogs()
   /** Names of logs that ended, when they were opened, before what was known to be committed. */
   readonly #short = new Set<string>()
@@ -148,9 +152,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#shared = new LogShared(options.parts.disk, this.probe, {
       checkpoints: this,
       flushes: this.#flushes,
+      ...(options.openFilesMax === undefined ? {} : { openFilesMax: options.openFilesMax }),
       ...(producerExpirationMs === undefined ? {} : { producerExpirationMs }),
     })
-    this.#logParts = { ...options.parts, probe: this.probe, shared: this.#shared }
+    const logParts = { ...options.parts, probe: this.probe, shared: this.#shared }
+    this.#logParts = new Map(directories.map((one) => [one, { ...logParts, gate: one.gate }]))
     const { unlinks } = this.#shared
     this.#out = new Removals({ disk, random, logger, directories, unlinks, leave })
     if (cleaning !== 'off') {
@@ -317,7 +323,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
       isCleanShutdown: directory.isClean && !isRetry,
       hasFailedSync: isRetry,
-      parts: this.#logParts,
+      parts: this.#logParts.get(directory)!,
     })
   }
 
@@ -365,7 +371,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       )
       if (!isNamed) first!.recoveryPoints.set(name, 0)
     }
-    await first!.withRoom(() => first!.recoveryPoints.save())
+    // Without missing logs there is nothing to record, and a full disk must not prevent a start.
+    const saving = first!.withRoom(() => first!.recoveryPoints.save())
+    await saving.catch((error: unknown) => {
+      if (names.size > 0 || !isShortage(error)) throw error
+    })
   }
 
   #forget(name: string): void {
@@ -458,6 +468,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const failedAt = this.#openings.failedAt(name)
     if (failedAt !== undefined) throw occupied(this.#parts.disk, failedAt)
     if (this.#missing.delete(name)) this.#forget(name)
+    for (const { path } of this.#directories) await this.#removeUnfinished(`${path}/${name}`)
     const parent = this.#emptiest()
     parent.logCount++
     try {
@@ -470,7 +481,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         topic,
         partition,
         config,
-        parts: this.#logParts,
+        parts: this.#logParts.get(parent)!,
         lostBytes: this.#neverSynced.get(name) ?? 0,
         makeDurable: () => this.#makeDurable(parent, directory),
       })
@@ -498,15 +509,22 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         metadata.close()
       }
     } catch (error) {
-      await disk.removeDirectory(directory)
+      this.#unfinished.add(directory)
+      await this.#removeUnfinished(directory)
       throw error
     }
+  }
+
+  async #removeUnfinished(directory: string): Promise<void> {
+    if (!this.#unfinished.has(directory)) return
+    await this.#parts.disk.removeDirectory(directory)
+    this.#unfinished.delete(directory)
   }
 
   async #makeDurable(parent: LogDirectory, directory: string): Promise<void> {
     const metadata = this.#parts.disk.open(`${directory}/${PARTITION_METADATA}`, 'write')
     try {
-      await Promise.all([metadata.sync(), parent.syncNames()])
+      await allOf([metadata.sync(), parent.syncNames()])
     } finally {
       metadata.close()
     }
@@ -611,7 +629,9 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       this.#scrubber?.look()
       const isDue = clock.monotonicMs() - this.#lastMaintenanceMs >= this.#maintenanceMs
       // What was deleted meanwhile may be all the room that there is to be had.
-      const isFull = this.probe.fullDiskRefusals > this.#refusals
+      const isFull =
+        this.probe.fullDiskRefusals > this.#refusals ||
+        this.#directories.some(({ gate }) => gate.isFull)
       this.#refusals = this.probe.fullDiskRefusals
       if (isDue || isFull) {
         this.#lastMaintenanceMs = clock.monotonicMs()
@@ -809,6 +829,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#isClosed = true
     this.#timer?.cancel()
     this.#flushes.close()
+    for (const log of [...this.#logs.values(), ...this.#retired.values()]) log.retries.stop()
     await this.#cleaning?.stop()
     await this.#scrubber?.stop()
     const hadFailures = await this.#openings.close()
@@ -816,11 +837,23 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await this.#out.close()
     const haveAllClosed = await this.#closeLogs()
     const isClean = haveAllClosed && !hadFailures
-    await this.checkpoint()
-    for (const directory of this.#directories) {
-      // Where no log was opened, all is as the process before this one has left it.
-      if (isClean && (this.#areOpened || directory.isClean)) await directory.markClean()
-      await directory.release()
+    try {
+      await this.checkpoint()
+      for (const directory of this.#directories) {
+        // Where no log was opened, all is as the process before this one has left it.
+        if (isClean && (this.#areOpened || directory.isClean)) await directory.markClean()
+      }
+    } catch (error) {
+      if (!isShortage(error)) throw error
+      this.#parts.logger.warn(
+        'Failed to record a clean shutdown; the next start recovers the logs',
+        {
+          event: 'log.clean_shutdown_unrecorded',
+          error: error.message,
+        },
+      )
+    } finally {
+      for (const directory of this.#directories) await directory.release()
     }
   }
 }

@@ -5,6 +5,7 @@
  * While records wait, either their owner syncs (`flush=group`) or the log is in the schedule.
  */
 import { assert } from '../base/assert.ts'
+import { allOf } from './background.ts'
 import type { Flushable } from './flush-schedule.ts'
 import type { LogState } from './log-state.ts'
 import type { Segment } from './segment.ts'
@@ -55,8 +56,8 @@ export class Syncer {
     return this.#state.parts.clock.monotonicMs() - this.#unsyncedSinceMs >= this.#limitMs
   }
 
-  /** One at a time, beside no change of the log's end. Rejects with StorageError: then it is never
-   * tried again.
+  /** One at a time, beside no change of the log's end. Rejects with StorageError, after which
+   * it is tried again only if the error is a shortage.
    */
   async sync(): Promise<void> {
     const { shared } = this.#state
@@ -94,7 +95,7 @@ export class Syncer {
       if (!tombstones.isSaved) work.push(tombstones.save())
       await Promise.all(work)
     } catch (error) {
-      await Promise.allSettled(work)
+      await allOf(work) // Throws the most serious of the errors.
       throw error
     }
     assert(target >= state.syncedOffset && target <= state.writtenOffset, 'syncs go forward')

@@ -5,6 +5,8 @@
  * is gone durably before the log is written again. Else a crash could mix old and new records.
  */
 import { assert } from '../base/assert.ts'
+import { isShortage } from '../base/errors.ts'
+import { LEADER_EPOCHS } from './checkpoints.ts'
 import type { LogState } from './log-state.ts'
 import { rebuildProducers } from './rebuild.ts'
 import { Found, type Segment } from './segment.ts'
@@ -40,11 +42,16 @@ export function trustedEnd(state: LogState, offset: number): number {
   return Math.max(logStartOffset, segment.baseOffset + relativeOffset)
 }
 
-/** Under the log's lock, with nothing gathered. */
-export async function truncateLog(state: LogState, offset: number): Promise<void> {
+/** Finishes a truncation. It waits out shortages, so any rejection leaves the log unusable. */
+export type Truncation = () => Promise<void>
+
+/**
+ * Prepares to truncate the log, under its lock and with nothing gathered. A rejection leaves the
+ * records unchanged, so the caller may release the lock and try again later.
+ */
+export async function prepareTruncation(state: LogState, offset: number): Promise<Truncation> {
   // Retention may have passed by while this waited for the lock.
-  if (offset < state.segments[0]!.baseOffset) return truncateFully(state, offset)
-  const { logger } = state.parts
+  if (offset < state.segments[0]!.baseOffset) return prepareFullTruncation(state, offset)
   const found = new Found()
   const i = state.segmentIndexOf(offset)
   const segment = state.segments[i]!
@@ -54,15 +61,32 @@ export async function truncateLog(state: LogState, offset: number): Promise<void
   const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
   const endOffset = found.endBefore
   assert(endOffset <= offset, 'a truncation keeps nothing behind its offset')
-  logger.debug('A log is truncated.', { ...state.fields(), offset: endOffset })
   state.cuts++
   await lowerCheckpoints(state, endOffset)
+  return () => truncateSegment(state, i, position, endOffset)
+}
+
+async function truncateSegment(
+  state: LogState,
+  i: number,
+  position: number,
+  endOffset: number,
+): Promise<void> {
+  const { retries, parts } = state
+  const segment = state.segments[i]!
+  await retries.run(() => {
+    segment.load()
+    segment.isSealed = false // Keeps its indexes in memory.
+  })
+  parts.logger.debug('A log is truncated.', { ...state.fields(), offset: endOffset })
   state.logEndOffset = state.writtenOffset = endOffset // readers go no further from now on
-  for (const later of state.segments.splice(i + 1).reverse()) await removeSegment(state, later)
-  await removeSnapshots(state, endOffset)
-  await removeIndexes(state, segment)
-  await state.syncNames()
-  if (position < segment.writtenBytes) {
+  const later = state.segments.splice(i + 1).reverse()
+  await retries.run(async () => {
+    for (const one of later) await removeSegment(state, one)
+    await removeSnapshots(state, endOffset)
+    await removeIndexes(state, segment)
+    await state.syncNames()
+    if (position >= segment.writtenBytes) return
     const file = segment.file.pin()
     try {
       await file.truncate(position)
@@ -70,12 +94,14 @@ export async function truncateLog(state: LogState, offset: number): Promise<void
     } finally {
       segment.file.unpin()
     }
-  }
+  })
   shorten(segment, position, endOffset)
-  if (segment.hasGaps && !segment.isEmpty) {
+  await retries.run(async () => {
+    segment.recountFromIndex()
+    if (!segment.hasGaps || segment.isEmpty) return
     await makeGapsDurable(state, segment)
     await state.syncNames()
-  }
+  })
   await settle(state, endOffset)
 }
 
@@ -88,23 +114,24 @@ function shorten(segment: Segment, position: number, endOffset: number): void {
   segment.writtenBytes = segment.sizeBytes = position
   segment.syncedBytes = Math.min(segment.syncedBytes, position)
   segment.nextOffset = endOffset
-  segment.isSealed = false
   segment.cuts++
   segment.aborted = segment.aborted?.filter(({ lastOffset }) => lastOffset < endOffset) ?? []
   forgetSaved(segment)
-  segment.recountFromIndex()
 }
 
-/**
- * Empties the log, which goes on at `offset`. Under the log's lock. For readers it is empty at
- * once: there is a segment at any moment.
- */
-export async function truncateFully(state: LogState, offset: number): Promise<void> {
+/** Like `prepareTruncation`, but empties the log, which then continues at `offset`. */
+export async function prepareFullTruncation(state: LogState, offset: number): Promise<Truncation> {
   assert(Number.isSafeInteger(offset) && offset >= 0)
-  const { logger, clock } = state.parts
-  logger.info('A log is emptied.', { ...state.fields(), offset })
   state.cuts++
   await lowerCheckpoints(state, 0)
+  return () => truncateFully(state, offset)
+}
+
+/** Readers see an empty log immediately, and the log has a segment at every moment. */
+async function truncateFully(state: LogState, offset: number): Promise<void> {
+  const { retries } = state
+  const { logger, clock } = state.parts
+  logger.info('A log is emptied.', { ...state.fields(), offset })
   const old = state.segments
   const fresh = state.newSegment(offset)
   fresh.startEmpty(clock.nowMs())
@@ -116,16 +143,18 @@ export async function truncateFully(state: LogState, offset: number): Promise<vo
   // nothing. Without checkpoints it can't know that, and finds the beginning of the log.
   const order = state.shared.checkpoints === undefined ? old.toReversed() : old
   for (const [i, segment] of order.entries()) {
-    await removeSegment(state, segment)
-    if (i === 0) await state.syncNames()
+    await retries.run(() => removeSegment(state, segment))
+    if (i === 0) await retries.run(() => state.syncNames())
   }
-  await removeSnapshots(state, -1)
-  await state.syncNames()
-  makeFile(state, fresh)
-  await state.syncNames()
+  await retries.run(async () => {
+    await removeSnapshots(state, -1)
+    await state.syncNames()
+    makeFile(state, fresh)
+    await state.syncNames()
+  })
   await settle(state, offset)
-  await state.tombstones.reset()
-  await state.shared.checkpoints?.restart(state.directory, offset)
+  await retries.run(() => state.tombstones.reset())
+  await retries.run(() => state.shared.checkpoints?.restart(state.directory, offset))
   state.savedRecoveryPoint = state.savedLogStart = offset
 }
 
@@ -142,8 +171,23 @@ async function settle(state: LogState, endOffset: number): Promise<void> {
   state.syncedOffset = Math.min(state.syncedOffset, endOffset)
   state.damage = state.damage.filter(({ fromOffset }) => fromOffset < endOffset)
   state.epochs.truncateFromEnd(endOffset)
-  await saveEpochs(state)
-  await rebuildProducers(state)
+  await state.retries.run(() => replaceEpochs(state))
+  await state.retries.run(() => rebuildProducers(state))
+}
+
+/**
+ * The epoch checkpoint must not keep the truncated epochs. On a full disk it is removed instead of
+ * rewritten, since waiting for space would also block the retention that frees it. The next
+ * checkpoint writes the file again, and a start without it reads the epochs from the records.
+ */
+async function replaceEpochs(state: LogState): Promise<void> {
+  try {
+    await saveEpochs(state)
+  } catch (error) {
+    if (!isShortage(error) || error.code !== 'ENOSPC') throw error
+    await removeIfThere(state, `${state.directory}/${LEADER_EPOCHS}`)
+    await state.syncNames()
+  }
 }
 
 async function removeSnapshots(state: LogState, above: number): Promise<void> {

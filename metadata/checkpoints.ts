@@ -11,6 +11,7 @@ import { CorruptionError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { CONTROL_SNAPSHOT_FOOTER, CONTROL_SNAPSHOT_HEADER } from '../log/format.ts'
 import { decodeBatch, readBatchHeader, verifyBatch } from '../log/records.ts'
+import type { ShortageRetries } from '../log/shortage.ts'
 import type { Membership, SnapshotId } from '../raft/messages.ts'
 import type { Snapshot } from '../raft/storage.ts'
 import { readControlRecord } from './control-records.ts'
@@ -72,11 +73,13 @@ export class Checkpoints {
   readonly #disk: Disk
   readonly #logger: Logger
   readonly #directory: string
+  readonly #retries: ShortageRetries | undefined
   #reading: { readonly name: string; readonly file: DiskFile } | undefined
   #incoming: Incoming | undefined
   #adoption: Promise<void> = Promise.resolve()
 
-  constructor(disk: Disk, directory: string, logger: Logger) {
+  constructor(disk: Disk, directory: string, logger: Logger, retries?: ShortageRetries) {
+    this.#retries = retries
     this.#disk = disk
     this.#logger = logger
     this.#directory = directory
@@ -128,6 +131,7 @@ export class Checkpoints {
     const name = checkpointName(id.endOffset, id.term)
     if (this.#reading?.name !== name) {
       this.#reading?.file.close()
+      this.#reading = undefined
       this.#reading = { name, file: this.#disk.open(this.#path(name), 'read') }
       this.#check(name, id)
     }
@@ -202,11 +206,11 @@ export class Checkpoints {
       this.#reading.file.close()
       this.#reading = undefined
     }
-    this.#disk.rename(path, this.#path(name))
-    await this.#disk.syncDirectory(this.#directory)
+    await this.#retry(() => this.#disk.rename(path, this.#path(name)))
+    await this.#retry(() => this.#disk.syncDirectory(this.#directory))
     this.newest = snapshot
     this.#isDamaged = false
-    for (const other of this.#disk.list(this.#directory)) {
+    for (const other of await this.#retry(() => this.#disk.list(this.#directory))) {
       if (!NAME.test(other.name) || other.name >= name) continue
       if (this.#reading?.name === other.name) {
         this.#reading.file.close()
@@ -214,6 +218,10 @@ export class Checkpoints {
       }
       await this.#disk.remove(this.#path(other.name))
     }
+  }
+
+  async #retry<T>(step: () => T | Promise<T>): Promise<T> {
+    return this.#retries === undefined ? step() : this.#retries.run(step)
   }
 
   receivedBytes(id: SnapshotId): number {
@@ -239,6 +247,7 @@ export class Checkpoints {
 
   #begin(id: SnapshotId): void {
     this.#incoming?.file.close()
+    this.#incoming = undefined
     const path = this.#path(`${checkpointName(id.endOffset, id.term)}.part`)
     this.#incoming = { id, file: this.#disk.open(path, 'write'), bytes: 0, crc: 0 }
   }

@@ -9,6 +9,7 @@ import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
 import type { Disk, DiskFile } from '../base/disk.ts'
 import { CorruptionError } from '../base/errors.ts'
+import type { ShortageRetries } from '../log/shortage.ts'
 
 export interface Vote {
   readonly term: number
@@ -65,24 +66,30 @@ function decode(buffer: Buffer): Slot | undefined {
 
 export class QuorumState {
   readonly #file: DiskFile
+  readonly #retries: ShortageRetries | undefined
   #slot: Slot
   /** One write at a time: each takes over what the one before has saved, in both slots. */
   #writing: Promise<void> = Promise.resolve()
   /** The second slot could not be written. */
   #failure: unknown
 
-  private constructor(file: DiskFile, slot: Slot) {
+  private constructor(file: DiskFile, slot: Slot, retries: ShortageRetries | undefined) {
     this.#file = file
+    this.#retries = retries
     this.#slot = slot
   }
 
   /** Throws CorruptionError when there is a file and no slot of it can be read. */
-  static async open(disk: Disk, directory: string): Promise<QuorumState> {
+  static async open(
+    disk: Disk,
+    directory: string,
+    retries?: ShortageRetries,
+  ): Promise<QuorumState> {
     const path = `${directory}/${QUORUM_STATE}`
     const isNew = !disk.exists(path)
     const file = disk.open(path, 'write')
     if (isNew || file.size() === 0) {
-      const state = new QuorumState(file, { ...NO_VOTE, sequence: 0, logEnd: 0 })
+      const state = new QuorumState(file, { ...NO_VOTE, sequence: 0, logEnd: 0 }, retries)
       await state.#write({ ...NO_VOTE, sequence: 1, logEnd: 0 })
       await state.#put(state.#slot, SLOT_BYTES)
       await disk.syncDirectory(directory)
@@ -102,7 +109,7 @@ export class QuorumState {
     }
     // The sync of the process before this one may have failed: then readers see a vote that the
     // device does not have, and that no later sync would bring there. Written again, it is durable.
-    const state = new QuorumState(file, newest)
+    const state = new QuorumState(file, newest, retries)
     await state.#write({ ...newest, sequence: newest.sequence + 1 })
     await state.#put(state.#slot, SLOT_BYTES)
     return state
@@ -189,7 +196,10 @@ export class QuorumState {
 
   async #put(slot: Slot, position: number): Promise<void> {
     const buffer = encode(slot)
-    this.#file.write(buffer, 0, SLOT_BYTES, position)
+    // On a copy-on-write file system even an overwrite needs free space.
+    const write = () => this.#file.write(buffer, 0, SLOT_BYTES, position)
+    if (this.#retries === undefined) write()
+    else await this.#retries.run(write)
     await this.#file.sync()
     const check = Buffer.alloc(SLOT_BYTES)
     this.#file.read(check, 0, SLOT_BYTES, position)

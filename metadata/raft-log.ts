@@ -9,10 +9,11 @@
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
-import { CorruptionError, StorageError } from '../base/errors.ts'
+import { CorruptionError, isShortage, StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { METADATA_BATCH_BYTES_MAX } from '../base/size-limits.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../log/config.ts'
+import { LogShared } from '../log/files.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -26,6 +27,7 @@ import { PartitionLog, ReadPlan } from '../log/partition-log.ts'
 import type { LogProbe } from '../log/probe.ts'
 import { decodeBatch } from '../log/records.ts'
 import { Reserve } from '../log/reserve.ts'
+import { ShortageRetries } from '../log/shortage.ts'
 import type { Entry, EntryKind, SnapshotId } from '../raft/messages.ts'
 import {
   type MembershipAt,
@@ -76,6 +78,8 @@ export class RaftLog implements RaftStorage {
   readonly log: PartitionLog
   /** Of the newest snapshot, at the start. */
   readonly loaded: LoadedCheckpoint | undefined
+  /** Repeats writes of votes and snapshots during a shortage. The log has its own. */
+  readonly retries: ShortageRetries
   readonly #clock: Clock
   readonly #checkpoints: Checkpoints
   readonly #quorumState: QuorumState
@@ -92,9 +96,11 @@ export class RaftLog implements RaftStorage {
       readonly checkpoints: Checkpoints
       readonly loaded: LoadedCheckpoint | undefined
       readonly reserve: Reserve
+      readonly retries: ShortageRetries
     },
   ) {
     this.#reserve = parts.reserve
+    this.retries = parts.retries
     this.log = parts.log
     this.loaded = parts.loaded
     this.#clock = options.clock
@@ -106,10 +112,15 @@ export class RaftLog implements RaftStorage {
   /** Throws CorruptionError: this member must not vote under the identity that it had. */
   static async open(options: RaftLogOptions): Promise<RaftLog> {
     const { disk, clock, logger, probe, directory, maybe } = options
-    const quorumState = await QuorumState.open(disk, directory)
     const reserve = new Reserve({ disk, clock, logger, directory: `${directory}/reserve` })
+    const makeRoom = () => reserve.giveUp()
+    const retries = new ShortageRetries({ clock, logger, makeRoom })
+    // Raft cannot wait for a read, so the few segments of this log stay open.
+    const shared = new LogShared(disk, probe, { openFilesMax: Number.POSITIVE_INFINITY })
+    let quorumState: QuorumState | undefined
     let log: PartitionLog | undefined
     try {
+      quorumState = await QuorumState.open(disk, directory, retries)
       log = await PartitionLog.open({
         directory: `${directory}/${METADATA_LOG}`,
         topic: METADATA_TOPIC,
@@ -122,16 +133,16 @@ export class RaftLog implements RaftStorage {
         logStartOffset: 0,
         isCleanShutdown: false,
         isContinuous: true,
-        parts: { disk, clock, logger, probe, maybe, makeRoom: () => reserve.giveUp() },
+        parts: { disk, clock, logger, probe, maybe, makeRoom, shared },
       })
-      const checkpoints = new Checkpoints(disk, log.directory, logger)
+      const checkpoints = new Checkpoints(disk, log.directory, logger, retries)
       const loaded = await checkpoints.open()
       await checkLog(log, quorumState, checkpoints.newest)
-      return new RaftLog(options, { log, quorumState, checkpoints, loaded, reserve })
+      return new RaftLog(options, { log, quorumState, checkpoints, loaded, reserve, retries })
     } catch (error) {
       log?.abandon()
       void reserve.close()
-      quorumState.abandon()
+      quorumState?.abandon()
       throw error
     }
   }
@@ -144,13 +155,23 @@ export class RaftLog implements RaftStorage {
     return this.#checkpoints
   }
 
+  /** Makes operations that wait for disk space or file descriptors reject. */
+  stopRetries(): void {
+    this.retries.stop()
+    this.log.retries.stop()
+  }
+
   async close(): Promise<void> {
+    this.stopRetries()
     this.#noting?.cancel()
     this.#checkpoints.close()
     try {
       await this.#reserve.close()
       await this.log.close()
       await this.#quorumState.raiseLogEnd(this.log.syncedOffset)
+    } catch (error) {
+      // Every start recovers this log from its records, so nothing here is essential.
+      if (!isShortage(error)) throw error
     } finally {
       await this.#quorumState.close()
     }
@@ -285,7 +306,12 @@ export class RaftLog implements RaftStorage {
   }
 
   readSnapshot(id: SnapshotId, position: number, lengthBytes: number): Buffer {
-    return this.#checkpoints.readPart(id, position, lengthBytes)
+    try {
+      return this.#checkpoints.readPart(id, position, lengthBytes)
+    } catch (error) {
+      if (!isShortage(error)) throw error
+      return Buffer.alloc(0) // The follower reports no progress, and the part is sent again.
+    }
   }
 
   receivedBytes(id: SnapshotId): number {
@@ -296,7 +322,7 @@ export class RaftLog implements RaftStorage {
     try {
       this.#checkpoints.receive(id, position, data)
     } catch (error) {
-      if (!isPassing(error)) throw error
+      if (!isShortage(error)) throw error
       throw new StorageFull(this.log.logEndOffset, { cause: error })
     }
   }
@@ -382,9 +408,4 @@ function membershipOf(data: Buffer) {
     if (membership !== undefined) return membership
   }
   return undefined
-}
-
-/** Space and handles may come back; what the device has broken does not. */
-function isPassing(error: unknown): error is StorageError {
-  return error instanceof StorageError && (error.code === 'ENOSPC' || error.code === 'EMFILE')
 }

@@ -300,7 +300,9 @@ export class RaftQuorum implements MetadataQuorum {
       if (hasOthers) await this.#atMost(driver.transferLeadership(NO_MEMBER_ID))
     }
     this.#isStopped = true
-    await driver?.stop()
+    const stopping = driver?.stop()
+    this.#storage?.stopRetries()
+    await stopping
     await this.#storage?.close()
   }
 
@@ -443,9 +445,9 @@ export class RaftQuorum implements MetadataQuorum {
     if (snapshot !== undefined && loaded !== undefined) this.#replayed.load(loaded, snapshot)
   }
 
-  #restore({ snapshot, checkpoints }: RaftLog): void {
+  async #restore({ snapshot, checkpoints, retries }: RaftLog): Promise<void> {
     assert(snapshot !== undefined, 'it was put in force')
-    this.#replayed.restore(checkpoints.read(), snapshot)
+    this.#replayed.restore(await retries.run(() => checkpoints.read()), snapshot)
   }
 
   #snapshotIfDue(): void {

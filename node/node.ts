@@ -52,6 +52,7 @@ import { ClusterLags } from './cluster-lags.ts'
 import { ClusterMember, type Endpoint } from './cluster-member.ts'
 import { ClusterThroughput } from './cluster-throughput.ts'
 import { Coordinators } from './coordinators.ts'
+import { type DescriptorBudget, descriptorBudget } from './descriptor-budget.ts'
 import { DiskGenerations } from './disk-generations.ts'
 import { firstUsers } from './first-users.ts'
 import { autoCreation } from './internal-topics.ts'
@@ -83,6 +84,7 @@ interface NodeParts {
   /** Of a metadata directory of its own. */
   readonly metadataLock: DiskLock | undefined
   readonly marks: RunMarks
+  readonly descriptors: DescriptorBudget
 }
 
 export class Node {
@@ -198,6 +200,7 @@ export class Node {
       broker,
       serverOptions(settings),
     )
+    this.server.counts.descriptorsMax = parts.descriptors.clientConnections
   }
 
   /**
@@ -214,8 +217,10 @@ export class Node {
     const lines = new PartitionLines(clock, world.logger.child({ node: settings.nodeId }))
     const logger: Logger = lines
     const directories = settings.logDirectories
+    const descriptors = descriptorBudget(world.descriptorLimit?.())
     const store = await LogStore.open({
       directories,
+      openFilesMax: descriptors.logFiles,
       parts: {
         disk,
         clock,
@@ -263,7 +268,7 @@ export class Node {
       })
       const closeLines = () => lines.close()
       const parts = { world, settings, logger, store, member, identity, metadataLock, marks }
-      node = new Node({ ...parts, closeLines })
+      node = new Node({ ...parts, closeLines, descriptors })
       await node.#serve()
       return node
     } catch (error) {

@@ -6,8 +6,8 @@
  * undefined in its topic's list, and `settled` resolves when all are.
  */
 import { assert } from '../base/assert.ts'
-import type { Clock } from '../base/clock.ts'
-import { StorageError } from '../base/errors.ts'
+import type { Clock, Timer } from '../base/clock.ts'
+import { isShortage, StorageError, shortageOf } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
 import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../kafka/broker.ts'
@@ -50,6 +50,8 @@ export type ReplicaPeers = ReplicaTransport
 const SWEEP_MS = 25
 /** How often in-sync sets that may have to change are looked at. */
 const WATCH_MS = 250
+/** How often logs are created again after a shortage of disk space or file descriptors. */
+const CREATE_RETRY_MS = 1000
 
 /** Hears of each partition that this node begins or ceases to lead. */
 export interface LeadershipListener {
@@ -118,6 +120,9 @@ export class Partitions implements DataPort {
   readonly #evidence: ReplicaEvidence
   /** The last image without the registration of this process. */
   #before: MetadataImage | undefined
+  /** Logs that a shortage kept from being created, with the leader epoch that was reported. */
+  readonly #uncreated = new Map<string, { hosted: HostedTopic; index: number; epoch: number }>()
+  #createRetry: Timer | undefined
   #hasStarted = false
   /** The controller has heard of all replicas that were here at the start. */
   #isReported = false
@@ -373,6 +378,7 @@ export class Partitions implements DataPort {
   /** Ends waiting requests. The logs are the store's to close. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#createRetry?.cancel()
     this.#waiting.close()
     this.#watched.close()
     await this.settled()
@@ -475,6 +481,10 @@ export class Partitions implements DataPort {
       return await store.create({ topic, partition: index, topicId, config: settings.log })
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
+      if (isShortage(error)) {
+        this.#createLater(hosted, index, error)
+        return undefined
+      }
       logger.error('A log can not be opened: its partition is out of service here.', {
         topic,
         partition: index,
@@ -484,9 +494,43 @@ export class Partitions implements DataPort {
       // No other replica could lead: it stays this node's until its log is there.
       if (store.isAwaited(topic, index) && image?.isr.length === 1) return undefined
       const leaderEpoch = image?.leaderEpoch ?? -1
-      const reason = 'storage'
+      const reason = store.isAwaited(topic, index) ? 'full' : 'storage'
       void this.#failures.report({ topicId: hosted.id, partitionIndex: index, leaderEpoch, reason })
       return undefined
+    }
+  }
+
+  /** Lets another replica lead in the meantime, if there is one. */
+  #createLater(hosted: HostedTopic, index: number, error: StorageError): void {
+    const epoch = this.#imageOf(hosted, index)?.leaderEpoch
+    if (epoch === undefined) return
+    const key = `${hosted.id}/${index}`
+    const before = this.#uncreated.get(key)
+    this.#uncreated.set(key, { hosted, index, epoch })
+    if (before === undefined) {
+      this.#parts.logger.warn(`Log creation is waiting for ${shortageOf(error)}`, {
+        event: 'replica.creation_delayed',
+        topic: hosted.name,
+        partition: index,
+        error: error.message,
+      })
+    }
+    if (before?.epoch !== epoch) {
+      const where = { topicId: hosted.id, partitionIndex: index, leaderEpoch: epoch }
+      void this.#failures.report({ ...where, reason: 'full' })
+    }
+    this.#createRetry ??= this.#parts.clock.after(CREATE_RETRY_MS, () => this.#createAgain())
+  }
+
+  #createAgain(): void {
+    this.#createRetry = undefined
+    for (const [key, waiting] of this.#uncreated) {
+      const { hosted, index } = waiting
+      this.#queue(hosted, index, async () => {
+        await this.#open(hosted, index)
+        // Another failure has replaced the entry.
+        if (this.#uncreated.get(key) === waiting) this.#uncreated.delete(key)
+      })
     }
   }
 

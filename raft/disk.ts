@@ -108,7 +108,8 @@ export class RaftDisk {
     const { core, logger, onLost } = this.#parts
     assert(error.endOffset < endOf(entries.at(-1)!), 'something was not taken')
     if (!this.#isFull) {
-      logger.warn('The disk of the metadata is full: nothing is appended.', {
+      logger.warn('Metadata log rejects appends for lack of disk space or file descriptors', {
+        event: 'raft.append_rejected',
         error: String(error.cause ?? error),
       })
     }

@@ -4,6 +4,7 @@
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
+import { isShortage, type StorageError, shortageOf } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 
@@ -45,16 +46,27 @@ export class Impairment {
     const { topic, index: partition } = this.#of
     this.#damageLine.say(clock, (leftOut) => {
       const fields = { topic, partition, error: error.message, leftOut }
+      if (isShortage(error)) {
+        const message = `Failed to read records because the node is out of ${shortageOf(error)}`
+        return logger.warn(message, { event: 'replica.read_failed', ...fields })
+      }
       logger.error('Damaged records were found and not served.', fields)
     })
   }
 
-  sayFull(): void {
+  sayFull(cause: StorageError | undefined): void {
     const { logger, clock } = this.#parts
     const { topic, index: partition } = this.#of
     this.#fullLine.say(clock, (leftOut) => {
-      const message = 'Records were refused because the disk took no write: it is full.'
-      logger.warn(message, { topic, partition, leftOut })
+      const lacking = cause === undefined ? 'disk space' : shortageOf(cause)
+      logger.warn(`Rejected records because the node is out of ${lacking}`, {
+        event: 'replica.append_rejected',
+        topic,
+        partition,
+        code: cause?.code,
+        error: cause?.message,
+        leftOut,
+      })
     })
   }
 

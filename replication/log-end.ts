@@ -190,13 +190,17 @@ export class LogEnd {
     const known = impairment.damagedFrom
     const isBeforeStart = known !== undefined && known >= 0 && known < log.logStartOffset
     if (impairment.isFrontLost || isBeforeStart) return this.#fetchAll()
-    const damagedFrom = known === UNKNOWN_OFFSET ? await findDamage(log) : known
+    const damagedFrom =
+      known === UNKNOWN_OFFSET ? await log.retries.run(() => findDamage(log)) : known
     if (this.#owner.state === 'closed') return
     impairment.damagedFrom = undefined
     if (damagedFrom !== undefined) this.#sayMended(damagedFrom)
     else if (!impairment.isEndUncertain) return
     const offset = Math.min(damagedFrom ?? log.logEndOffset, log.logEndOffset)
-    await log.truncateTo(log.trustedEnd(Math.max(offset, log.logStartOffset)))
+    const trusted = await log.retries.run(() =>
+      log.trustedEnd(Math.max(offset, log.logStartOffset)),
+    )
+    await log.truncateTo(Math.max(trusted, log.logStartOffset))
     this.#owner.watermark.cut(log.logEndOffset)
     impairment.isEndUncertain = false
     await log.forgetCut()

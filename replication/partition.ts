@@ -384,6 +384,7 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
     if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
     if (this.#leader !== undefined) this.#advance(this.#leader)
     else this.#follow()
+    this.log.forgetDecidedTransactions(this.highWatermark)
   }
 
   #write(): void {
@@ -406,7 +407,7 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
 
   /** Others may have room: once an epoch the controller is asked to let them lead. */
   protected override onFull(): void {
-    this.#impairment.sayFull()
+    this.#impairment.sayFull(this.log.shortage)
     if (this.#leader === undefined || this.isr.length < 2) return
     if (!this.#impairment.isFullNews(this.leaderEpoch)) return
     void this.#parts.onImpairment(this, 'full')

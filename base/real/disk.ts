@@ -5,6 +5,7 @@
  * would not see each other's growth.
  */
 import fs from 'node:fs'
+import { constants } from 'node:os'
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
 import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace, RemovalOptions } from '../disk.ts'
@@ -242,7 +243,8 @@ export class RealDisk implements Disk {
 
   async space(path: string): Promise<DiskSpace> {
     const stat = await this.#pool.run<fs.StatsFs>(path, 'stat', (done) => fs.statfs(path, done))
-    return { sizeBytes: stat.bsize * stat.blocks, freeBytes: stat.bsize * stat.bavail }
+    const space = { sizeBytes: stat.bsize * stat.blocks, freeBytes: stat.bsize * stat.bavail }
+    return process.geteuid?.() === 0 ? { ...space, writableBytes: stat.bsize * stat.bfree } : space
   }
 
   lock(path: string): DiskLock | undefined {
@@ -328,9 +330,16 @@ function attempt<T>(path: string, action: string, run: () => T): T {
   }
 }
 
-function asStorageError(error: unknown, path: string, action: string): unknown {
+export function asStorageError(error: unknown, path: string, action: string): unknown {
   if (!isErrno(error)) return error
   const code = error.code ?? ''
+  // Node 20 has no name for EDQUOT, only its number.
+  if (code === 'EDQUOT' || error.errno === -constants.errno.EDQUOT) {
+    return new StorageError('ENOSPC', path, action, { cause: error, reason: 'EDQUOT' })
+  }
+  if (code === 'ENFILE') {
+    return new StorageError('EMFILE', path, action, { cause: error, reason: 'ENFILE' })
+  }
   const known = STORAGE_CODES.has(code) ? (code as StorageCode) : 'UNKNOWN'
   return new StorageError(known, path, action, { cause: error })
 }

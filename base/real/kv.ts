@@ -241,6 +241,8 @@ function translated(error: unknown, directory: string, action: string): unknown 
 /** Level has the system's words, and not its code. */
 const WORDS: readonly (readonly [words: string, code: StorageCode])[] = [
   ['No space left', 'ENOSPC'],
+  ['quota exceeded', 'ENOSPC'],
+  ['Too many open files', 'EMFILE'],
   ['Read-only file system', 'EROFS'],
   ['Permission denied', 'EACCES'],
   ['No such file', 'ENOENT'],

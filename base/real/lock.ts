@@ -9,10 +9,22 @@
  * never seen. To remove a dead process's lock a starter first takes a second lock, named after that
  * very one (its nonce), looks again, and removes it only if it is still the same: so it can't
  * remove the lock of a quicker starter.
+ *
+ * A full disk has no block for the file's content. The lock is then a symbolic link whose target
+ * names the holder, because file systems store a short target in the inode itself.
  */
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { linkSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs'
+import {
+  linkSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { constants } from 'node:os'
 import type { DiskLock } from '../disk.ts'
 
 const DAMAGED = 'damaged'
@@ -31,11 +43,17 @@ export function lockFile(path: string): DiskLock | undefined {
   const nonce = randomBytes(8).toString('hex')
   const own = `${path}.${nonce}.new`
   const holder: Holder = { pid: process.pid, started: startOf(process.pid), nonce }
-  writeFileSync(own, JSON.stringify(holder), { flag: 'wx' })
+  let create = () => linkSync(own, path)
   try {
-    if (!link(own, path) && !(removeDead(path) && link(own, path))) return undefined
+    try {
+      writeFileSync(own, JSON.stringify(holder), { flag: 'wx' })
+    } catch (error) {
+      if (!isDiskFull(error) || process.platform === 'win32') throw error
+      create = () => symlinkSync(targetOf(holder), path)
+    }
+    if (!link(create) && !(removeDead(path) && link(create))) return undefined
   } finally {
-    unlinkSync(own)
+    rmSync(own, { force: true })
   }
   return { release: () => removeIfHeldBy(path, nonce) }
 }
@@ -69,9 +87,32 @@ export function holderOf(path: string): number | undefined {
   return isAlive(holder) ? holder.pid : undefined
 }
 
-function link(own: string, path: string): boolean {
+/** Omits the boot ID, because ext4 stores at most 59 bytes in the inode. */
+function targetOf({ pid, started, nonce }: Holder): string {
+  return `${pid},${nonce},${started.slice(started.indexOf('/') + 1)}`
+}
+
+function readTarget(path: string): Holder | typeof DAMAGED | undefined {
   try {
-    linkSync(own, path)
+    const match = /^(\d+),(\w+),(.*)$/.exec(readlinkSync(path))
+    if (match === null) return DAMAGED
+    const started = match[3] === '' ? '' : `/${match[3]}`
+    return { pid: Number(match[1]), nonce: match[2]!, started }
+  } catch (error) {
+    // EINVAL: another process has just created a regular lock file.
+    if (hasCode(error, 'ENOENT') || hasCode(error, 'EINVAL')) return undefined
+    throw error
+  }
+}
+
+function isDiskFull(error: unknown): boolean {
+  if (hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT')) return true
+  return error instanceof Error && 'errno' in error && error.errno === -constants.errno.EDQUOT
+}
+
+function link(create: () => void): boolean {
+  try {
+    create()
     return true
   } catch (error) {
     if (hasCode(error, 'EEXIST')) return false
@@ -87,7 +128,7 @@ function read(path: string): Holder | typeof DAMAGED | undefined {
       Number.isInteger(pid) && typeof started === 'string' && /^\w+$/.test(nonce ?? '')
     return isWhole ? ({ pid, started, nonce } as Holder) : DAMAGED
   } catch (error) {
-    if (hasCode(error, 'ENOENT')) return undefined
+    if (hasCode(error, 'ENOENT')) return readTarget(path)
     if (error instanceof SyntaxError) return DAMAGED
     throw error
   }

@@ -5,6 +5,7 @@ import type { Network } from '../network.ts'
 import type { Rpc } from '../rpc.ts'
 import type { World } from '../world.ts'
 import { realClock } from './clock.ts'
+import { descriptorLimit } from './descriptors.ts'
 import { RealDisk } from './disk.ts'
 import { keepFreedMemory } from './freed-memory.ts'
 import { realKvStores } from './kv.ts'
@@ -32,6 +33,7 @@ export function realWorld(options: {
     metrics: options.metrics,
     maybe: () => false,
     spendYoung,
+    descriptorLimit,
     fetch: globalThis.fetch,
   }
 }

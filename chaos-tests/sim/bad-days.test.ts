@@ -331,7 +331,7 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
     const node = day.followers[0]!
     node.host.disk.quotaBytes = 0
     await leavesAndReturns(day, node, () => day.cluster.restoreDisk(node))
-    await day.says(node, /^warn Records were refused because the disk took no write: it is full/)
+    await day.says(node, /replica\.append_rejected/)
   })
 
   day('a full disk of a leader, which is the controller: another leads both', async (day) => {
@@ -341,9 +341,9 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
     await day.runFor(2000)
     node.host.disk.quotaBytes = 0
     await day.until('another leads', () => day.leader !== node)
-    await day.says(node, /^warn Records were refused because the disk took no write: it is full/)
+    await day.says(node, /replica\.append_rejected/)
     assert.notEqual(day.cluster.controller(), node)
-    await day.says(node, /^warn The disk of the metadata is full: nothing is appended/)
+    await day.says(node, /raft\.append_rejected/)
     await day.goesOn()
     day.cluster.restoreDisk(node)
   })

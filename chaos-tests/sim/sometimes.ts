@@ -27,7 +27,7 @@ const SOMETIMES: readonly Sometimes[] = [
   of('a snapshot is sent', 'A snapshot of the metadata came from the leader.'),
   of('a log fails', 'A log is out of service: its storage failed.'),
   of('a failed sync is made up for', 'A sync had failed: what followed is written again.'),
-  of('a disk is full', 'Records were refused because the disk took no write: it is full.'),
+  of('a disk is full', 'Rejected records because the node is out of disk space'),
   of('damage is met', 'Damaged records were met. They are not served.'),
   of('damage is mended', 'A replica with damaged records is mended from its leader.'),
   of('a log is compacted', 'A log was compacted.'),

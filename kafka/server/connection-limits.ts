@@ -20,6 +20,8 @@ export interface ConnectionLimits {
 }
 
 export class ConnectionCounts {
+  /** Number of file descriptors that clients may use, whatever `max.connections` allows. */
+  descriptorsMax = Number.POSITIVE_INFINITY
   readonly #clock: Clock
   readonly #quotas: ClientQuotas
   readonly #perAddress = new Map<string, number>()
@@ -40,6 +42,11 @@ export class ConnectionCounts {
   set(limits: ConnectionLimits): void {
     this.#limits = limits
     this.#ofAll.perSecond = Math.max(1, limits.connectionsPerSecondMax)
+  }
+
+  /** Another connection would take a file descriptor that is reserved for the logs. */
+  get isOutOfDescriptors(): boolean {
+    return this.#count >= this.descriptorsMax
   }
 
   /** There is no room for another one. */

@@ -14,6 +14,7 @@ import type {
   Network,
 } from '../../base/network.ts'
 import type { Random } from '../../base/random.ts'
+import { RepeatedLine } from '../../base/repeated-line.ts'
 import type { Turn } from '../../base/turn.ts'
 import type { Mechanism } from '../../security/mechanisms.ts'
 import { PasswordChecks } from '../../security/plain.ts'
@@ -98,6 +99,7 @@ export class KafkaServer {
   readonly sessions: FetchSessionCache
   readonly quotas: ClientQuotas
   readonly counts: ConnectionCounts
+  readonly #descriptorsLine = new RepeatedLine()
   readonly options: ServerOptions
   readonly #world: KafkaServerParts
   readonly #parts: ServerParts
@@ -249,6 +251,7 @@ export class KafkaServer {
     if (this.#isClosing || this.counts.isFullFor(address)) {
       return this.#turnAway(listener, connection, this.#isClosing ? 'stopping' : 'limit')
     }
+    if (this.counts.isOutOfDescriptors) return this.#turnAway(listener, connection, 'descriptors')
     const onGone = (gone: Served) => this.#onGone(gone, address)
     const refusedAfterMs = this.counts.refusedAfterMs(address)
     const waitMs = this.counts.add(address)
@@ -292,10 +295,24 @@ export class KafkaServer {
   #turnAway(
     listener: string,
     connection: Connection,
-    reason: 'stopping' | 'limit' | 'denied',
+    reason: 'stopping' | 'limit' | 'denied' | 'descriptors',
   ): ConnectionHandler {
-    this.probe.onRefused(listener, reason)
-    if (reason !== 'stopping') {
+    this.probe.onRefused(listener, reason === 'descriptors' ? 'limit' : reason)
+    if (reason === 'descriptors') {
+      const { clock, logger } = this.#world
+      this.#descriptorsLine.say(clock, (leftOut) => {
+        logger.warn(
+          'Rejected a connection to keep file descriptors for the logs; raise ulimit -n',
+          {
+            event: 'connection.descriptor_limit',
+            remote: connection.remote,
+            listener,
+            connectionsMax: this.counts.descriptorsMax,
+            leftOut,
+          },
+        )
+      })
+    } else if (reason !== 'stopping') {
       const message = `A connection was refused: ${REFUSALS[reason]}.`
       this.#world.logger.warn(message, { remote: connection.remote, listener })
     }
