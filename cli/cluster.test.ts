@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { startCluster, type TestCluster } from '../node/testing/cluster.ts'
-import { complaintsOf } from './cluster.ts'
+import { healthOf } from './cluster.ts'
 import { withCluster } from './session.ts'
 
 describe('cli/cluster', () => {
@@ -13,7 +13,7 @@ describe('cli/cluster', () => {
   const health = async (bootstrap: string): Promise<readonly string[]> => {
     let found: readonly string[] = []
     await withCluster({ bootstrap, output: 'text', timeout: '5000' }, async (cluster) => {
-      found = await complaintsOf(cluster)
+      found = (await healthOf(cluster)).problems
     })
     return found
   }

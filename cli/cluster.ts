@@ -6,7 +6,8 @@ import { describeQuorum } from '../kafka/api/55-describe-quorum.ts'
 import { describeCluster } from '../kafka/api/60-describe-cluster.ts'
 import { Cluster, check } from '../kafka/client/cluster.ts'
 import { addFeatureCommands } from './features.ts'
-import { type Format, print, printRows, say } from './output.ts'
+import { healthOfNode, type NodeFinding, type NodeHealth } from './node-health.ts'
+import { type Format, print, printRows, say, yamlOf } from './output.ts'
 import { addRecoverCommand } from './recover.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from './session.ts'
 import { addVoterCommands } from './voter.ts'
@@ -23,12 +24,14 @@ export function addClusterCommands(program: Command): void {
     (options: SharedOptions) => withCluster(options, info),
   )
   withSharedOptions(
-    group.command('health').description('what is missing; exit code 7 when something is'),
+    group
+      .command('health')
+      .description('Check that clients can write, read and commit; exit code 7 if not'),
   )
-    .option('--watch', 'a line each time that something changes')
-    .option('--exit-when-healthy', 'wait until nothing is missing')
+    .option('--watch', 'Keep checking, and print each change')
+    .option('--exit-when-healthy', 'Wait until the cluster is healthy')
     .action((options: SharedOptions & WatchOptions) =>
-      withCluster(options, (cluster) => watchHealth(cluster, options)),
+      withCluster(options, (cluster, format) => watchHealth(cluster, format, options)),
     )
   withSharedOptions(
     group.command('quorum').description('who votes on metadata, who leads, who is behind'),
@@ -125,45 +128,98 @@ async function mixedClusters({ parts, options }: Cluster): Promise<string[]> {
   return [`the addresses belong to different clusters: ${which}`]
 }
 
-/** Sentences about what is missing; none: all is well. */
-export async function complaintsOf(cluster: Cluster): Promise<string[]> {
+export interface ClusterHealth {
+  readonly isHealthy: boolean
+  /** One short phrase for each kind of problem. */
+  readonly problems: readonly string[]
+  readonly findings: readonly NodeFinding[]
+  readonly nodes: readonly Omit<NodeHealth, 'findings'>[]
+}
+
+function unhealthy(problems: readonly string[]): ClusterHealth {
+  return { isHealthy: false, problems, findings: [], nodes: [] }
+}
+
+/** Combines the metadata with what each node observes. */
+export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const mixed = await mixedClusters(cluster)
-  // What follows would be said of one of them, and nobody could tell which.
-  if (mixed.length > 0) return mixed
+  // Any further result would describe only one of the clusters, without saying which.
+  if (mixed.length > 0) return unhealthy(mixed)
   const { brokers, controllerId } = await brokersOf(cluster)
   const { topics } = await cluster.metadata(null)
+  const nodes = await Promise.all(brokers.map((broker) => healthOfNode(cluster, broker)))
   const partitions = topics.flatMap((topic) => topic.partitions)
   const offline = partitions.filter((one) => one.leaderId < 0).length
   const behind = partitions.filter((one) => one.isrNodes.length < one.replicaNodes.length).length
-  const fenced = brokers.filter((one) => one.isFenced).map((one) => one.brokerId)
-  return [
+  const silent = idsOf(nodes, 'unreachable')
+  const findings = nodes.flatMap((one) => one.findings)
+  const kinds = [...new Set(findings.map(({ kind }) => kind))]
+  const problems = [
     ...(controllerId < 0 ? ['nobody leads the metadata quorum'] : []),
-    ...(fenced.length > 0 ? [`nodes that do not answer: ${fenced.join(', ')}`] : []),
+    ...(silent !== '' ? [`nodes that do not answer: ${silent}`] : []),
     ...(offline > 0 ? [`${offline} of ${partitions.length} partitions have no leader`] : []),
     ...(behind > 0 ? [`${behind} of ${partitions.length} partitions lack a replica`] : []),
+    ...(kinds.length > 0 ? [`nodes report ${kinds.join(', ')}`] : []),
   ]
+  return {
+    isHealthy: problems.length === 0,
+    problems,
+    findings,
+    nodes: nodes.map(({ node, status, findingCount }) => ({ node, status, findingCount })),
+  }
 }
 
-async function watchHealth(cluster: Cluster, options: WatchOptions): Promise<void> {
+function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): string {
+  return nodes.flatMap((one) => (one.status === status ? [one.node] : [])).join(', ')
+}
+
+/** The first line of the output. It is `healthy` only if every node was checked. */
+export function summaryOf({ isHealthy, problems, nodes }: ClusterHealth): string {
+  const old = idsOf(nodes, 'unsupported')
+  const denied = idsOf(nodes, 'denied')
+  const gaps = [
+    ...(old !== '' ? [`nodes not checked (their release reports no findings): ${old}`] : []),
+    ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
+  ]
+  if (!isHealthy) return [...problems, ...gaps].join('; ')
+  return gaps.length === 0 ? 'healthy' : ['no problems found', ...gaps].join('; ')
+}
+
+function printHealth(health: ClusterHealth, format: Format): void {
+  if (format === 'json') print(JSON.stringify(health, null, 2))
+  else if (format === 'ndjson') print(JSON.stringify(health))
+  else if (format === 'yaml') print(yamlOf(health, '').join('\n'))
+  else {
+    print(summaryOf(health))
+    for (const { node, kind, resource, durationMs, evidence, action } of health.findings) {
+      print(`\n${kind}: ${resource} (seen by node ${node} for ${Math.round(durationMs / 1000)} s)`)
+      print(`  ${evidence}\n  ${action}`)
+    }
+    const total = health.nodes.reduce((sum, { findingCount }) => sum + findingCount, 0)
+    const omitted = total - health.findings.length
+    if (omitted > 0) print(`\n${omitted} more findings of these kinds are not listed.`)
+  }
+}
+
+async function watchHealth(cluster: Cluster, format: Format, options: WatchOptions): Promise<void> {
+  const isOnce = options.watch !== true && options.exitWhenHealthy !== true
   let last: string | undefined
   for (;;) {
-    let complaints: string[]
+    let health: ClusterHealth
     try {
-      complaints = await complaintsOf(cluster)
+      health = await healthOf(cluster)
     } catch (error) {
-      // While somebody watches, an unreachable cluster is news, not the end.
-      if (options.watch !== true && options.exitWhenHealthy !== true) throw error
-      complaints = [error instanceof Error ? error.message : String(error)]
+      // While watching, an unreachable cluster is a state to report, not a reason to exit.
+      if (isOnce) throw error
+      health = unhealthy([error instanceof Error ? error.message : String(error)])
     }
-    const line = complaints.length === 0 ? 'healthy' : complaints.join('; ')
-    if (line !== last) print(line)
-    last = line
-    if (complaints.length === 0 && (options.exitWhenHealthy === true || options.watch !== true)) {
-      return
-    }
-    if (options.watch !== true && options.exitWhenHealthy !== true) {
-      throw new UserError('the cluster is not healthy', EXIT.unhealthy)
-    }
+    // Durations and evidence change constantly, so they do not count as a change.
+    const keys = health.findings.map(({ node, kind, resource }) => `${node} ${kind} ${resource}`)
+    const state = [summaryOf(health), ...keys].join('\n')
+    if (state !== last) printHealth(health, format)
+    last = state
+    if (health.isHealthy && (isOnce || options.exitWhenHealthy === true)) return
+    if (isOnce) throw new UserError('the cluster is not healthy', EXIT.unhealthy)
     await cluster.pause(WATCH_MS)
   }
 }

@@ -8,6 +8,7 @@ import type { Marker } from '../log/transactions.ts'
 import { COORDINATOR_NOT_AVAILABLE, NONE } from '../wire/errors.ts'
 import type { CoordinatorLog } from './log.ts'
 import { partitionOf } from './runtime.ts'
+import type { Phase } from './shard.ts'
 
 export interface InternalTopic {
   readonly name: string
@@ -32,6 +33,8 @@ export interface Coordinator {
   /** This node leads the partition of the topic from now on, in `log.leaderEpoch`. */
   onLeadership(partition: number, log: CoordinatorLog): void
   onResignation(partition: number): void
+  /** Whether the state of the partition is loaded on this node. */
+  phase(partition: number): Phase
   /**
    * A transaction that has written to the partition has ended. Resolves with 0 when its marker is
    * replicated.

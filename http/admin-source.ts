@@ -57,6 +57,11 @@ export class NodeAdmin implements AdminSource {
     return this.#kafkaMetrics.render(exposition)
   }
 
+  findings() {
+    const report = this.#node.health.report()
+    return { isHealthy: report.findings.length === 0, ...report }
+  }
+
   cluster() {
     const { image } = this.#node.partitions
     return {

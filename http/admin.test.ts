@@ -30,6 +30,7 @@ class Pages implements AdminSource {
     if (this.failure !== undefined) throw this.failure
     return { clusterId: 'c' }
   }
+  findings = () => ({ isHealthy: false })
   quorum = () => ({ leader: 1 })
   topics = () => []
   topic = (name: string) => (name === 'a/b' ? { name } : undefined)
@@ -104,6 +105,15 @@ describe('http/admin', () => {
       state: 'running',
       reasons: ['fenced'],
     })
+  })
+
+  it('serves the findings of the node only to authorized users', async () => {
+    const response = await ask('GET /api/v1/health')
+    assert.deepEqual([response.status, JSON.parse(response.body)], [200, { isHealthy: false }])
+    pages.refusal = 'forbidden'
+    const rejected = await ask('GET /api/v1/health')
+    pages.refusal = undefined
+    assert.equal(rejected.status, 403)
   })
 
   it('shows health to everybody, and the rest to who may see it', async () => {

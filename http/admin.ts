@@ -27,6 +27,8 @@ export interface AdminSource {
   readiness(): Readiness
   metrics(exposition: Exposition): Promise<readonly Buffer[]>
   kafkaMetrics(exposition: Exposition): Promise<readonly Buffer[]>
+  /** The health findings of this node. */
+  findings(): unknown
   cluster(): unknown
   quorum(): unknown
   topics(): unknown
@@ -249,6 +251,8 @@ function page(source: AdminSource, path: string, accept: string): Answer | Promi
       return metrics(accept, (exposition) => source.metrics(exposition))
     case '/metrics/kafka':
       return metrics(accept, (exposition) => source.kafkaMetrics(exposition))
+    case '/api/v1/health':
+      return json(200, source.findings())
     case '/api/v1/cluster':
       return json(200, source.cluster())
     case '/api/v1/quorum':

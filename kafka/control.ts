@@ -78,14 +78,30 @@ export interface BrokerDescription extends NodeEndpoint {
   readonly isFenced: boolean
 }
 
+/** The problems that one node observes; see `node/health/findings.ts`. */
+export interface NodeHealth {
+  /** Includes the findings that are not listed. */
+  readonly findingCount: number
+  readonly findings: readonly {
+    readonly kind: string
+    readonly resource: string
+    readonly durationMs: number
+    readonly offsets: string
+    readonly evidence: string
+    readonly action: string
+  }[]
+}
+
 /** The cluster as this node's metadata has it now. */
 export interface ClusterPort {
+  readonly nodeId: number
   readonly clusterId: string
   /** A broker that passes admin requests on to the controller; -1 when there is none. */
   readonly controllerId: number
   /** Registered brokers that have an endpoint on `listener`, fenced ones too, by node id. */
   brokers(listener: string): readonly BrokerDescription[]
   features(): Features
+  health(): NodeHealth
   /** The directories of this node. A null `topics` means all. */
   describeLogDirs(
     context: RequestContext,

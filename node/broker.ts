@@ -11,6 +11,7 @@ import { NodeProducers } from './adapters/producers.ts'
 import { NodeQuotas } from './adapters/quotas.ts'
 import type { NodeTopics } from './adapters/topics.ts'
 import type { NodeUsers } from './adapters/users.ts'
+import type { HealthMonitor } from './health/monitor.ts'
 import type { Partitions } from './partitions.ts'
 import type { ProducerIds } from './producer-ids.ts'
 
@@ -40,6 +41,7 @@ export class NodeBroker implements Broker {
     producerIds: ProducerIds
     store: LogStore
     disk: Disk
+    health: HealthMonitor
     rights: RightsPort | undefined
     users: NodeUsers
   }) {

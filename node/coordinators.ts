@@ -99,6 +99,11 @@ export class Coordinators {
     return this.#byTopic.get(name)?.topic
   }
 
+  /** The load state of a partition's coordinator; undefined if the topic has no coordinator. */
+  phase(topic: string, partition: number) {
+    return this.#byTopic.get(topic)?.phase(partition)
+  }
+
   /** Before replicas are hosted, so that no leadership is missed. */
   follow(partitions: Partitions): void {
     partitions.addLeadershipListener({

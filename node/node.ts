@@ -40,7 +40,12 @@ import { type MetadataQuorum, NotLeaderError, QuorumTimeoutError } from '../meta
 import type { RaftQuorum } from '../metadata/raft-quorum.ts'
 import { knownDirectory } from '../metadata/replica-facts.ts'
 import { RunMarks } from '../metadata/run-marks.ts'
-import { CLUSTER_LAG, CLUSTER_THROUGHPUT, CLUSTER_TRANSACT } from '../proto/methods.ts'
+import {
+  CLUSTER_LAG,
+  CLUSTER_OWNERS,
+  CLUSTER_THROUGHPUT,
+  CLUSTER_TRANSACT,
+} from '../proto/methods.ts'
 import type { RaftProbe } from '../raft/probe.ts'
 import { ReplicationProbe } from '../replication/probe.ts'
 import { ownersBy } from '../security/principal-rules.ts'
@@ -55,6 +60,7 @@ import { Coordinators } from './coordinators.ts'
 import { type DescriptorBudget, descriptorBudget } from './descriptor-budget.ts'
 import { DiskGenerations } from './disk-generations.ts'
 import { firstUsers } from './first-users.ts'
+import { HealthMonitor } from './health/monitor.ts'
 import { autoCreation } from './internal-topics.ts'
 import { connectionLimits, serverOptions } from './options.ts'
 import { PartitionLags } from './partition-lags.ts'
@@ -97,6 +103,7 @@ export class Node {
   readonly replicationProbe = new ReplicationProbe()
   readonly throughput: ClusterThroughput
   readonly lags: ClusterLags
+  readonly health: HealthMonitor
   readonly #meter: ThroughputMeter
   state: NodeState = 'starting'
   readonly #parts: NodeParts
@@ -179,7 +186,12 @@ export class Node {
     })
     const common = { world, turn, settings, logger, partitions, topics, producerIds, member }
     this.coordinators = new Coordinators(common)
+    this.health = new HealthMonitor({
+      ...{ clock: world.clock, disk: world.disk, coordinators: this.coordinators },
+      ...{ settings, store, partitions, member },
+    })
     const broker = new NodeBroker({
+      health: this.health,
       nodeId,
       clusterId: identity.clusterId,
       settings: current,
@@ -350,6 +362,9 @@ export class Node {
     member.mesh.server.routeCall(CLUSTER_TRANSACT, (request, identity) =>
       this.coordinators.transactionCalls.answer(request, identity),
     )
+    member.mesh.server.routeCall(CLUSTER_OWNERS, (request, identity) =>
+      this.health.openTransactions.answer(request, identity),
+    )
     member.endpoints = await listen(this.server, settings)
     await store.makeRecoveryPoints()
     await marks.begin()
@@ -440,6 +455,7 @@ export class Node {
     if (!this.#isSampling) return
     const { clock } = this.#parts.world
     this.#meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs())
+    this.health.sample()
     this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
   }
 }

@@ -8,6 +8,8 @@ import type {
   LagResponse,
   LogEndsRequest,
   LogEndsResponse,
+  OwnersRequest,
+  OwnersResponse,
   RaftFrame,
   SessionRequest,
   SessionResponse,
@@ -44,6 +46,8 @@ export const throughputRequest = codec<ThroughputRequest>('ThroughputRequest')
 export const throughputResponse = codec<ThroughputResponse>('ThroughputResponse')
 export const lagRequest = codec<LagRequest>('LagRequest')
 export const lagResponse = codec<LagResponse>('LagResponse')
+export const ownersRequest = codec<OwnersRequest>('OwnersRequest')
+export const ownersResponse = codec<OwnersResponse>('OwnersResponse')
 export const logEndsRequest = codec<LogEndsRequest>('LogEndsRequest')
 export const logEndsResponse = codec<LogEndsResponse>('LogEndsResponse')
 export const transactRequest = codec<TransactRequest>('TransactRequest')

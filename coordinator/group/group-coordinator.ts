@@ -123,6 +123,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#runtime.onLeadership(partition, log)
   }
 
+  phase(partition: number) {
+    return this.#runtime.shard(partition)?.phase ?? 'unloaded'
+  }
+
   onResignation(partition: number): void {
     this.#runtime.onResignation(partition)
   }

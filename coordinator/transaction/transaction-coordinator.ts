@@ -131,6 +131,10 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     this.#runtime.onLeadership(partition, log)
   }
 
+  phase(partition: number) {
+    return this.#runtime.shard(partition)?.phase ?? 'unloaded'
+  }
+
   onResignation(partition: number): void {
     this.#runtime.onResignation(partition)
   }

@@ -27,6 +27,8 @@ Listeners where clients log in ([security](security.md)) have these too:
 `
 
 const TAIL = `
+DescribeCluster has one extension, in tagged field 10000: \`odradek cluster health\` uses it to ask a node for its
+[health findings](operating.md#health-findings). Other clients never receive it.
 ## Where Kafka would lose records
 
 Answers are Kafka's, but for what follows: there Kafka drops copies that may be the only whole ones, or the last but one, or loses sight of

@@ -29,6 +29,150 @@ tests:
       - expr: count(ALERTS{alertname="NodeDown", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: []
+  - name: MetadataLogStalled fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="metadata-log-stalled",resource="node-1"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MetadataLogStalled", alertstate="firing", resource="node-1"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: MetadataLogStalled stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="file-descriptors-exhausted",resource="node-1"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MetadataLogStalled", alertstate="firing", resource="node-1"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: CoordinatorUnavailable fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="coordinator-unavailable",resource="__consumer_offsets-7"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="CoordinatorUnavailable", alertstate="firing", resource="__consumer_offsets-7"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: CoordinatorUnavailable stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="metadata-log-stalled",resource="__consumer_offsets-7"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="CoordinatorUnavailable", alertstate="firing", resource="__consumer_offsets-7"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: CorruptRecords fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="corrupt-records",resource="orders-0",offsets="60-79,150"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="CorruptRecords", alertstate="firing", resource="orders-0", offsets="60-79,150"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: CorruptRecords stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="coordinator-unavailable",resource="orders-0",offsets="60-79,150"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="CorruptRecords", alertstate="firing", resource="orders-0", offsets="60-79,150"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: LastStableOffsetStuck fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="last-stable-offset-stuck",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="LastStableOffsetStuck", alertstate="firing", resource="orders-0"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: LastStableOffsetStuck stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="corrupt-records",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="LastStableOffsetStuck", alertstate="firing", resource="orders-0"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: PartitionNotWritable fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="partition-not-writable",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="PartitionNotWritable", alertstate="firing", resource="orders-0"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: PartitionNotWritable stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="last-stable-offset-stuck",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="PartitionNotWritable", alertstate="firing", resource="orders-0"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: DiskFull fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="disk-full",resource="/data"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="DiskFull", alertstate="firing", resource="/data"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: DiskFull stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="partition-not-writable",resource="/data"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="DiskFull", alertstate="firing", resource="/data"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: ReplicaOffline fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="replica-offline",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ReplicaOffline", alertstate="firing", resource="orders-0"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ReplicaOffline stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="disk-full",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ReplicaOffline", alertstate="firing", resource="orders-0"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: FileDescriptorsExhausted fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="file-descriptors-exhausted",resource="node-1"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="FileDescriptorsExhausted", alertstate="firing", resource="node-1"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: FileDescriptorsExhausted stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="replica-offline",resource="node-1"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="FileDescriptorsExhausted", alertstate="firing", resource="node-1"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
   - name: NoController fires
     interval: 10s
     input_series:

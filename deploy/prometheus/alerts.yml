@@ -79,6 +79,74 @@ groups:
           description: 'Each change holds up the making of topics and the takeover from failed nodes for a moment.'
           runbook_url: docs/operating.md#raftleaderchanges
 
+  # One alert for each kind of finding that `odradek cluster health` reports.
+  - name: odradek-health
+    rules:
+      - alert: MetadataLogStalled
+        expr: 'odradek_health_finding_seconds{kind="metadata-log-stalled"}'
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'The metadata log of {{ $labels.resource }} does not advance, as seen by {{ $labels.instance }}.'
+          description: 'Topic changes and leader elections do not take effect there.'
+          runbook_url: docs/operating.md#metadatalogstalled
+      - alert: CoordinatorUnavailable
+        expr: 'odradek_health_finding_seconds{kind="coordinator-unavailable"}'
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: 'The coordinator of {{ $labels.resource }} on {{ $labels.instance }} is not loaded.'
+          description: 'Its groups cannot join or commit offsets, or its transactions cannot begin or end.'
+          runbook_url: docs/operating.md#coordinatorunavailable
+      - alert: CorruptRecords
+        expr: 'odradek_health_finding_seconds{kind="corrupt-records"}'
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Offsets {{ $labels.offsets }} of {{ $labels.resource }} are corrupt on {{ $labels.instance }}.'
+          description: 'This replica cannot serve them. If no replica has them intact, consumers stop at these offsets.'
+          runbook_url: docs/operating.md#corruptrecords
+      - alert: LastStableOffsetStuck
+        expr: 'odradek_health_finding_seconds{kind="last-stable-offset-stuck"}'
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The last stable offset of {{ $labels.resource }} on {{ $labels.instance }} has not moved for {{ $value | humanizeDuration }}.'
+          description: 'Consumers with read_committed receive no further records from this partition.'
+          runbook_url: docs/operating.md#laststableoffsetstuck
+      - alert: PartitionNotWritable
+        expr: 'odradek_health_finding_seconds{kind="partition-not-writable"}'
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.resource }} on {{ $labels.instance }} rejects or does not complete writes with acks=all.'
+          description: 'Producers retry until their delivery timeout and then fail.'
+          runbook_url: docs/operating.md#partitionnotwritable
+      - alert: DiskFull
+        expr: 'odradek_health_finding_seconds{kind="disk-full"}'
+        for: 0s
+        labels: {severity: critical}
+        annotations:
+          summary: 'The disk of {{ $labels.resource }} on {{ $labels.instance }} is full.'
+          description: 'Its replicas accept no records, and metadata changes may fail.'
+          runbook_url: docs/operating.md#diskfull
+      - alert: ReplicaOffline
+        expr: 'odradek_health_finding_seconds{kind="replica-offline"}'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The replica of {{ $labels.resource }} on {{ $labels.instance }} is offline.'
+          description: 'The partition has one replica fewer, and is unavailable if this was the last one.'
+          runbook_url: docs/operating.md#replicaoffline
+      - alert: FileDescriptorsExhausted
+        expr: 'odradek_health_finding_seconds{kind="file-descriptors-exhausted"}'
+        for: 0s
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has run out of file descriptors.'
+          description: 'New connections and new segments fail.'
+          runbook_url: docs/operating.md#filedescriptorsexhausted
+
   - name: odradek-replication
     rules:
       - alert: UnderMinIsr

@@ -18,6 +18,7 @@ import { Producer } from '../../kafka/client/producer.ts'
 import { ServerProbe } from '../../kafka/server/probe.ts'
 import { LogProbe } from '../../log/probe.ts'
 import { EMPTY_IMAGE, type PartitionImage } from '../../metadata/image.ts'
+import { Symptoms } from '../../node/health/findings.ts'
 import { Node } from '../../node/node.ts'
 import { RpcProbe } from '../../node/peers/rpc-probe.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
@@ -32,7 +33,7 @@ import type { Family, ScrapedNode, ScrapedPartition } from './source.ts'
 const UNITS =
   /_(seconds|bytes|records|entries|info|ratio|offset|watermark|epoch|term|id|index|size|active|state|lag)$/
 const COUNTED =
-  /^odradek_(raft_voters|controller_(nodes|topics|partitions|offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|producer_states|log_(segments|failed|open_files)|compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|partitions_[a-z_]+)$/
+  /^odradek_(health_findings|raft_voters|controller_(nodes|topics|partitions|offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|producer_states|log_(segments|failed|open_files)|compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|partitions_[a-z_]+)$/
 
 const world = realWorld({
   logger: SILENT,
@@ -51,6 +52,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     settings: nodeSettings({ 'log.dirs': '/data', 'metrics.partition.level': level }),
     identity: { clusterId: 'c' },
     state: 'running',
+    health: { report: () => new Symptoms().report(1, 0) },
     partitions: {
       image: { ...EMPTY_IMAGE, topics, partitionCount },
       all: () => partitions,

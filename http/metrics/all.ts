@@ -5,6 +5,7 @@
 import type { Metrics } from '../../base/metrics.ts'
 import { GroupLags } from '../group-lags.ts'
 import { GROUP_FAMILIES } from './groups.ts'
+import { HEALTH_FAMILIES } from './health.ts'
 import { LOG_FAMILIES } from './log.ts'
 import { NODE_FAMILIES } from './node.ts'
 import { PARTITION_FAMILIES } from './partitions.ts'
@@ -17,6 +18,7 @@ import { TRANSACTION_FAMILIES } from './transactions.ts'
 /** In the order of the page. Families of a new part of the node join with a list of their own. */
 export const FAMILIES: readonly Family[] = [
   ...NODE_FAMILIES,
+  ...HEALTH_FAMILIES,
   ...SERVER_FAMILIES,
   ...PARTITION_FAMILIES,
   ...REPLICATION_FAMILIES,

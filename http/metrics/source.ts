@@ -18,6 +18,7 @@ import type { LogProbe } from '../../log/probe.ts'
 import type { ElectionKind } from '../../metadata/election-figures.ts'
 import type { MetadataImage, PartitionImage } from '../../metadata/image.ts'
 import type { ClusterLags } from '../../node/cluster-lags.ts'
+import type { HealthReport } from '../../node/health/findings.ts'
 import type { RpcProbe } from '../../node/peers/rpc-probe.ts'
 import type { RaftRole } from '../../raft/driver.ts'
 import type { RaftProbe } from '../../raft/probe.ts'
@@ -82,6 +83,7 @@ export interface ScrapedNode {
   }
   readonly identity: { readonly clusterId: string }
   readonly state: string
+  readonly health: { report(): HealthReport }
   readonly partitions: {
     readonly image: MetadataImage
     all(): Iterable<ScrapedPartition>

@@ -1,24 +1,34 @@
 // DescribeCluster, v0-2
 // v1 endpoint type (KIP-919); v2 fenced brokers (KIP-1073)
-import { MISMATCHED_ENDPOINT_TYPE, NONE, UNSUPPORTED_ENDPOINT_TYPE } from '../../wire/errors.ts'
+// Tag 10000 is an Odradek extension for health findings. Kafka and older nodes ignore it.
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  MISMATCHED_ENDPOINT_TYPE,
+  NONE,
+  UNSUPPORTED_ENDPOINT_TYPE,
+} from '../../wire/errors.ts'
 import {
   array,
   bool,
   int8,
   int16,
   int32,
+  int64,
   nullableString,
   string,
   struct,
 } from '../../wire/schema.ts'
 import { clusterOperations } from './authorized-operations.ts'
-import { defineApi } from './define.ts'
+import { defineApi, type HandlerContext } from './define.ts'
 import { controllerAnswer, livenessOf } from './leaders.ts'
+
+const HEALTH_TAG = 10_000
 
 const request = struct({
   includeClusterAuthorizedOperations: bool(),
   endpointType: int8({ since: 1, default: 1 }),
   includeFencedBrokers: bool({ since: 2 }),
+  includeHealth: bool({ tag: HEALTH_TAG }),
 })
 
 const response = struct({
@@ -36,6 +46,22 @@ const response = struct({
     isFenced: bool({ since: 2 }),
   }),
   clusterAuthorizedOperations: int32({ default: -2147483648 }),
+  health: struct(
+    {
+      nodeId: int32({ default: -1 }),
+      errorCode: int16({ default: 0 }),
+      findingCount: int32({ default: 0 }),
+      findings: array({
+        kind: string(),
+        resource: string(),
+        durationMs: int64(),
+        offsets: string(),
+        evidence: string(),
+        action: string(),
+      }),
+    },
+    { tag: HEALTH_TAG },
+  ),
 })
 
 /** Endpoint types (KIP-919). */
@@ -84,6 +110,14 @@ export const describeCluster = defineApi({
         context.rights,
         request.includeClusterAuthorizedOperations,
       ),
+      ...(request.includeHealth && { health: healthOf(context) }),
     }
   },
 })
+
+/** Findings name topics and directories, so they need the same ACL as DescribeLogDirs. */
+function healthOf({ broker: { cluster }, rights }: HandlerContext) {
+  const { nodeId } = cluster
+  if (rights.check('describe', 'cluster')) return { nodeId, ...cluster.health() }
+  return { nodeId, errorCode: CLUSTER_AUTHORIZATION_FAILED, findings: [] }
+}

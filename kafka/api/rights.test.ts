@@ -3,9 +3,11 @@
  * told.
  */
 import assert from 'node:assert/strict'
+import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { TopicDescription } from '../control.ts'
 import { changeIn, errorsIn, pass } from '../gate.ts'
+import { ALL_RIGHTS, type ClientRights, NO_RIGHTS } from '../rights.ts'
 import { metadata } from './03-metadata.ts'
 import { offsetFetch } from './09-offset-fetch.ts'
 import { findCoordinator } from './10-find-coordinator.ts'
@@ -492,6 +494,20 @@ describe('authorized operations', () => {
     assert.equal(cluster.clusterAuthorizedOperations, 1 << 8)
     const blind = await ask(describeCluster, 0, port, whole, { rights: may('create') })
     assert.equal(blind.clusterAuthorizedOperations, 0)
+  })
+
+  it('health findings need Describe on the cluster, and are sent only on request', async () => {
+    const health = () => ({ findingCount: 1, findings: [] })
+    const port = fakeBroker({ cluster: { ...CLUSTER, nodeId: 1, health } })
+    const healthOf = async (rights: ClientRights, includeHealth: boolean) => {
+      const request = { includeClusterAuthorizedOperations: false, includeHealth }
+      const response = await ask(describeCluster, 2, port, request, { rights })
+      const { nodeId, errorCode, findingCount } = response.health
+      return [nodeId, errorCode, findingCount]
+    }
+    assert.deepEqual(await healthOf(ALL_RIGHTS, true), [1, 0, 1])
+    assert.deepEqual(await healthOf(NO_RIGHTS, true), [1, CLUSTER_AUTHORIZATION_FAILED, 0])
+    assert.deepEqual(await healthOf(ALL_RIGHTS, false), [-1, 0, 0])
   })
 })
 

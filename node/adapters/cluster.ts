@@ -6,20 +6,22 @@ import type {
   DescribeLogDirsResponse,
 } from '../../kafka/api/35-describe-log-dirs.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
-import type { BrokerDescription, ClusterPort, Features } from '../../kafka/control.ts'
+import type { BrokerDescription, ClusterPort, Features, NodeHealth } from '../../kafka/control.ts'
 import type { LogStore } from '../../log/store.ts'
 import { SUPPORTED_FEATURES } from '../../metadata/features.ts'
 import type { MetadataQuorum } from '../../metadata/quorum.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
+import type { HealthMonitor } from '../health/monitor.ts'
 import type { Partitions } from '../partitions.ts'
 
 export class NodeCluster implements ClusterPort {
   readonly clusterId: string
-  readonly #nodeId: number
+  readonly nodeId: number
   readonly #quorum: MetadataQuorum
   readonly #partitions: Partitions
   readonly #store: LogStore
   readonly #disk: Disk
+  readonly #health: HealthMonitor
 
   constructor(parts: {
     clusterId: string
@@ -28,18 +30,20 @@ export class NodeCluster implements ClusterPort {
     partitions: Partitions
     store: LogStore
     disk: Disk
+    health: HealthMonitor
   }) {
     this.clusterId = parts.clusterId
-    this.#nodeId = parts.nodeId
+    this.nodeId = parts.nodeId
     this.#quorum = parts.quorum
     this.#partitions = parts.partitions
     this.#store = parts.store
     this.#disk = parts.disk
+    this.#health = parts.health
   }
 
   /** Every node passes admin requests on, so each names itself. */
   get controllerId(): number {
-    return this.#quorum.leaderId === -1 ? -1 : this.#nodeId
+    return this.#quorum.leaderId === -1 ? -1 : this.nodeId
   }
 
   brokers(listener: string): readonly BrokerDescription[] {
@@ -65,6 +69,11 @@ export class NodeCluster implements ClusterPort {
       finalized: [...features].map(([name, level]) => ({ name, level })),
       finalizedEpoch: offset,
     }
+  }
+
+  health(): NodeHealth {
+    const { findings, counts } = this.#health.report()
+    return { findings, findingCount: Object.values(counts).reduce((sum, count) => sum + count) }
   }
 
   async describeLogDirs(

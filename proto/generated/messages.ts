@@ -287,6 +287,30 @@ export interface TransactResponse {
   readonly response: Buffer
 }
 
+export interface OwnersRequest {
+  readonly hello: Hello | null
+  readonly transactions: readonly OpenTransaction[]
+}
+
+export interface OpenTransaction {
+  readonly producerId: number
+  readonly topic: string
+  readonly partition: number
+}
+
+export interface OwnersResponse {
+  readonly hello: Hello | null
+  readonly owners: readonly TransactionOwner[]
+  readonly loadedPartitions: readonly number[]
+}
+
+export interface TransactionOwner {
+  readonly index: number
+  readonly transactionalId: string
+  readonly state: string
+  readonly isOverdue: boolean
+}
+
 export interface LogEndsRequest {
   readonly hello: Hello | null
   readonly logs: readonly LogQuestion[]

@@ -1,0 +1,24 @@
+/** The health findings of this node, as `odradek cluster health` reports them. */
+import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
+import type { Family } from './source.ts'
+
+export const HEALTH_FAMILIES: readonly Family[] = [
+  {
+    name: 'odradek_health_findings',
+    type: 'gauge',
+    help: 'Number of health findings on this node, by kind.',
+    collect({ node }, emit) {
+      for (const [kind, count] of Object.entries(node.health.report().counts)) emit({ kind }, count)
+    },
+  },
+  {
+    name: 'odradek_health_finding_seconds',
+    type: 'gauge',
+    help: `Duration of each health finding, by kind and resource, for up to ${LISTED_PER_KIND_MAX} findings of a kind. The label offsets lists corrupt ranges.`,
+    collect({ node }, emit) {
+      for (const { kind, resource, offsets, durationMs } of node.health.report().findings) {
+        emit({ kind, resource, ...(offsets !== '' && { offsets }) }, durationMs / 1000)
+      }
+    },
+  },
+]

@@ -1,0 +1,126 @@
+/**
+ * Computes the health findings of this node. The monitor only reads state, once per second and for
+ * each report, so it adds nothing to the path of a record.
+ */
+import type { Clock } from '../../base/clock.ts'
+import type { Disk } from '../../base/disk.ts'
+import type { Settings } from '../../config/settings.ts'
+import type { LogStore } from '../../log/store.ts'
+import type { RaftQuorum } from '../../metadata/raft-quorum.ts'
+import type { ClusterMember } from '../cluster-member.ts'
+import type { Coordinators } from '../coordinators.ts'
+import type { Partitions } from '../partitions.ts'
+import { type HealthReport, type Symptom, Symptoms } from './findings.ts'
+import { OpenTransactions } from './open-transactions.ts'
+import { replicaSymptoms, STALL_MS } from './replicas.ts'
+import { Shortages } from './shortages.ts'
+
+/** A follower of the metadata log may be installing a snapshot, during which its offset rests. */
+const FOLLOWER_STALL_MS = 15_000
+
+export interface HealthMonitorDeps {
+  readonly clock: Clock
+  readonly disk: Disk
+  readonly settings: Settings
+  readonly store: LogStore
+  readonly partitions: Partitions
+  readonly coordinators: Coordinators
+  readonly member: ClusterMember
+}
+
+export class HealthMonitor {
+  readonly openTransactions: OpenTransactions
+  readonly #deps: HealthMonitorDeps
+  readonly #symptoms = new Symptoms()
+  readonly #shortages: Shortages
+
+  constructor(deps: HealthMonitorDeps) {
+    const { clock, disk, settings, store, partitions, coordinators, member } = deps
+    this.#deps = deps
+    const directories = [...new Set([...settings.logDirectories, settings.metadataDirectory])]
+    const { nodeId } = settings
+    this.#shortages = new Shortages({ nodeId, clock, disk, directories, probe: store.probe })
+    this.openTransactions = new OpenTransactions({
+      self: member.self,
+      clock: member.mesh.time.asClock(),
+      coordinator: coordinators.transactions,
+      maxTimeoutMs: settings.number('transaction.max.timeout.ms'),
+      image: () => partitions.image,
+      peer: (id) => member.mesh.peer(id),
+    })
+  }
+
+  /** Called once per second. A stall is only visible by comparing one sample with the next. */
+  sample(): void {
+    this.#shortages.sample()
+    this.#symptoms.update(this.#observe(), this.#deps.clock.monotonicMs())
+    this.openTransactions.investigate()
+  }
+
+  report(): HealthReport {
+    const { clock, settings } = this.#deps
+    const nowMs = clock.monotonicMs()
+    this.#shortages.checkDescriptors()
+    this.#symptoms.update(this.#observe(), nowMs)
+    return this.#symptoms.report(settings.nodeId, nowMs)
+  }
+
+  *#observe(): Generator<Symptom> {
+    const { settings, store, partitions, coordinators, member } = this.#deps
+    const { nodeId } = settings
+    yield* this.#shortages.symptoms()
+    yield* metadataSymptoms(nodeId, member.quorum)
+    yield* replicaSymptoms({ nodeId, store, partitions, coordinators })
+    yield* this.openTransactions.symptoms(partitions.all())
+  }
+}
+
+function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Symptom> {
+  const { leaderId, highWatermark, nextOffset } = quorum
+  const stalled = { kind: 'metadata-log-stalled', position: highWatermark } as const
+  const own = { ...stalled, resource: `node-${nodeId}`, graceMs: STALL_MS }
+  if (leaderId < 0) {
+    yield {
+      ...own,
+      explain: () => ({
+        evidence: `The node knows no active controller; its metadata ends at offset ${highWatermark}.`,
+        action: 'Start a majority of the voters, and check that this node can reach them.',
+      }),
+    }
+  } else if (nextOffset > highWatermark) {
+    yield {
+      ...own,
+      explain: () => ({
+        evidence: `The metadata log ends at offset ${nextOffset}, but is committed and applied only up to ${highWatermark}.`,
+        action:
+          'Run `odradek cluster quorum`, and check the disks and logs of the voters that lag.',
+      }),
+    }
+  }
+  if (leaderId !== nodeId) return
+  // A follower that receives heartbeats but no entries cannot tell that it is behind.
+  for (const [id, endOffset] of followerOffsets(quorum)) {
+    const isServing = quorum.image.brokers.get(id)?.isFenced === false
+    if (id === nodeId || !isServing || endOffset < 0 || endOffset >= highWatermark) continue
+    yield {
+      ...stalled,
+      resource: `node-${id}`,
+      graceMs: FOLLOWER_STALL_MS,
+      position: endOffset,
+      explain: () => ({
+        evidence: `Node ${id} serves clients, but its metadata log stays at offset ${endOffset} while ${highWatermark} is committed.`,
+        action: `Check the metadata disk and the log of node ${id}.`,
+      }),
+    }
+  }
+}
+
+/** A node whose disk was replaced is listed once per directory ID; the highest offset is current. */
+function followerOffsets(quorum: RaftQuorum): Map<number, number> {
+  const { voters, observers } = quorum.describe()
+  const offsets = new Map<number, number>()
+  for (const { nodeId, logEndOffset } of [...voters, ...observers]) {
+    offsets.set(nodeId, Math.max(logEndOffset, offsets.get(nodeId) ?? -1))
+  }
+  return offsets
+}

@@ -1,0 +1,197 @@
+/**
+ * Detects a last stable offset that is stuck. An open transaction may hold it back legitimately
+ * until the transaction times out, and only the coordinator knows that timeout. A leader whose last
+ * stable offset rests therefore asks the coordinators about the blocking producer. The offset is
+ * stuck if the transaction is overdue, or if no coordinator knows it (a hanging transaction,
+ * KIP-664). While a coordinator cannot be asked, `transaction.max.timeout.ms` is the limit.
+ */
+import type { Clock } from '../../base/clock.ts'
+import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { TRANSACTIONS_TOPIC, type Transaction } from '../../coordinator/transaction/records.ts'
+import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts'
+import type { MetadataImage } from '../../metadata/image.ts'
+import { ownersRequest, ownersResponse, ProtocolError } from '../../proto/codecs.ts'
+import type { OpenTransaction, TransactionOwner } from '../../proto/generated/messages.ts'
+import { CLUSTER_OWNERS } from '../../proto/methods.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import type { Explanation, Symptom } from './findings.ts'
+import { nameOf, STALL_MS } from './replicas.ts'
+
+/** How long an offset rests before the coordinators are asked, and how often they are asked. */
+const ASK_AFTER_MS = 5000
+const RESPONSE_TIMEOUT_MS = 2000
+const QUESTIONS_MAX = 5000
+/** Clients choose transactional IDs, which can be as long as a whole string of the protocol. */
+const ID_LENGTH_MAX = 250
+
+export interface OpenTransactionsDeps {
+  readonly self: SelfIdentity
+  /** The cluster's time, which the coordinator uses for its timestamps. */
+  readonly clock: Clock
+  readonly coordinator: Pick<TransactionCoordinator, 'snapshot' | 'phase'>
+  readonly maxTimeoutMs: number
+  image(): MetadataImage
+  peer(nodeId: number): RpcPeer
+}
+
+/** A partition whose last stable offset is below its high watermark. */
+interface Blocked {
+  readonly replica: Partition
+  readonly offset: number
+  readonly sinceMs: number
+  /** Undefined until the coordinators have given a conclusive response. */
+  owner: TransactionOwner | 'none' | undefined
+}
+
+interface Owners {
+  readonly owners: readonly TransactionOwner[]
+  /** Partitions of `__transaction_state` that were searched. */
+  readonly loadedPartitions: readonly number[]
+}
+
+export class OpenTransactions {
+  readonly #deps: OpenTransactionsDeps
+  #blocked = new Map<Partition, Blocked>()
+  #askAtMs = 0
+
+  constructor(deps: OpenTransactionsDeps) {
+    this.#deps = deps
+  }
+
+  *symptoms(replicas: Iterable<Partition>): Generator<Symptom> {
+    const { clock, maxTimeoutMs } = this.#deps
+    const before = this.#blocked
+    this.#blocked = new Map()
+    for (const replica of replicas) {
+      if (replica.state !== 'leading') continue
+      const offset = replica.lastStableOffset
+      if (offset >= replica.highWatermark) continue
+      let blocked = before.get(replica)
+      if (blocked?.offset !== offset) {
+        blocked = { replica, offset, sinceMs: clock.monotonicMs(), owner: undefined }
+      }
+      this.#blocked.set(replica, blocked)
+      const { owner } = blocked
+      const isStuck = owner === 'none' || owner?.isOverdue === true
+      yield {
+        kind: 'last-stable-offset-stuck',
+        resource: nameOf(replica),
+        position: offset,
+        graceMs: isStuck ? 0 : maxTimeoutMs + STALL_MS,
+        explain: () => explain(blocked),
+      }
+    }
+  }
+
+  /** Asks the coordinators about offsets that have rested for a while. */
+  investigate(): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (nowMs < this.#askAtMs) return
+    const suspects: Blocked[] = []
+    const transactions: OpenTransaction[] = []
+    for (const blocked of this.#blocked.values()) {
+      if (nowMs - blocked.sinceMs < ASK_AFTER_MS || suspects.length === QUESTIONS_MAX) continue
+      const producerId = blockingProducer(blocked)
+      if (producerId === undefined) continue
+      suspects.push(blocked)
+      const { topic, index: partition } = blocked.replica
+      transactions.push({ producerId, topic, partition })
+    }
+    if (suspects.length === 0) return
+    this.#askAtMs = nowMs + ASK_AFTER_MS
+    void this.#findOwners(suspects, transactions)
+  }
+
+  /**
+   * A coordinator forgets a transaction only after its markers are replicated. If that happens
+   * during this call, the offset has moved and the suspect is discarded before the next report.
+   */
+  async #findOwners(suspects: Blocked[], transactions: OpenTransaction[]): Promise<void> {
+    const partitions = this.#deps.image().topics.get(TRANSACTIONS_TOPIC.name)?.partitions ?? []
+    const leaders = [...new Set(partitions.map(({ leader }) => leader))].filter((id) => id >= 0)
+    const responses = await Promise.all(leaders.map((id) => this.#ask(id, transactions)))
+    const searched = new Set(responses.flatMap(({ loadedPartitions }) => loadedPartitions))
+    const owners = new Map(responses.flatMap((one) => one.owners).map((one) => [one.index, one]))
+    const isConclusive = partitions.every(({ index }) => searched.has(index))
+    suspects.forEach((suspect, index) => {
+      suspect.owner = owners.get(index) ?? (isConclusive ? 'none' : suspect.owner)
+    })
+  }
+
+  async #ask(nodeId: number, transactions: OpenTransaction[]): Promise<Owners> {
+    const { self, peer } = this.#deps
+    if (nodeId === self.nodeId) return this.#search(transactions)
+    const request = ownersRequest.encode({ hello: helloOf(self, nodeId), transactions })
+    try {
+      const response = await peer(nodeId).call(CLUSTER_OWNERS, request, RESPONSE_TIMEOUT_MS)
+      return ownersResponse.decode(response)
+    } catch (error) {
+      // The node is down, or its release does not have this call.
+      if (!(error instanceof RpcError || error instanceof ProtocolError)) throw error
+      return { owners: [], loadedPartitions: [] }
+    }
+  }
+
+  /** Handles the call of another node. Rejects nodes of another cluster with RpcError. */
+  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+    const { self } = this.#deps
+    const { hello, transactions } = ownersRequest.decode(bytes)
+    if (hello === null) throw new RpcError('denied', 'no hello')
+    const refusal = refusalOf(self, hello, { identity })
+    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    if (transactions.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many transactions')
+    const found = this.#search(transactions)
+    return ownersResponse.encode({ hello: helloOf(self, hello.nodeId), ...found })
+  }
+
+  #search(transactions: readonly OpenTransaction[]): Owners {
+    const { coordinator, clock, image } = this.#deps
+    const wanted = new Set(transactions.map(({ producerId }) => producerId))
+    const byProducer = new Map<number, [string, Transaction]>()
+    for (const entry of coordinator.snapshot()) {
+      const [, { producerId, previousProducerId }] = entry
+      if (wanted.has(producerId)) byProducer.set(producerId, entry)
+      if (wanted.has(previousProducerId)) byProducer.set(previousProducerId, entry)
+    }
+    const owners = transactions.flatMap(({ producerId, topic, partition }, index) => {
+      const [transactionalId, transaction] = byProducer.get(producerId) ?? []
+      if (transactionalId === undefined || transaction === undefined) return []
+      if (transaction.partitions.get(topic)?.has(partition) !== true) return []
+      const { state, startedMs, timeoutMs, updatedMs } = transaction
+      const dueMs = state === 'Ongoing' ? startedMs + timeoutMs : updatedMs
+      return [{ index, transactionalId, state, isOverdue: clock.nowMs() > dueMs + STALL_MS }]
+    })
+    const loadedPartitions = (image().topics.get(TRANSACTIONS_TOPIC.name)?.partitions ?? [])
+      .map(({ index }) => index)
+      .filter((index) => coordinator.phase(index) === 'active')
+    return { owners, loadedPartitions }
+  }
+}
+
+/** Undefined if the transaction has ended and only its marker is not replicated yet. */
+function blockingProducer({ replica, offset }: Blocked): number | undefined {
+  return replica.log.activeProducers().find(({ currentTransactionStartOffset: start }) => {
+    return start >= 0 && start <= offset
+  })?.producerId
+}
+
+function explain(blocked: Blocked): Explanation {
+  const { replica, offset, owner } = blocked
+  const producer = `producer ${blockingProducer(blocked) ?? 'unknown'}`
+  const stuck = `read_committed consumers cannot pass offset ${offset} (high watermark ${replica.highWatermark})`
+  if (typeof owner === 'object') {
+    return {
+      evidence: `${stuck}: the transaction of ${producer} is overdue in state ${owner.state}.`,
+      action: `Run \`odradek transaction describe ${JSON.stringify(owner.transactionalId.slice(0, ID_LENGTH_MAX))}\`; its partitions and its coordinator must be writable.`,
+    }
+  }
+  return {
+    evidence:
+      owner === 'none'
+        ? `${stuck}: no coordinator knows the open transaction of ${producer}.`
+        : `${stuck}: the transaction of ${producer} is older than transaction.max.timeout.ms.`,
+    action:
+      'Find the transaction with `odradek transaction list`, and end it with `odradek transaction abort`.',
+  }
+}

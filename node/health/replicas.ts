@@ -1,0 +1,157 @@
+/** Checks every replica that the metadata assigns to this node, and the coordinators on them. */
+import type { LogStore } from '../../log/store.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { errorName, NONE } from '../../wire/errors.ts'
+import type { Coordinators } from '../coordinators.ts'
+import type { Partitions } from '../partitions.ts'
+import type { Explanation, Symptom } from './findings.ts'
+
+/** Elections, log creation and coordinator loads normally finish well within this time. */
+export const STALL_MS = 5000
+const LISTED_RANGES_MAX = 10
+const ACKS_ALL = -1
+
+export interface ReplicaSources {
+  readonly nodeId: number
+  readonly store: Pick<LogStore, 'failedLogs' | 'isMissing'>
+  readonly partitions: Pick<Partitions, 'image' | 'find'>
+  readonly coordinators: Pick<Coordinators, 'phase'>
+}
+
+export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
+  const { nodeId, partitions, coordinators } = sources
+  for (const { name, partitions: images } of partitions.image.topics.values()) {
+    for (const { index, leader, replicas } of images) {
+      if (!replicas.includes(nodeId)) continue
+      const replica = partitions.find(name, index)
+      if (replica === undefined) {
+        yield notOpen(sources, name, index)
+        continue
+      }
+      if (replica.log.damage.length > 0) yield* corruption(replica)
+      if (replica.state === 'failed' || replica.isWithoutRoom) yield offline(replica)
+      if (leader !== nodeId) continue
+      const blocked = blockedWrites(replica)
+      if (blocked !== undefined) yield blocked
+      const phase = coordinators.phase(name, index)
+      if (phase !== undefined && phase !== 'active') yield unavailableCoordinator(replica, phase)
+    }
+  }
+}
+
+export function nameOf({ topic, index }: Pick<Partition, 'topic' | 'index'>): string {
+  return `${topic}-${index}`
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}
+
+function notOpen({ store }: ReplicaSources, topic: string, index: number): Symptom {
+  const explain = (): Explanation => {
+    if (store.isMissing(topic, index)) {
+      return {
+        evidence: 'The directory of the log is missing.',
+        action: `Restore it and restart the node, or give up its records with \`odradek partition elect --unclean ${topic}:${index}\`.`,
+      }
+    }
+    const failed = store.failedLogs().find((one) => one.topic === topic && one.partition === index)
+    return {
+      evidence:
+        failed === undefined
+          ? 'The replica is assigned to this node, but its log is not open.'
+          : `The log cannot be opened: ${messageOf(failed.error)}.`,
+      action: "Check the disk and the node's log. Restart the node if the replica stays offline.",
+    }
+  }
+  return { kind: 'replica-offline', resource: nameOf({ topic, index }), graceMs: STALL_MS, explain }
+}
+
+function offline(replica: Partition): Symptom {
+  const { failure } = replica
+  const explain = (): Explanation =>
+    failure === undefined
+      ? {
+          evidence:
+            'The replica must quarantine diverging records, and the disk has no space for them.',
+          action: `Free space on the disk of ${replica.log.directory}.`,
+        }
+      : {
+          evidence: `The storage of the replica failed: ${messageOf(failure)}.`,
+          action: 'Check the disk. Restart the node if the replica stays offline.',
+        }
+  return { kind: 'replica-offline', resource: nameOf(replica), graceMs: 0, explain }
+}
+
+function* corruption(replica: Partition): Generator<Symptom> {
+  const { topic, index, log } = replica
+  const ranges = log.damage.filter(({ toOffset }) => toOffset > log.logStartOffset)
+  if (ranges.length === 0) return
+  const explain = (): Explanation => {
+    const listed = ranges.slice(0, LISTED_RANGES_MAX).map(({ fromOffset, toOffset }) => {
+      return toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`
+    })
+    const offsets = listed.join(',') + (ranges.length > listed.length ? ',...' : '')
+    return {
+      offsets,
+      evidence: `Offsets ${offsets} are corrupt or missing in ${log.directory}.`,
+      action:
+        'Bring all replicas online, so that an intact copy can repair this one. If none is intact, ' +
+        `restore a backup or give up the records with \`odradek partition skip-corrupt ${topic} ${index}\`.`,
+    }
+  }
+  yield { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
+}
+
+/** Checks whether a produce request with acks=all would be rejected or would wait forever. */
+function blockedWrites(replica: Partition): Symptom | undefined {
+  const { topic, isr, minIsr, highWatermark, logEndOffset } = replica
+  const kind = 'partition-not-writable'
+  // This check comes first because `refusal` would count it as a rejected request.
+  if (replica.isLeader && isr.length < minIsr) {
+    const explain = () => ({
+      evidence: `The leader rejects acks=all with NOT_ENOUGH_REPLICAS: the ISR is [${isr}] and min.insync.replicas is ${minIsr}.`,
+      action: `Bring back the replicas on nodes [${replica.replicas.filter((id) => !isr.includes(id))}].`,
+    })
+    return { kind, resource: nameOf(replica), graceMs: 0, explain }
+  }
+  const error = replica.refusal(ACKS_ALL)
+  if (error !== NONE) {
+    const explain = () => ({
+      evidence: `The metadata names this node as the leader, but it rejects acks=all with ${errorName(error)} (replica state: ${replica.state}).`,
+      action: `Check this node's log and its connection to the controller; see \`odradek topic describe ${topic}\`.`,
+    })
+    return { kind, resource: nameOf(replica), graceMs: STALL_MS, explain }
+  }
+  if (highWatermark >= logEndOffset) return undefined
+  const explain = () => ({
+    evidence: `acks=all does not complete: the high watermark stays at ${highWatermark} while the log ends at ${logEndOffset}.`,
+    action: adviceForStall(replica),
+  })
+  return { kind, resource: nameOf(replica), graceMs: STALL_MS, position: highWatermark, explain }
+}
+
+function adviceForStall(replica: Partition): string {
+  const { highWatermark, leaderId } = replica
+  const lagging = (replica.leader?.remotes ?? [])
+    .filter(({ nodeId, position }) => replica.isInSync(nodeId) && position <= highWatermark)
+    .map(({ nodeId }) => nodeId)
+  if (replica.position <= highWatermark) lagging.unshift(leaderId)
+  return lagging.length > 0
+    ? `Check the disks and the network of nodes [${lagging}], which have not stored these records.`
+    : 'Check that the previous leader of the partition is reachable or stopped.'
+}
+
+function unavailableCoordinator(replica: Partition, phase: string): Symptom {
+  const { topic, index, log } = replica
+  const hasFailed = phase === 'failed'
+  return {
+    kind: 'coordinator-unavailable',
+    resource: nameOf(replica),
+    graceMs: hasFailed ? 0 : STALL_MS,
+    explain: () => ({
+      evidence: `The coordinator ${hasFailed ? 'failed to load' : 'has not finished loading'} offsets ${log.logStartOffset} to ${log.logEndOffset}, so its groups or transactions cannot commit.`,
+      action: `Resolve the other findings for ${topic}-${index} first; this node's log has the load error, if there is one.`,
+    }),
+  }
+}

@@ -1,0 +1,108 @@
+/** Detects a full disk and a lack of file descriptors. */
+import type { Clock } from '../../base/clock.ts'
+import type { Disk, DiskSpace } from '../../base/disk.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { LogProbe } from '../../log/probe.ts'
+import type { Symptom } from './findings.ts'
+
+/** With less free space, a single batch of the default maximum size no longer fits. */
+const FULL_BELOW_BYTES = 1024 * 1024
+/** A shortage is reported for this long after the last failure, so that it does not flap. */
+const REMEMBER_MS = 5000
+
+export interface ShortagesDeps {
+  readonly nodeId: number
+  readonly clock: Clock
+  readonly disk: Disk
+  /** The log directories and the metadata directory. */
+  readonly directories: readonly string[]
+  readonly probe: Pick<LogProbe, 'fullDiskRefusals'>
+}
+
+export class Shortages {
+  readonly #deps: ShortagesDeps
+  readonly #spaces = new Map<string, DiskSpace>()
+  /** Directories with a measurement in flight, so that a hung disk occupies only one thread. */
+  readonly #measuring = new Set<string>()
+  #rejectedWrites = 0
+  #noSpaceAtMs = Number.NEGATIVE_INFINITY
+  #noDescriptorAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(deps: ShortagesDeps) {
+    this.#deps = deps
+  }
+
+  sample(): void {
+    const { clock, directories, probe } = this.#deps
+    for (const directory of directories) void this.#measure(directory)
+    if (probe.fullDiskRefusals === this.#rejectedWrites) return
+    this.#rejectedWrites = probe.fullDiskRefusals
+    // The logs count ENOSPC and EMFILE together.
+    this.checkDescriptors()
+    if (!this.#isRecent(this.#noDescriptorAtMs)) this.#noSpaceAtMs = clock.monotonicMs()
+  }
+
+  /** Opens and closes one file, which works on every platform and under every kind of limit. */
+  checkDescriptors(): void {
+    const { clock, disk, directories } = this.#deps
+    try {
+      disk.open(`${directories[0]}/meta.properties`, 'read').close()
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      if (error.code === 'EMFILE') this.#noDescriptorAtMs = clock.monotonicMs()
+    }
+  }
+
+  *symptoms(): Generator<Symptom> {
+    const { nodeId, directories } = this.#deps
+    if (this.#isRecent(this.#noDescriptorAtMs)) {
+      yield {
+        kind: 'file-descriptors-exhausted',
+        resource: `node-${nodeId}`,
+        graceMs: 0,
+        explain: () => ({
+          evidence: 'Opening a file failed with EMFILE; new connections and segments fail too.',
+          action: 'Close surplus client connections, or raise the open file limit (LimitNOFILE).',
+        }),
+      }
+    }
+    let isAnyFull = false
+    for (const [directory, { freeBytes, sizeBytes }] of this.#spaces) {
+      // Some network and FUSE file systems report no size at all.
+      if (freeBytes >= FULL_BELOW_BYTES || sizeBytes === 0) continue
+      isAnyFull = true
+      yield diskFull(directory, `Only ${freeBytes} of ${sizeBytes} bytes are free.`)
+    }
+    if (!isAnyFull && this.#isRecent(this.#noSpaceAtMs)) {
+      const evidence =
+        'Writes were rejected for lack of space, although the disk reports free space; check quotas and inodes.'
+      yield diskFull(directories.join(','), evidence)
+    }
+  }
+
+  async #measure(directory: string): Promise<void> {
+    if (this.#measuring.has(directory)) return
+    this.#measuring.add(directory)
+    try {
+      const space = await this.#deps.disk.space(directory)
+      // The rejected writes are explained by this disk, and the finding ends when it has space.
+      const wasFull = (this.#spaces.get(directory)?.freeBytes ?? Infinity) < FULL_BELOW_BYTES
+      if (wasFull) this.#noSpaceAtMs = Number.NEGATIVE_INFINITY
+      this.#spaces.set(directory, space)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      this.#spaces.delete(directory)
+    } finally {
+      this.#measuring.delete(directory)
+    }
+  }
+
+  #isRecent(atMs: number): boolean {
+    return this.#deps.clock.monotonicMs() - atMs < REMEMBER_MS
+  }
+}
+
+function diskFull(resource: string, evidence: string): Symptom {
+  const action = 'Enlarge the disk, shorten retention or delete topics.'
+  return { kind: 'disk-full', resource, graceMs: 0, explain: () => ({ evidence, action }) }
+}
