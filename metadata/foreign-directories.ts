@@ -87,9 +87,11 @@ function foreignOwnerOf(disk: Disk, directory: string, all: readonly string[]): 
 }
 
 function wasUsedByOdradek(disk: Disk, directory: string): boolean {
-  return disk
-    .list(directory)
-    .some(({ name }) => name === LAST_RUN || name === QUORUM_STATE || OWN_FILE.test(name))
+  const names = disk.list(directory).map(({ name }) => name)
+  if (names.includes(LAST_RUN)) return true
+  // Earlier releases left files of their own among Kafka's partitions when they failed to start.
+  if (kafkaPartitionIn(disk, directory) !== undefined) return false
+  return names.some((name) => name === QUORUM_STATE || OWN_FILE.test(name))
 }
 
 /** True for a formatted directory without logs whose cluster and node are those of a used one. */
@@ -104,13 +106,16 @@ function isUnusedSibling(disk: Disk, directory: string, all: readonly string[]):
     .some((other) => identityOf(other) === identityOf(directory))
 }
 
-/** Returns a partition that has segments but none of Odradek's checksum files. */
+/** Returns a partition with segments, unless any partition has one of Odradek's checksum files. */
 function kafkaPartitionIn(disk: Disk, directory: string): string | undefined {
-  return partitionsIn(disk, directory).find((partition) => {
-    if (partition === METADATA_LOG) return false
+  let found: string | undefined
+  for (const partition of partitionsIn(disk, directory)) {
+    if (partition === METADATA_LOG) continue
     const names = disk.list(`${directory}/${partition}`).map(({ name }) => name)
-    return names.some((name) => /^\d{20}\.log$/.test(name)) && !names.some((n) => OWN_FILE.test(n))
-  })
+    if (names.some((name) => OWN_FILE.test(name))) return undefined
+    if (names.some((name) => /^\d{20}\.log$/.test(name))) found ??= partition
+  }
+  return found
 }
 
 function partitionsIn(disk: Disk, directory: string): string[] {

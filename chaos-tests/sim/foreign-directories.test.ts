@@ -40,6 +40,10 @@ const CASES: Readonly<Record<string, readonly [files: Files, owner: string]>> = 
     { ...FORMATTED, ...LOGS, ...METADATA, 'quorum-state': 'vote', '.reserve-0': '' },
     'Apache Kafka',
   ],
+  'a Kafka broker with separate metadata, after the same failure': [
+    { ...FORMATTED, ...LOGS, 'recovery-point-offset-checkpoint.sum': '', '.reserve-0': '' },
+    'Apache Kafka',
+  ],
   'a Kafka broker in ZooKeeper mode': [
     { ...LOGS, 'meta.properties': `${HEADER}broker.id=1\nversion=0\n${IDS[0]}\n` },
     'ZooKeeper mode',
