@@ -1,7 +1,8 @@
 /**
- * Size limits that depend on each other. A metadata change passes through request forwarding, a Raft
- * entry, the metadata log, the Raft transport, gRPC and the receiver's mailbox. If one of them had a
- * lower limit than Raft, an accepted change could never commit and would block all later changes.
+ * Size limits that depend on each other. A metadata change passes through request forwarding, a
+ * Raft entry, the metadata log, the Raft transport, gRPC and the receiver's mailbox. If one of them
+ * had a lower limit than Raft, an accepted change could never commit and would block all later
+ * changes.
  */
 const MIB = 1024 * 1024
 
@@ -23,14 +24,17 @@ export const RAFT_UNCOMMITTED_BYTES_MAX = 4 * METADATA_CHANGE_BYTES_MAX
 /** The largest batch that the metadata log accepts. */
 export const METADATA_BATCH_BYTES_MAX = 4 * METADATA_CHANGE_BYTES_MAX
 
-/** A batch of a metadata snapshot is closed at this size, so it exceeds it by at most one record. */
+/**
+ * A batch of a metadata snapshot is closed at this size, so it exceeds it by at most one record.
+ */
 export const SNAPSHOT_BATCH_BYTES = METADATA_CHANGE_BYTES_MAX / 16
 
 /** The largest gRPC message from a caller, which includes Raft frames and forwarded requests. */
 export const RPC_REQUEST_BYTES_MAX = 8 * METADATA_CHANGE_BYTES_MAX
 
 /**
- * The largest gRPC message from the node that was called. A leader replicates a batch unchanged, and
- * `message.max.bytes` may be, or may once have been, any 32-bit size, so this is the largest one.
+ * The largest gRPC message from the node that was called. A leader replicates a batch unchanged,
+ * and `message.max.bytes` may be, or may once have been, any 32-bit size, so this is the largest
+ * one.
  */
 export const RPC_RESPONSE_BYTES_MAX = 2 ** 31 - 1
