@@ -75,7 +75,7 @@ describe('deploy/pages', () => {
   it('docs/comparison.md counts the APIs that are served, and names no key that is served as missing', () => {
     const page = read('docs/comparison.md')
     assert.ok(page.includes(`[${registry.length} APIs](protocol.md)`), `${registry.length} APIs`)
-    const missing = [...page.matchAll(/no keys? ([\d, ]+)/g)].flatMap(([, keys]) =>
+    const missing = [...page.matchAll(/No \(API keys? ([\d, ]+)\)/g)].flatMap(([, keys]) =>
       keys!.split(',').map(Number),
     )
     assert.ok(missing.length > 0)
