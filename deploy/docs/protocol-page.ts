@@ -13,7 +13,7 @@ Each node answers these requests of Kafka's protocol on its listeners for client
 exactly this list, so a client does not use what is not here. A request with a version outside of the range is refused as Kafka
 refuses it. "Flexible" is the first version with tagged fields (KIP-482). Where ApiVersions says something else than is
 served, as Kafka does for the sake of old clients, the column "Told" has it. "Rights" are those that count for a request where ACLs are
-checked ([security](security.md#rights)).
+checked ([security](security.md#authorization)).
 
 | Key | API | Versions | Flexible since | Told | Rights |
 | --- | --- | --- | --- | --- | --- |
