@@ -4,12 +4,12 @@ import { anyList } from './validators.ts'
 
 export const CLIENT_METRICS_SETTINGS: readonly Setting[] = [
   int('interval.ms', 300_000, null, MEDIUM, CLUSTER).hasNoEffect(
-    'clients are not asked for telemetry.',
+    'client telemetry is not collected.',
   ),
   list('match', '', anyList('null', 'duplicates'), MEDIUM, CLUSTER).hasNoEffect(
-    'clients are not asked for telemetry.',
+    'client telemetry is not collected.',
   ),
   list('metrics', '', anyList('null', 'duplicates'), MEDIUM, CLUSTER).hasNoEffect(
-    'clients are not asked for telemetry.',
+    'client telemetry is not collected.',
   ),
 ]

@@ -106,8 +106,7 @@ export function defineAs(
   })
   return {
     is: (documentation, extras) => complete(documentation, undefined, extras),
-    hasNoEffect: (reason, extras) =>
-      complete(`Accepted and without effect: ${reason}`, reason, extras),
+    hasNoEffect: (reason, extras) => complete(`Has no effect: ${reason}`, reason, extras),
   }
 }
 

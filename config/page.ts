@@ -1,4 +1,4 @@
-/** The page `docs/configuration.md`, made of the tables. */
+/** Generates `docs/configuration.md` from the setting definitions. */
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
@@ -9,20 +9,59 @@ import { TOPIC_SETTINGS } from './topic-settings.ts'
 
 const INTRODUCTION = `# Configuration
 
-This page is generated from the tables in \`config/\`: change those, then run
+This page lists every broker, topic and quota setting. Odradek uses Kafka's setting names and
+properties format, so you can start from the configuration of a Kafka node in KRaft mode. Give the
+node its own empty \`log.dirs\`.
+
+\`\`\`
+npx odradek start server.properties --set log.retention.hours=24
+\`\`\`
+
+A node takes each setting from the first of these sources that has it:
+
+1. The flag \`--set name=value\`.
+2. The environment. \`ODRADEK_LOG_RETENTION_MS\`, \`KAFKA_LOG_RETENTION_MS\` and
+   \`KAFKA_CFG_LOG_RETENTION_MS\` all set \`log.retention.ms\`, in that order of precedence.
+3. The properties file.
+4. The [profile](#profiles).
+5. The default.
+
+An unknown name or an invalid value stops the node from starting, with an error that says where the
+setting came from. Unknown \`KAFKA_\` variables, such as \`KAFKA_HEAP_OPTS\`, are logged and ignored.
+Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect), and a few are
+[rejected](#broker-settings-that-are-rejected).
+
+This page is generated from the tables in \`config/\`. After you change them, run
 \`npm run build && node dist/config/docs.js > docs/configuration.md\`.
-
-A properties file of a Kafka node (KRaft) works unchanged. A setting is looked for in this order: flag
-(\`--set name=value\`), environment (\`ODRADEK_LOG_RETENTION_MS\`, then \`KAFKA_LOG_RETENTION_MS\`, both
-mean \`log.retention.ms\`), file, profile, default. An unknown name or a bad value stops the start.
-
-"Change" says how a setting is changed while nodes run: *no*, for one *broker*, or for the *cluster* (and
-then also for one broker). Settings of topics and groups can always be changed.
 `
+
+const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for one *broker*, or
+for the whole *cluster* as well as for one broker. A *runtime only* setting is rejected at startup.
+`
+
+const REJECTED_INTRODUCTION = `Odradek does not implement these settings. A node does not start if one of them is set as described
+below, mostly because ignoring it would be unsafe. Otherwise, they have no effect.
+`
+
+/** Unimplemented settings that can stop a node from starting; page.test.ts checks the list. */
+export const REJECTED: Readonly<Record<string, string>> = {
+  'alter.config.policy.class.name': 'It is not empty. Java classes cannot be loaded.',
+  'client.quota.callback.class': 'It is not empty. Java classes cannot be loaded.',
+  'controller.quorum.bootstrap.servers':
+    'It names another node and `controller.quorum.voters` is not set. List the voters instead.',
+  'cordoned.log.dirs': 'It is not empty. Remove the directory from `log.dirs` instead.',
+  'create.topic.policy.class.name': 'It is not empty. Java classes cannot be loaded.',
+  'replica.alter.log.dirs.io.max.bytes.per.second':
+    'It is set at startup. It can only be set at runtime.',
+  'security.inter.broker.protocol':
+    'It is not `PLAINTEXT`. Put `CONTROLLER:SSL` in `listener.security.protocol.map` instead.',
+}
 
 const CHANGE = { 'read-only': 'no', 'per-broker': 'broker', 'cluster-wide': 'cluster' } as const
 
 const cell = (text: string) => text.replaceAll('|', '\\|').replaceAll('<', '&lt;')
+
+const capitalize = (word: string) => word[0]!.toUpperCase() + word.slice(1)
 
 const code = (text: string) => (text === '' ? '' : `\`${text}\``)
 
@@ -42,7 +81,7 @@ const brokerRow = (setting: Setting) => [
   code(setting.name),
   defaultOf(setting),
   values(setting),
-  CHANGE[setting.mode],
+  CHANGE[setting.mode] + (setting.isDynamicOnly ? ', runtime only' : ''),
   cell(setting.documentation),
 ]
 
@@ -60,32 +99,34 @@ const quotaRow = (setting: Setting) => [
   cell(setting.documentation),
 ]
 
-/** Names that have the same reason stand in one row. */
+/** Groups the settings that have the same reason into one row. */
 function byReason(settings: readonly Setting[]): [reason: string, names: string][] {
   const names = new Map<string, string[]>()
   for (const { name, noEffect } of settings) {
-    const reason = cell(noEffect!)
+    const reason = cell(noEffect!.replace(/^[a-z]+(?=[ -])/, capitalize))
     names.set(reason, [...(names.get(reason) ?? []), code(name)])
   }
   return [...names].map(([reason, all]) => [reason, all.join(', ')])
 }
 
-const HEAD = ['Name', 'Default', 'Values', 'Change', 'Meaning']
-const PLAIN_HEAD = ['Name', 'Default', 'Values', 'Broker settings behind it', 'Meaning']
+const HEAD = ['Name', 'Default', 'Values', 'Dynamic', 'Description']
+const PLAIN_HEAD = ['Name', 'Default', 'Values', 'Broker default', 'Description']
 
 /** The whole page, ending in a newline. */
 export function configurationPage(): string {
   const works = BROKER_SETTINGS.filter((setting) => setting.noEffect === undefined)
-  const rest = BROKER_SETTINGS.filter((setting) => setting.noEffect !== undefined)
+  const rest = BROKER_SETTINGS.filter(
+    ({ name, noEffect }) => noEffect !== undefined && !(name in REJECTED),
+  )
   const deviations = BROKER_SETTINGS.flatMap((setting) =>
     setting.deviation === undefined ? [] : [{ setting, ...setting.deviation }],
   )
   const profile = Object.entries(profileSettings('dev', 3))
   return `${[
     INTRODUCTION,
-    "## Where our defaults are not Kafka's\n",
+    "## Defaults that differ from Kafka's\n",
     table(
-      ['Name', 'Default', "Kafka's", 'Why'],
+      ['Name', 'Default', "Kafka's default", 'Reason'],
       deviations.map(({ setting, kafkaDefault, reason }) => [
         code(setting.name),
         defaultOf(setting),
@@ -93,23 +134,36 @@ export function configurationPage(): string {
         reason,
       ]),
     ),
-    '\nThe profiles `dev` (used by `odradek dev`) and `test` set, for a cluster of three nodes:\n',
+    '\n## Profiles\n',
+    'The `dev` profile, which `odradek dev` uses, and the `test` profile change these defaults.',
+    'The replication factors are shown for three nodes, and are lower in a smaller cluster.\n',
     table(
       ['Name', 'Value'],
       profile.map(([name, value]) => [code(name), code(value)]),
     ),
-    '\n## Settings of a node\n',
+    '\n## Broker settings\n',
+    DYNAMIC,
     table(HEAD, works.map(brokerRow)),
-    '\n## Settings of a topic\n',
+    '\n## Topic settings\n',
+    'Topic settings can be changed at runtime. A topic that does not set one inherits the value of',
+    'the broker setting in the "Broker default" column.\n',
     table(PLAIN_HEAD, TOPIC_SETTINGS.filter((setting) => !setting.isInternal).map(plainRow)),
-    '\n## Settings of a group\n',
+    '\n## Group settings\n',
+    'Group settings can be changed at runtime, but apply to group types that Odradek does not have.\n',
     table(PLAIN_HEAD, GROUP_SETTINGS.map(plainRow)),
-    '\n## Settings of client metrics\n',
+    '\n## Client metrics settings\n',
     table(PLAIN_HEAD, CLIENT_METRICS_SETTINGS.map(plainRow)),
     '\n## Quotas\n',
-    table(['Name', 'Default', 'Meaning'], QUOTA_SETTINGS.map(quotaRow)),
-    '\n## Settings of a node that are accepted and have no effect\n',
-    'Files that have them load; the log says once that they change nothing.\n',
-    table(['Why', 'Names'], byReason(rest)),
+    'See [quotas](quotas.md) for how to set these limits.\n',
+    table(['Name', 'Default', 'Description'], QUOTA_SETTINGS.map(quotaRow)),
+    '\n## Broker settings that are rejected\n',
+    REJECTED_INTRODUCTION,
+    table(
+      ['Name', 'Rejected if'],
+      Object.entries(REJECTED).map(([name, when]) => [code(name), when]),
+    ),
+    '\n## Broker settings that have no effect\n',
+    'A node accepts any valid value for these settings, and logs once that it has no effect.\n',
+    table(['Reason', 'Names'], byReason(rest)),
   ].join('\n')}\n`
 }

@@ -4,18 +4,18 @@ import { atLeast } from './validators.ts'
 
 export const QUOTA_SETTINGS: readonly Setting[] = [
   int('connection_creation_rate', 2_147_483_647, atLeast(0), MEDIUM, CLUSTER).is(
-    'Connections that an address may open on a node in a second.',
+    'The number of connections per second that an IP address can open to a node.',
   ),
   long('consumer_byte_rate', LONG_MAX, null, MEDIUM, CLUSTER).is(
-    'Bytes that may be read from a node in a second.',
+    'The number of bytes per second that a client can fetch from a node.',
   ),
   double('controller_mutation_rate', '2.147483647E9', null, MEDIUM, CLUSTER).is(
-    'Partitions that may be made or deleted in a second.',
+    'The number of partitions per second that a client can create or delete.',
   ),
   long('producer_byte_rate', LONG_MAX, null, MEDIUM, CLUSTER).is(
-    'Bytes that may be written to a node in a second.',
+    'The number of bytes per second that a client can produce to a node.',
   ),
   double('request_percentage', '2.147483647E9', null, MEDIUM, CLUSTER).is(
-    'How much of the time of a node requests may take, in percent.',
+    "The percentage of a node's time that a client's requests can use.",
   ),
 ]

@@ -21,16 +21,16 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
     MEDIUM,
     CLUSTER,
   ).is(
-    'What happens to old segments: `delete` removes them, `compact` keeps the last record ' +
-      'of each key, both may be given.',
+    'How old data is cleaned up. `delete` removes old segments, and `compact` keeps the ' +
+      'latest record for each key. The two can be combined.',
     { synonyms: ['log.cleanup.policy'] },
   ),
   int('compression.gzip.level', -1, between(1, 9, -1), MEDIUM, CLUSTER).hasNoEffect(
-    'batches are recompressed at the usual level.',
+    "batches are recompressed at the codec's default level.",
     { synonyms: ['compression.gzip.level'] },
   ),
   int('compression.lz4.level', 9, between(1, 17), MEDIUM, CLUSTER).hasNoEffect(
-    'batches are recompressed at the usual level.',
+    "batches are recompressed at the codec's default level.",
     { synonyms: ['compression.lz4.level'] },
   ),
   text(
@@ -39,66 +39,72 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
     oneOf('uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'),
     MEDIUM,
     CLUSTER,
-  ).is('Compression of stored batches; `producer` keeps that of the producer.', {
-    synonyms: ['compression.type'],
-  }),
+  ).is(
+    'The compression codec of stored batches. `producer` keeps the codec that the producer used.',
+    {
+      synonyms: ['compression.type'],
+    },
+  ),
   int('compression.zstd.level', 3, between(-131_072, 22), MEDIUM, CLUSTER).hasNoEffect(
-    'batches are recompressed at the usual level.',
+    "batches are recompressed at the codec's default level.",
     { synonyms: ['compression.zstd.level'] },
   ),
   long('delete.retention.ms', 86_400_000, atLeast(0), MEDIUM, CLUSTER).is(
-    'How long a tombstone of a compacted topic can still be read.',
+    'How long tombstones remain readable in a compacted topic.',
     { synonyms: ['log.cleaner.delete.retention.ms'] },
   ),
   long('file.delete.delay.ms', 60_000, atLeast(0), MEDIUM, CLUSTER).is(
-    'How long the file of a removed segment stays on disk.',
+    'How long the files of a deleted segment stay on disk.',
     { synonyms: ['log.segment.delete.delay.ms'] },
   ),
   long('flush.messages', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
-    'A sync begins when this many records of a partition are not on the device yet.',
+    'The number of unsynced records in a partition that triggers an fsync.',
     { synonyms: ['log.flush.interval.messages'] },
   ),
   long('flush.ms', LONG_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'Under `flush=interval`, records are on the device after this long.',
+    'With `flush=interval`, the maximum time before a record is fsynced.',
     { synonyms: ['log.flush.interval.ms', 'log.flush.scheduler.interval.ms'] },
   ),
   list('follower.replication.throttled.replicas', '', throttledReplicas, MEDIUM, CLUSTER).is(
-    'While these replicas catch up they are sent no more than ' +
-      '`follower.replication.throttled.rate` of their broker: `partition:broker`, or `*` for all.',
+    'The follower replicas whose catch-up traffic is limited by ' +
+      '`follower.replication.throttled.rate`, as `partition:broker` pairs or `*` for all.',
   ),
   int('index.interval.bytes', 4096, atLeast(0), MEDIUM, CLUSTER).is(
-    'An index entry is written for about every so many bytes of records.',
+    'The approximate number of bytes of records between index entries.',
     { synonyms: ['log.index.interval.bytes'] },
   ),
-  int('internal.segment.bytes', null, null, MEDIUM, CLUSTER).hasNoEffect('segment.bytes decides.', {
-    isInternal: true,
-  }),
+  int('internal.segment.bytes', null, null, MEDIUM, CLUSTER).hasNoEffect(
+    'segment.bytes sets the segment size.',
+    {
+      isInternal: true,
+    },
+  ),
   list('leader.replication.throttled.replicas', '', throttledReplicas, MEDIUM, CLUSTER).is(
-    'Followers that catch up with these replicas are held back to ' +
-      '`leader.replication.throttled.rate` of the broker: `partition:broker`, or `*` for all.',
+    'The leader replicas whose traffic to lagging followers is limited by ' +
+      '`leader.replication.throttled.rate`, as `partition:broker` pairs or `*` for all.',
   ),
   long('local.retention.bytes', -2, atLeast(-2), MEDIUM, CLUSTER).hasNoEffect(
-    'there is no tiered storage.',
+    'tiered storage is not supported.',
     { synonyms: ['log.local.retention.bytes'] },
   ),
   long('local.retention.ms', -2, atLeast(-2), MEDIUM, CLUSTER).hasNoEffect(
-    'there is no tiered storage.',
+    'tiered storage is not supported.',
     { synonyms: ['log.local.retention.ms'] },
   ),
   long('max.compaction.lag.ms', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
-    'A record is considered for compaction when it is this old, at the latest.',
+    'The maximum time before a record becomes eligible for compaction.',
     { synonyms: ['log.cleaner.max.compaction.lag.ms'] },
   ),
   int('max.message.bytes', 1_048_588, atLeast(0), MEDIUM, CLUSTER).is(
-    'The largest batch that is taken, as it arrives.',
+    'The maximum size of a record batch, as the producer sends it.',
     { synonyms: ['message.max.bytes'] },
   ),
   long('message.timestamp.after.max.ms', 3_600_000, atLeast(0), MEDIUM, CLUSTER).is(
-    'A record whose time is further in the future than this is refused.',
+    "How far in the future a record's timestamp can be before the record is rejected.",
     { synonyms: ['log.message.timestamp.after.max.ms'] },
   ),
   long('message.timestamp.before.max.ms', LONG_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'A record whose time is further in the past than this is refused.',
+    "How far in the past a record's timestamp can be before the record is rejected.",
     { synonyms: ['log.message.timestamp.before.max.ms'] },
   ),
   text(
@@ -108,47 +114,48 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
     MEDIUM,
     CLUSTER,
   ).is(
-    'Whether records keep the time of their producer (CreateTime) or get that of their ' +
-      'arrival (LogAppendTime).',
+    "Whether records keep the producer's timestamp (CreateTime) or get the time at which the " +
+      'broker appends them (LogAppendTime).',
     { synonyms: ['log.message.timestamp.type'] },
   ),
   double('min.cleanable.dirty.ratio', 0.5, between(0, 1), MEDIUM, CLUSTER).is(
-    'Compaction begins when this share of the log has not been compacted.',
+    'The fraction of a log that must be uncompacted before compaction starts.',
     { synonyms: ['log.cleaner.min.cleanable.ratio'] },
   ),
   long('min.compaction.lag.ms', 0, atLeast(0), MEDIUM, CLUSTER).is(
-    'A record is not compacted away before it is this old.',
+    'The minimum age of a record before compaction can remove it.',
     { synonyms: ['log.cleaner.min.compaction.lag.ms'] },
   ),
   int('min.insync.replicas', 2, atLeast(1), MEDIUM, CLUSTER).is(
-    'A write with acks=all is refused when fewer replicas than this are in sync; a topic with fewer replicas asks for all of them.',
+    'The minimum number of in-sync replicas for an `acks=all` write to be accepted. A topic ' +
+      'with fewer replicas than this requires all of them.',
     {
       synonyms: ['min.insync.replicas'],
       deviation: {
         kafkaDefault: '1',
-        reason: 'an acknowledged record is to survive the loss of any one of three replicas',
+        reason: 'An acknowledged record should survive the loss of any one of three replicas.',
       },
     },
   ),
-  bool('preallocate', false, null, MEDIUM, CLUSTER).is(
-    'Whether a new segment file gets its full size at once.',
+  bool('preallocate', false, null, MEDIUM, CLUSTER).hasNoEffect(
+    'segment files are not preallocated.',
     { synonyms: ['log.preallocate'] },
   ),
   bool('remote.log.copy.disable', false, null, MEDIUM, CLUSTER).hasNoEffect(
-    'there is no tiered storage.',
+    'tiered storage is not supported.',
   ),
   bool('remote.log.delete.on.disable', false, null, MEDIUM, CLUSTER).hasNoEffect(
-    'there is no tiered storage.',
+    'tiered storage is not supported.',
   ),
   bool('remote.storage.enable', false, null, MEDIUM, CLUSTER).is(
-    'Has to stay false: there is no tiered storage.',
+    'Must be false, because tiered storage is not supported.',
   ),
   long('retention.bytes', -1, null, MEDIUM, CLUSTER).is(
-    'Size of a partition beyond which its oldest segments are removed; -1 is no limit.',
+    'The size of a partition above which its oldest segments are deleted. -1 means no limit.',
     { synonyms: ['log.retention.bytes'] },
   ),
   long('retention.ms', 604_800_000, atLeast(-1), MEDIUM, CLUSTER).is(
-    'Records older than this are removed with their segment; -1 keeps them.',
+    'How long records are kept before their segment is deleted. -1 means no limit.',
     {
       synonyms: [
         'log.retention.ms',
@@ -158,24 +165,25 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
     },
   ),
   int('segment.bytes', 1_073_741_824, atLeast(1_048_576), MEDIUM, CLUSTER).is(
-    'A segment file that would grow beyond this is closed and a new one begun.',
+    'The maximum size of a segment file. The segment is rolled before it would exceed this size.',
     { synonyms: ['log.segment.bytes'] },
   ),
   int('segment.index.bytes', 10_485_760, atLeast(4), MEDIUM, CLUSTER).is(
-    'A segment whose offset index reaches this size is closed.',
+    "The maximum size of a segment's offset index. The segment is rolled when its index is full.",
     { synonyms: ['log.index.size.max.bytes'] },
   ),
   long('segment.jitter.ms', 0, atLeast(0), MEDIUM, CLUSTER).is(
-    'At most this much is taken off segment.ms at random, so that partitions do not roll ' +
-      'all at once.',
+    'The maximum random time subtracted from `segment.ms`, so that partitions do not all roll ' +
+      'together.',
     { synonyms: ['log.roll.jitter.ms', { name: 'log.roll.jitter.hours', times: 3_600_000 }] },
   ),
   long('segment.ms', 604_800_000, atLeast(1), MEDIUM, CLUSTER).is(
-    'A segment is closed when its first record is this old.',
+    "The age of a segment's first record at which the segment is rolled.",
     { synonyms: ['log.roll.ms', { name: 'log.roll.hours', times: 3_600_000 }] },
   ),
   bool('unclean.leader.election.enable', false, null, MEDIUM, CLUSTER).is(
-    'Whether a replica that may lack acknowledged records becomes leader when no other is left.',
+    'Whether a replica that may be missing acknowledged records can be elected when no other ' +
+      'replica is available.',
     { synonyms: ['unclean.leader.election.enable'] },
   ),
 ]
@@ -184,8 +192,8 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
 export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
   text('flush', 'group', oneOf('group', 'interval', 'none'), MEDIUM, CLUSTER).is(
-    'When a record counts as written: `group` once it is on the device of each replica, `interval` and ' +
-      '`none` once it is in the page cache.',
+    'When a record counts as written. With `group`, each replica must fsync it. With ' +
+      '`interval` and `none`, the page cache is enough.',
     { synonyms: ['flush.policy'] },
   ),
 ].sort((one, other) => (one.name < other.name ? -1 : 1))

@@ -15,26 +15,27 @@ import { anyList, atLeast, listOf } from '../validators.ts'
 
 export const CLUSTER_SETTINGS: readonly Setting[] = [
   int('broker.heartbeat.interval.ms', 200, atLeast(10), MEDIUM, FIXED).is(
-    'How often a broker tells the controller that it lives.',
+    "The interval between a broker's heartbeats to the controller.",
     {
       deviation: {
         kafkaDefault: '2000',
-        reason: 'six heartbeats fit into a session, so that one that is late fences nobody',
+        reason: 'Six heartbeats fit into a session, so one late heartbeat does not fence a broker.',
       },
     },
   ),
   int('broker.id', -1, null, HIGH, FIXED).is(
-    'An old name of node.id; if both are set they must agree.',
+    'A legacy name for `node.id`. If both are set, they must be equal.',
   ),
   text('broker.rack', null, null, MEDIUM, FIXED).is(
-    'Where this node stands; replicas of a partition are spread over racks.',
+    'The rack of this node. The replicas of a partition are spread across racks.',
   ),
   int('broker.session.timeout.ms', 1200, atLeast(50), MEDIUM, FIXED).is(
-    'A broker that was silent for this long is fenced: it leads nothing until it is heard again.',
+    'How long a broker can go without a heartbeat before it is fenced. A fenced broker leads ' +
+      'no partitions.',
     {
       deviation: {
         kafkaDefault: '9000',
-        reason: 'a new leader is to answer in under 1.5 s when a node falls silent',
+        reason: 'A new leader should take over within 1.5 s when a node stops responding.',
       },
     },
   ),
@@ -44,38 +45,38 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
     atLeast(0),
     MEDIUM,
     FIXED,
-  ).hasNoEffect('the figures of the controller are metrics.', { isInternal: true }),
+  ).hasNoEffect('controller performance is reported through metrics.', { isInternal: true }),
   long('controller.performance.sample.period.ms', 60_000, atLeast(100), MEDIUM, FIXED).hasNoEffect(
-    'the figures of the controller are metrics.',
+    'controller performance is reported through metrics.',
     { isInternal: true },
   ),
   list('controller.quorum.voters', '', anyList('null', 'duplicates'), HIGH, FIXED).is(
-    'All voters of the metadata, as id@host:port separated by commas. When not set, this ' +
-      'node votes alone.',
+    'The voters of the metadata quorum, as a comma-separated list of id@host:port. If not ' +
+      'set, this node is the only voter.',
   ),
   int('initial.broker.registration.timeout.ms', 60_000, null, MEDIUM, FIXED).is(
-    'A starting broker that no controller has let in after this long ends.',
+    'How long a starting broker tries to register with the controller before it exits.',
   ),
   long('internal.metadata.delete.delay.millis', 60_000, null, LOW, FIXED).hasNoEffect(
-    'the metadata log is kept whole in this release.',
+    'the metadata log has a fixed segment size and is trimmed after snapshots.',
     { isInternal: true },
   ),
   int('internal.metadata.log.segment.bytes', null, null, LOW, FIXED).hasNoEffect(
-    'metadata.log.segment.bytes decides.',
+    'the metadata log has a fixed segment size and is trimmed after snapshots.',
     { isInternal: true },
   ),
   int('internal.metadata.max.batch.size.in.bytes', 8_388_608, null, LOW, FIXED).hasNoEffect(
-    'one change of metadata is one batch.',
+    'the controller sizes metadata batches itself.',
     { isInternal: true },
   ),
   text('metadata.log.dir', null, null, HIGH, FIXED).is(
-    'Directory of the metadata log; when not set, the first of log.dirs.',
+    'The directory of the metadata log. Defaults to the first directory in `log.dirs`.',
   ),
   long('metadata.log.max.record.bytes.between.snapshots', 20_971_520, atLeast(1), HIGH, FIXED).is(
-    'So many bytes of the metadata log are written between two snapshots of the metadata.',
+    'The number of bytes written to the metadata log between two snapshots.',
   ),
   int('node.id', null, atLeast(0), HIGH, FIXED).is(
-    'The number of this node, unique in the cluster and the same for ever.',
+    'The ID of this node. It must be unique in the cluster and must never change.',
   ),
   list(
     'process.roles',
@@ -83,11 +84,15 @@ export const CLUSTER_SETTINGS: readonly Setting[] = [
     listOf(['broker', 'controller'], 'null', 'empty', 'duplicates'),
     HIGH,
     FIXED,
-  ).is('What this node is: `broker` serves clients, `controller` votes on metadata.', {
-    deviation: { kafkaDefault: null, reason: 'a node that runs alone needs no more' },
-  }),
+  ).is(
+    'The roles of this node. A `broker` serves clients, and a `controller` is a voter in the ' +
+      'metadata quorum.',
+    {
+      deviation: { kafkaDefault: null, reason: 'A single node then needs no configuration.' },
+    },
+  ),
   long('server.max.startup.time.ms', LONG_MAX, atLeast(0), MEDIUM, FIXED).hasNoEffect(
-    'a start that hangs is for the supervisor to end.',
+    'startup timeouts are left to the process supervisor.',
     { isInternal: true },
   ),
 ]

@@ -9,23 +9,23 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     atLeast(10_000),
     MEDIUM,
     FIXED,
-  ).hasNoEffect('groups of the consumer protocol (KIP-848) are not in this release.', {
+  ).hasNoEffect('the consumer group protocol of KIP-848 is not supported.', {
     isInternal: true,
   }),
   int('group.initial.rebalance.delay.ms', 3000, null, MEDIUM, FIXED).is(
-    'How long the first rebalance of an empty group waits for more members.',
+    'How long the first rebalance of an empty group waits for more members to join.',
   ),
   int('group.max.session.timeout.ms', 1_800_000, null, MEDIUM, FIXED).is(
-    'The longest session timeout that a member may ask for.',
+    'The maximum session timeout that a group member can request.',
   ),
   int('group.max.size', 2_147_483_647, atLeast(1), MEDIUM, FIXED).is(
-    'At most this many members are in one group.',
+    'The maximum number of members in a group.',
   ),
   int('group.min.session.timeout.ms', 6000, null, MEDIUM, FIXED).is(
-    'The shortest session timeout that a member may ask for.',
+    'The minimum session timeout that a group member can request.',
   ),
   int('group.share.initialize.retry.interval.ms', 30_000, atLeast(1), LOW, FIXED).hasNoEffect(
-    'share groups are not in this release.',
+    'share groups are not supported.',
     { isInternal: true },
   ),
   text(
@@ -34,27 +34,28 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     null,
     MEDIUM,
     FIXED,
-  ).hasNoEffect('share groups are not in this release.', { isInternal: true }),
+  ).hasNoEffect('share groups are not supported.', { isInternal: true }),
   int('offset.metadata.max.bytes', 4096, null, HIGH, FIXED).is(
-    'The longest note that may be stored with a committed offset.',
+    'The maximum size of the metadata string stored with a committed offset.',
   ),
   int('offsets.commit.timeout.ms', 5000, atLeast(1), HIGH, FIXED).is(
-    'A commit that is not replicated within this time is answered with an error.',
+    'How long an offset commit can wait for replication before it fails.',
   ),
   long('offsets.retention.check.interval.ms', 600_000, atLeast(1), HIGH, FIXED).is(
-    'How often expired offsets are looked for.',
+    'How often the coordinator checks for expired offsets.',
   ),
   int('offsets.retention.minutes', 10_080, atLeast(1), HIGH, FIXED).is(
-    'Offsets of a group without members are kept for this long.',
+    'How long the committed offsets of an empty group are kept.',
   ),
   int('offsets.topic.num.partitions', 50, atLeast(1), HIGH, FIXED).is(
-    'Partitions of __consumer_offsets, when it is made.',
+    'The partition count with which `__consumer_offsets` is created.',
   ),
   short('offsets.topic.replication.factor', 3, atLeast(1), HIGH, FIXED).is(
-    'Replicas of __consumer_offsets, when it is made; never more than there are brokers.',
+    'The replication factor with which `__consumer_offsets` is created, capped at the number ' +
+      'of brokers.',
   ),
   int('offsets.topic.segment.bytes', 104_857_600, atLeast(1), HIGH, FIXED).is(
-    'Segment size of __consumer_offsets, when it is made.',
+    'The segment size with which `__consumer_offsets` is created.',
   ),
   int(
     'share.coordinator.cold.partition.snapshot.interval.ms',
@@ -62,12 +63,12 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     atLeast(1),
     LOW,
     FIXED,
-  ).hasNoEffect('share groups are not in this release.', { isInternal: true }),
+  ).hasNoEffect('share groups are not supported.', { isInternal: true }),
   int(
     'share.coordinator.state.topic.prune.interval.ms',
     300_000,
     atLeast(1),
     LOW,
     FIXED,
-  ).hasNoEffect('share groups are not in this release.', { isInternal: true }),
+  ).hasNoEffect('share groups are not supported.', { isInternal: true }),
 ]

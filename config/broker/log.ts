@@ -23,27 +23,29 @@ export const LOG_SETTINGS: readonly Setting[] = [
     oneOf('uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'),
     HIGH,
     CLUSTER,
-  ).is('Compression of stored batches; `producer` keeps that of the producer.'),
+  ).is(
+    'The compression codec of stored batches. `producer` keeps the codec that the producer used.',
+  ),
   long('log.cleaner.backoff.ms', 15_000, atLeast(0), MEDIUM, CLUSTER).is(
-    'How often compaction looks for work; read at the start.',
+    'How often the log cleaner checks for logs to compact. A change takes effect after a restart.',
   ),
   long('log.cleaner.dedupe.buffer.size', 134_217_728, null, MEDIUM, CLUSTER).is(
-    'The most memory for the table of keys of one compaction; read at the start.',
+    'The maximum memory for the key map of one compaction. A change takes effect after a restart.',
   ),
   long('log.cleaner.delete.retention.ms', 86_400_000, atLeast(0), MEDIUM, CLUSTER).is(
-    'How long a tombstone of a compacted partition can still be read.',
+    'How long tombstones remain readable in a compacted topic.',
   ),
   bool('log.cleaner.enable', true, null, MEDIUM, FIXED).is(
-    'Whether topics with cleanup.policy=compact are compacted.',
+    'Whether topics with `cleanup.policy=compact` are compacted.',
   ),
   long('log.cleaner.max.compaction.lag.ms', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
-    'A record is considered for compaction when it is this old, at the latest.',
+    'The maximum time before a record becomes eligible for compaction.',
   ),
   double('log.cleaner.min.cleanable.ratio', 0.5, between(0, 1), MEDIUM, CLUSTER).is(
-    'Compaction begins when this share of the log has not been compacted.',
+    'The fraction of a log that must be uncompacted before compaction starts.',
   ),
   long('log.cleaner.min.compaction.lag.ms', 0, atLeast(0), MEDIUM, CLUSTER).is(
-    'A record is not compacted away before it is this old.',
+    'The minimum age of a record before compaction can remove it.',
   ),
   list(
     'log.cleanup.policy',
@@ -52,47 +54,47 @@ export const LOG_SETTINGS: readonly Setting[] = [
     MEDIUM,
     CLUSTER,
   ).is(
-    'What happens to old segments: `delete` removes them, `compact` keeps the last record ' +
-      'of each key.',
+    'How old data is cleaned up. `delete` removes old segments, and `compact` keeps the ' +
+      'latest record for each key. The two can be combined.',
   ),
   list('log.dir', '.odradek', anyList('null', 'empty', 'duplicates'), HIGH, FIXED).is(
-    'Directory for all data when `log.dirs` is not set.',
+    'The data directory, if `log.dirs` is not set.',
     {
       deviation: {
         kafkaDefault: '/tmp/kafka-logs',
-        reason: 'what lies in /tmp does not survive a restart of the machine',
+        reason: 'Data in /tmp may not survive a reboot.',
       },
     },
   ),
   list('log.dirs', null, anyList('empty', 'duplicates'), HIGH, FIXED).is(
-    'Directories for the data of this node, separated by commas; new replicas go where ' +
-      'the fewest are.',
+    'A comma-separated list of data directories. A new replica is placed in the directory ' +
+      'that has the fewest.',
   ),
   long('log.flush.interval.messages', LONG_MAX, atLeast(1), HIGH, CLUSTER).is(
-    'A sync begins when this many records of a partition are not on the device yet.',
+    'The number of unsynced records in a partition that triggers an fsync.',
   ),
   long('log.flush.interval.ms', null, null, HIGH, CLUSTER).is(
-    'Under `flush.policy=interval`, records are on the device after this long. When not ' +
-      'set, log.flush.scheduler.interval.ms counts.',
+    'With `flush.policy=interval`, the maximum time before a record is fsynced. Defaults to ' +
+      '`log.flush.scheduler.interval.ms`.',
   ),
   long('log.flush.scheduler.interval.ms', LONG_MAX, null, HIGH, FIXED).is(
-    'As log.flush.interval.ms, which is preferred.',
+    'The flush interval to use if `log.flush.interval.ms` is not set.',
   ),
   int('log.index.interval.bytes', 4096, atLeast(0), MEDIUM, CLUSTER).is(
-    'An index entry is written for about every so many bytes of records.',
+    'The approximate number of bytes of records between index entries.',
   ),
   int('log.index.size.max.bytes', 10_485_760, atLeast(4), MEDIUM, CLUSTER).is(
-    'A segment whose offset index reaches this size is closed.',
+    "The maximum size of a segment's offset index. The segment is rolled when its index is full.",
   ),
   long('log.initial.task.delay.ms', 30_000, atLeast(0), LOW, FIXED).hasNoEffect(
-    'background work begins when the node is up.',
+    'background tasks start as soon as the node is running.',
     { isInternal: true },
   ),
   long('log.message.timestamp.after.max.ms', 3_600_000, atLeast(0), MEDIUM, CLUSTER).is(
-    'A record whose time is further in the future than this is refused.',
+    "How far in the future a record's timestamp can be before the record is rejected.",
   ),
   long('log.message.timestamp.before.max.ms', LONG_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'A record whose time is further in the past than this is refused.',
+    "How far in the past a record's timestamp can be before the record is rejected.",
   ),
   text(
     'log.message.timestamp.type',
@@ -101,53 +103,59 @@ export const LOG_SETTINGS: readonly Setting[] = [
     MEDIUM,
     CLUSTER,
   ).is(
-    'Whether records keep the time of their producer (CreateTime) or get that of their ' +
-      'arrival (LogAppendTime).',
+    "Whether records keep the producer's timestamp (CreateTime) or get the time at which the " +
+      'broker appends them (LogAppendTime).',
   ),
-  bool('log.preallocate', false, null, MEDIUM, CLUSTER).is(
-    'Whether a new segment file gets its full size at once.',
+  bool('log.preallocate', false, null, MEDIUM, CLUSTER).hasNoEffect(
+    'segment files are not preallocated.',
   ),
   long('log.retention.bytes', -1, null, HIGH, CLUSTER).is(
-    'Size of a partition beyond which its oldest segments are removed; -1 is no limit.',
+    'The size of a partition above which its oldest segments are deleted. -1 means no limit.',
   ),
   long('log.retention.check.interval.ms', 300_000, atLeast(1), MEDIUM, FIXED).is(
-    'How often segments are looked at for removal.',
+    'How often logs are checked for segments to delete.',
   ),
   int('log.retention.hours', 168, null, HIGH, FIXED).is(
-    'As log.retention.ms, in hours; used when neither milliseconds nor minutes are set.',
+    'The retention time in hours, used if neither `log.retention.ms` nor ' +
+      '`log.retention.minutes` is set.',
   ),
   int('log.retention.minutes', null, null, HIGH, FIXED).is(
-    'As log.retention.ms, in minutes; used when that is not set.',
+    'The retention time in minutes, used if `log.retention.ms` is not set.',
   ),
   long('log.retention.ms', null, null, HIGH, CLUSTER).is(
-    'Records older than this are removed with their segment; -1 keeps them. When not set, ' +
-      'log.retention.minutes counts.',
+    'How long records are kept before their segment is deleted. -1 means no limit. If not ' +
+      'set, `log.retention.minutes` applies.',
   ),
-  int('log.roll.hours', 168, atLeast(1), HIGH, FIXED).is('As log.roll.ms, in hours.'),
-  int('log.roll.jitter.hours', 0, atLeast(0), HIGH, FIXED).is('As log.roll.jitter.ms, in hours.'),
+  int('log.roll.hours', 168, atLeast(1), HIGH, FIXED).is(
+    'The segment roll time in hours, used if `log.roll.ms` is not set.',
+  ),
+  int('log.roll.jitter.hours', 0, atLeast(0), HIGH, FIXED).is(
+    'The segment roll jitter in hours, used if `log.roll.jitter.ms` is not set.',
+  ),
   long('log.roll.jitter.ms', null, null, HIGH, CLUSTER).is(
-    'At most this much is taken off log.roll.ms at random, so that partitions do not roll ' +
-      'all at once.',
+    'The maximum random time subtracted from `log.roll.ms`, so that partitions do not all ' +
+      'roll together.',
   ),
   long('log.roll.ms', null, null, HIGH, CLUSTER).is(
-    'A segment is closed when its first record is this old. When not set, log.roll.hours ' +
-      'counts.',
+    "The age of a segment's first record at which the segment is rolled. If not set, " +
+      '`log.roll.hours` applies.',
   ),
   int('log.segment.bytes', 1_073_741_824, atLeast(1_048_576), HIGH, CLUSTER).is(
-    'A segment file that would grow beyond this is closed and a new one begun.',
+    'The maximum size of a segment file. The segment is rolled before it would exceed this size.',
   ),
   long('log.segment.delete.delay.ms', 60_000, atLeast(0), HIGH, CLUSTER).is(
-    'How long the file of a removed segment stays on disk.',
+    'How long the files of a deleted segment stay on disk.',
   ),
   int('message.max.bytes', 1_048_588, atLeast(0), HIGH, CLUSTER).is(
-    'The largest batch that is taken, as it arrives.',
+    'The maximum size of a record batch, as the producer sends it.',
   ),
   int('min.insync.replicas', 2, atLeast(1), HIGH, CLUSTER).is(
-    'A write with acks=all is refused when fewer replicas than this are in sync; a topic with fewer replicas asks for all of them.',
+    'The minimum number of in-sync replicas for an `acks=all` write to be accepted. A topic ' +
+      'with fewer replicas than this requires all of them.',
     {
       deviation: {
         kafkaDefault: '1',
-        reason: 'an acknowledged record is to survive the loss of any one of three replicas',
+        reason: 'An acknowledged record should survive the loss of any one of three replicas.',
       },
     },
   ),

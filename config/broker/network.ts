@@ -16,10 +16,10 @@ import { anyList, atLeast } from '../validators.ts'
 
 export const NETWORK_SETTINGS: readonly Setting[] = [
   list('advertised.listeners', null, anyList('empty', 'duplicates'), HIGH, FIXED).is(
-    'The addresses that clients are told to connect to; when not set, those of ' + '`listeners`.',
+    'The addresses that clients are told to connect to. Defaults to those in `listeners`.',
   ),
   long('connections.max.idle.ms', 600_000, null, MEDIUM, FIXED).is(
-    'A client connection without a request for this long is closed.',
+    'How long a client connection can be idle before it is closed.',
   ),
   list(
     'controller.listener.names',
@@ -28,9 +28,13 @@ export const NETWORK_SETTINGS: readonly Setting[] = [
     HIGH,
     FIXED,
   ).is(
-    'Names of the listeners in `listeners` that carry the traffic between nodes (gRPC); ' +
-      'clients are not served there.',
-    { deviation: { kafkaDefault: null, reason: 'one name less to write' } },
+    'The names of the listeners that carry gRPC traffic between nodes. They do not serve clients.',
+    {
+      deviation: {
+        kafkaDefault: null,
+        reason: 'Most configurations use this name, so it can be omitted.',
+      },
+    },
   ),
   text(
     'listener.security.protocol.map',
@@ -38,29 +42,28 @@ export const NETWORK_SETTINGS: readonly Setting[] = [
     null,
     LOW,
     PER_BROKER,
-  ).is('Which protocol each listener name speaks, as NAME:PROTOCOL pairs.'),
+  ).is('The security protocol of each listener, as NAME:PROTOCOL pairs.'),
   list(
     'listeners',
     'PLAINTEXT://:9092',
     anyList('null', 'empty', 'duplicates'),
     HIGH,
     PER_BROKER,
-  ).is(
-    'The addresses to listen on, as NAME://host:port; an empty host means every ' + 'interface.',
-  ),
+  ).is('The addresses to listen on, as NAME://host:port. An empty host binds all interfaces.'),
   long('queued.max.request.bytes', -1, null, MEDIUM, FIXED).is(
-    'Memory for requests that are being received and answers that have not left, of all ' +
-      'connections together; beyond it no more is read. -1: 256 MiB.',
+    'The memory limit for incoming requests and unsent responses, across all connections. At ' +
+      'the limit, the node applies backpressure by no longer reading requests. -1 means 256 ' +
+      'MiB.',
   ),
   int('socket.request.max.bytes', 104_857_600, atLeast(1), HIGH, FIXED).is(
-    'The largest request that is read; a longer one costs its connection.',
+    'The maximum size of a request. A connection that sends a larger one is closed.',
   ),
   bool('unstable.api.versions.enable', false, null, HIGH, FIXED).is(
-    'Has to stay false: API versions that are not final are not served.',
+    'Must be false, because unstable API versions are not supported.',
     { isInternal: true },
   ),
   bool('unstable.feature.versions.enable', false, null, HIGH, FIXED).hasNoEffect(
-    'features that are not final do not exist here.',
+    'there are no unstable feature versions.',
     { isInternal: true },
   ),
 ]

@@ -4,37 +4,40 @@ import { atLeast, hostAndPort, oneOf } from '../validators.ts'
 
 export const OWN_SETTINGS: readonly Setting[] = [
   text('cluster.id', null, null, MEDIUM, FIXED).is(
-    'The id of a new cluster, 22 characters of base64url; when not set, the first controller makes one.',
+    'The ID of a new cluster, as 22 base64url characters. If not set, the first controller ' +
+      'generates one.',
   ),
   int('controlled.shutdown.max.wait.ms', 30_000, atLeast(0), MEDIUM, FIXED).is(
-    'A node that is told to stop does so after this long at the latest, moved leaderships or not.',
+    'The maximum time that a shutdown waits for leaderships to be handed over.',
   ),
   text('flush.policy', 'group', oneOf('group', 'interval', 'none'), HIGH, CLUSTER).is(
-    'When a record counts as written: `group` once it is on the device (one sync for all that ' +
-      'arrived meanwhile), `interval` and `none` once it is in the page cache. The topic setting ' +
-      '`flush` overrides it.',
+    'When a record counts as written. With `group`, it must be fsynced, and concurrent writes ' +
+      'share one fsync (group commit). With `interval` and `none`, the page cache is enough. ' +
+      'The topic setting `flush` overrides this.',
   ),
   text('http.address', '127.0.0.1:9644', hostAndPort, HIGH, FIXED).is(
-    'Where health, metrics and the admin pages answer; empty: nowhere.',
+    'The address of the HTTP server for health checks, metrics and the admin API. An empty ' +
+      'value disables the server.',
   ),
   text('http.hosts', '', null, LOW, FIXED).is(
-    'Host names, separated by commas, under which the HTTP pages may be opened beside localhost and addresses.',
+    'A comma-separated list of host names that the HTTP server accepts in the `Host` header, ' +
+      'in addition to localhost and IP addresses.',
   ),
   bool('http.insecure', false, null, MEDIUM, FIXED).is(
-    'Whether http.address may be reachable from other machines although what it says can be read on the ' +
-      'way, passwords too, or it asks for no login.',
+    'Whether `http.address` may be reachable from other machines. HTTP traffic, including ' +
+      'passwords, is not encrypted, and is not authenticated unless `http.login` is set.',
   ),
   bool('http.login', false, null, MEDIUM, FIXED).is(
-    'Whether the HTTP pages ask for a login: users of the brokers by their passwords, or a token. Health ' +
-      'stays open.',
+    "Whether the HTTP endpoints require a SASL user's password or an OAuth token. Health " +
+      'checks stay open.',
   ),
   int('log.scrub.bytes.per.second', 1_048_576, atLeast(0), MEDIUM, CLUSTER).is(
-    'How fast segments are read in the background, to find damage while another replica has ' +
-      'the records; 0: not at all.',
+    'The rate at which the scrubber reads segments in the background, to detect corruption ' +
+      'while another replica can still repair it. 0 disables the scrubber.',
   ),
   int('log.scrub.interval.ms', 3_600_000, atLeast(1), LOW, CLUSTER).is(
-    'How long after a segment was read in the background it is read again; one that was ' +
-      'closed just now is read at once.',
+    'The time between two scrubs of the same segment. A newly rolled segment is scrubbed ' +
+      'immediately.',
   ),
   text(
     'metrics.partition.level',
@@ -43,14 +46,14 @@ export const OWN_SETTINGS: readonly Setting[] = [
     LOW,
     FIXED,
   ).is(
-    'How fine the metrics of partitions are; `auto`: one series a partition while the node has at ' +
-      'most 2,000 of them, then one a topic.',
+    'The granularity of partition metrics. `auto` exports one series per partition while the ' +
+      'node has at most 2,000 partitions, and one per topic above that.',
   ),
   int('offsets.table.min.bytes', 16_777_216, atLeast(-1), LOW, FIXED).is(
-    'A partition of __consumer_offsets with so many bytes has its newest records in a table under ' +
-      '`state/` too, so that groups are there sooner when their coordinator moves; -1: none has.',
+    'The size at which a partition of `__consumer_offsets` also keeps its latest records in a ' +
+      'table under `state/`, which speeds up coordinator failover. -1 disables these tables.',
   ),
   text('secrets.key.file', null, null, MEDIUM, FIXED).is(
-    'A file with keys, with which secrets in the metadata log are sealed: see [security](security.md).',
+    'A file with the keys that encrypt secrets in the metadata log; see [security](security.md).',
   ),
 ]

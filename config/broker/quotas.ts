@@ -6,27 +6,31 @@ const INT_MAX = 2_147_483_647
 
 export const QUOTAS_SETTINGS: readonly Setting[] = [
   int('controller.quota.window.num', 11, atLeast(1), LOW, FIXED).is(
-    'A client may change at once so many partitions as its quota allows in this many windows.',
+    'The number of windows of `controller_mutation_rate` quota that a client can use in one ' +
+      'burst.',
   ),
   int('controller.quota.window.size.seconds', 1, atLeast(1), LOW, FIXED).is(
-    'How long one of those windows is.',
+    'The length of a window for the `controller_mutation_rate` quota.',
   ),
   int('max.connection.creation.rate', INT_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'Connections that clients may open in a second; those beyond it wait until they are read.',
+    'The maximum number of new client connections per second. Further connections are delayed.',
   ),
   int('max.connections', INT_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'At most this many client connections are open at a time.',
+    'The maximum number of open client connections.',
   ),
   int('max.connections.per.ip', INT_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'At most this many client connections are open from one address.',
+    'The maximum number of open client connections from one IP address.',
   ),
   text('max.connections.per.ip.overrides', '', addressCounts, MEDIUM, CLUSTER).is(
-    'The same for some addresses: `10.0.0.1:5,10.0.0.2:10`. Names of hosts are not looked up.',
+    'Overrides of `max.connections.per.ip` for specific addresses, such as ' +
+      '`10.0.0.1:5,10.0.0.2:10`. Host names are not resolved.',
   ),
   int('quota.window.num', 11, atLeast(1), LOW, FIXED).is(
-    'A client may use at once what its quota allows in one window less than this.',
+    'The number of quota windows. A client can use the quota of all but one of them in a ' +
+      'single burst.',
   ),
   int('quota.window.size.seconds', 1, atLeast(1), LOW, FIXED).is(
-    'How long a window is; nobody is made to wait longer for time that was used, or to connect.',
+    'The length of a quota window. It is also the maximum throttle time for the request time ' +
+      'and connection rate quotas.',
   ),
 ]

@@ -17,68 +17,74 @@ import { anyList, atLeast, nonNullText, oneOf } from '../validators.ts'
 
 export const SECURITY_SETTINGS: readonly Setting[] = [
   bool('allow.everyone.if.no.acl.found', false, null, LOW, FIXED).is(
-    'Where rights are checked: whether everybody may do everything with what no ACL names.',
+    'Whether every client may access a resource that has no ACLs, when authorization is enabled.',
   ),
   text('authorizer.class.name', '', nonNullText, LOW, FIXED).is(
-    "Kafka's `org.apache.kafka.metadata.authorizer.StandardAuthorizer` switches on that rights are " +
-      'checked, by ACLs as there: see [security](security.md). Empty: everybody may do everything.',
+    'Set to `org.apache.kafka.metadata.authorizer.StandardAuthorizer` to enforce ACLs; see ' +
+      '[security](security.md). If empty, every client can do everything.',
   ),
   int('connection.failed.authentication.delay.ms', 100, atLeast(0), LOW, FIXED).is(
-    'How long a client that could not log in waits for the answer.',
+    'How long the response to a failed authentication is delayed.',
   ),
   long('connections.max.reauth.ms', 0, null, MEDIUM, FIXED).is(
-    'How long a login counts. Clients renew it on the same connection (KIP-368); one that goes on ' +
-      'without is cut off. 0: as long as the connection, or the token that was shown.',
+    'The maximum lifetime of a SASL session. A client must re-authenticate (KIP-368) within ' +
+      'this time or be disconnected. With 0, a session lasts as long as its connection or ' +
+      'token.',
   ),
   long('delegation.token.expiry.check.interval.ms', 3_600_000, atLeast(1), LOW, FIXED).is(
-    'How often delegation tokens that are over are taken out of the metadata.',
+    'How often expired delegation tokens are removed from the metadata.',
   ),
   long('delegation.token.expiry.time.ms', 86_400_000, atLeast(1), MEDIUM, FIXED).is(
-    'How long a delegation token counts until it has to be renewed.',
+    'How long a delegation token is valid before it must be renewed.',
   ),
   long('delegation.token.max.lifetime.ms', 604_800_000, atLeast(1), MEDIUM, FIXED).is(
-    'How long a delegation token can be renewed.',
+    'The maximum lifetime of a delegation token, after which it cannot be renewed.',
   ),
   password('delegation.token.secret.key', null, null, MEDIUM, FIXED).is(
-    'What the passwords of delegation tokens are made of: the same on all nodes. Without it there are ' +
-      'no such tokens.',
+    'The key from which the HMACs of delegation tokens are derived. It must be the same on ' +
+      'all nodes. If not set, delegation tokens are disabled.',
   ),
   list('sasl.enabled.mechanisms', 'GSSAPI', anyList('null', 'duplicates'), MEDIUM, PER_BROKER).is(
-    'How clients log in where a listener asks for it: see [security](security.md). Has to be set ' +
-      'there. Read at a start only.',
+    'The SASL mechanisms that clients can use; see [security](security.md). A node with a ' +
+      'SASL listener must set this, because the default is not supported. A change takes effect ' +
+      'after a restart.',
   ),
   password('sasl.first.users', null, null, MEDIUM, FIXED).is(
-    'Who may log in as long as the cluster has no users: for each one ' +
-      '`SCRAM-SHA-512=[name=NAME,password=PASSWORD]`, as `kafka-storage format --add-scram` takes ' +
-      'it. The controller makes these users; remove the setting then.',
+    'The users that the controller creates if the cluster has none, each as ' +
+      '`SCRAM-SHA-512=[name=NAME,password=PASSWORD]`, the format of `kafka-storage format ' +
+      '--add-scram`. Remove this setting once they exist.',
   ),
   int('sasl.oauthbearer.clock.skew.seconds', 30, null, LOW, FIXED).is(
-    'How far the clock of who makes tokens may be off.',
+    'The maximum clock skew allowed between the token issuer and this broker.',
   ),
   list('sasl.oauthbearer.expected.audience', '', anyList('null', 'duplicates'), HIGH, FIXED).is(
-    'For whom tokens have to be made: one of these has to be in `aud`. Needed for OAUTHBEARER.',
+    "The accepted audiences. A token's `aud` claim must contain one of them. Required for " +
+      'OAUTHBEARER.',
   ),
   text('sasl.oauthbearer.expected.issuer', null, null, HIGH, FIXED).is(
-    'Whose tokens are taken, as `iss` has it. Needed for OAUTHBEARER.',
+    "The issuer that a token's `iss` claim must name. Required for OAUTHBEARER.",
   ),
   long('sasl.oauthbearer.jwks.endpoint.refresh.ms', 3_600_000, null, LOW, FIXED).is(
-    'Keys of the issuer that are older are fetched anew; those that were there count meanwhile.',
+    "How often the issuer's keys are refreshed. The cached keys remain in use during a refresh.",
   ),
   text('sasl.oauthbearer.jwks.endpoint.url', null, null, MEDIUM, FIXED).is(
-    'Where the keys of the issuer are. Not given: where the issuer says (OpenID Connect Discovery).',
+    "The URL of the issuer's key set (JWKS). If not set, it is found through OpenID Connect " +
+      'Discovery.',
   ),
   text('sasl.oauthbearer.sub.claim.name', 'sub', null, LOW, FIXED).is(
-    'The claim of a token with the name of the user.',
+    'The token claim that contains the user name.',
   ),
   text('super.users', '', nonNullText, LOW, FIXED).is(
-    'Where rights are checked: who may do everything, with `;` between them, such as `User:admin;User:ops`.',
+    'The principals that bypass all ACLs, separated by semicolons, such as `User:admin;User:ops`.',
   ),
   list('ssl.cipher.suites', '', anyList('null', 'duplicates'), MEDIUM, PER_BROKER).is(
-    'Has to be empty where a listener for clients speaks TLS: the suites are those of Node.js.',
+    'Must be empty if a client listener uses TLS. The default cipher suites of Node.js are ' +
+      'always used.',
   ),
   text('ssl.client.auth', 'none', oneOf('required', 'requested', 'none'), MEDIUM, PER_BROKER).is(
-    'Whether clients of listeners that speak `SSL` have to show a certificate, signed by an authority ' +
-      'of `ssl.truststore.*`. Who logs in (`SASL_SSL`) shows none. Read at a start only.',
+    'Whether clients of `SSL` listeners must present a certificate signed by a CA in the ' +
+      'truststore. It does not apply to `SASL_SSL` listeners. A change takes effect after a ' +
+      'restart.',
   ),
   list(
     'ssl.enabled.protocols',
@@ -86,47 +92,48 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
     anyList('null', 'duplicates'),
     MEDIUM,
     PER_BROKER,
-  ).is('The versions of TLS that clients may speak. Read at a start only.'),
+  ).is('The TLS versions that clients can use. A change takes effect after a restart.'),
   password('ssl.key.password', null, null, MEDIUM, PER_BROKER).is(
-    'What the private key of this node is encrypted with, if that is not `ssl.keystore.password`.',
+    "The password of this node's private key, if it differs from `ssl.keystore.password`.",
   ),
   password('ssl.keystore.certificate.chain', null, null, MEDIUM, PER_BROKER).is(
-    'The certificate of this node and those between it and an authority, as PEM. For other nodes it ' +
-      'names the node, odradek://CLUSTER-ID/nodes/NODE-ID, and for clients its host.',
+    'The certificate chain of this node, in PEM format. The certificate must name ' +
+      'odradek://CLUSTER-ID/nodes/NODE-ID for other nodes, and the host for clients.',
   ),
   password('ssl.keystore.key', null, null, MEDIUM, PER_BROKER).is(
-    'The private key of this node, as PEM.',
+    'The private key of this node, in PEM format.',
   ),
   text('ssl.keystore.location', null, null, MEDIUM, PER_BROKER).is(
-    'A file with the private key and the certificate of this node: JKS, PKCS12 or PEM. A new one is ' +
-      'taken while the node runs.',
+    'A JKS, PKCS12 or PEM file with the private key and certificate of this node. The node ' +
+      'reloads it when it changes.',
   ),
   password('ssl.keystore.password', null, null, MEDIUM, PER_BROKER).is(
-    'Of the file `ssl.keystore.location`, if it is JKS or PKCS12.',
+    'The password of a JKS or PKCS12 keystore.',
   ),
   text('ssl.keystore.type', 'JKS', null, MEDIUM, PER_BROKER).is(
-    '`JKS`, `PKCS12` or `PEM`. The file itself says which of them it is.',
+    "`JKS`, `PKCS12` or `PEM`. The actual format is detected from the file's contents.",
   ),
   bool('ssl.links.optional', false, null, LOW, FIXED).is(
-    'While a running cluster is being secured: whether this node, which has certificates, talks with those ' +
-      'that have none yet, in the clear. Remove it when all have them.',
+    'Whether this node may use plaintext with nodes that have no certificate yet. Enable it ' +
+      'only while you secure a running cluster.',
   ),
   text('ssl.principal.mapping.rules', 'DEFAULT', null, LOW, FIXED).is(
-    'What owners of certificates are called: `RULE:PATTERN/NAME/` with `L` or `U` behind it for small ' +
-      'or capital letters, with commas between rules; the first that fits the whole subject counts. ' +
-      '`DEFAULT`: the subject, such as `CN=alice,O=Example`.',
+    "Comma-separated rules that map a certificate's subject to a principal name. Each is " +
+      '`RULE:PATTERN/REPLACEMENT/`, optionally followed by `L` or `U` for lower or upper case. ' +
+      'The first rule that matches the whole subject applies. `DEFAULT` uses the subject ' +
+      'itself, such as `CN=alice,O=Example`.',
   ),
   password('ssl.truststore.certificates', null, null, MEDIUM, PER_BROKER).is(
-    'The authorities that sign for other nodes, and for clients with certificates, as PEM.',
+    'The CA certificates for verifying other nodes and client certificates, in PEM format.',
   ),
   text('ssl.truststore.location', null, null, MEDIUM, PER_BROKER).is(
-    'A file with the authorities that sign for other nodes, and for clients with certificates: JKS, ' +
-      'PKCS12 or PEM.',
+    'A JKS, PKCS12 or PEM file with the CA certificates for verifying other nodes and client ' +
+      'certificates.',
   ),
   password('ssl.truststore.password', null, null, MEDIUM, PER_BROKER).is(
-    'Of the file `ssl.truststore.location`, if it is JKS or PKCS12.',
+    'The password of a JKS or PKCS12 truststore.',
   ),
   text('ssl.truststore.type', 'JKS', null, MEDIUM, PER_BROKER).is(
-    '`JKS`, `PKCS12` or `PEM`. The file itself says which of them it is.',
+    "`JKS`, `PKCS12` or `PEM`. The actual format is detected from the file's contents.",
   ),
 ]

@@ -15,37 +15,40 @@ import { atLeast } from '../validators.ts'
 
 export const TOPICS_SETTINGS: readonly Setting[] = [
   bool('auto.create.topics.enable', true, null, HIGH, FIXED).is(
-    'Whether a client that asks for a topic that does not exist makes it.',
+    'Whether a topic is created automatically when a client requests one that does not exist.',
   ),
   bool('auto.leader.rebalance.enable', true, null, HIGH, FIXED).is(
-    'Whether the controller gives partitions back to their preferred leaders from time to time.',
+    'Whether the controller periodically moves leadership back to the preferred replicas.',
   ),
   bool('controlled.shutdown.enable', true, null, MEDIUM, FIXED).is(
-    'Whether a node that is told to stop moves its leaderships to other nodes first.',
+    'Whether a node hands its partition leaderships to other nodes before it shuts down.',
   ),
   int('default.replication.factor', 1, null, MEDIUM, FIXED).is(
-    'Replicas of a topic that was made without saying how many.',
+    'The replication factor of a topic that is created without one.',
   ),
-  bool('delete.topic.enable', true, null, HIGH, FIXED).is('Whether topics may be deleted.'),
+  bool('delete.topic.enable', true, null, HIGH, FIXED).is('Whether topics can be deleted.'),
   int('fetch.max.bytes', 57_671_680, atLeast(1024), MEDIUM, FIXED).is(
-    'The largest answer to a fetch, whatever the client asks for.',
+    'The maximum size of a fetch response, regardless of the size that the client requests.',
   ),
   long('follower.replication.throttled.rate', LONG_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'Bytes a second that this broker gets from all leaders while it catches up with throttled replicas.',
+    'The maximum bytes per second that this broker receives, from all leaders together, for ' +
+      'throttled replicas that are catching up.',
     { isDynamicOnly: true },
   ),
   long('leader.imbalance.check.interval.seconds', 300, atLeast(1), HIGH, FIXED).is(
-    'How often partitions are given back to their preferred leaders.',
+    'How often leadership is moved back to the preferred replicas.',
   ),
   long('leader.replication.throttled.rate', LONG_MAX, atLeast(0), MEDIUM, CLUSTER).is(
-    'Bytes a second that followers which catch up with throttled replicas get from this broker.',
+    'The maximum bytes per second that this broker sends to followers that are catching up on ' +
+      'throttled replicas.',
     { isDynamicOnly: true },
   ),
   int('max.incremental.fetch.session.cache.slots', 1000, atLeast(0), MEDIUM, FIXED).is(
-    'Fetch sessions that are kept; a client without one sends all its partitions each ' + 'time.',
+    'The maximum number of cached fetch sessions. A client without a session lists all of its ' +
+      'partitions in every fetch.',
   ),
   int('num.partitions', 1, atLeast(1), MEDIUM, FIXED).is(
-    'Partitions of a topic that was made without saying how many.',
+    'The partition count of a topic that is created without one.',
   ),
   long(
     'replica.alter.log.dirs.io.max.bytes.per.second',
@@ -55,17 +58,18 @@ export const TOPICS_SETTINGS: readonly Setting[] = [
     CLUSTER,
   ).hasNoEffect('replicas are not moved between directories.', { isDynamicOnly: true }),
   long('replica.lag.time.max.ms', 30_000, null, HIGH, FIXED).is(
-    'A follower that has not caught up for this long is no longer in sync.',
+    'How long a follower can fail to catch up before it is removed from the ISR.',
   ),
   text('replica.selector.class', null, null, MEDIUM, FIXED).is(
-    'Set to `org.apache.kafka.common.replica.RackAwareReplicaSelector`, consumers read from a ' +
-      'replica in their own rack; not set, from the leader.',
+    'Set to `org.apache.kafka.common.replica.RackAwareReplicaSelector` to let consumers fetch ' +
+      'from a replica in their own rack. If not set, they fetch from the leader.',
   ),
   bool('unclean.leader.election.enable', false, null, HIGH, CLUSTER).is(
-    'Whether a replica that may lack acknowledged records becomes leader when no other is left.',
+    'Whether a replica that may be missing acknowledged records can be elected when no other ' +
+      'replica is available.',
   ),
   long('unclean.leader.election.interval.ms', 300_000, atLeast(1), MEDIUM, FIXED).hasNoEffect(
-    'an election is held when its reason arises.',
+    'an unclean election is held as soon as it is needed.',
     { isInternal: true },
   ),
 ]

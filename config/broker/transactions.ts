@@ -4,17 +4,17 @@ import { atLeast } from '../validators.ts'
 
 export const TRANSACTIONS_SETTINGS: readonly Setting[] = [
   int('add.partitions.to.txn.retry.backoff.max.ms', 100, atLeast(0), HIGH, FIXED).hasNoEffect(
-    'a partition waits for the transaction before.',
+    'the request waits for the previous transaction to finish, so it is not retried.',
   ),
   int('add.partitions.to.txn.retry.backoff.ms', 20, atLeast(1), HIGH, FIXED).hasNoEffect(
-    'a partition waits for the transaction before.',
+    'the request waits for the previous transaction to finish, so it is not retried.',
   ),
   int('producer.id.expiration.check.interval.ms', 600_000, atLeast(1), LOW, FIXED).hasNoEffect(
-    'it is done with the other maintenance of logs.',
+    'this task runs as part of periodic log maintenance.',
     { isInternal: true },
   ),
   int('producer.id.expiration.ms', 86_400_000, atLeast(1), LOW, CLUSTER).is(
-    'What is known of an idempotent producer is forgotten after it was silent for this ' + 'long.',
+    'How long the state of an inactive idempotent producer is kept.',
   ),
   int(
     'transaction.abort.timed.out.transaction.cleanup.interval.ms',
@@ -22,12 +22,12 @@ export const TRANSACTIONS_SETTINGS: readonly Setting[] = [
     atLeast(1),
     LOW,
     FIXED,
-  ).hasNoEffect('each transaction is aborted when its time is up.'),
+  ).hasNoEffect('each transaction is aborted as soon as it times out.'),
   int('transaction.max.timeout.ms', 900_000, atLeast(1), HIGH, FIXED).is(
-    'A producer that asks for longer transactions is refused.',
+    'The maximum transaction timeout. A producer that requests a longer one is rejected.',
   ),
   bool('transaction.partition.verification.enable', true, null, LOW, CLUSTER).hasNoEffect(
-    'partitions are always verified.',
+    'transaction partitions are always verified.',
   ),
   int(
     'transaction.remove.expired.transaction.cleanup.interval.ms',
@@ -35,26 +35,28 @@ export const TRANSACTIONS_SETTINGS: readonly Setting[] = [
     atLeast(1),
     LOW,
     FIXED,
-  ).is('How often transactional ids are looked for that have expired.'),
+  ).is('How often the coordinator checks for expired transactional IDs.'),
   int('transaction.state.log.load.buffer.size', 5_242_880, atLeast(1), HIGH, FIXED).hasNoEffect(
-    'coordinators load in slices of 256 KiB.',
+    'coordinators load their logs in 256 KiB chunks.',
   ),
   int('transaction.state.log.min.isr', 2, atLeast(1), HIGH, FIXED).is(
-    'The min.insync.replicas of __transaction_state, when it is made with three replicas or more.',
+    'The `min.insync.replicas` with which `__transaction_state` is created, if it has at ' +
+      'least three replicas.',
   ),
   int('transaction.state.log.num.partitions', 50, atLeast(1), HIGH, FIXED).is(
-    'Partitions of __transaction_state, when it is made.',
+    'The partition count with which `__transaction_state` is created.',
   ),
   short('transaction.state.log.replication.factor', 3, atLeast(1), HIGH, FIXED).is(
-    'Replicas of __transaction_state, when it is made; never more than there are brokers.',
+    'The replication factor with which `__transaction_state` is created, capped at the number ' +
+      'of brokers.',
   ),
   int('transaction.state.log.segment.bytes', 104_857_600, atLeast(1), HIGH, FIXED).is(
-    'Segment size of __transaction_state, when it is made.',
+    'The segment size with which `__transaction_state` is created.',
   ),
   bool('transaction.two.phase.commit.enable', false, null, LOW, FIXED).hasNoEffect(
-    'two-phase commit is not in this release.',
+    'two-phase commit is not supported.',
   ),
   int('transactional.id.expiration.ms', 604_800_000, atLeast(1), HIGH, FIXED).is(
-    'A transactional id is forgotten after nobody used it for this long.',
+    'How long an unused transactional ID is kept before it expires.',
   ),
 ]

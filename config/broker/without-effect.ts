@@ -22,50 +22,50 @@ import {
 } from '../validators.ts'
 
 const TABLE = `
-records that arrive while a sync runs share the next one.
+records that arrive during an fsync are batched into the next one.
   controller.quorum.append.linger.ms int 25 medium fixed >=0
 
 voters are listed in controller.quorum.voters.
   controller.quorum.auto.join.enable boolean false low fixed
   controller.quorum.bootstrap.servers list "" high fixed each-once
 
-a pre-vote comes before each election, so elections do not disturb each other.
+pre-vote keeps elections from disrupting each other.
   controller.quorum.election.backoff.max.ms int 1000 high fixed >=0
 
-a follower that hears nothing of a leader asks for an election after 1 to 1.5 s.
+the election timeout is fixed at 1 to 1.5 s.
   controller.quorum.election.timeout.ms int 1000 high fixed >=0
 
-the leader sends metadata to its followers.
+the quorum leader pushes metadata to its followers.
   controller.quorum.fetch.max.bytes int 1048576 low fixed >=1
   controller.quorum.fetch.snapshot.max.bytes int 1048576 low fixed >=1
   controller.quorum.fetch.timeout.ms int 2000 high fixed >=0
 
-messages of the quorum travel on long-lived streams.
+quorum messages use long-lived gRPC streams.
   controller.quorum.request.timeout.ms int 2000 medium fixed >=0
   controller.quorum.retry.backoff.ms int 20 low fixed >=0
 
-the rate of replicas is measured without windows.
+replication rates are not measured in windows.
   alter.log.dirs.replication.quota.window.num int 11 low fixed >=1
   alter.log.dirs.replication.quota.window.size.seconds int 1 low fixed >=1
   replication.quota.window.num int 11 low fixed >=1
   replication.quota.window.size.seconds int 1 low fixed >=1
 
-nodes talk to the controller on long-lived streams.
+nodes use long-lived gRPC streams to reach the controller.
   controller.socket.timeout.ms int 30000 medium fixed
 
-a snapshot follows so many bytes, however long they take.
+snapshots are triggered by size, not by time.
   metadata.log.max.snapshot.interval.ms long 3600000 high fixed >=0
 
-the metadata log is kept whole in this release.
+the metadata log has a fixed segment size and is trimmed after snapshots.
   metadata.log.segment.bytes int 1073741824 high fixed >=8388608
   metadata.log.segment.ms long 604800000 high fixed
   metadata.max.retention.bytes long 104857600 high fixed
   metadata.max.retention.ms long 604800000 high fixed
 
-an idle metadata log needs no records; heartbeats show that its leader lives.
+the quorum uses heartbeats instead of no-op records when it is idle.
   metadata.max.idle.interval.ms int 500 low fixed >=0
 
-groups of the consumer protocol (KIP-848) are not in this release.
+the consumer group protocol of KIP-848 is not supported.
   group.consumer.assignment.interval.ms int 1000 medium cluster >=0
   group.consumer.assignors list uniform,range medium fixed
   group.consumer.heartbeat.interval.ms int 5000 medium fixed >=1
@@ -79,7 +79,7 @@ groups of the consumer protocol (KIP-848) are not in this release.
   group.consumer.min.session.timeout.ms int 45000 medium fixed >=1
   group.consumer.session.timeout.ms int 45000 medium fixed >=1
 
-a coordinator gathers records for one turn of the loop.
+a coordinator batches the records of one event loop turn.
   group.coordinator.append.linger.ms int -1 medium fixed >=-1
 
 a node is one process with one event loop; run more nodes to use more cores.
@@ -94,13 +94,13 @@ a node is one process with one event loop; run more nodes to use more cores.
   num.replica.alter.log.dirs.threads int - high fixed
   num.replica.fetchers int 1 high cluster >=1
 
-a coordinator keeps one buffer of its own size.
+a coordinator sizes its write buffer itself.
   group.coordinator.cached.buffer.max.bytes int 1048588 medium cluster >=524288
 
-this release serves classic groups.
+only the classic group protocol is supported.
   group.coordinator.rebalance.protocols list classic,consumer,streams medium fixed
 
-share groups are not in this release.
+share groups are not supported.
   group.share.assignment.interval.ms int 1000 medium cluster >=0
   group.share.assignors list simple medium fixed
   group.share.delivery.count.limit int 5 medium fixed 2..10
@@ -133,7 +133,7 @@ share groups are not in this release.
   share.coordinator.state.topic.segment.bytes int 104857600 high fixed >=1
   share.coordinator.write.timeout.ms int 5000 high fixed >=1
 
-streams groups are not in this release.
+streams groups are not supported.
   group.streams.assignment.interval.ms int 1000 medium cluster >=0
   group.streams.heartbeat.interval.ms int 5000 medium fixed >=1
   group.streams.initial.rebalance.delay.ms int 3000 medium fixed >=0
@@ -148,38 +148,38 @@ streams groups are not in this release.
   group.streams.num.standby.replicas int 0 medium fixed >=0
   group.streams.session.timeout.ms int 45000 medium fixed >=1
 
-a coordinator reads with buffers of its own size.
+a coordinator sizes its read buffers itself.
   offsets.load.buffer.size int 5242880 high fixed >=1
 
 coordinators write batches without compression.
   offsets.topic.compression.codec int 0 high fixed
 
-batches are recompressed at the usual level.
+batches are recompressed at the codec's default level.
   compression.gzip.level int -1 medium cluster
   compression.lz4.level int 9 medium cluster 1..17
   compression.zstd.level int 3 medium cluster -131072..22
 
-new replicas go where the fewest are.
+a new replica is always placed in the directory that has the fewest.
   cordoned.log.dirs list "" medium broker
 
-the table of keys sizes itself within log.cleaner.dedupe.buffer.size.
+the key map sizes itself, up to log.cleaner.dedupe.buffer.size.
   log.cleaner.io.buffer.load.factor double 0.9 medium cluster
 
-compaction works with buffers of its own size.
+the log cleaner sizes its buffers itself.
   log.cleaner.io.buffer.size int 524288 medium cluster >=0
 
-compaction yields to everything else.
+compaction already runs at a lower priority than other work.
   log.cleaner.io.max.bytes.per.second double 1.7976931348623157E308 medium cluster
 
-a replica whose disk fails is reported at once.
+a replica whose disk fails is reported to the controller immediately.
   log.dir.failure.timeout.ms long 30000 low fixed >=1
 
-it is done with the other maintenance of logs.
+this task runs as part of periodic log maintenance.
   log.flush.offset.checkpoint.interval.ms int 60000 high fixed >=0
   log.flush.start.offset.checkpoint.interval.ms int 60000 high fixed >=0
   replica.high.watermark.checkpoint.interval.ms long 5000 high fixed
 
-there is no tiered storage.
+tiered storage is not supported.
   log.local.retention.bytes long -2 medium cluster >=-2
   log.local.retention.ms long -2 medium cluster >=-2
   remote.fetch.max.wait.ms int 500 medium cluster >=1
@@ -209,38 +209,38 @@ there is no tiered storage.
   remote.log.storage.system.enable boolean false medium fixed
   follower.fetch.last.tiered.offset.enable boolean false medium cluster
 
-every listener starts once its node can serve it.
+each listener starts as soon as the node can serve it.
   early.start.listeners list - high fixed
 
 traffic between nodes uses the controller listener.
   inter.broker.listener.name string - medium fixed
   security.inter.broker.protocol string PLAINTEXT medium fixed
 
-a connection has a limit of its own.
+queued requests are limited per connection.
   queued.max.requests int 500 high fixed >=1
 
-requests between nodes have deadlines of their own.
+requests between nodes have built-in deadlines.
   request.timeout.ms int 30000 high fixed
 
-connections between nodes are gRPC and have their own timing.
+connections between nodes use gRPC with fixed timeouts.
   socket.connection.setup.timeout.max.ms long 30000 medium fixed
   socket.connection.setup.timeout.ms long 10000 medium fixed
 
-Node.js gives the system its own backlog.
+the listen backlog is not configurable.
   socket.listen.backlog.size int 50 medium fixed >=1
 
-the system sizes socket buffers.
+the operating system sizes socket buffers.
   socket.receive.buffer.bytes int 102400 high fixed
   socket.send.buffer.bytes int 102400 high fixed
 
-classes of the JVM can not be loaded.
+Java classes cannot be loaded.
   client.quota.callback.class class - low fixed
   principal.builder.class class org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder medium broker
   security.providers string - low fixed
   alter.config.policy.class.name class - low fixed
   create.topic.policy.class.name class - low fixed
 
-users are kept in the metadata log, and nodes know each other by certificates.
+users are stored in the metadata log, and nodes authenticate each other with certificates.
   sasl.client.callback.handler.class class - medium fixed
   sasl.jaas.config password - medium broker
   sasl.mechanism.controller.protocol string GSSAPI high fixed
@@ -256,7 +256,7 @@ Kerberos is not supported.
   sasl.kerberos.ticket.renew.jitter double 0.05 medium broker
   sasl.kerberos.ticket.renew.window.factor double 0.8 medium broker
 
-logins of the JVM are not used.
+JAAS login modules are not used.
   sasl.login.callback.handler.class class - medium fixed
   sasl.login.class class - medium fixed
   sasl.login.connect.timeout.ms int - low fixed
@@ -268,7 +268,7 @@ logins of the JVM are not used.
   sasl.login.retry.backoff.max.ms long 10000 low fixed
   sasl.login.retry.backoff.ms long 100 low fixed
 
-tokens are checked here, and never asked for.
+a node only validates OAuth tokens and never requests them.
   sasl.oauthbearer.assertion.algorithm string RS256 medium fixed
   sasl.oauthbearer.assertion.claim.aud string - medium fixed
   sasl.oauthbearer.assertion.claim.exp.seconds int 300 low fixed 0..86400
@@ -290,7 +290,7 @@ tokens are checked here, and never asked for.
   sasl.oauthbearer.scope.claim.name string scope low fixed
   sasl.oauthbearer.token.endpoint.url string - medium fixed
 
-certificates are read as PEM, and TLS is that of Node.js.
+TLS is provided by Node.js, not by Java security providers.
   ssl.allow.dn.changes boolean false low fixed
   ssl.allow.san.changes boolean false low fixed
   ssl.endpoint.identification.algorithm string https low broker
@@ -301,10 +301,10 @@ certificates are read as PEM, and TLS is that of Node.js.
   ssl.secure.random.implementation string - low broker
   ssl.trustmanager.algorithm string PKIX medium broker
 
-values are read as they are written.
+config providers are not supported, so values are used literally.
   config.providers list "" low cluster each-once
 
-requests that wait are held in lists that need no purge.
+delayed requests are not kept in a purgatory that needs purging.
   delete.records.purgatory.purge.interval.requests int 1 medium fixed
   fetch.purgatory.purge.interval.requests int 1000 medium fixed
   producer.purgatory.purge.interval.requests int 1000 medium fixed
@@ -318,23 +318,23 @@ metrics are read from /metrics on the HTTP address.
   metrics.recording.level string INFO low fixed
   metrics.sample.window.ms long 30000 low fixed >=1
 
-an answer describes at most 2,000 partitions.
+the limit is fixed at 2,000 partitions per response.
   max.request.partition.size.limit int 2000 medium fixed >=1
 
-a leader sends to its followers as records arrive.
+a leader pushes records to its followers as they arrive.
   replica.fetch.backoff.ms int 1000 medium fixed >=0
   replica.fetch.max.bytes int 1048576 medium fixed >=0
   replica.fetch.min.bytes int 1 high fixed
   replica.fetch.response.max.bytes int 10485760 medium fixed >=0
   replica.fetch.wait.max.ms int 500 high fixed
 
-followers fetch over gRPC, with its own window.
+replication uses gRPC flow control.
   replica.socket.receive.buffer.bytes int 65536 high fixed
 
-followers fetch over gRPC, with its own timing.
+replication uses gRPC streams with fixed timeouts.
   replica.socket.timeout.ms int 30000 high fixed
 
-clients are not asked for telemetry.
+client telemetry is not collected.
   telemetry.max.bytes int 1048576 low fixed >=1
 `
 
