@@ -341,6 +341,11 @@ export class RaftQuorum implements MetadataQuorum {
         (endOffset) => endOffset - 1,
         (error: unknown) => {
           if (!(error instanceof ProposalRefused) || sizeBytes <= entryBytesMax) rethrow(error)
+          this.#options.logger.warn('Rejected a batch of metadata changes that is too large', {
+            event: 'metadata.change_too_large',
+            sizeBytes,
+            limitBytes: entryBytesMax,
+          })
           throw new ChangeTooLargeError(sizeBytes, entryBytesMax)
         },
       )

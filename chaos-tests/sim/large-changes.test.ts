@@ -53,6 +53,7 @@ describe('chaos-tests/sim: large metadata changes', () => {
         assert.equal(first!.errorCode, INVALID_REQUEST)
         assert.ok(first!.errorMessage?.includes(String(METADATA_CHANGE_BYTES_MAX)))
       }
+      await all.says(controllerId, /metadata\.change_too_large/)
       await all.make('orders', [1, 2, 3])
     }
     await Operated.play('too large change', story, OPTIONS)
