@@ -189,6 +189,7 @@ export class Node {
     this.health = new HealthMonitor({
       ...{ clock: world.clock, disk: world.disk, coordinators: this.coordinators },
       ...{ settings, store, partitions, member },
+      isRejectingClients: () => this.server.counts.isOutOfDescriptors,
     })
     const broker = new NodeBroker({
       health: this.health,

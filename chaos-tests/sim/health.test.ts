@@ -311,6 +311,18 @@ describe('chaos-tests/sim: health findings', () => {
       await expectRecovery(all)
     })
 
+    story('reports a node that rejects connections to keep its descriptors', async (all) => {
+      const { counts } = all.node(4).running!.server
+      counts.descriptorsMax = 100
+      await expectQuiet(all, 2)
+      counts.descriptorsMax = 0
+      await wait(all, 1500)
+      assert.equal((await health(all)).isHealthy, false)
+      counts.descriptorsMax = 100
+      await expectFinding(all, 'file-descriptors-exhausted', 'node-4', 4)
+      await expectRecovery(all)
+    })
+
     story('reports a replica whose storage failed', async (all) => {
       all.node(3).host.disk.fault = (operation, path) =>
         operation === 'sync' && path.includes('orders') ? 'EIO' : undefined

@@ -26,6 +26,7 @@ export interface HealthMonitorDeps {
   readonly partitions: Partitions
   readonly coordinators: Coordinators
   readonly member: ClusterMember
+  isRejectingClients(): boolean
 }
 
 export class HealthMonitor {
@@ -39,7 +40,14 @@ export class HealthMonitor {
     this.#deps = deps
     const directories = [...new Set([...settings.logDirectories, settings.metadataDirectory])]
     const { nodeId } = settings
-    this.#shortages = new Shortages({ nodeId, clock, disk, directories, probe: store.probe })
+    this.#shortages = new Shortages({
+      nodeId,
+      clock,
+      disk,
+      directories,
+      probe: store.probe,
+      isRejectingClients: () => deps.isRejectingClients(),
+    })
     this.openTransactions = new OpenTransactions({
       self: member.self,
       clock: member.mesh.time.asClock(),

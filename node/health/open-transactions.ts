@@ -191,7 +191,6 @@ function explain(blocked: Blocked): Explanation {
       owner === 'none'
         ? `${stuck}: no coordinator knows the open transaction of ${producer}.`
         : `${stuck}: the transaction of ${producer} is older than transaction.max.timeout.ms.`,
-    action:
-      'Find the transaction with `odradek transaction list`, and end it with `odradek transaction abort`.',
+    action: `Abort it with \`odradek transaction abort --hanging --topic ${replica.topic} --partition ${replica.index}\`.`,
   }
 }

@@ -7,6 +7,8 @@ import type { Symptom } from './findings.ts'
 
 /** With less free space, a single batch of the default maximum size no longer fits. */
 const FULL_BELOW_BYTES = 1024 * 1024
+/** Caps that threshold on a very small disk. */
+const FULL_BELOW_SHARE = 1 / 16
 /** A shortage is reported for this long after the last failure, so that it does not flap. */
 const REMEMBER_MS = 5000
 
@@ -17,6 +19,8 @@ export interface ShortagesDeps {
   /** The log directories and the metadata directory. */
   readonly directories: readonly string[]
   readonly probe: Pick<LogProbe, 'fullDiskRefusals'>
+  /** Whether clients have used up their share of the descriptors, so that new ones are rejected. */
+  isRejectingClients(): boolean
 }
 
 export class Shortages {
@@ -26,6 +30,7 @@ export class Shortages {
   readonly #measuring = new Set<string>()
   #rejectedWrites = 0
   #noSpaceAtMs = Number.NEGATIVE_INFINITY
+  #rejectingAtMs = Number.NEGATIVE_INFINITY
   #noDescriptorAtMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: ShortagesDeps) {
@@ -35,9 +40,10 @@ export class Shortages {
   sample(): void {
     const { clock, directories, probe } = this.#deps
     for (const directory of directories) void this.#measure(directory)
+    if (this.#deps.isRejectingClients()) this.#rejectingAtMs = clock.monotonicMs()
     if (probe.fullDiskRefusals === this.#rejectedWrites) return
     this.#rejectedWrites = probe.fullDiskRefusals
-    // The logs count ENOSPC and EMFILE together.
+    // The counter also includes some writes that were rejected after EMFILE.
     this.checkDescriptors()
     if (!this.#isRecent(this.#noDescriptorAtMs)) this.#noSpaceAtMs = clock.monotonicMs()
   }
@@ -55,21 +61,24 @@ export class Shortages {
 
   *symptoms(): Generator<Symptom> {
     const { nodeId, directories } = this.#deps
-    if (this.#isRecent(this.#noDescriptorAtMs)) {
+    const isOutOfFiles = this.#isRecent(this.#noDescriptorAtMs)
+    if (isOutOfFiles || this.#isRecent(this.#rejectingAtMs)) {
       yield {
         kind: 'file-descriptors-exhausted',
         resource: `node-${nodeId}`,
         graceMs: 0,
         explain: () => ({
-          evidence: 'Opening a file failed with EMFILE; new connections and segments fail too.',
+          evidence: isOutOfFiles
+            ? 'Opening a file failed with EMFILE; new connections and segments fail too.'
+            : 'New connections are rejected because clients hold all descriptors that the logs do not need.',
           action: 'Close surplus client connections, or raise the open file limit (LimitNOFILE).',
         }),
       }
     }
     let isAnyFull = false
-    for (const [directory, { freeBytes, sizeBytes }] of this.#spaces) {
-      // Some network and FUSE file systems report no size at all.
-      if (freeBytes >= FULL_BELOW_BYTES || sizeBytes === 0) continue
+    for (const [directory, space] of this.#spaces) {
+      if (!isFull(space)) continue
+      const { freeBytes, sizeBytes } = space
       isAnyFull = true
       yield diskFull(directory, `Only ${freeBytes} of ${sizeBytes} bytes are free.`)
     }
@@ -86,8 +95,7 @@ export class Shortages {
     try {
       const space = await this.#deps.disk.space(directory)
       // The rejected writes are explained by this disk, and the finding ends when it has space.
-      const wasFull = (this.#spaces.get(directory)?.freeBytes ?? Infinity) < FULL_BELOW_BYTES
-      if (wasFull) this.#noSpaceAtMs = Number.NEGATIVE_INFINITY
+      if (isFull(this.#spaces.get(directory))) this.#noSpaceAtMs = Number.NEGATIVE_INFINITY
       this.#spaces.set(directory, space)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
@@ -100,6 +108,12 @@ export class Shortages {
   #isRecent(atMs: number): boolean {
     return this.#deps.clock.monotonicMs() - atMs < REMEMBER_MS
   }
+}
+
+function isFull(space: DiskSpace | undefined): boolean {
+  if (space === undefined) return false
+  const { sizeBytes, freeBytes, writableBytes = freeBytes } = space
+  return writableBytes < Math.min(FULL_BELOW_BYTES, sizeBytes * FULL_BELOW_SHARE)
 }
 
 function diskFull(resource: string, evidence: string): Symptom {
