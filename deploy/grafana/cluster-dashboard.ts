@@ -60,7 +60,7 @@ export const CLUSTER: DashboardPlan = {
       queries: [query('sum(odradek_connections)')],
     },
     {
-      title: 'P(t): records in per second',
+      title: 'Records produced per second, by topic',
       kind: 'timeseries',
       unit: 'ops',
       width: 12,

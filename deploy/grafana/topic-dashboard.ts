@@ -10,7 +10,7 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
   variables: [TOPIC],
   panels: [
     {
-      title: 'P_i(t): records in per second',
+      title: 'Records produced per second, by partition',
       kind: 'timeseries',
       unit: 'ops',
       width: 12,

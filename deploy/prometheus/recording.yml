@@ -1,5 +1,5 @@
-# What dashboards and alerts ask often. P(t), the throughput of the cluster, is the sum of the
-# throughputs of its partitions: counters are kept by leaders alone, so sums over nodes are right.
+# Recording rules for the dashboards and alerts. Only the leader of a partition exports its counters,
+# so a sum over all nodes gives the throughput of the cluster.
 groups:
   - name: odradek-throughput
     rules:
