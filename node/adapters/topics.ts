@@ -38,6 +38,7 @@ export interface AutoCreation {
 }
 
 const HIGH_WATERMARK = -1
+const LOCAL_DELETION_TIMEOUT_MS = 5000
 const CREATION_TIMEOUT_MS = 30_000
 
 export class NodeTopics implements TopicsPort {
@@ -114,18 +115,28 @@ export class NodeTopics implements TopicsPort {
         name,
         partitions: await Promise.all(
           partitions.map(async ({ partitionIndex, offset }) => {
-            await this.#committed(name, partitionIndex, offset, request.timeoutMs)
+            const timeoutMs = this.#deletionTimeoutMs(name, partitionIndex, request.timeoutMs)
+            await this.#committed(name, partitionIndex, offset, timeoutMs)
             const answer = this.#deleteRecords(name, partitionIndex, offset)
             if (answer.errorCode !== 0) return answer
             // No change of leaders is to bring them back.
             const partition = this.#partitions.find(name, partitionIndex)!
-            const errorCode = await partition.deleted(answer.lowWatermark, request.timeoutMs)
+            const errorCode = await partition.deleted(answer.lowWatermark, timeoutMs)
             return { ...answer, errorCode, lowWatermark: partition.lowWatermark }
           }),
         ),
       })),
     )
     return { topics }
+  }
+
+  /**
+   * Kafka applies the timeout only to the wait for followers, so a partition without in-sync
+   * followers succeeds even with a timeout of 0. Here the leader also waits for its own fsync.
+   */
+  #deletionTimeoutMs(name: string, index: number, requestedMs: number): number {
+    const hasFollowers = (this.#partitions.find(name, index)?.isr.length ?? 0) > 1
+    return hasFollowers ? requestedMs : Math.max(requestedMs, LOCAL_DELETION_TIMEOUT_MS)
   }
 
   /**
