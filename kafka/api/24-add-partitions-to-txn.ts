@@ -6,11 +6,13 @@ import {
   INVALID_REQUEST,
   NONE,
   OPERATION_NOT_ATTEMPTED,
+  TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import { array, bool, type Infer, int16, int32, int64, string, struct } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
+import { isInternalTopic } from './topic-names.ts'
 
 const partitionResults = {
   name: string(),
@@ -85,13 +87,17 @@ export const addPartitionsToTxn = defineApi({
   async handle(context, request) {
     const { data, transactions } = context.broker
     const asked = context.apiVersion < 4 ? [single(request)] : request.transactions
+    const faultOf = (name: string, index: number) => {
+      if (isOffLimits(name, context.apiVersion)) return TOPIC_AUTHORIZATION_FAILED
+      return exists(data, name, index) ? undefined : UNKNOWN_TOPIC_OR_PARTITION
+    }
     const errors = await Promise.all(
       asked.map((one) => {
         if (one.transactionalId === '') return INVALID_REQUEST
-        const isKnown = one.topics.every(({ name, partitions }) =>
-          partitions.every((index) => exists(data, name, index)),
+        const isValid = one.topics.every(({ name, partitions }) =>
+          partitions.every((index) => faultOf(name, index) === undefined),
         )
-        return isKnown ? transactions.addPartitions(context, one) : OPERATION_NOT_ATTEMPTED
+        return isValid ? transactions.addPartitions(context, one) : OPERATION_NOT_ATTEMPTED
       }),
     )
     const results = asked.map(({ transactionalId, topics }, i) => ({
@@ -100,9 +106,7 @@ export const addPartitionsToTxn = defineApi({
         name,
         resultsByPartition: partitions.map((partitionIndex) => ({
           partitionIndex,
-          partitionErrorCode: exists(data, name, partitionIndex)
-            ? errors[i]!
-            : UNKNOWN_TOPIC_OR_PARTITION,
+          partitionErrorCode: faultOf(name, partitionIndex) ?? errors[i]!,
         })),
       })),
     }))
@@ -131,6 +135,11 @@ function single(request: AddPartitionsToTxnRequest): AddedTransaction {
     verifyOnly: false,
     topics: request.v3AndBelowTopics,
   }
+}
+
+/** As in Kafka, clients cannot add internal topics. Brokers add the offsets topic for a group. */
+function isOffLimits(topic: string, apiVersion: number): boolean {
+  return isInternalTopic(topic) && (apiVersion < 4 || topic !== '__consumer_offsets')
 }
 
 function exists(data: DataPort, name: string, index: number): boolean {
