@@ -62,6 +62,8 @@ export interface PartitionPort {
   ): void
   /** The producer has a transaction open here, in this epoch. */
   isInTransaction(producerId: number, producerEpoch: number): boolean
+  /** The log has state for the producer, and therefore checks its sequence numbers. */
+  hasProducer(producerId: number): boolean
   /** Where the producer's last transaction ended; -1 none. Changes when one ends. */
   lastMarkerOffset(producerId: number): number
   /** After an append with acks=-1: is `lastOffset` below the watermark already? */

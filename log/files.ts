@@ -246,13 +246,11 @@ export interface CheckpointKeeper {
 
 export interface SharedOptions {
   readonly openFilesMax?: number
-  readonly producerExpirationMs?: number
   readonly checkpoints?: CheckpointKeeper
   readonly flushes?: FlushSchedule
   readonly snapshotBytes?: number
 }
 
-const PRODUCER_EXPIRATION_MS = 86_400_000
 /** What is saved of an active segment saves a start after a crash from reading more than this. */
 const SNAPSHOT_BYTES = 16_777_216
 /** Of the thread pool's 16. */
@@ -276,7 +274,6 @@ export class LogShared {
   /** Files go one after another: many at once would hold up the syncs for which records wait. */
   readonly unlinks = new Slots(1)
   readonly indexes = new IndexMemory()
-  readonly producerExpirationMs: number
   readonly checkpoints: CheckpointKeeper | undefined
   readonly flushes: FlushSchedule | undefined
   /** So much is written to a log between two checkpoints that save its producers and indexes. */
@@ -284,7 +281,6 @@ export class LogShared {
 
   constructor(disk: Disk, probe: LogProbe, options: SharedOptions = {}) {
     this.files = new FileCache(disk, probe, options.openFilesMax)
-    this.producerExpirationMs = options.producerExpirationMs ?? PRODUCER_EXPIRATION_MS
     this.checkpoints = options.checkpoints
     this.flushes = options.flushes
     this.snapshotBytes = options.snapshotBytes ?? SNAPSHOT_BYTES

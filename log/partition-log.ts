@@ -415,6 +415,17 @@ export class PartitionLog implements CleanableLog {
     return this.#state.producers.get(producerId)?.lastMarkerOffset ?? -1
   }
 
+  hasProducer(producerId: number): boolean {
+    return this.#state.producers.get(producerId) !== undefined
+  }
+
+  /** Removes the state of producers that have been idle for `expirationMs`. */
+  expireProducers(nowMs: number, expirationMs: number): void {
+    if (this.isClosed || this.isFailed) return
+    const { producers, parts } = this.#state
+    parts.probe.expiredProducers += producers.expire(nowMs, expirationMs)
+  }
+
   activeProducers(): ActiveProducer[] {
     return activeProducersOf(this.#state)
   }
@@ -481,14 +492,12 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Retention, roll by time, expiry of producers, indexes to make again. Rejects with StorageError;
+   * Retention, roll by time, indexes to make again. Rejects with StorageError;
    * when that is no passing matter, the log is then out of service.
    */
   async maintain(nowMs: number, highWatermark: number): Promise<void> {
     if (this.isClosed || this.isFailed) return
-    const { producers, shared, parts } = this.#state
     this.noteHighWatermark(highWatermark)
-    parts.probe.expiredProducers += producers.expire(nowMs, shared.producerExpirationMs)
     await this.#work.maintain(nowMs)
   }
 

@@ -48,9 +48,8 @@ export interface StoreOptions {
   readonly parts: StoreParts
   /** How often offset checkpoints are written when they changed. */
   readonly checkpointMs?: number
-  /** How often retention, rolls by time and expiry of producers are looked at. */
+  /** How often retention and rolls by time are looked at. */
   readonly maintenanceMs?: number
-  readonly producerExpirationMs?: number
   /** Number of segment files that are kept open. */
   readonly openFilesMax?: number
   /** Undefined: as Kafka's defaults. 'off': compacted topics keep all records. */
@@ -137,7 +136,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#options = options
     this.#parts = options.parts
     this.#directories = directories
-    const { producerExpirationMs, cleaning } = options
+    const { cleaning } = options
     const { clock, logger } = options.parts
     this.#flushes = new FlushSchedule(clock)
     this.#expiryTimeMs = () => clock.nowMs()
@@ -153,7 +152,6 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       checkpoints: this,
       flushes: this.#flushes,
       ...(options.openFilesMax === undefined ? {} : { openFilesMax: options.openFilesMax }),
-      ...(producerExpirationMs === undefined ? {} : { producerExpirationMs }),
     })
     const logParts = { ...options.parts, probe: this.probe, shared: this.#shared }
     this.#logParts = new Map(directories.map((one) => [one, { ...logParts, gate: one.gate }]))
@@ -607,6 +605,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const { clock, logger } = this.#parts
     const { probe } = this
     this.#scrubber = new Scrubber({ clock, logger, probe, logs: () => this.logs() }, scrubbing)
+  }
+
+  /** Removes the state of producers that have been idle for `expirationMs` from every log. */
+  expireProducers(expirationMs: number): Promise<void> {
+    const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
+    return this.#eachLog(async (log) => log.expireProducers(nowMs, expirationMs))
   }
 
   get #checkpointMs(): number {

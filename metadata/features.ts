@@ -68,6 +68,17 @@ export function rangeOf(
 }
 
 /**
+ * Whether producers may start transactions. A release without transactions applies the offsets of
+ * aborted transactions, and only a finalized level keeps such a node from registering. A cluster
+ * that already uses transactions at level 0 keeps them while every registered node supports them.
+ */
+export function allowsTransactions(image: MetadataImage, areInUse: boolean): boolean {
+  if ((image.features.get(TRANSACTION_FEATURE) ?? 0) > 0) return true
+  if (!areInUse) return false
+  return [...image.brokers.values()].every((broker) => rangeOf(broker, TRANSACTION_FEATURE)[1] > 0)
+}
+
+/**
  * The record that has to be written with these, if any. Throws Unavailable while a node could not
  * read them: it would have to stop.
  */

@@ -14,7 +14,11 @@ import type { Tables } from '../coordinator/tables.ts'
 import { TRANSACTIONS_TOPIC } from '../coordinator/transaction/records.ts'
 import { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts'
 import { addPartitionsToTxn } from '../kafka/api/24-add-partitions-to-txn.ts'
+import type { Failure } from '../kafka/api/define.ts'
 import type { MetadataDelta } from '../metadata/apply.ts'
+import { allowsTransactions } from '../metadata/features.ts'
+import type { MetadataImage } from '../metadata/image.ts'
+import { COORDINATOR_NOT_AVAILABLE, TRANSACTIONAL_ID_AUTHORIZATION_FAILED } from '../wire/errors.ts'
 import type { NodeTopics } from './adapters/topics.ts'
 import type { ClusterMember } from './cluster-member.ts'
 import { PartitionCoordinatorLog } from './coordinator-log.ts'
@@ -34,11 +38,32 @@ export interface CoordinatorsParts {
   readonly partitions: Partitions
   readonly topics: NodeTopics
   readonly producerIds: ProducerIds
-  readonly member: Pick<ClusterMember, 'self' | 'mesh'>
+  readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch'>
 }
 
 /** What a node that asks this one for another is, to the coordinator. */
 const OF_NODE = { apiVersion: addPartitionsToTxn.versions[1], connectionId: -1 }
+
+/**
+ * Releases without transactions return the same code, so a client gets the same result from every
+ * node during an upgrade. It is also the only code that librdkafka does not retry forever.
+ */
+function transactionsDisabled(
+  image: MetadataImage,
+  member: CoordinatorsParts['member'],
+): Failure | undefined {
+  if (allowsTransactions(image, image.topics.has(TRANSACTIONS_TOPIC.name))) return undefined
+  if (member.brokerEpoch(image) < 0) {
+    // The metadata of a starting node may not have the current level yet.
+    return { errorCode: COORDINATOR_NOT_AVAILABLE, message: 'The node is still starting.' }
+  }
+  return {
+    errorCode: TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+    message:
+      'Transactions are disabled because the feature transaction.version is 0. Upgrade all ' +
+      'nodes, then run `odradek cluster finalize`.',
+  }
+}
 
 export class Coordinators {
   readonly groups: GroupCoordinator
@@ -87,6 +112,7 @@ export class Coordinators {
         return { topic: OFFSETS_TOPIC.name, partition: partitionOf(groupId, count) }
       },
       producerId: () => parts.producerIds.take(),
+      disabled: () => transactionsDisabled(partitions.image, member),
     })
     const all: readonly Coordinator[] = [this.groups, this.transactions]
     this.#byTopic = new Map(all.map((one) => [one.topic.name, one]))

@@ -65,6 +65,7 @@ import { autoCreation } from './internal-topics.ts'
 import { connectionLimits, serverOptions } from './options.ts'
 import { PartitionLags } from './partition-lags.ts'
 import { Partitions } from './partitions.ts'
+import { ProducerExpiration } from './producer-expiration.ts'
 import { ProducerIds } from './producer-ids.ts'
 import { ThroughputMeter } from './throughput.ts'
 import { tokensOf } from './tokens.ts'
@@ -107,6 +108,7 @@ export class Node {
   readonly #meter: ThroughputMeter
   state: NodeState = 'starting'
   readonly #parts: NodeParts
+  readonly #producerExpiration: ProducerExpiration
   readonly #diskGenerations: DiskGenerations
   #limitsOf: Pick<MetadataImage, 'quotas' | 'configs'> | undefined
   #isSampling = true
@@ -132,6 +134,7 @@ export class Node {
     })
     const turn = new Turn(clock)
     const current = () => member.settings()
+    this.#producerExpiration = new ProducerExpiration({ clock, store, settings: current })
     const brokerEpoch = () => member.brokerEpoch(quorum.image)
     this.partitions = new Partitions(
       {
@@ -243,7 +246,6 @@ export class Node {
         ...(world.spendYoung && { spendYoung: world.spendYoung }),
       },
       maintenanceMs: settings.number('log.retention.check.interval.ms'),
-      producerExpirationMs: settings.number('producer.id.expiration.ms'),
       cleaning: settings.boolean('log.cleaner.enable')
         ? {
             intervalMs: Math.max(CLEANING_MS_MIN, settings.number('log.cleaner.backoff.ms')),
@@ -381,6 +383,7 @@ export class Node {
     member.session.ready()
     await member.session.whenUnfenced()
     this.#diskGenerations.start()
+    this.#producerExpiration.start()
     store.startMaintenance((log) => partitions.find(log.topic, log.partition)?.watermark.sure, {
       expiryTimeMs: () => member.mesh.time.nowMs(),
       areAllInSync: (...log) => partitions.find(...log)?.areAllInSync === true,
@@ -442,6 +445,7 @@ export class Node {
     await this.server.close()
     await this.coordinators.close()
     await this.partitions.close()
+    this.#producerExpiration.close()
     await this.#diskGenerations.close()
     await member.stop()
     await this.store.close()

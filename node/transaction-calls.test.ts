@@ -1,14 +1,16 @@
 import assert from 'node:assert/strict'
-import { SILENT } from '../base/logger.ts'
+import { type Logger, SILENT } from '../base/logger.ts'
 import { RpcError } from '../base/rpc.ts'
 import { SimClock } from '../base/sim/clock.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import type { AddedTransaction } from '../kafka/api/24-add-partitions-to-txn.ts'
 import type { WriteTxnMarkersRequest } from '../kafka/api/27-write-txn-markers.ts'
 import type { TopicPort } from '../kafka/broker.ts'
+import { INVALID_TOPIC_EXCEPTION, TRANSACTION_COORDINATOR_FENCED } from '../wire/errors.ts'
 import { TransactionCalls } from './transaction-calls.ts'
 
 const END = {
+  transactionalId: 't',
   producerId: 7,
   producerEpoch: 1,
   coordinatorEpoch: 3,
@@ -30,6 +32,8 @@ function setUp() {
   const written: string[] = []
   const asked: AddedTransaction[] = []
   const calls: Buffer[] = []
+  const events: unknown[] = []
+  const logger: Logger = { ...SILENT, warn: (_message, fields) => events.push(fields?.['event']) }
   const state = { markerError: 0, askError: 0, isAway: false, isBehind: false, isLate: false }
   const nodes: TransactionCalls[] = [1, 2].map(
     (nodeId) =>
@@ -41,7 +45,7 @@ function setUp() {
           clusterId: () => 'c',
         },
         clock,
-        logger: SILENT,
+        logger,
         partitions: {
           topic: (name) => {
             if (state.isBehind && nodeId === 2 && name === 'orders') return undefined
@@ -91,7 +95,7 @@ function setUp() {
     })
     return told
   }
-  return { scheduler, nodes, leaders, epochs, topics, written, asked, calls, state, write }
+  return { scheduler, nodes, leaders, epochs, topics, written, asked, calls, events, state, write }
 }
 
 describe('calls about transactions', () => {
@@ -133,6 +137,34 @@ describe('calls about transactions', () => {
     const count = calls.length
     await scheduler.runFor(10_000)
     assert.equal(calls.length, count)
+  })
+
+  it('skip and report a marker for a topic that cannot hold one', async () => {
+    const { scheduler, nodes, state, events, write } = setUp()
+    state.markerError = INVALID_TOPIC_EXCEPTION
+    const told = write()
+    await scheduler.runFor(1)
+    assert.deepEqual([told.isDone, nodes[0]!.failed], [true, 3])
+    assert.deepEqual(events, Array(3).fill('transaction.marker_skipped'))
+  })
+
+  it('report each marker that keeps failing once, and keep retrying it', async () => {
+    const { scheduler, nodes, state, events, write } = setUp()
+    state.markerError = TRANSACTION_COORDINATOR_FENCED
+    let isWanted = true
+    const told = write()
+    write(() => isWanted)
+    await scheduler.runFor(20_000)
+    assert.deepEqual(events, [])
+    await scheduler.runFor(60_000)
+    assert.deepEqual(events, Array(6).fill('transaction.marker_stalled'))
+    assert.deepEqual([told.isDone, nodes[0]!.stalled], [false, 6])
+    isWanted = false
+    await scheduler.runFor(2000)
+    assert.equal(nodes[0]!.stalled, 3)
+    state.markerError = 0
+    await scheduler.runFor(2000)
+    assert.deepEqual([told.isDone, nodes[0]!.stalled, nodes[0]!.failed], [true, 0, 6])
   })
 
   it('refuse markers that a later call has overtaken', async () => {

@@ -36,8 +36,11 @@ import {
   CONCURRENT_TRANSACTIONS,
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
+  errorName,
   INVALID_PRODUCER_EPOCH,
+  INVALID_TOPIC_EXCEPTION,
   INVALID_TXN_STATE,
+  LEADER_NOT_AVAILABLE,
   NETWORK_EXCEPTION,
   NONE,
   NOT_COORDINATOR,
@@ -53,6 +56,8 @@ import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from './peers/hello.t
 const ANSWER_WITHIN_MS = 10_000
 const RETRY_FIRST_MS = 20
 const RETRY_MAX_MS = 1000
+/** A marker that has been failing for this long is reported. Failovers take less time. */
+const STALLED_AFTER_MS = 30_000
 /** Of one call: the rest waits for the next. */
 const MARKERS_MAX = 2000
 const NO_ORDER = { sequence: 0, leaderEpochs: [] }
@@ -85,10 +90,14 @@ interface Telling {
   leaderEpoch: number
   /** None before the first call that failed. */
   backoff?: Backoff
+  /** Monotonic time of the first failure. */
+  failingSinceMs?: number
 }
 
 export class TransactionCalls implements MarkerWriter {
+  failed = 0
   readonly #parts: TransactionCallsParts
+  readonly #stalled = new Set<Telling>()
   /** What waits for the next call, by node. There is an entry while a call is under way. */
   readonly #waiting = new Map<number, Telling[]>()
   readonly #timers: Timers
@@ -106,6 +115,10 @@ export class TransactionCalls implements MarkerWriter {
 
   close(): void {
     this.#timers.close()
+  }
+
+  get stalled(): number {
+    return this.#stalled.size
   }
 
   /** See TransactionsPort. */
@@ -166,12 +179,12 @@ export class TransactionCalls implements MarkerWriter {
     const { partitions } = this.#parts
     const topic = partitions.topic(telling.topic)
     if (topic === undefined || telling.index >= topic.partitionCount) {
-      this.#settle(telling.ending) // deleted: nobody reads it any more
+      this.#finish(telling) // deleted: nobody reads it any more
       return
     }
     const { leaderId, leaderEpoch } = partitions.leader(topic, telling.index)
     if (leaderId < 0) {
-      this.#tellLater(telling)
+      this.#tellLater(telling, LEADER_NOT_AVAILABLE)
       return
     }
     telling.leaderEpoch = leaderEpoch
@@ -184,10 +197,46 @@ export class TransactionCalls implements MarkerWriter {
     void this.#serve(leaderId)
   }
 
-  #tellLater(telling: Telling): void {
+  #finish(telling: Telling): void {
+    this.#stalled.delete(telling)
+    this.#settle(telling.ending)
+  }
+
+  #isWanted(telling: Telling): boolean {
+    if (telling.ending.isWanted()) return true
+    this.#stalled.delete(telling)
+    return false
+  }
+
+  /**
+   * The topic takes no transactional records, so there is nothing for a marker to end. Earlier
+   * releases let a producer add such a topic to its transaction.
+   */
+  #skip(telling: Telling, errorCode: number): void {
+    this.failed++
+    this.#parts.logger.warn('Skipping a transaction marker for a topic that cannot hold one', {
+      event: 'transaction.marker_skipped',
+      ...logFields(telling, errorCode),
+    })
+    this.#finish(telling)
+  }
+
+  /** Giving up would leave the transaction open in the partition, so the retries never end. */
+  #tellLater(telling: Telling, errorCode: number): void {
+    const { clock, logger } = this.#parts
+    telling.failingSinceMs ??= clock.monotonicMs()
+    const failingMs = clock.monotonicMs() - telling.failingSinceMs
+    if (failingMs >= STALLED_AFTER_MS && !this.#stalled.has(telling)) {
+      this.#stalled.add(telling)
+      this.failed++
+      logger.warn('Failed to write a transaction marker; still retrying', {
+        event: 'transaction.marker_stalled',
+        ...logFields(telling, errorCode),
+      })
+    }
     telling.backoff ??= new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
     const again = new Deadline(() => {
-      if (telling.ending.isWanted()) this.#tell(telling)
+      if (this.#isWanted(telling)) this.#tell(telling)
     })
     this.#timers.set(again, telling.backoff.next())
   }
@@ -197,7 +246,7 @@ export class TransactionCalls implements MarkerWriter {
     await Promise.resolve() // all partitions of a transaction are in the first call
     for (;;) {
       const waiting = this.#waiting.get(nodeId)!
-      const now = waiting.splice(0, MARKERS_MAX).filter(({ ending }) => ending.isWanted())
+      const now = waiting.splice(0, MARKERS_MAX).filter((telling) => this.#isWanted(telling))
       if (now.length === 0 && waiting.length === 0) {
         this.#waiting.delete(nodeId)
         return
@@ -217,10 +266,11 @@ export class TransactionCalls implements MarkerWriter {
             leaderEpochs: tellings.map(({ leaderEpoch }) => leaderEpoch),
           })
     tellings.forEach((telling, i) => {
-      const errorCode = answer?.markers[i]?.topics[0]?.partitions[0]?.errorCode
+      const errorCode = answer?.markers[i]?.topics[0]?.partitions[0]?.errorCode ?? NETWORK_EXCEPTION
       // A producer of a later epoch has written there: the partition has known for long.
-      if (errorCode === NONE || errorCode === INVALID_PRODUCER_EPOCH) this.#settle(telling.ending)
-      else this.#tellLater(telling)
+      if (errorCode === NONE || errorCode === INVALID_PRODUCER_EPOCH) this.#finish(telling)
+      else if (errorCode === INVALID_TOPIC_EXCEPTION) this.#skip(telling, errorCode)
+      else this.#tellLater(telling, errorCode)
     })
   }
 
@@ -339,6 +389,11 @@ function movedAnswer({ producerId, topics }: WriteTxnMarkersRequest['markers'][n
     }),
   }))
   return { producerId, topics: refused }
+}
+
+function logFields({ ending, topic, index }: Telling, errorCode: number) {
+  const { transactionalId, producerId } = ending.end
+  return { transactionalId, producerId, topic, partition: index, error: errorName(errorCode) }
 }
 
 function markerOf({ ending, topic, index }: Telling): WriteTxnMarkersRequest['markers'][number] {

@@ -110,6 +110,10 @@ export abstract class ReadableReplica implements ReplicaIdentity {
     return this.log.isInTransaction(producerId, producerEpoch)
   }
 
+  hasProducer(producerId: number): boolean {
+    return this.log.hasProducer(producerId)
+  }
+
   lastMarkerOffset(producerId: number): number {
     return this.log.lastMarkerOffset(producerId)
   }

@@ -598,10 +598,17 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'the end of a transaction that comes late ends the next one',
-    file: 'coordinator/transaction/transactions.js',
-    find: 'if (isSame && connectionId < newest.connectionId)',
-    replace: 'if (false)',
+    file: 'coordinator/late-requests.js',
+    find: 'connectionId < (this.#newest.get(producer) ?? this.#evictedId)',
+    replace: 'false',
     faults: FAILOVER,
+  },
+  {
+    name: 'a late request is applied after the coordinator has moved away and back',
+    file: 'coordinator/late-requests.js',
+    find: 'connection.openedMs <= returnedMs',
+    replace: 'false',
+    test: 'chaos-tests/sim/transaction-edges.test.js',
   },
   {
     name: 'a marker that comes late ends the next transaction',
@@ -620,7 +627,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'what a producer had open is forgotten when it begins anew',
     file: 'coordinator/transaction/transactions.js',
-    find: "return { ...this.#fence(transactionalId, found, 'fenced'), response: CONCURRENT };",
+    find: 'return { ...this.#fence(transactionalId, found, reason), response: CONCURRENT };',
     replace: '',
     faults: FAILOVER,
   },

@@ -9,8 +9,8 @@ export const TRANSACTIONS_SETTINGS: readonly Setting[] = [
   int('add.partitions.to.txn.retry.backoff.ms', 20, atLeast(1), HIGH, FIXED).hasNoEffect(
     'the request waits for the previous transaction to finish, so it is not retried.',
   ),
-  int('producer.id.expiration.check.interval.ms', 600_000, atLeast(1), LOW, FIXED).hasNoEffect(
-    'this task runs as part of periodic log maintenance.',
+  int('producer.id.expiration.check.interval.ms', 600_000, atLeast(1), LOW, FIXED).is(
+    'How often the state of idle producers is checked against producer.id.expiration.ms.',
     { isInternal: true },
   ),
   int('producer.id.expiration.ms', 86_400_000, atLeast(1), LOW, CLUSTER).is(

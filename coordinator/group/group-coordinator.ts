@@ -44,6 +44,7 @@ import {
   NOT_ENOUGH_REPLICAS,
 } from '../../wire/errors.ts'
 import { type Coordinator, type CoordinatorPlaces, findCoordinators } from '../coordinator.ts'
+import { LateRequestGuard } from '../late-requests.ts'
 import type { CoordinatorLog } from '../log.ts'
 import { CoordinatorProbe } from '../probe.ts'
 import { CoordinatorRuntime, partitionOf } from '../runtime.ts'
@@ -93,6 +94,7 @@ const ADMISSIONS_MAX = 5
 export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly topic = OFFSETS_TOPIC
   readonly probe = new CoordinatorProbe()
+  readonly lateRequests: LateRequestGuard
   readonly #options: GroupOptions
   readonly #topics: TopicLookup
   readonly #places: CoordinatorPlaces
@@ -105,6 +107,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#topics = parts.topics
     this.#places = parts.places
     this.#admit = parts.admit
+    this.lateRequests = new LateRequestGuard(clock)
     const { expiryMs = () => clock.nowMs() } = parts
     const groupParts = { clock, expiryMs, random, logger, probe: this.probe, options }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
@@ -120,6 +123,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   onLeadership(partition: number, log: CoordinatorLog): void {
+    this.lateRequests.onLeadership(partition, log.leaderEpoch)
     this.#runtime.onLeadership(partition, log)
   }
 
@@ -271,14 +275,15 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     context: RequestContext,
     request: Omit<TxnOffsetCommitRequest, 'topics'> & Pick<OffsetCommitRequest, 'topics'>,
   ): Promise<TxnOffsetCommitResponse> {
-    const errors = await this.#commitInTransaction(request, context.apiVersion)
+    const errors = await this.#commitInTransaction(request, context)
     return { topics: this.#committed(request.topics, errors) }
   }
 
   async #commitInTransaction(
     request: Omit<TxnOffsetCommitRequest, 'topics'> & Pick<OffsetCommitRequest, 'topics'>,
-    apiVersion: number,
+    context: RequestContext,
   ): Promise<number | PartitionError[][]> {
+    const { apiVersion } = context
     const { groupId, transactionalId, producerId, producerEpoch } = request
     const admission = {
       transactionalId,
@@ -304,6 +309,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
         const hasEnded = !groups.asked.delete(transaction)
         if (error !== NONE) return error === NOT_ENOUGH_REPLICAS ? COORDINATOR_NOT_AVAILABLE : error
         if (hasEnded || shard.state !== groups) continue
+      }
+      // From version 5 on, the producer epoch fences late requests.
+      if (!admission.adds && this.lateRequests.rejects(shard.partition, `${producerId}`, context)) {
+        return NOT_COORDINATOR
       }
       return shard.perform<number | PartitionError[][]>(
         (state) => state.commitInTransaction(commit, request.topics, transaction),

@@ -23,6 +23,7 @@ export const DEFAULT_TRANSACTION_OPTIONS: TransactionOptions = {
 
 /** The end of one transaction, as its partitions are told. */
 export interface TransactionEnd {
+  readonly transactionalId: string
   readonly producerId: number
   readonly producerEpoch: number
   readonly coordinatorEpoch: number
@@ -32,7 +33,14 @@ export interface TransactionEnd {
   readonly partitions: Partitions
 }
 
-export interface MarkerWriter {
+export interface MarkerProbe {
+  /** Markers that are still being retried after failing for a long time. */
+  readonly stalled: number
+  /** Markers that have stalled or were skipped since the process started. */
+  readonly failed: number
+}
+
+export interface MarkerWriter extends MarkerProbe {
   /**
    * Writes a marker to each partition, and asks again until all have it or are gone. Then calls
    * `done`, once; not when `isWanted` has said no meanwhile.
@@ -60,7 +68,5 @@ export type AbortReason = (typeof ABORT_REASONS)[number]
 export class TransactionProbe {
   committed = 0
   readonly aborted: Record<AbortReason, number> = { client: 0, timeout: 0, fenced: 0 }
-  /** Requests that came late, on a connection that their producer had given up. */
-  lateRequests = 0
   idsExpired = 0
 }

@@ -66,6 +66,8 @@ export interface Transaction {
    * undefined: not known, since records do not have it.
    */
   readonly lastEpoch: number | undefined
+  /** The coordinator started the last abort, without an EndTxn request. Not persisted. */
+  readonly isForcedAbort?: boolean
   readonly timeoutMs: number
   readonly state: TransactionState
   readonly partitions: Partitions

@@ -125,6 +125,56 @@ describe('the transaction coordinator', () => {
     assert.equal(w.coordinator.transactions.aborted.timeout, 1)
   })
 
+  for (const hasFailover of [false, true]) {
+    it(`lets a producer abort and continue after a timeout (failover: ${hasFailover})`, async () => {
+      const w = new TransactionWorld()
+      await w.lead()
+      const producer = await begun(w)
+      await w.scheduler.runFor(61_000)
+      if (hasFailover) await w.lead()
+      const commit = await w.end(producer, true, { version: 5 })
+      assert.equal(commit.errorCode, hasFailover ? errors.INVALID_STATE : errors.FENCED)
+      const next = { ...producer, producerEpoch: 1 }
+      assert.deepEqual(await w.end(producer, false, { version: 5 }), { errorCode: 0, ...next })
+      assert.deepEqual(await w.init(producer), { errorCode: 0, ...next })
+      assert.equal(await w.add(next), 0)
+      assert.equal((await w.end(producer, false, { version: 5 })).errorCode, errors.FENCED)
+      assert.equal((await w.end(next, true)).errorCode, 0)
+    })
+  }
+
+  it('fences a producer that timed out once another has taken its ID', async () => {
+    const w = new TransactionWorld()
+    await w.lead()
+    const old = await begun(w)
+    await w.scheduler.runFor(61_000)
+    await w.init()
+    assert.equal((await w.end(old, false, { version: 5 })).errorCode, errors.FENCED)
+    assert.equal((await w.init(old)).errorCode, errors.FENCED)
+  })
+
+  it('does not fence a producer that bumps its own epoch during a transaction', async () => {
+    const w = new TransactionWorld()
+    await w.lead()
+    const producer = await begun(w)
+    assert.deepEqual(await w.init(producer), { errorCode: 0, ...producer, producerEpoch: 1 })
+    assert.equal(w.ends[0]!.isCommit, false)
+  })
+
+  for (const api of ['EndTxn', 'InitProducerId']) {
+    it(`gives a new producer ID through ${api} after a timeout in the last epoch`, async () => {
+      const w = new TransactionWorld()
+      await leadNearLastEpoch(w)
+      const last = await begun(w)
+      await w.scheduler.runFor(61_000)
+      const recover = () => (api === 'EndTxn' ? w.end(last, false, { version: 5 }) : w.init(last))
+      const next = { producerId: 1000, producerEpoch: 0 }
+      assert.deepEqual(await recover(), { errorCode: 0, ...next })
+      assert.deepEqual(await recover(), { errorCode: 0, ...next }, 'the response may be lost')
+      assert.equal(await w.add(next), 0)
+    })
+  }
+
   it('aborts in time though its log took nothing when the time was up', async () => {
     const w = new TransactionWorld()
     await w.lead()

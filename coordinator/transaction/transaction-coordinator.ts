@@ -32,7 +32,7 @@ import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
 } from '../../kafka/api/66-list-transactions.ts'
-import type { RequestContext } from '../../kafka/api/define.ts'
+import type { Failure, RequestContext } from '../../kafka/api/define.ts'
 import type { Admission, TransactionsPort } from '../../kafka/control.ts'
 import {
   CONCURRENT_TRANSACTIONS,
@@ -50,11 +50,17 @@ import {
 } from '../../wire/errors.ts'
 import { type Coordinator, type CoordinatorPlaces, findCoordinators } from '../coordinator.ts'
 import type { Decision } from '../decision.ts'
+import { LateRequestGuard, type RequestOrigin } from '../late-requests.ts'
 import type { CoordinatorLog } from '../log.ts'
 import { CoordinatorProbe } from '../probe.ts'
 import { CoordinatorRuntime, partitionOf } from '../runtime.ts'
 import type { Shard } from '../shard.ts'
-import { type MarkerWriter, type TransactionOptions, TransactionProbe } from './options.ts'
+import {
+  type MarkerProbe,
+  type MarkerWriter,
+  type TransactionOptions,
+  TransactionProbe,
+} from './options.ts'
 import {
   type Partitions,
   TRANSACTIONS_TOPIC,
@@ -88,6 +94,8 @@ export interface TransactionCoordinatorParts {
   ): Promise<{ readonly topic: string; readonly partition: number } | undefined>
   /** One that nobody has had; undefined when none can be had now. */
   producerId(): Promise<number | undefined>
+  /** Returns the error for new transactions while the cluster's feature levels rule them out. */
+  disabled?(): Failure | undefined
   /** In simulation: see `World`. */
   readonly maybe?: (name: string) => boolean
 }
@@ -107,12 +115,16 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   readonly topic = TRANSACTIONS_TOPIC
   readonly probe = new CoordinatorProbe()
   readonly transactions = new TransactionProbe()
+  readonly markers: MarkerProbe
+  readonly lateRequests: LateRequestGuard
   readonly #parts: TransactionCoordinatorParts
   readonly #runtime: CoordinatorRuntime<Transactions, TransactionRecord>
 
   constructor(parts: TransactionCoordinatorParts) {
     const { clock, turn, logger, options, markers } = parts
     this.#parts = parts
+    this.markers = markers
+    this.lateRequests = new LateRequestGuard(clock)
     const { expiryMs = () => clock.nowMs() } = parts
     const stateParts = { clock, expiryMs, options, markers, probe: this.transactions }
     this.#runtime = new CoordinatorRuntime<Transactions, TransactionRecord>({
@@ -128,6 +140,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   onLeadership(partition: number, log: CoordinatorLog): void {
+    this.lateRequests.onLeadership(partition, log.leaderEpoch)
     this.#runtime.onLeadership(partition, log)
   }
 
@@ -144,41 +157,48 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   /** Keys are in `coordinatorKeys`. */
-  findCoordinator(
+  async findCoordinator(
     { listener }: RequestContext,
     { coordinatorKeys }: FindCoordinatorRequest,
   ): Promise<FindCoordinatorResponse> {
+    const disabled = this.#parts.disabled?.()
+    if (disabled !== undefined) {
+      const { errorCode, message: errorMessage } = disabled
+      const nowhere = { nodeId: -1, host: '', port: -1, errorCode, errorMessage }
+      return { ...nowhere, coordinators: coordinatorKeys.map((key) => ({ key, ...nowhere })) }
+    }
     return findCoordinators(this.#parts.places, coordinatorKeys, listener)
   }
 
   async initProducerId(
-    { apiVersion, connectionId }: RequestContext,
+    context: RequestContext,
     request: InitProducerIdRequest & { readonly transactionalId: string },
   ): Promise<InitProducerIdResponse> {
     const { transactionalId, transactionTimeoutMs, producerId, producerEpoch } = request
+    const disabled = this.#parts.disabled?.()
+    if (disabled !== undefined) return refusal(disabled.errorCode)
     if (transactionTimeoutMs <= 0 || transactionTimeoutMs > this.#parts.options.timeoutMaxMs) {
       return refusal(INVALID_TRANSACTION_TIMEOUT)
     }
-    const claim = { transactionalId, producerId, producerEpoch, connectionId }
+    const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)
     const answer = await this.#withProducerId(transactionalId, (transactions, freshId) =>
       transactions.init(claim, transactionTimeoutMs, freshId),
     )
-    const isKnown = apiVersion >= FENCED_SINCE.init
+    const isKnown = context.apiVersion >= FENCED_SINCE.init
     return { ...answer, errorCode: fencedAs(answer.errorCode, isKnown) }
   }
 
   async addPartitions(
-    { apiVersion, connectionId }: Pick<RequestContext, 'apiVersion' | 'connectionId'>,
+    context: RequestOrigin & Pick<RequestContext, 'apiVersion'>,
     request: AddedTransaction,
   ): Promise<number> {
     const { transactionalId, producerId, producerEpoch, verifyOnly, topics } = request
+    const disabled = this.#parts.disabled?.()
+    if (disabled !== undefined) return disabled.errorCode
+    const { apiVersion } = context
     const isOfBroker = apiVersion >= BROKERS_SINCE
-    const claim: ProducerClaim = {
-      transactionalId,
-      producerId,
-      producerEpoch,
-      connectionId: isOfBroker ? -1 : connectionId,
-    }
+    const producer = { transactionalId, producerId, producerEpoch }
+    const claim = isOfBroker ? producer : this.#guarded(producer, context)
     const partitions: Partitions = new Map(
       topics.map(({ name, partitions }) => [name, new Set(partitions)]),
     )
@@ -192,28 +212,29 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   async addOffsets(
-    { apiVersion, connectionId }: RequestContext,
+    context: RequestContext,
     { transactionalId, producerId, producerEpoch, groupId }: AddOffsetsToTxnRequest,
   ): Promise<number> {
     if (transactionalId === '') return INVALID_REQUEST
+    const disabled = this.#parts.disabled?.()
+    if (disabled !== undefined) return disabled.errorCode
     const place = await this.#parts.offsetsOf(groupId)
     if (place === undefined) return COORDINATOR_NOT_AVAILABLE
-    const claim = { transactionalId, producerId, producerEpoch, connectionId }
+    const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)
     const partitions: Partitions = new Map([[place.topic, new Set([place.partition])]])
     const error = await this.#perform(transactionalId, (transactions) =>
       transactions.add(claim, partitions, 0),
     )
-    return fencedAs(error, apiVersion >= FENCED_SINCE.others)
+    return fencedAs(error, context.apiVersion >= FENCED_SINCE.others)
   }
 
-  async endTxn(
-    { apiVersion, connectionId }: RequestContext,
-    request: EndTxnRequest,
-  ): Promise<EndTxnResponse> {
+  async endTxn(context: RequestContext, request: EndTxnRequest): Promise<EndTxnResponse> {
     const { transactionalId, producerId, producerEpoch, committed } = request
     if (transactionalId === '') return refusal(INVALID_REQUEST)
-    const claim = { transactionalId, producerId, producerEpoch, connectionId }
+    const { apiVersion } = context
     const version = apiVersion >= BUMP_SINCE ? 2 : 0
+    const producer = { transactionalId, producerId, producerEpoch }
+    const claim = version === 2 ? producer : this.#guarded(producer, context)
     const answer = await this.#withProducerId(transactionalId, (transactions, freshId) =>
       transactions.end(claim, committed, version, freshId),
     )
@@ -275,6 +296,15 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     for (const { state } of this.#runtime.shards()) {
       if (state !== undefined) yield* state.all()
     }
+  }
+
+  #guarded(claim: ProducerClaim, origin: RequestOrigin): ProducerClaim {
+    const { transactionalId } = claim
+    const isLate = () => {
+      const { partition } = this.#shardOf(transactionalId)!
+      return this.lateRequests.rejects(partition, transactionalId, origin)
+    }
+    return { ...claim, isLate }
   }
 
   #shardOf(transactionalId: string): Shard<Transactions, TransactionRecord> | undefined {

@@ -33,8 +33,8 @@ export interface ProducerClaim {
   readonly transactionalId: string
   readonly producerId: number
   readonly producerEpoch: number
-  /** Of a client; -1: a node asks. */
-  readonly connectionId: number
+  /** See LateRequestGuard. Absent where the producer epoch already fences late requests. */
+  readonly isLate?: () => boolean
 }
 
 export interface ProducerAnswer {
@@ -49,12 +49,6 @@ export type MaybeProducer = ProducerAnswer | typeof NEEDS_PRODUCER_ID
 
 type Decided<T> = Decision<T, TransactionRecord>
 
-interface NewestConnection {
-  readonly producerId: number
-  readonly epoch: number
-  readonly connectionId: number
-}
-
 const NO_PARTITIONS: Partitions = new Map()
 
 export class Transactions implements StateMachine<TransactionRecord> {
@@ -63,8 +57,6 @@ export class Transactions implements StateMachine<TransactionRecord> {
   readonly #port: ShardPort<TransactionRecord>
   /** Of transactions that are open, by id. */
   readonly #deadlines = new Map<string, Deadline>()
-  /** By id. Ends with the term: then nothing is late. */
-  readonly #connections = new Map<string, NewestConnection>()
   /** Who wants the next transaction of an id, while not all partitions know how the last one ended. */
   readonly #waiting = new Map<string, Set<() => void>>()
   #isActive = false
@@ -83,10 +75,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
   }
 
   replay({ transactionalId, value }: TransactionRecord): void {
-    if (value === null) {
-      this.#byId.delete(transactionalId)
-      this.#connections.delete(transactionalId)
-    } else this.#byId.set(transactionalId, value)
+    if (value === null) this.#byId.delete(transactionalId)
+    else this.#byId.set(transactionalId, value)
     if (value === null || !isEnding(value.state)) this.#release(transactionalId)
     if (this.#isActive) this.#watch(transactionalId, value)
   }
@@ -150,23 +140,27 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const { transactionalId, producerId, producerEpoch } = claim
     const found = this.#byId.get(transactionalId)
     const isClaimed = producerId !== NONE_GIVEN
+    const isCurrent = producerId === found?.producerId && producerEpoch === found.epoch
+    // A late request would fence the producer that sent it.
+    if ((!isClaimed || isCurrent) && claim.isLate?.() === true) return refuse(NOT_COORDINATOR)
     if (found === undefined) {
       if (freshId === undefined) return answer(NEEDS_PRODUCER_ID)
       return this.#give(transactionalId, { ...this.#fresh(freshId), timeoutMs })
     }
-    const isCurrent = producerId === found.producerId && producerEpoch === found.epoch
     if (isEnding(found.state)) return refuse(CONCURRENT_TRANSACTIONS)
     if (found.state === 'Ongoing') {
       if (isClaimed && !isCurrent) return refuse(PRODUCER_FENCED)
       // The producer asks again, and is given the epoch after the one that is used to abort.
-      return { ...this.#fence(transactionalId, found, 'fenced'), response: CONCURRENT }
+      const reason = isClaimed ? 'client' : 'fenced'
+      return { ...this.#fence(transactionalId, found, reason), response: CONCURRENT }
     }
     if (isClaimed && !isCurrent) {
       const isOwn = producerId === found.producerId || producerId === found.previousProducerId
-      const hasMissedAnswer = isOwn && producerEpoch === found.lastEpoch
-      return hasMissedAnswer ? confirm(accepted(found)) : refuse(PRODUCER_FENCED)
+      const hasMissedBump = (isOwn && producerEpoch === found.lastEpoch) || isRetryOf(claim, found)
+      if (!hasMissedBump) return refuse(PRODUCER_FENCED)
+      if (found.epoch < EPOCH_MAX) return confirm(accepted(found))
     }
-    const lastEpoch = isClaimed ? found.epoch : NONE_GIVEN
+    const lastEpoch = isClaimed ? producerEpoch : NONE_GIVEN
     const next = { ...found, timeoutMs, lastEpoch, nextProducerId: -1 }
     if (found.epoch < EPOCH_MAX - 1) {
       return this.#give(transactionalId, { ...next, epoch: found.epoch + 1 })
@@ -258,7 +252,13 @@ export class Transactions implements StateMachine<TransactionRecord> {
     isCommit: boolean,
     freshId: number | undefined,
   ): Decided<MaybeProducer> {
-    if (isRetryOf(claim, found)) return this.#endAgain(found, isCommit)
+    if (isRetryOf(claim, found)) {
+      // INVALID_TXN_STATE would stop a Kafka Streams thread, which survives this (KAFKA-20785).
+      if (isCommit && found.isForcedAbort === true) return refuse(PRODUCER_FENCED)
+      const needsNewId = found.state === 'CompleteAbort' && found.epoch === EPOCH_MAX
+      if (isCommit || !needsNewId) return this.#endAgain(found, isCommit)
+      return this.#rotate(claim.transactionalId, found, freshId)
+    }
     const error = this.#errorOf(claim, found)
     if (error !== NONE) return refuse(error)
     if (isEnding(found.state)) return refuse(CONCURRENT_TRANSACTIONS)
@@ -268,6 +268,17 @@ export class Transactions implements StateMachine<TransactionRecord> {
     if (isExhausted && freshId === undefined) return answer(NEEDS_PRODUCER_ID)
     const nextProducerId = isExhausted ? freshId! : -1
     return this.#end(claim.transactionalId, found, { isCommit, bumps: true, nextProducerId })
+  }
+
+  /** A timeout has used the last epoch, so the producer continues under a new producer ID. */
+  #rotate(
+    transactionalId: string,
+    found: Transaction,
+    freshId: number | undefined,
+  ): Decided<MaybeProducer> {
+    if (freshId === undefined) return answer(NEEDS_PRODUCER_ID)
+    const value = { ...found, previousProducerId: found.producerId, producerId: freshId, epoch: 0 }
+    return { records: [{ transactionalId, value }], response: accepted(value) }
   }
 
   /** The answer before may have been lost. */
@@ -300,6 +311,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       startedMs: found.state === 'Ongoing' ? found.startedMs : nowMs,
       updatedMs: nowMs,
       nextProducerId,
+      isForcedAbort: false,
       ...(bumps && { epoch: found.epoch + 1, lastEpoch: found.epoch, version: 2 }),
     }
     if (isCommit) this.#parts.probe.committed++
@@ -315,7 +327,11 @@ export class Transactions implements StateMachine<TransactionRecord> {
     }
   }
 
-  /** Aborts with a higher epoch than the producer has, so that it can write no more. */
+  /**
+   * Aborts with a higher epoch, so that the producer can add nothing more to the transaction.
+   * Unless another producer has taken over the transactional ID, the producer can obtain the new
+   * epoch with EndTxn (abort) or InitProducerId and continue.
+   */
   #fence(
     transactionalId: string,
     found: Transaction,
@@ -327,7 +343,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
       ...found,
       state: 'PrepareAbort',
       epoch: found.epoch + 1,
-      lastEpoch: NONE_GIVEN,
+      ...(reason === 'fenced' ? { lastEpoch: NONE_GIVEN } : { lastEpoch: found.epoch, version: 2 }),
+      isForcedAbort: true,
       updatedMs: this.#parts.clock.nowMs(),
     }
     return {
@@ -345,7 +362,15 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const isCommit = ending.state === 'PrepareCommit'
     const coordinatorEpoch = this.#port.epoch
     this.#parts.markers.write(
-      { producerId, producerEpoch: epoch, coordinatorEpoch, isCommit, partitions, version },
+      {
+        transactionalId,
+        producerId,
+        producerEpoch: epoch,
+        coordinatorEpoch,
+        isCommit,
+        partitions,
+        version,
+      },
       isWanted,
       () => {
         if (isWanted()) this.#port.apply(this.#complete(transactionalId, ending))
@@ -439,24 +464,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     }
     // A transaction in the highest epoch could not be aborted: there is none to fence it with.
     if (found.epoch !== claim.producerEpoch || found.epoch === EPOCH_MAX) return PRODUCER_FENCED
-    return this.#isLate(claim) ? NOT_COORDINATOR : NONE
-  }
-
-  /**
-   * A producer of version 1 keeps its epoch, so a request that was delayed on a connection that it
-   * has given up could end, or begin, a transaction that it was not meant for (KAFKA-17754).
-   */
-  #isLate({ transactionalId, producerId, producerEpoch, connectionId }: ProducerClaim): boolean {
-    if (connectionId < 0) return false
-    const newest = this.#connections.get(transactionalId)
-    const isSame = newest?.producerId === producerId && newest.epoch === producerEpoch
-    if (isSame && connectionId === newest.connectionId) return false
-    if (isSame && connectionId < newest.connectionId) {
-      this.#parts.probe.lateRequests++
-      return true
-    }
-    this.#connections.set(transactionalId, { producerId, epoch: producerEpoch, connectionId })
-    return false
+    return claim.isLate?.() === true ? NOT_COORDINATOR : NONE
   }
 }
 

@@ -33,7 +33,7 @@ import type { Family, ScrapedNode, ScrapedPartition } from './source.ts'
 const UNITS =
   /_(seconds|bytes|records|entries|info|ratio|offset|watermark|epoch|term|id|index|size|active|state|lag)$/
 const COUNTED =
-  /^odradek_(health_findings|raft_voters|controller_(nodes|topics|partitions|offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|producer_states|log_(segments|failed|open_files)|compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|partitions_[a-z_]+)$/
+  /^odradek_(health_findings|raft_voters|controller_(nodes|topics|partitions|offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|partitions_[a-z_]+)$/
 
 const world = realWorld({
   logger: SILENT,
@@ -60,9 +60,14 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
       movedAway: 0,
     },
     server: { probe: new ServerProbe() },
-    groups: { probe: new CoordinatorProbe(), figures: () => [] },
+    groups: { probe: new CoordinatorProbe(), lateRequests: { rejected: 0 }, figures: () => [] },
     lags: { measure: () => Promise.resolve([]) },
-    transactions: { transactions: new TransactionProbe(), snapshot: () => [] },
+    transactions: {
+      transactions: new TransactionProbe(),
+      markers: { stalled: 0, failed: 0 },
+      lateRequests: { rejected: 0 },
+      snapshot: () => [],
+    },
     tables: { probe: new TablesProbe() },
     store: { probe: new LogProbe(), failedLogs: () => [] },
     quorum: {

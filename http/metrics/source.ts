@@ -10,7 +10,7 @@ import type { World } from '../../base/world.ts'
 import type { GroupFigures } from '../../coordinator/group/group-reads.ts'
 import type { CoordinatorProbe } from '../../coordinator/probe.ts'
 import type { TablesProbe } from '../../coordinator/tables.ts'
-import type { TransactionProbe } from '../../coordinator/transaction/options.ts'
+import type { MarkerProbe, TransactionProbe } from '../../coordinator/transaction/options.ts'
 import type { Transaction } from '../../coordinator/transaction/records.ts'
 import type { ServerProbe } from '../../kafka/server/probe.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
@@ -94,11 +94,14 @@ export interface ScrapedNode {
   readonly server: { readonly probe: ServerProbe }
   readonly groups: {
     readonly probe: CoordinatorProbe
+    readonly lateRequests: { readonly rejected: number }
     figures(): Iterable<GroupFigures>
   }
   readonly lags: Pick<ClusterLags, 'measure'>
   readonly transactions: {
     readonly transactions: TransactionProbe
+    readonly markers: MarkerProbe
+    readonly lateRequests: { readonly rejected: number }
     snapshot(): Iterable<[string, Pick<Transaction, 'state' | 'startedMs'>]>
   }
   readonly tables: { readonly probe: TablesProbe }

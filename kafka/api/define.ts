@@ -10,6 +10,14 @@ import type { ClientRights } from '../rights.ts'
 import type { Relogin } from './relogin.ts'
 import type { Rights, RightsOf } from './rights.ts'
 
+/** The connection on which a request arrived. */
+export interface RequestConnection {
+  /** Monotonic time. */
+  readonly openedMs: number
+  /** Stops reading, and closes the connection once the pending responses are sent. */
+  closeAfterLateRequest(): void
+}
+
 /** The client, and the broker that serves it. One object per request. */
 export interface RequestContext {
   readonly clientId: string | null
@@ -21,6 +29,8 @@ export interface RequestContext {
   readonly apiKey: number
   readonly apiVersion: number
   readonly connectionId: number
+  /** Absent if the request did not come directly from a client. */
+  readonly connection?: RequestConnection | undefined
   nowMs(): number
 }
 

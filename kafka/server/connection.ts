@@ -47,6 +47,8 @@ export class KafkaConnection
   readonly principal: string
   readonly relogin: LoginSession | undefined
   readonly rights: ClientRights
+  readonly openedMs: number
+  readonly requestConnection = this
   /** When bytes last came or went. */
   activeMs: number
   readonly #connection: Connection
@@ -59,6 +61,7 @@ export class KafkaConnection
   #isGone = false
   #isPaused = false
   #isDraining = false
+  #drainReason: CloseReason = 'stopping'
   /** A request that is not hot is under way. */
   #isBusy = false
   #unsentBytes = 0
@@ -94,7 +97,8 @@ export class KafkaConnection
       otherBytesMax: parts.options.otherRequestBytesMax,
     })
     this.#answers = new AnswerQueue(parts.probe)
-    this.activeMs = parts.clock.monotonicMs()
+    this.openedMs = parts.clock.monotonicMs()
+    this.activeMs = this.openedMs
     parts.probe.onOpened(this.listener)
   }
 
@@ -351,6 +355,11 @@ export class KafkaConnection
     this.#refuse('produce_error', 'A record sent with acks=0 was refused.', {})
   }
 
+  closeAfterLateRequest(): void {
+    this.#drainReason = 'late_request'
+    this.drain()
+  }
+
   /** The end of the turn: everything that may leave goes with one write. */
   flush(): void {
     if (this.isClosed) return
@@ -447,7 +456,7 @@ export class KafkaConnection
 
   #endWhenDrained(): void {
     if (this.#answers.unanswered > 0 || this.isClosed) return
-    this.#closeReason = 'stopping'
+    this.#closeReason = this.#drainReason
     this.#connection.end()
   }
 

@@ -9,6 +9,7 @@ export type CloseReason =
   | 'unsupported' // an API or version that is not served
   | 'idle'
   | 'stalled' // sends and never reads, or stops inside a frame
+  | 'late_request' // a transactional producer may have abandoned the connection
   | 'produce_error' // acks=0 has no other way to hear of it
   | 'failed' // a handler failed
   | 'denied' // did not log in

@@ -270,6 +270,9 @@ describe('kafka/server/produce', () => {
     partition().open.delete(7)
     assert.deepEqual(await send(4, 6), [48, 48], 'what will not be taken later is said at once')
     assert.deepEqual(await send(6), [48])
+    errors.push(0)
+    partition().knownProducers.add(7)
+    assert.deepEqual(await send(6), [0], 'a log that knows the producer checks sequences itself')
   })
 
   it('answers what comes in the moment in which the last held records are appended', async () => {

@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.ts'
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
 import { Writer } from '../../wire/writer.ts'
-import type { Api, HandlerContext } from '../api/define.ts'
+import type { Api, HandlerContext, RequestConnection } from '../api/define.ts'
 import { registry } from '../api/registry.ts'
 import type { Relogin } from '../api/relogin.ts'
 import type { Broker } from '../broker.ts'
@@ -23,6 +23,8 @@ export const API_VERSIONS = 18
 /** What a handler is told of the connection. */
 export interface Peer {
   readonly connectionId: number
+  /** Absent before authentication. */
+  readonly requestConnection?: RequestConnection
   readonly listener: string
   readonly clientHost: string
   readonly principal: string
@@ -78,6 +80,7 @@ export class SlowRequests {
       apiKey: api.key,
       apiVersion: version,
       connectionId: peer.connectionId,
+      connection: peer.requestConnection,
       nowMs: () => this.#clock.nowMs(),
       broker: this.#broker,
       apis: this.#registered,

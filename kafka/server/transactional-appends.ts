@@ -23,8 +23,13 @@ export interface HeldAppend {
   proceed(error: number): number
 }
 
-/** The first batch of a transaction that was refused. The log does not know its producer yet. */
+/**
+ * A rejected first batch of a transaction. A log accepts any sequence number from a producer that
+ * it does not know, so until it does, this entry keeps later batches from overtaking the first. It
+ * is void after a leader change, because the producer may have continued on another node.
+ */
 interface Refused {
+  readonly leaderEpoch: number
   readonly producerEpoch: number
   readonly baseSequence: number
   readonly error: number
@@ -92,6 +97,8 @@ export class TransactionalAppends {
   ): number | undefined {
     const refused = this.#refused.get(keyOf(partition, claim.producerId))
     if (refused?.producerEpoch !== claim.producerEpoch) return undefined
+    if (refused.leaderEpoch !== partition.leaderEpoch) return undefined
+    if (partition.hasProducer(claim.producerId)) return undefined
     if (baseSequence <= refused.baseSequence) return undefined
     return PASSING.has(refused.error) ? OUT_OF_ORDER_SEQUENCE_NUMBER : refused.error
   }
@@ -100,8 +107,9 @@ export class TransactionalAppends {
     const { producerId, producerEpoch } = claim
     const key = keyOf(partition, producerId)
     this.#refused.delete(key)
-    if (error === NONE) return
-    this.#refused.set(key, { producerEpoch, baseSequence, error })
+    if (error === NONE || partition.hasProducer(producerId)) return
+    const { leaderEpoch } = partition
+    this.#refused.set(key, { leaderEpoch, producerEpoch, baseSequence, error })
     if (this.#refused.size <= REFUSED_MAX) return
     this.#refused.delete(this.#refused.keys().next().value!)
   }

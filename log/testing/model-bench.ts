@@ -59,7 +59,6 @@ export class ModelBench {
     this.config = randomConfig(random, isCompacted)
     this.shared = new LogShared(this.disk, this.probe, {
       openFilesMax: random.pick([2, 10, 1000]),
-      producerExpirationMs: EVERYTHING,
       snapshotBytes,
       checkpoints: {
         lower: async (_directory, offset) => {

@@ -43,6 +43,8 @@ export class TransactionWorld {
         leader: () => ({ nodeId: 1, host: 'localhost', port: 9092 }),
       },
       markers: {
+        stalled: 0,
+        failed: 0,
         write: (end, isWanted, done) => {
           this.ends.push({ ...end, isWanted, done })
           if (this.tellsAtOnce) done()

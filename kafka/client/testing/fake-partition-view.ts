@@ -193,6 +193,10 @@ export class PartitionView implements PartitionPort {
     return false
   }
 
+  hasProducer(): boolean {
+    return false
+  }
+
   lastMarkerOffset(): number {
     return -1
   }

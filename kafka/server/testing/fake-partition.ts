@@ -231,6 +231,12 @@ export class FakePartition implements PartitionPort {
     return this.open.has(producerId)
   }
 
+  readonly knownProducers = new Set<number>()
+
+  hasProducer(producerId: number): boolean {
+    return this.knownProducers.has(producerId)
+  }
+
   lastMarkerOffset(): number {
     return -1
   }
