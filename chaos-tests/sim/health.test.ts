@@ -252,8 +252,8 @@ describe('chaos-tests/sim: health findings', () => {
         running!.coordinators.transactionCalls.write = () => {}
       }
       await all.ask(producer.commit())
-      const { action } = await expectFinding(all, 'last-stable-offset-stuck', 'orders-0', 4)
-      assert.match(action, /billing/)
+      const { evidence } = await expectFinding(all, 'last-stable-offset-stuck', 'orders-0', 4)
+      assert.match(evidence, /billing/)
     })
 
     story(

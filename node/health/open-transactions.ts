@@ -181,9 +181,11 @@ function explain(blocked: Blocked): Explanation {
   const producer = `producer ${blockingProducer(blocked) ?? 'unknown'}`
   const stuck = `read_committed consumers cannot pass offset ${offset} (high watermark ${replica.highWatermark})`
   if (typeof owner === 'object') {
+    // A client chose this text, so it is escaped and kept out of the command to paste.
+    const id = JSON.stringify(owner.transactionalId.slice(0, ID_LENGTH_MAX))
     return {
-      evidence: `${stuck}: the transaction of ${producer} is overdue in state ${owner.state}.`,
-      action: `Run \`odradek transaction describe ${JSON.stringify(owner.transactionalId.slice(0, ID_LENGTH_MAX))}\`; its partitions and its coordinator must be writable.`,
+      evidence: `${stuck}: the transaction of ${producer} (ID ${id}) is overdue in state ${owner.state}.`,
+      action: `Run \`odradek transaction describe ID\`; its partitions and its coordinator must be writable.`,
     }
   }
   return {
