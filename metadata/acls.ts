@@ -1,6 +1,4 @@
-/**
- * Rights in the metadata log: the controller's decisions about ACLs, and what nodes tell of them.
- */
+/** Controller logic for CreateAcls and DeleteAcls, and the DescribeAcls response. */
 import type { Random } from '../base/random.ts'
 import type { DescribeAclsRequest, DescribeAclsResponse } from '../kafka/api/29-describe-acls.ts'
 import type { CreateAclsRequest, CreateAclsResponse } from '../kafka/api/30-create-acls.ts'
@@ -28,7 +26,7 @@ import type { MetadataImage } from './image.ts'
 import { newUuid } from './meta-properties.ts'
 import type { MetadataRecord } from './records.ts'
 
-/** Of one request, as in Kafka: it is one batch. */
+/** Limit per request, as in Kafka, because all changes of a request go into one batch. */
 const CHANGES_MAX = 10_000
 const TOO_MANY = `No more than ${CHANGES_MAX} ACLs are changed at once.`
 
@@ -106,7 +104,7 @@ function* matching(image: MetadataImage, filter: AclFilter): Generator<[string, 
   for (const entry of image.acls.entries()) if (isAclMatching(filter, entry[1])) yield entry
 }
 
-/** Undefined: it has a code that means nothing. */
+/** Returns undefined if the filter contains an unknown code. */
 function knownFilter(asked: DescribeAclsRequest): AclFilter | undefined {
   const filter = filterOf(asked)
   const { resourceType, patternType, operation, permissionType } = filter
@@ -118,7 +116,7 @@ function knownFilter(asked: DescribeAclsRequest): AclFilter | undefined {
   return isKnown ? filter : undefined
 }
 
-/** What is wrong with an ACL, for people; undefined: nothing. */
+/** Returns an error message if the ACL is invalid, otherwise undefined. */
 function faultIn(acl: Acl): string | undefined {
   if (!RESOURCE_TYPES.has(acl.resourceType))
     return `There are no resources of type ${acl.resourceType}.`

@@ -1,4 +1,4 @@
-/** Producer ids, given to brokers in blocks (KIP-730). */
+/** Allocates producer IDs to brokers in blocks (KIP-730). */
 import { assert } from '../base/assert.ts'
 import type {
   AllocateProducerIdsRequest,
@@ -8,10 +8,10 @@ import { NONE, STALE_BROKER_EPOCH } from '../wire/errors.ts'
 import type { Decision, View } from './decision.ts'
 import type { MetadataRecord } from './records.ts'
 
-/** As in Kafka: a broker asks once in so many producers. */
+/** Number of producer IDs in a block, as in Kafka. */
 export const PRODUCER_ID_BLOCK = 1000
 
-/** A block that is given out once. */
+/** Allocates the next block. No block is ever allocated twice. */
 export function decideAllocation(
   { image }: View,
   { brokerId, brokerEpoch }: AllocateProducerIdsRequest,

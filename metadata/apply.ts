@@ -1,7 +1,7 @@
 /**
- * Replay: the only way from one image to the next. Every node runs the same records through it, so
- * it must not look at anything but the image and the record. A record that does not fit the image
- * is a broken invariant, and ends the process.
+ * Replays metadata records to build the next image. Every node replays the same records, so the
+ * result must depend only on the image and the record. A record that is inconsistent with the image
+ * violates an invariant and terminates the process.
  */
 import { assert } from '../base/assert.ts'
 import { aclKey } from '../security/acls.ts'
@@ -26,13 +26,16 @@ import type { MetadataRecord, RecordOf } from './records.ts'
 /** What one or more batches changed. Look up the new state in the image. */
 export interface MetadataDelta {
   readonly createdTopics: readonly TopicImage[]
-  /** As they were before. A topic that was deleted and made again is in both lists. */
+  /** Removed topics in their previous state. A recreated topic is also in `createdTopics`. */
   readonly removedTopics: readonly TopicImage[]
-  /** Of those, the ids of topics that nobody is known to have deleted: other metadata lack them. */
+  /** IDs of removed topics with no known deletion: they are just absent from the new metadata. */
   readonly missingTopicIds: ReadonlySet<string>
-  /** Topic id -> indexes of partitions that are new or changed, in topics that were there before. */
+  /** Indexes of new or changed partitions, by topic ID. Covers only topics that already existed. */
   readonly changedPartitions: ReadonlyMap<string, ReadonlySet<number>>
-  /** Topic id -> what was of those for a while, each in a leader epoch that neither image shows. */
+  /**
+   * Intermediate states of changed partitions, by topic ID. Each belongs to a leader epoch that
+   * appears in neither the old nor the new image.
+   */
   readonly passedPartitions: ReadonlyMap<string, readonly PartitionImage[]>
   readonly changedBrokers: ReadonlySet<number>
   readonly changedConfigs: readonly ConfigResource[]
@@ -43,7 +46,7 @@ const NONE: ReadonlySet<string> = new Set()
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
-/** Collects records; `finish` gives the image after them. */
+/** Accumulates records on top of a base image. `finish` returns the resulting image. */
 export class ImageBuilder {
   readonly #base: MetadataImage
   readonly #topics
@@ -57,7 +60,7 @@ export class ImageBuilder {
   readonly #aclIds
   readonly #brokers: Map<number, BrokerImage>
   readonly #features: Map<string, number>
-  /** Partition lists that this builder made and may change in place, by topic id. */
+  /** Partition lists that this builder created and may mutate in place, by topic ID. */
   readonly #ownPartitions = new Map<string, PartitionImage[]>()
   readonly #createdIds = new Set<string>()
   readonly #removed = new Map<string, TopicImage>()
@@ -164,7 +167,7 @@ export class ImageBuilder {
     }
   }
 
-  /** `offset` and `epoch` of the last record. The builder must not be used again. */
+  /** `offset` and `epoch` are those of the last record. The builder must not be used again. */
   finish(offset: number, epoch: number): { image: MetadataImage; delta: MetadataDelta } {
     assert(offset >= this.#base.offset, 'images do not go back')
     assert(epoch >= this.#base.epoch, 'epochs do not go back')
@@ -238,7 +241,7 @@ export class ImageBuilder {
     this.#noteChange(record.topicId, record.partitionId)
   }
 
-  /** A change of leader, also to the same one, is a new leader epoch; shrinking the ISR is not. */
+  /** Setting a leader, even the same one, bumps the leader epoch. Shrinking the ISR does not. */
   #changePartition(record: RecordOf<'PartitionChangeRecord'>): void {
     const partitions = this.#partitionsToChange(record.topicId)
     const before = partitions[record.partitionId]
@@ -290,7 +293,7 @@ export class ImageBuilder {
     this.#changedConfigs.add(key)
   }
 
-  /** The record's bytes are a part of its batch, which would stay as long as they do. */
+  /** Copies the buffers, which would otherwise keep the record's whole batch in memory. */
   #setUser(record: RecordOf<'UserScramCredentialRecord'>): void {
     this.#users.set(userKey(record.mechanism, record.name), {
       salt: Buffer.from(record.salt),
@@ -365,7 +368,7 @@ export class ImageBuilder {
     this.#updateBroker(record.brokerId, record.brokerEpoch, change)
   }
 
-  /** The first name stays; a later leader that did not know it yet may have said another. */
+  /** The first cluster ID wins. A later leader that had not seen it may have written another. */
   #nameCluster(clusterId: string | null): void {
     if (clusterId !== null) this.#clusterId ??= clusterId
   }
@@ -376,7 +379,7 @@ export class ImageBuilder {
     this.#isFeaturesChanged = true
   }
 
-  /** The topic's partitions, copied when the list belongs to an earlier image. */
+  /** Returns the topic's partitions, copying the list first if an earlier image owns it. */
   #partitionsToChange(topicId: string): PartitionImage[] {
     const own = this.#ownPartitions.get(topicId)
     if (own !== undefined) return own
@@ -389,7 +392,7 @@ export class ImageBuilder {
     return partitions
   }
 
-  /** What the base has is known to whoever hears of the change. */
+  /** Records an intermediate state. Skips the base image's state, which listeners already know. */
   #notePassed(topicId: string, before: PartitionImage): void {
     if (this.#changedPartitions.get(topicId)?.has(before.index) !== true) return
     const passed = this.#passedPartitions.get(topicId)
@@ -405,7 +408,7 @@ export class ImageBuilder {
   }
 }
 
-/** The image after `records`, of which the last lies at `offset`. */
+/** Returns the image after applying `records`. `offset` is the offset of the last record. */
 export function replay(
   image: MetadataImage,
   records: readonly MetadataRecord[],

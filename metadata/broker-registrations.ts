@@ -1,12 +1,13 @@
 /**
- * Brokers make themselves known (KIP-631): under an incarnation that is new with each start of the
- * process, and an epoch, the offset of the registration. A broker begins fenced; its first heartbeat
- * that shows it has caught up lifts that.
+ * Broker registration (KIP-631). A broker registers with an incarnation ID that is new for each
+ * process start, and receives a broker epoch, which is the offset of its registration record. It
+ * starts fenced, and is unfenced by the first heartbeat that shows it has caught up.
  *
- * Before a registration counts, replicas that may have lost something with the process leave ISR and
- * ELR: those whose directory is gone, and, after an unclean end, those of topics that do not sync
- * what they acknowledge. A replica of a topic with `flush=group` keeps what it acknowledged. The last
- * one that has everything is out of service while its directory is gone: that may come back.
+ * Before a registration takes effect, replicas that may have lost data leave the ISR and the ELR.
+ * These are replicas whose log directory is gone and, after an unclean shutdown, replicas of topics
+ * that acknowledge writes without an fsync. A replica of a topic with `flush=group` keeps
+ * everything it acknowledged. The last complete replica stays offline while its directory is
+ * missing, because the directory may come back.
  */
 import type {
   BrokerRegistrationRequest,
@@ -34,14 +35,14 @@ import {
 } from './partition-change.ts'
 import type { MetadataRecord, RecordOf } from './records.ts'
 
-/** What a starting broker says of itself. */
+/** The information that a starting broker sends to the controller. */
 export interface Registration {
   readonly nodeId: number
   readonly clusterId: string
-  /** New with each start of the process. */
+  /** Changes with each process start. */
   readonly incarnationId: string
   readonly rack: string | null
-  /** `securityProtocol` in Kafka's numbers; not given: PLAINTEXT. */
+  /** `securityProtocol` is Kafka's numeric ID and defaults to PLAINTEXT. */
   readonly endpoints: readonly {
     name: string
     host: string
@@ -49,9 +50,9 @@ export interface Registration {
     securityProtocol?: number
   }[]
   readonly directoryIds: readonly string[]
-  /** The epoch in which it ran before, if it ended cleanly; else -1. */
+  /** The previous broker epoch after a clean shutdown, otherwise -1. */
   readonly previousEpoch: number
-  /** False of releases that say nothing of their replicas (replica-reports.ts). */
+  /** False for older releases that do not report their replicas (see replica-reports.ts). */
   readonly reportsReplicas?: boolean
 }
 
@@ -76,7 +77,10 @@ export function registrationRequest(registration: Registration): BrokerRegistrat
   }
 }
 
-/** Kafka's code for a registration that can't be. `isAlive`: of the broker as it is registered. */
+/**
+ * Returns the error code for an invalid registration, or NONE. `isAlive` refers to the broker that
+ * is currently registered under the same ID.
+ */
 export function registrationFault(
   image: MetadataImage,
   request: BrokerRegistrationRequest,
@@ -95,7 +99,7 @@ export function registrationFault(
   }
   const before = image.brokers.get(request.brokerId)
   if (before !== undefined && isAlive && before.incarnationId !== request.incarnationId) {
-    // The same directories: its process has ended, for it held their locks.
+    // A shared directory proves that the old process has exited, since it held the lock.
     if (!before.logDirs.some((id) => directories.has(id))) return DUPLICATE_BROKER_REGISTRATION
   }
   for (const [name, level] of image.features) {
@@ -108,11 +112,11 @@ export function registrationFault(
 
 export interface RegistrationStep {
   readonly response: BrokerRegistrationResponse
-  /** Not registered yet: decide again. */
+  /** True if the broker is not registered yet and the caller must run another step. */
   readonly isUnfinished: boolean
 }
 
-/** One step; changes nothing when the incarnation is known. */
+/** Runs one step of a registration. Changes nothing if the incarnation is already registered. */
 export function decideRegistration(
   view: View,
   request: BrokerRegistrationRequest,
@@ -162,7 +166,7 @@ function registrationRecord(
   }
 }
 
-/** What becomes of the replicas that the process before this one held. */
+/** Returns the partition changes for the replicas that the broker's previous process held. */
 function leavingRecords(
   view: View,
   before: BrokerImage | undefined,
@@ -171,7 +175,7 @@ function leavingRecords(
   const records: MetadataRecord[] = []
   let { image } = view
   if (before?.isFenced === false) {
-    // Or a change of its partitions might make it leader again.
+    // Fence the broker first, or a partition change could elect it leader again.
     records.push({ type: 'FenceBrokerRecord', id: before.id, epoch: before.epoch })
     image = replay(image, records, view.nextOffset, Math.max(image.epoch, 0)).image
   }
@@ -195,7 +199,7 @@ class Leaving {
   readonly #id: number
   readonly #isClean: boolean
   readonly #directories: readonly string[]
-  /** One that the metadata do not name may have lain there. */
+  /** True if replicas with no assigned directory may have been in one that is now missing. */
   readonly #isDirectoryGone: boolean
   readonly #only: string
   readonly #reports: boolean
@@ -204,7 +208,7 @@ class Leaving {
     this.#id = request.brokerId
     this.#isClean = before !== undefined && request.previousBrokerEpoch === before.epoch
     this.#directories = request.logDirs
-    // Of a broker that was unregistered nobody knows any more which directories it had.
+    // The previous directories of an unregistered broker are unknown.
     const isGone =
       before === undefined || before.logDirs.some((id) => !request.logDirs.includes(id))
     this.#reports = request.reportsReplicas
@@ -212,7 +216,7 @@ class Leaving {
     this.#only = directoryOn(request)
   }
 
-  /** undefined: it stays as it is. */
+  /** Returns undefined if the partition needs no change. */
   target(partition: PartitionImage, rules: PartitionRules): PartitionTarget | undefined {
     const at = partition.replicas.indexOf(this.#id)
     if (at === -1) return undefined
@@ -221,7 +225,7 @@ class Leaving {
     const isKnown = directory !== ZERO_UUID && directory !== LOST_DIRECTORY
     const isGone = isKnown ? !this.#directories.includes(directory) : this.#isDirectoryGone
     const isFailed = directory === LOST_DIRECTORY
-    // A disk may have been replaced: where the replica lies, if it is there, the broker will say.
+    // The disk may have been replaced. The broker will report where the replica is, if it exists.
     const directories = new Map([[this.#id, isFailed && this.#reports ? ZERO_UUID : this.#only]])
     const isAwaited = isKnown && !rules.isUncleanAllowed && isLastWithAll(partition, this.#id)
     if (isGone && !isAwaited) return { lost: self, directories }
@@ -230,7 +234,7 @@ class Leaving {
   }
 }
 
-/** Removes the broker; its partitions are for the repairs. */
+/** Unregisters the broker. Its partitions are handled by the usual repairs. */
 export function unregistrationRecords(view: View, broker: BrokerImage): MetadataRecord[] {
   const { image } = view
   const records: MetadataRecord[] = [

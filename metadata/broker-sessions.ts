@@ -1,7 +1,7 @@
 /**
- * The sessions of brokers with the controller: registrations, heartbeats, silence and proof of
- * death. Holds what is in no record (the last heartbeat of each, and how far a shutdown has come),
- * until another node leads.
+ * Manages broker sessions on the controller: registrations, heartbeats, session timeouts and
+ * evidence that a process has exited. The state that is not in the metadata log (last heartbeats
+ * and the progress of controlled shutdowns) is kept in memory until the controller changes.
  */
 import { type Clock, delay } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -44,25 +44,25 @@ export interface BrokerSessionsParts {
   readonly logger: Logger
   readonly sessionTimeoutMs: number
   settings(): Settings
-  /** Committed and applied here. */
+  /** The latest committed image that this node has applied. */
   image(): MetadataImage
-  /**
-   * The incarnation of the process that answers where the node is; undefined: none that is known.
-   */
+  /** Returns the incarnation ID of the process running at the node's address, if known. */
   runningAs?(nodeId: number): string | undefined
-  /** A step failed for another reason than that this node does not lead. */
+  /** Called when a step fails for any reason other than loss of leadership. */
   onError(error: unknown): void
-  /** In simulation: see `World`. */
+  /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
 
 const ALL_DOWN = 'all were down'
 const LOOK_AGAIN_MS = 10
-/** Within so many sessions a silent broker is fenced, unless the metadata log takes nothing. */
+/**
+ * An unresponsive broker is fenced within this many session timeouts, unless writes are stalled.
+ */
 const CONFIRM_SESSIONS = 3
 
 /**
- * A shutdown that nothing waits for any more, and the offset of the metadata with which that is so.
+ * A controlled shutdown that is no longer blocked, and the metadata offset at which it unblocked.
  */
 interface Departure {
   readonly epoch: number
@@ -73,9 +73,9 @@ export class BrokerSessions {
   readonly #parts: BrokerSessionsParts
   readonly #liveness: Liveness
   readonly #departures = new Map<number, Departure>()
-  /** Being fenced just now. */
+  /** Brokers whose fencing is in progress. */
   readonly #fencing = new Set<number>()
-  /** The registration of the broker in this very process; -1: it has said nothing yet. */
+  /** Epoch of the broker in this process, or -1 before its first heartbeat. */
   #ownEpoch = -1
   #isSettling = false
   #isUnsettled = false
@@ -85,7 +85,7 @@ export class BrokerSessions {
     this.#liveness = new Liveness({ sessionTimeoutMs: parts.sessionTimeoutMs })
   }
 
-  /** `silent`: node -> how long it has said nothing already, where that is known. */
+  /** `silent` maps a node ID to the time since that node was last heard from, where known. */
   begin(silent: ReadonlyMap<number, number>): void {
     this.#departures.clear()
     this.#fencing.clear()
@@ -94,21 +94,21 @@ export class BrokerSessions {
     this.settle()
   }
 
-  /** This node stood still for so long. */
+  /** Extends all sessions after this node itself was paused for `pauseMs`. */
   forgive(pauseMs: number): void {
     this.#liveness.forgive(pauseMs)
   }
 
   /**
-   * Fences brokers that have been silent for too long. Call it often. The broker in this process is
-   * exempt: it lives as long as this does.
+   * Fences brokers whose session has expired. Must be called frequently. The broker in this process
+   * is exempt, because it is alive whenever the controller is.
    */
   check(): void {
     this.#fenceGone()
     if (this.#isUnsettled) this.settle()
   }
 
-  /** Proof that the node's process of now has ended. Kept for when this node leads. */
+  /** Records that the node's current process has exited, even if this node is not yet leader. */
   nodeIsDead(nodeId: number): void {
     const broker = this.#image.brokers.get(nodeId)
     if (broker === undefined) return
@@ -117,8 +117,8 @@ export class BrokerSessions {
   }
 
   /**
-   * Resolves when each of these brokers has sent a heartbeat from now on, or is fenced. Until then
-   * the metadata may have one as in sync that has gone, and its disk with it.
+   * Resolves once each of the brokers has sent a new heartbeat or is fenced. Until then, the ISR
+   * may still include a broker that has died and lost its disk.
    */
   async confirm(brokerIds: readonly number[]): Promise<void> {
     const { decisions, clock, sessionTimeoutMs } = this.#parts
@@ -165,10 +165,10 @@ export class BrokerSessions {
     const offset = request.currentMetadataOffset
     const isFirst = !this.#liveness.wasHeard(broker)
     const isHeard = this.#liveness.heard(broker, loopProgress, offset, this.#nowMs())
-    if (isFirst) this.check() // others may have waited for it to be fenced
+    if (isFirst) this.check() // fencing other brokers may have been waiting for this heartbeat
     if (!isHeard) return heartbeatAnswer(this.#image, request)
     if (request.offlineLogDirs.length > 0) await this.#onOffline(broker, request.offlineLogDirs)
-    // While a fence is under way the image does not tell: an answer from it would be a lease.
+    // The image is stale while fencing is in progress, and responding from it would grant a lease.
     const isSettled = !this.#fencing.has(broker.id)
     if (isSettled && this.#stepOf(this.#image, broker, request) === 'stay') {
       return heartbeatAnswer(this.#image, request)
@@ -186,7 +186,9 @@ export class BrokerSessions {
     return heartbeatAnswer(this.#image, request)
   }
 
-  /** What lies in directories that can't be used leads nothing. Repeated with each heartbeat. */
+  /**
+   * Takes the replicas in failed log directories offline. Runs on each heartbeat that lists any.
+   */
   async #onOffline(broker: BrokerImage, directories: readonly string[]): Promise<void> {
     const offline = [...directories]
     for (;;) {
@@ -220,14 +222,14 @@ export class BrokerSessions {
     return answer
   }
 
-  /** Does in portions what the image asks for: leaders and ISRs that do not fit the brokers. */
+  /** Repairs, one batch at a time, leaders and ISRs that do not match the state of the brokers. */
   settle(): void {
     this.#isUnsettled = true
     if (this.#isSettling) return
     this.#isSettling = true
     void this.#settleAll()
       .catch((error: unknown) => {
-        this.#isUnsettled = true // tried again with the next check
+        this.#isUnsettled = true // retried on the next check
         this.#onFailure(error)
       })
       .finally(() => {
@@ -272,7 +274,7 @@ export class BrokerSessions {
         for (const broker of brokers) {
           const isEnded = this.#liveness.isKnownDead(broker)
           const reason = because ?? (isEnded ? 'its process has ended' : 'silence')
-          const level = reason === ALL_DOWN ? 'info' : 'warn' // so it is after each stop of all
+          const level = reason === ALL_DOWN ? 'info' : 'warn' // expected after a full restart
           this.#parts.logger[level]('A broker is fenced.', { broker: broker.id, reason })
         }
         this.settle()
@@ -284,8 +286,9 @@ export class BrokerSessions {
   }
 
   /**
-   * Would an ISR be left with brokers that may be gone too? Then all of it went together, and is
-   * eligible. Within a session they speak, or are silent for too long.
+   * Returns true if fencing now would leave an ISR with only brokers that may also be dead. If the
+   * whole ISR failed together, all its members must stay eligible. The wait is bounded: within one
+   * session timeout, each broker either sends a heartbeat or expires.
    */
   #isTooEarly(goneIds: readonly number[]): boolean {
     const { brokers, topics } = this.#image
@@ -320,9 +323,10 @@ export class BrokerSessions {
   }
 
   /**
-   * After all nodes were down, the metadata still have brokers as unfenced that are gone. Resolves
-   * when each but this one has sent a heartbeat, or is about to be fenced with the others; this one
-   * too, whose new process takes the old one out of each ISR.
+   * After a full cluster outage, the metadata still lists dead brokers as unfenced. Resolves once
+   * every broker other than `brokerId` has sent a heartbeat or is about to be fenced. The dead are
+   * fenced together, including the old process of `brokerId`, which the new registration would
+   * otherwise remove from every ISR.
    */
   async #judgeOthers(brokerId: number): Promise<void> {
     const { decisions, clock } = this.#parts
@@ -339,7 +343,7 @@ export class BrokerSessions {
       )
   }
 
-  /** As far as is known: another process of it may have answered. */
+  /** Returns false if the session has expired or a newer process of the broker has responded. */
   #isLiving(broker: BrokerImage): boolean {
     const running = this.#parts.runningAs?.(broker.id)
     if (running !== undefined && running !== broker.incarnationId)
@@ -350,7 +354,7 @@ export class BrokerSessions {
   #stepOf(image: MetadataImage, broker: BrokerImage, request: BrokerHeartbeatRequest): Step {
     const step = nextStep(image, broker, request, this.#progressOf(image, broker))
     if (step !== 'depart') return step
-    // It would leave its partitions to brokers that may be gone. Soon they speak, or are fenced.
+    // Do not hand partitions to brokers that may be dead. They will soon heartbeat or be fenced.
     const others = [...image.brokers.values()].filter(({ isFenced }) => !isFenced)
     return others.every((one) => this.#liveness.isKnownAlive(one)) ? step : 'stay'
   }
@@ -383,7 +387,7 @@ export class BrokerSessions {
   ): void {
     const { brokerId: id } = request
     const epoch = response.brokerEpoch ?? -1
-    // Another registration may have come while this one was on its way to the answer.
+    // A newer registration may have been applied while this one was completing.
     if (this.#image.brokers.get(id)?.epoch === epoch) {
       this.#liveness.registered({ id, epoch }, this.#nowMs())
     }

@@ -1,7 +1,7 @@
 /**
- * The life of a registered broker: fenced, unfenced, about to go (KIP-631). Decided from heartbeats,
- * from silence and from proof of death; each change brings the changes of leaders and ISRs that
- * follow from it, as many as fit.
+ * State transitions of a registered broker: fenced, unfenced and controlled shutdown (KIP-631).
+ * They are triggered by heartbeats, session timeouts and evidence that a process has exited. Each
+ * transition includes as many of the resulting leader and ISR changes as fit in the batch.
  */
 import type {
   BrokerHeartbeatRequest,
@@ -16,18 +16,21 @@ import { someRepairs } from './leadership.ts'
 import type { MetadataRecord, RecordOf } from './records.ts'
 import type { DiskGeneration } from './replica-apis.ts'
 
-/** What is to become of the broker that sent a heartbeat. */
+/** The state transition for a broker that sent a heartbeat. */
 export type Step = 'stay' | 'fence' | 'unfence' | 'depart' | 'leave'
 
-/** What the controller knows of a broker beside the image. */
+/** Controlled shutdown progress, which is not stored in the image. */
 export interface BrokerProgress {
-  /** The metadata that the slowest of the other active brokers has applied; -1 not known. */
+  /** Lowest metadata offset applied by the other active brokers, or -1 if unknown. */
   readonly slowestOffset: number
-  /** From this offset on nobody needs the broker; undefined: somebody still does. */
+  /** Offset from which no partition needs the broker, or undefined while one still does. */
   readonly departedOffset: number | undefined
 }
 
-/** `stay`: nothing changes. `leave`: it may end now, and is fenced. */
+/**
+ * `stay` changes nothing, `depart` starts a controlled shutdown, and `leave` fences the broker and
+ * allows it to exit.
+ */
 export function nextStep(
   image: MetadataImage,
   broker: BrokerImage,
@@ -36,17 +39,18 @@ export function nextStep(
 ): Step {
   if (broker.isFenced) {
     if (request.wantShutDown || request.wantFence) return 'stay'
-    // What it has applied must have its own registration, or it would serve an older past.
+    // The broker must have applied its own registration, or it would serve stale metadata.
     return request.currentMetadataOffset >= broker.epoch ? 'unfence' : 'stay'
   }
   if (!request.wantShutDown) return request.wantFence ? 'fence' : 'stay'
-  // Nobody is there to take over, and nobody to notice: the next start finds all as it was.
+  // No other broker can take over or observe the change, so keep the state for the next start.
   if (isAlone(image, broker.id)) return 'stay'
   if (!broker.isInControlledShutdown) return 'depart'
   const { departedOffset, slowestOffset } = progress
   if (departedOffset === undefined) return 'stay'
-  // To leave is to be fenced, and nobody waits for the lease of who is fenced (decision 4): until the
-  // broker itself has applied that others lead, it may answer with an end that is old by then.
+  // Leaving fences the broker, and new leaders do not wait for a fenced broker's lease to expire
+  // (decision 4). The broker must therefore apply the leader changes itself first, or it could
+  // respond with a stale end offset.
   const knownOffset = Math.min(slowestOffset, request.currentMetadataOffset)
   return knownOffset >= departedOffset ? 'leave' : 'stay'
 }
@@ -58,7 +62,7 @@ function isAlone(image: MetadataImage, brokerId: number): boolean {
   return true
 }
 
-/** The answer to a heartbeat, once its step is taken. */
+/** Builds the heartbeat response after the transition has been applied. */
 export function heartbeatAnswer(
   image: MetadataImage,
   request: BrokerHeartbeatRequest,
@@ -80,14 +84,14 @@ export const STALE: BrokerHeartbeatResponse = {
   shouldShutDown: false,
 }
 
-/** The records of a step, and of what follows from it for partitions. */
+/** Returns the record for a transition and the partition changes that result from it. */
 export function stepRecords(view: View, broker: BrokerImage, step: Step): MetadataRecord[] {
   return step === 'stay' ? [] : withRepairs(view, [stepRecord(broker, step)])
 }
 
 /**
- * Fences them at once. One after the other each would leave the ISRs to the next, and the last one
- * would count as the only one that has everything.
+ * Fences the brokers in one batch. If they were fenced one by one, each would leave the ISR to the
+ * next, and the last would be treated as the only complete replica.
  */
 export function fenceRecords(view: View, brokers: readonly BrokerImage[]): MetadataRecord[] {
   return withRepairs(
@@ -121,7 +125,7 @@ function stepRecord(
   }
 }
 
-/** The disks of a broker have come so far: a copy of them that has not is an older one. */
+/** Records a broker's disk generation. Disks with a lower generation are an outdated copy. */
 export function decideDiskGeneration(view: View, said: DiskGeneration): Decision<number> {
   const broker = view.image.brokers.get(said.brokerId)
   if (broker?.epoch !== said.brokerEpoch) return { records: [], answer: STALE_BROKER_EPOCH }

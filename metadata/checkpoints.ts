@@ -1,8 +1,8 @@
 /**
- * Files of snapshots beside the metadata log, named as Kafka names them: end offset and epoch.
+ * Snapshot files in the metadata log directory, named by end offset and epoch as in Kafka.
  *
- * Invariant: a file under its final name is whole and durable; what is being written or received
- * lies under a name of its own, and is removed at the next start.
+ * Invariant: a file with its final name is complete and durable. A snapshot that is being written
+ * or received has a temporary name, and is deleted at the next start.
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -30,7 +30,7 @@ export interface LoadedCheckpoint {
   readonly records: readonly MetadataRecord[]
 }
 
-/** Reads a whole one. Throws CorruptionError. */
+/** Parses a complete snapshot. Throws CorruptionError. */
 export function readCheckpoint(path: string, bytes: Buffer): LoadedCheckpoint {
   const records: MetadataRecord[] = []
   let membership: Membership | undefined
@@ -67,7 +67,7 @@ interface Incoming {
 
 export class Checkpoints {
   newest: Snapshot | undefined = undefined
-  /** The newest one can't be sent: another is needed. */
+  /** Called when the newest snapshot is corrupt and a new one must be written. */
   onDamaged: () => void = () => {}
   #isDamaged = false
   readonly #disk: Disk
@@ -85,7 +85,7 @@ export class Checkpoints {
     this.#directory = directory
   }
 
-  /** Finds the newest one that is whole; removes what was never finished, and what is damaged. */
+  /** Loads the newest valid snapshot, deleting incomplete and corrupt files on the way. */
   async open(): Promise<LoadedCheckpoint | undefined> {
     const names: string[] = []
     for (const { name } of this.#disk.list(this.#directory)) {
@@ -120,7 +120,7 @@ export class Checkpoints {
     return loaded
   }
 
-  /** The content of the newest one. Throws CorruptionError. */
+  /** Reads the newest snapshot. Throws CorruptionError. */
   read(): LoadedCheckpoint {
     assert(this.newest !== undefined, 'there is a snapshot')
     const path = this.#path(checkpointName(this.newest.endOffset, this.newest.term))
@@ -141,7 +141,7 @@ export class Checkpoints {
     return part
   }
 
-  /** What is about to be sent. The receiver refuses what is damaged; here it is made anew. */
+  /** Verifies a snapshot before sending. The receiver rejects a corrupt one, so rewrite it. */
   #check(name: string, id: SnapshotId): void {
     const bytes = this.#disk.readFile(this.#path(name))
     if (bytes.length === id.sizeBytes && crc32c(bytes) === id.checksum) return
@@ -151,8 +151,8 @@ export class Checkpoints {
   }
 
   /**
-   * Writes batches one after the other, with a pause after each. Durable, and the newest, when it
-   * resolves. False: a newer one came meanwhile.
+   * Writes a snapshot, pausing after each batch. Resolves to true once it is durable and has become
+   * the newest, or to false if a newer snapshot arrived in the meantime.
    */
   async write(
     id: Pick<Snapshot, 'endOffset' | 'term' | 'membership'>,
@@ -190,7 +190,7 @@ export class Checkpoints {
     })
   }
 
-  /** What is written here and what arrives may be whole at the same time. */
+  /** Serializes adoption, since a local and a received snapshot may complete concurrently. */
   #inTurn<T>(adopt: () => Promise<T>): Promise<T> {
     const adoption = this.#adoption.then(adopt)
     this.#adoption = adoption.then(
@@ -252,7 +252,7 @@ export class Checkpoints {
     this.#incoming = { id, file: this.#disk.open(path, 'write'), bytes: 0, crc: 0 }
   }
 
-  /** False: what was received is not what was sent, and is gone. */
+  /** Installs the received snapshot. If it is corrupt, deletes it and returns false. */
   async install(snapshot: Snapshot): Promise<boolean> {
     const incoming = this.#incoming
     assert(incoming !== undefined && incoming.bytes === snapshot.sizeBytes, 'all is there')
@@ -283,7 +283,7 @@ export class Checkpoints {
   }
 }
 
-/** What is on the disk now, read again: the checksum was taken of what came. */
+/** Reads the file back from disk, because the checksum only covers the bytes as received. */
 function isReadable(path: string, file: DiskFile): boolean {
   const bytes = Buffer.alloc(file.size())
   for (let at = 0; at < bytes.length; at += READ_BYTES) {

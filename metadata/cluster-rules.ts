@@ -1,4 +1,4 @@
-/** The rules of partition-change.ts, from an image and the settings. */
+/** Derives the `PartitionRules` of partition-change.ts from an image and the settings. */
 import type { Settings } from '../config/settings.ts'
 import { effectiveValue, topicSetting } from '../config/topic-log-config.ts'
 import { ZERO_UUID } from '../wire/schema.ts'
@@ -13,15 +13,15 @@ import {
 } from './image.ts'
 import type { PartitionRules } from './partition-change.ts'
 
-/** The directory of a replica whose disk failed (KIP-858): it serves again after a registration. */
+/** Directory ID of a replica whose disk failed (KIP-858). The next registration clears it. */
 export const LOST_DIRECTORY = 'AAAAAAAAAAAAAAAAAAAAAQ'
 
-/** A broker with several directories chooses by itself: the zero id says so (KIP-858). */
+/** Returns the broker's only directory, or the zero ID to let the broker choose (KIP-858). */
 export function directoryOn(broker: Pick<BrokerImage, 'logDirs'> | undefined): string {
   return broker?.logDirs.length === 1 ? broker.logDirs[0]! : ZERO_UUID
 }
 
-/** A replica in a directory that its broker does not have now is out of service until it is back. */
+/** Returns false if the broker lacks the directory. Its replicas are offline until it returns. */
 export function hasDirectory(
   broker: Pick<BrokerImage, 'logDirs'> | undefined,
   directory: string | undefined,

@@ -1,6 +1,4 @@
-/**
- * AlterConfigs and IncrementalAlterConfigs: which resources there are, and the records of a change.
- */
+/** Validates AlterConfigs and IncrementalAlterConfigs requests and generates their records. */
 import {
   alterIncrementally,
   alterWhole,
@@ -109,7 +107,7 @@ function decideAll<R extends { readonly resourceType: number; readonly resourceN
   return { records: [...records, ...consequences(view, records)], answer }
 }
 
-/** With ELRs the least ISR is the cluster's: no broker has one of its own, and it can't go. */
+/** With ELR enabled, `min.insync.replicas` must be set cluster-wide and not per broker. */
 function withoutFault(
   image: MetadataImage,
   { kind }: { readonly kind: ResourceKind },
@@ -129,7 +127,7 @@ function withoutFault(
   return changes
 }
 
-/** Which replica may lead depends on these. */
+/** Settings that affect which replicas may be elected leader. */
 const OF_LEADERSHIP: ReadonlySet<string> = new Set([
   'min.insync.replicas',
   'unclean.leader.election.enable',
@@ -138,8 +136,8 @@ const OF_LEADERSHIP: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Changes of partitions that have to come in the same batch: once fewer replicas may acknowledge,
- * those that are eligible outside the ISR may lack what is acknowledged from then on.
+ * Returns the partition changes that must be in the same batch as the config change. Once fewer
+ * replicas are enough to acknowledge a write, ELR members may miss acknowledged records.
  */
 function consequences(view: View, records: readonly MetadataRecord[]): MetadataRecord[] {
   const concerns = records.some(
@@ -152,10 +150,10 @@ function consequences(view: View, records: readonly MetadataRecord[]): MetadataR
   return someRepairs(new ClusterRules(after, settings), CONSEQUENCES_MAX)
 }
 
-/** All of them, as long as a batch can be written at all. */
+/** High enough to include all changes in any batch that can be written at all. */
 const CONSEQUENCES_MAX = 100_000
 
-/** What the resource is, if it is there and may be changed. */
+/** Returns the kind of the resource, or an error if it does not exist or cannot be altered. */
 function kindOf(image: MetadataImage, type: number, name: string): Kind {
   const kind = KINDS.get(type)
   const refused = (message: string) => ({ error: INVALID_REQUEST, message })

@@ -1,7 +1,7 @@
 /**
- * The control records of the metadata log and of its snapshots: leaders, voters, and where a
- * snapshot begins and ends. Kafka's formats; a change of voters under way (joint consensus) is a
- * tagged field that Kafka does not know.
+ * Control records of the metadata log and its snapshots: leader changes, voter sets, and snapshot
+ * headers and footers. The formats are Kafka's, with an extra tagged field for a voter change in
+ * progress (joint consensus).
  */
 import { assert } from '../base/assert.ts'
 import { CorruptionError } from '../base/errors.ts'
@@ -29,7 +29,7 @@ import {
   ZERO_UUID,
 } from '../wire/schema.ts'
 
-/** Version 0: the voters are those of the settings. Version 1 adds directory ids (KIP-853). */
+/** Version 0 is for statically configured voters. Version 1 adds directory IDs (KIP-853). */
 const voters = array({ voterId: int32(), voterDirectoryId: uuid({ since: 1 }) })
 
 export const leaderChange = struct({
@@ -46,7 +46,7 @@ const votersWithEndpoints = {
   kRaftVersionFeature: struct({ minSupportedVersion: int16(), maxSupportedVersion: int16() }),
 }
 
-/** Far from Kafka's own tags. */
+/** Chosen to avoid collisions with Kafka's own tags. */
 const OUTGOING_TAG = 10_000
 
 const votersRecord = struct({
@@ -61,7 +61,7 @@ const footer = struct({ version: int16() })
 
 const flexible = (version: number) => ({ version, isFlexible: true }) as const
 
-/** Kafka's dump tool reads this one alone. */
+/** The only version that Kafka's dump tool can read. */
 const LEADER_CHANGE_VERSION = 0
 const codecs = {
   leaderChange: compile(leaderChange, flexible(LEADER_CHANGE_VERSION)),
@@ -71,7 +71,7 @@ const codecs = {
   footer: compile(footer, flexible(0)),
 }
 
-/** Reconfiguration by KIP-853. */
+/** The `kraft.version` that supports dynamic voter changes (KIP-853). */
 const KRAFT_VERSION = 1
 
 export interface Voter {
@@ -84,7 +84,7 @@ export interface ControlBatchOptions {
   readonly nowMs: number
 }
 
-/** int16 version of the key, int16 type */
+/** A control record key is an int16 version followed by an int16 type. */
 function keyOf(type: number): Buffer {
   const key = Buffer.alloc(4)
   key.writeInt16BE(type, 2)
@@ -146,12 +146,12 @@ function decodeVoters(value: Buffer): Membership {
   return { voters: record.voters.map(toMember), outgoing: record.outgoing.map(toMember) }
 }
 
-/** -1 for a batch that is none of control records. */
+/** Returns -1 if the key is not a control record key. */
 function controlTypeOf(key: Buffer | null): number {
   return key === null || key.length < 4 ? -1 : key.readInt16BE(2)
 }
 
-/** The membership in a batch that has one. Throws CorruptionError. */
+/** Returns the membership in a voters batch. Throws CorruptionError if there is none. */
 function membershipIn(batch: Buffer): Membership {
   for (const { key, value } of decodeBatch(batch, 0, batch.length)) {
     if (controlTypeOf(key) === CONTROL_KRAFT_VOTERS && value !== null) return decodeVoters(value)
@@ -159,7 +159,7 @@ function membershipIn(batch: Buffer): Membership {
   throw new CorruptionError('the metadata log', 'a batch of voters has none')
 }
 
-/** The entries that a Raft leader makes. One offset each. */
+/** Encodes the entries that the Raft leader itself appends. Each takes one offset. */
 export function entryCodec(nowMs: () => number): EntryCodec {
   return {
     encodeLeader(baseOffset, leaderEpoch, leaderId, membership) {
@@ -174,7 +174,7 @@ export function entryCodec(nowMs: () => number): EntryCodec {
   }
 }
 
-/** How a snapshot begins: a header, and the voters at its end. */
+/** The first batch of a snapshot: the header and the voter set as of the snapshot's end offset. */
 export function snapshotHeaderBatch(membership: Membership, options: ControlBatchOptions): Buffer {
   const { nowMs } = options
   return controlBatch(
@@ -193,7 +193,7 @@ export function snapshotHeaderBatch(membership: Membership, options: ControlBatc
   )
 }
 
-/** How it ends: what lacks it is not whole. */
+/** The last batch of a snapshot. A snapshot without it is incomplete. */
 export function snapshotFooterBatch(options: ControlBatchOptions): Buffer {
   assert((options.baseOffset ?? 0) > 0, 'a footer follows a header')
   const value = codecs.footer.encode({ version: 0 })
@@ -202,7 +202,7 @@ export function snapshotFooterBatch(options: ControlBatchOptions): Buffer {
 
 export interface ControlRecord {
   readonly type: number
-  /** Of a record of voters. */
+  /** Set only for a voters record. */
   readonly membership: Membership | undefined
 }
 

@@ -1,8 +1,8 @@
 /**
- * The controller: decides what the cluster's metadata becomes, on the node that leads the metadata
- * quorum. This module puts the deciders together, keeps what is not in the image (who has been
- * heard when), and does what time asks for: fences the silent, finishes what did not fit into one
- * batch, restores preferred leaders.
+ * The controller, which decides all metadata changes on the leader of the metadata quorum. This
+ * module routes requests to the decision functions, holds the state that is not in the image (such
+ * as heartbeat times), and runs periodic tasks: fencing expired brokers, finishing changes that did
+ * not fit in one batch, and electing preferred leaders.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
@@ -117,38 +117,36 @@ export interface ControllerParts {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** In force now. */
+  /** Returns the settings currently in effect. */
   settings(): Settings
-  /** The id that a cluster without one gets; undefined: a new one is made. */
+  /** The ID for a cluster that has none yet. If undefined, one is generated. */
   readonly clusterId?: string | undefined
-  /** Made while the cluster has no users. */
+  /** Users to create if the cluster has none. */
   readonly firstUsers?: readonly NewUser[]
-  /** Undefined: nothing is checked. */
+  /** The authorizer. If undefined, all requests are allowed. */
   readonly rights?: RightsPort | undefined
-  /** Undefined: secrets are in the metadata log as they are. */
+  /** Encrypts secrets. If undefined, they are stored in the metadata log unencrypted. */
   readonly vault?: (() => Vault) | undefined
-  /**
-   * Nodes that this one knows to have been silent, and for how many ms: asked when it takes over.
-   */
+  /** Returns the milliseconds since each node was last heard from. Called on becoming leader. */
   silentFor?(): ReadonlyMap<number, number>
-  /** As BrokerSessionsParts. */
+  /** See `BrokerSessionsParts.runningAs`. */
   runningAs?(nodeId: number): string | undefined
-  /** The disk of this node takes `Orders` and `orders` for one name. */
+  /** True if this node's file system is case-insensitive. */
   readonly ignoresCase?: boolean
-  /** In simulation: see `World`. */
+  /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
-  /** What a node has of partitions: asked after a recovery. */
+  /** Asks a node for the log end offsets of its replicas after a forced quorum recovery. */
   readonly askLogEnds?: AskLogEnds
 }
 
-/** How often silence is looked for: a twelfth of the session by default. */
+/** Interval between session expiry checks: a twelfth of the default session timeout. */
 const CHECK_MS = 100
-/** Checks this late mean that the node itself stood still. */
+/** A check that is this late means that this node itself was paused. */
 const PAUSE_MS = 500
-/** A full disk is said once in so long, not at each attempt. */
+/** Minimum interval between log lines about failed writes, such as on a full disk. */
 const COMPLAIN_MS = 10_000
 
-/** How often it is looked whether a secret has to be sealed anew. */
+/** Interval between checks for secrets that need to be re-encrypted. */
 const SEAL_MS = 1000
 const SEALED_AT_ONCE = 200
 
@@ -160,7 +158,7 @@ interface Answering {
 }
 
 export class Controller implements ControllerPort {
-  /** For figures. */
+  /** Election metrics. */
   readonly elections: ElectionFigures
   readonly mutationQuotas: MutationQuotas
   readonly #parts: ControllerParts
@@ -168,7 +166,7 @@ export class Controller implements ControllerPort {
   readonly #sessions: BrokerSessions
   readonly #recovered: RecoveredPartitions
   readonly #audit: Audit
-  /** By key. */
+  /** Request handlers by API key. */
   readonly #apis = new Map<number, Answering>()
   #unsubscribe: (() => void) | undefined
   #timer: Timer | undefined
@@ -213,7 +211,7 @@ export class Controller implements ControllerPort {
     this.#answerAll()
   }
 
-  /** Follows the quorum: whenever this node leads it, this is the controller. */
+  /** Subscribes to the quorum. This node is the active controller whenever it is the leader. */
   start(): void {
     assert(this.#unsubscribe === undefined, 'started once')
     this.#unsubscribe = this.#parts.quorum.onLeadership((leads) => {
@@ -222,7 +220,7 @@ export class Controller implements ControllerPort {
     })
   }
 
-  /** Ends the timers. Decisions on their way end with the quorum. */
+  /** Cancels the timers. In-flight decisions end when the quorum stops. */
   stop(): void {
     this.#unsubscribe?.()
     this.#end()
@@ -232,19 +230,20 @@ export class Controller implements ControllerPort {
     return this.#decisions.leads
   }
 
-  /** Decisions that wait for their turn. */
+  /** Number of queued decisions. */
   get waiting(): number {
     return this.#decisions.waiting
   }
 
-  /** Proof that the node's process has ended: a refused connection, or a newer incarnation. */
+  /** Reports that a node's process has exited (connection refused, or a newer incarnation). */
   nodeIsDead(nodeId: number): void {
     this.#sessions.nodeIsDead(nodeId)
   }
 
   /**
-   * Rejects with NotLeaderError where this node does not lead the quorum, and with StorageError
-   * when the metadata log can't take more. Everything that Kafka has a code for is in the answer.
+   * Handles a request. Rejects with NotLeaderError if this node is not the quorum leader, and with
+   * StorageError if the metadata log cannot be written. Errors that have a Kafka error code are
+   * returned in the response.
    */
   async ask<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
@@ -260,12 +259,12 @@ export class Controller implements ControllerPort {
     return (await answer) as Written<S>
   }
 
-  /** Undefined: the controller is not asked this. */
+  /** Returns undefined if the controller does not handle this API. */
   api(key: number): Api | undefined {
     return this.#apis.get(key)?.api
   }
 
-  /** The node that the client is connected to may know less of the ACLs, or not look at them. */
+  /** Authorizes again here, as the forwarding broker may have stale ACLs or not check them. */
   #rightsOf({ principal, clientHost: host }: Caller): ClientRights {
     const { rights } = this.#parts
     return rights === undefined
@@ -278,7 +277,7 @@ export class Controller implements ControllerPort {
     this.#parts.logger.debug('The controller is asked by a client.', fields)
   }
 
-  /** The table of all that the controller is asked: who decides about what. */
+  /** Registers the handler for each controller API. */
   #answerAll(): void {
     const { random, quorum } = this.#parts
     const sessions = this.#sessions
@@ -322,7 +321,7 @@ export class Controller implements ControllerPort {
     this.#answer(addRaftVoter, (request) => voters.addRaftVoter(request))
     this.#answer(removeRaftVoter, (request) => voters.removeRaftVoter(request))
 
-    // By brokers.
+    // Requests from brokers.
     this.#answer(brokerRegistration, async (request) => {
       const answer = await sessions.register(request)
       await this.#makeFirstUsers()
@@ -345,7 +344,7 @@ export class Controller implements ControllerPort {
     this.#apis.set(api.key, { api, answer: answer as Answering['answer'] })
   }
 
-  /** `settles`: what is changed may ask for other leaders. */
+  /** Pass `settles` if the change may require new leader elections. */
   #decide<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     decide: (view: View, request: Infer<Q>, caller?: Caller) => Decision<Written<S>>,
@@ -358,7 +357,7 @@ export class Controller implements ControllerPort {
     })
   }
 
-  /** As `#decide`, for what quotas of partitions count. */
+  /** Like `#decide`, for requests that are subject to the controller mutation quota. */
   #mutate<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     decide: (view: View, request: Infer<Q>, mutations: Mutations) => Decision<Written<S>>,
@@ -370,7 +369,7 @@ export class Controller implements ControllerPort {
     })
   }
 
-  /** What a broker says of a replica comes before all that waits. `done`: with NONE. */
+  /** Handles a broker's report ahead of queued decisions. `done` is called on success. */
   #hear<Q extends Struct>(
     api: Api<Q, ErrorAnswer>,
     decide: (view: View, said: Infer<Q>) => Decision<number>,
@@ -434,8 +433,8 @@ export class Controller implements ControllerPort {
   }
 
   /**
-   * `loopProgress` grows with each turn of the broker's main loop; a heartbeat in which it did not
-   * grow proves nothing.
+   * `loopProgress` increases with each iteration of the broker's main loop. A heartbeat in which it
+   * has not increased does not prove that the broker is alive.
    */
   heartbeat(
     request: BrokerHeartbeatRequest,
@@ -463,7 +462,7 @@ export class Controller implements ControllerPort {
       .catch((error: unknown) => this.#onError(error))
   }
 
-  /** Once all voters have registered: before, nobody knows whether they can read of users. */
+  /** Waits for all voters to register, since only then is their support for user records known. */
   async #makeFirstUsers(): Promise<void> {
     const { quorum, random, firstUsers = [] } = this.#parts
     const isEachKnown = quorum.voters.every(({ nodeId }) => quorum.image.brokers.has(nodeId))
@@ -496,7 +495,7 @@ export class Controller implements ControllerPort {
     this.#checkedAtMs = nowMs
     if (lateMs > PAUSE_MS) this.#sessions.forgive(lateMs)
     if (!this.#decisions.leads) return
-    // Only when the disk was full at the first attempt.
+    // Retry if the first attempt failed because the disk was full.
     if (this.#parts.quorum.image.clusterId === undefined) this.#found()
     this.#sessions.check()
     this.#recovered.check().catch((error: unknown) => this.#onError(error))
@@ -517,7 +516,7 @@ export class Controller implements ControllerPort {
       .catch((error: unknown) => this.#onError(error))
   }
 
-  /** After a change of the key file, and when there is one for the first time. */
+  /** Re-encrypts secrets after the key file has changed or is first configured. */
   #sealAnew(nowMs: number): void {
     const { vault, quorum, logger } = this.#parts
     if (vault === undefined || nowMs - this.#sealedAtMs < SEAL_MS) return
@@ -537,7 +536,7 @@ export class Controller implements ControllerPort {
     const intervalMs = settings.number('leader.imbalance.check.interval.seconds') * 1000
     if (nowMs - this.#balancedAtMs < intervalMs) return
     this.#balancedAtMs = nowMs
-    // Unclean elections that a topic allows, and whatever else was left.
+    // Run the unclean elections that topics allow, and any other outstanding repairs.
     this.#sessions.settle()
     if (!settings.boolean('auto.leader.rebalance.enable')) return
     void this.#decisions
@@ -547,7 +546,7 @@ export class Controller implements ControllerPort {
       })
       .then((count) => {
         if (count > 0) this.#parts.logger.info('Preferred leaders are restored.', { count })
-        // The rest at the next check, not at the next interval.
+        // Continue at the next check instead of waiting for a full interval.
         if (count >= BALANCE_MAX) this.#balancedAtMs = nowMs - intervalMs
       })
       .catch((error: unknown) => this.#onError(error))
