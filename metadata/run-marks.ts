@@ -61,6 +61,18 @@ async function write(disk: Disk, directory: string, mark: RunMark): Promise<void
   await disk.replaceFile(`${directory}/${LAST_RUN}`, vouchedFor(lines))
 }
 
+/** Leaves an empty file, which still tells the next start that a node has run here. */
+async function erase(disk: Disk, path: string): Promise<void> {
+  if (!disk.exists(path)) return
+  const file = disk.open(path, 'write')
+  try {
+    await file.truncate(0)
+    await file.sync()
+  } finally {
+    file.close()
+  }
+}
+
 type Registered = Pick<BrokerImage, 'epoch' | 'incarnationId' | 'diskGeneration'>
 
 /** `registered`: the node's last registration. */
@@ -243,8 +255,7 @@ export class RunMarks {
         } catch (error) {
           if (!(error instanceof StorageError) || error.code !== 'ENOSPC') throw error
           logger.warn('A full disk takes no mark of this run.', { path })
-          const file = `${path}/${LAST_RUN}`
-          if (disk.exists(file)) await disk.remove(file)
+          await erase(disk, `${path}/${LAST_RUN}`)
         }
       }),
     )

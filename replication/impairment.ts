@@ -22,6 +22,7 @@ export class Impairment {
   readonly #parts: { readonly clock: Clock; readonly logger: Logger }
   readonly #damageLine = new RepeatedLine()
   readonly #fullLine = new RepeatedLine()
+  readonly #descriptorsLine = new RepeatedLine()
   #fullInEpoch = -1
 
   constructor(
@@ -57,7 +58,8 @@ export class Impairment {
   sayFull(cause: StorageError | undefined): void {
     const { logger, clock } = this.#parts
     const { topic, index: partition } = this.#of
-    this.#fullLine.say(clock, (leftOut) => {
+    const line = cause?.code === 'EMFILE' ? this.#descriptorsLine : this.#fullLine
+    line.say(clock, (leftOut) => {
       const lacking = cause === undefined ? 'disk space' : shortageOf(cause)
       logger.warn(`Rejected records because the node is out of ${lacking}`, {
         event: 'replica.append_rejected',
