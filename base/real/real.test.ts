@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
-import { tmpdir } from 'node:os'
+import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { CorruptionError, StorageError, UserError } from '../errors.ts'
+import { CorruptionError, isShortage, StorageError, UserError } from '../errors.ts'
 import type { Kv } from '../kv.ts'
 import { SILENT } from '../logger.ts'
 import { UNSCRAPED } from '../metrics.ts'
@@ -13,7 +13,7 @@ import { skip } from '../mocha-reporter.ts'
 import { SimRandom } from '../sim/random.ts'
 import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
-import { patiently, RealDisk } from './disk.ts'
+import { asStorageError, patiently, RealDisk } from './disk.ts'
 import { realKvStores } from './kv.ts'
 import { isSameStart, startBySystem } from './lock.ts'
 import { realLogger } from './logger.ts'
@@ -28,6 +28,28 @@ describe('base/real', () => {
   afterEach(() => fs.rmSync(directory, { recursive: true }))
 
   describe('disk', () => {
+    it('treats EDQUOT and ENFILE as shortages, unless an fsync reports them', () => {
+      const convert = (fields: object, action: string) => {
+        return asStorageError(Object.assign(new Error(), { syscall: action }, fields), 'f', action)
+      }
+      const unnamedQuota = { code: 'UNKNOWN', errno: -constants.errno.EDQUOT }
+      assert.ok(isShortage(convert(unnamedQuota, 'write')))
+      assert.ok(isShortage(convert({ code: 'ENFILE' }, 'open')))
+      assert.ok(!isShortage(convert({ code: 'EDQUOT' }, 'sync')))
+    })
+
+    it('respects the lock that a process took on a full disk until it has ended', function () {
+      if (process.platform !== 'linux') skip(this, 'the start of a process is read from /proc')
+      const path = join(directory, '.lock')
+      const started = fs.readFileSync('/proc/self/stat', 'utf8').split(') ')[1]!.split(' ')[19]
+      fs.symlinkSync(`${process.pid},abc,${started}`, path)
+      assert.equal(new RealDisk().lock(path), undefined)
+      fs.unlinkSync(path)
+      fs.symlinkSync(`${process.pid},abc,1`, path)
+      new RealDisk().lock(path)!.release()
+      assert.deepEqual(fs.readdirSync(directory), [])
+    })
+
     it('gives a dead process’s lock to exactly one of many starters', async () => {
       const path = join(directory, '.lock')
       const dead = JSON.stringify({ pid: 2 ** 22 + 1, started: '', nonce: 'ab' })

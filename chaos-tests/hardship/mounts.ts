@@ -30,3 +30,7 @@ export function mountTmpfs(path: string, size: string): void {
 export function unmount(path: string): void {
   execFileSync('umount', [path], { stdio: 'pipe' })
 }
+
+export function resizeTmpfs(path: string, size: string): void {
+  execFileSync('mount', ['-o', `remount,size=${size}`, path], { stdio: 'pipe' })
+}

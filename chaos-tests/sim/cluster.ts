@@ -53,6 +53,8 @@ export interface Crash {
   readonly node: number
   readonly atMs: number
   readonly error: unknown
+  /** The node had not finished starting. */
+  readonly isStarting: boolean
 }
 
 /** A process that has stopped as it was asked to, and still holds something. */
@@ -334,7 +336,7 @@ export class SimCluster {
   }
 
   #crash(node: SimNode, error: unknown): Crash {
-    return { node: node.id, atMs: this.nowMs, error }
+    return { node: node.id, atMs: this.nowMs, error, isStarting: node.running === undefined }
   }
 
   #end(node: SimNode): void {

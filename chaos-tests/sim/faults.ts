@@ -37,6 +37,7 @@ type Undo = () => void
 type DiskFaultRule = (operation: DiskOperation, path: string) => StorageCode | undefined
 
 const FREE_BYTES_WHEN_FULL = 2000
+const NEEDS_DESCRIPTOR: ReadonlySet<DiskOperation> = new Set(['open', 'list', 'syncDirectory'])
 /** Behind the name of a node that was not hit, since it has the only copy of something. */
 export const SPARED = '(spared)'
 /** From SIGTERM to SIGKILL. */
@@ -229,8 +230,9 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
       node.host.thaw()
     }
   },
+  // Shortages do not make a node a suspect: it must recover without a restart.
   'no-descriptors': (act) =>
-    failing(act, (operation) => (operation === 'open' ? 'EMFILE' : undefined)),
+    sometimes(act, (operation) => (NEEDS_DESCRIPTOR.has(operation) ? 'EMFILE' : undefined)),
   'low-memory': ({ cluster, node, step }) => {
     // As a limit of the system does it: the process is killed, and comes back to less.
     const bytes = Math.ceil(20_000 + step.draw * 500_000)

@@ -2,6 +2,7 @@
  * One run of a plan: safety (anything may fail), liveness (a core that is whole has to serve), then
  * all is healed, read and checked. The same plan gives the same run, to the last event.
  */
+import { isShortage } from '../../base/errors.ts'
 import { hashText, SimRandom } from '../../base/sim/random.ts'
 import type { SimHost } from '../../base/sim/world.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
@@ -179,8 +180,8 @@ class SimRun {
     } catch (error) {
       this.crashed(error)
     }
-    for (const { node, atMs, error } of this.#cluster.crashes) {
-      if (isExpectedCrash(error, this.#plan)) continue
+    for (const { node, atMs, error, isStarting } of this.#cluster.crashes) {
+      if (isExpectedCrash(error, isStarting, this.#plan)) continue
       const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
       this.#violations.push({ checker: 'crash', message: `node ${node} at ${atMs} ms: ${text}` })
     }
@@ -460,17 +461,24 @@ const RUNNERS: Readonly<Record<ActorSpec['kind'], Runner>> = {
   'table-reader': runTableReader,
 }
 
+const FORMATTING = /\/(meta\.properties|quorum-directory-id)(\.tmp)?$/
+
 const MAY_END_A_NODE: ReadonlySet<FaultName> = new Set<FaultName>([
   'write-error',
   'sync-error',
   'read-error',
-  'disk-full',
-  'short-write',
-  'no-descriptors',
 ])
 
 /** A node may end itself when its disk fails; and only then. */
-function isExpectedCrash(error: unknown, { faults, acts = [] }: Plan): boolean {
+function isExpectedCrash(
+  error: unknown,
+  isStarting: boolean,
+  { faults, acts = [] }: Plan,
+): boolean {
+  // A shortage never ends a running node. A start may fail without descriptors, or if a new data
+  // directory cannot be formatted.
+  if (isShortage(error))
+    return isStarting && (error.code === 'EMFILE' || FORMATTING.test(error.path))
   const name = error instanceof Error ? error.name : ''
   const isDamaged =
     faults.some((fault) => DESTROYING.has(fault.name)) || acts.some((act) => act.name === 'lose')

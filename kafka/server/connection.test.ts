@@ -430,6 +430,15 @@ describe('kafka/server/connection', () => {
       assert.equal(fixture.server.probe.closedBy('limit'), 2)
     })
 
+    it('rejects connections that would take the file descriptors of the logs', async () => {
+      await prepare({})
+      fixture.server.counts.descriptorsMax = 2
+      const [second, third] = [fixture.client().connection, fixture.client().connection]
+      assert.deepEqual([second.isDestroyed, third.isDestroyed], [false, true])
+      second.finish()
+      assert.equal(fixture.client().connection.isDestroyed, false)
+    })
+
     it('lets one at a time gather a request when memory is short', async () => {
       await prepare({ memoryBytes: 100_000 })
       const big = frame(produce, 9, 1, {
