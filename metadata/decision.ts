@@ -1,10 +1,10 @@
 /**
- * Decisions, one after the other. A decision looks at what all before it made of the image, returns
- * records and an answer, and changes nothing; only replay does.
+ * Serializes the controller's decisions. A decision reads the image that results from all earlier
+ * decisions and returns records and a response. It changes no state; only replay does.
  *
- * Those that wait while a proposal is on its way are decided together afterwards, each on the image
- * that the ones before it would make, and proposed as one atomic batch: what one of them assumes of
- * another can't come apart, and many callers share one commit.
+ * Decisions that queue up while a proposal is in flight are run together afterwards, each against
+ * the image that its predecessors would produce, and are proposed as one atomic batch (group
+ * commit). A decision therefore never commits without the ones that it depends on.
  */
 import { assert } from '../base/assert.ts'
 import type { Settings } from '../config/settings.ts'
@@ -21,16 +21,16 @@ import {
 } from './quorum.ts'
 import type { MetadataRecord } from './records.ts'
 
-/** What a decision may look at. */
+/** The state that a decision may read. */
 export interface View {
   readonly image: MetadataImage
-  /** The offset that its first record gets. */
+  /** The offset that the decision's first record will get. */
   readonly nextOffset: number
   readonly settings: Settings
 }
 
 export interface Decision<T> {
-  /** Part of one atomic batch; none: nothing changes. */
+  /** Committed atomically. Empty if nothing changes. */
   readonly records: readonly MetadataRecord[]
   readonly answer: T
 }
@@ -45,27 +45,23 @@ export interface DecisionParts {
   readonly nodeId: number
   readonly quorum: MetadataQuorum
   settings(): Settings
-  /** What is proposed in place of a record: secrets are sealed here, whoever decides about them. */
+  /** Transforms each record before it is proposed, so that secrets are encrypted in one place. */
   seal?(record: MetadataRecord): MetadataRecord
-  /**
-   * Records of a batch are committed and applied; `before` is the image that they were decided on.
-   */
+  /** Called once a batch is committed and applied. `before` is the image it was based on. */
   onCommitted?(records: readonly MetadataRecord[], before: MetadataImage): void
 }
 
-/** A batch takes no more decisions once it has so many records. */
+/** A batch accepts no more decisions once it has this many records. */
 const BATCH_RECORDS = 250
 
-/**
- * More than a controller that keeps up ever has; further requests are refused, to be tried again.
- */
+/** Backpressure: beyond this many queued decisions, requests fail with a retriable error. */
 const WAITING_MAX = 20_000
 
 export class Decisions {
   readonly #parts: DecisionParts
   #waiting: Waiting[] = []
   #isRunning = false
-  /** So many are proposed one by one: together they were too large. */
+  /** Number of decisions to propose individually because their combined batch was too large. */
   #alone = 0
 
   constructor(parts: DecisionParts) {
@@ -76,15 +72,17 @@ export class Decisions {
     return this.#parts.quorum.leaderId === this.#parts.nodeId
   }
 
-  /** How many wait for their turn. */
+  /** Number of queued decisions. */
   get waiting(): number {
     return this.#waiting.length
   }
 
   /**
-   * Resolves with the answer once the records are committed and applied here. Rejects with
-   * NotLeaderError, with the failure of the storage, with Unavailable for records that some node
-   * could not read or that exceed the size limit, or with what `decide` throws. Urgent ones come before those that wait already.
+   * Resolves with the response once the records are committed and applied on this node. Urgent
+   * decisions go to the front of the queue.
+   *
+   * Rejects with NotLeaderError, a storage error or whatever `decide` throws. Rejects with
+   * Unavailable if the records exceed the size limit or some node could not read them.
    */
   add<T>(decide: (view: View) => Decision<T>, isUrgent = false): Promise<T> {
     if (!this.leads) return Promise.reject(notLeading())
@@ -102,7 +100,7 @@ export class Decisions {
   async #run(): Promise<void> {
     assert(!this.#isRunning, 'one batch at a time')
     this.#isRunning = true
-    // What arrives in this turn of the loop shares the first batch.
+    // Yield, so that decisions added in the same tick share the first batch.
     await undefined
     while (this.#waiting.length > 0) await this.#batch()
     this.#isRunning = false
@@ -155,7 +153,7 @@ export class Decisions {
       }
       for (const { waiting, answer } of taken) waiting.resolve(answer)
     } catch (error) {
-      // Refused means that it was never tried.
+      // A rejected proposal was never appended, so its decisions can safely run again.
       if (error instanceof ProposalRefusedError && taken.length > 1) {
         this.#alone = taken.length
         this.#waiting.unshift(...taken.map(({ waiting }) => waiting))

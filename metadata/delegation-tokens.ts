@@ -1,7 +1,7 @@
 /**
- * Delegation tokens (KIP-48): a client that has logged in gets a second, short-lived password for
- * programs that it starts. Kafka's records; they hold no secret, since a token's password is made of
- * its id and the cluster's `delegation.token.secret.key`.
+ * Delegation tokens (KIP-48): short-lived credentials that an authenticated client obtains for the
+ * programs it starts. The records are Kafka's. They contain no secret, because a token's HMAC is
+ * derived from its ID and the cluster's `delegation.token.secret.key`.
  */
 import type { Random } from '../base/random.ts'
 import type { Settings } from '../config/settings.ts'
@@ -27,7 +27,7 @@ import type { MetadataImage, TokenImage } from './image.ts'
 import { newUuid } from './meta-properties.ts'
 import type { MetadataRecord, RecordOf } from './records.ts'
 
-/** The client that asks, and when. */
+/** The principal and time of a request. */
 export interface TokenAsker {
   readonly principal: string
   readonly nowMs: number
@@ -71,7 +71,7 @@ export function decideCreateToken(
 
 const RENEWED_FOR = 'delegation.token.expiry.time.ms'
 
-/** `periodMs` from now on; below 0: as long as the settings say. */
+/** Renews a token for `periodMs` from now. A negative period selects the configured default. */
 export function decideRenewToken(
   view: Pick<View, 'image' | 'settings'>,
   { hmac, periodMs }: { readonly hmac: Buffer; readonly periodMs: number },
@@ -83,7 +83,7 @@ export function decideRenewToken(
   return endAt(found, asker.nowMs + lastsMs)
 }
 
-/** `periodMs` from now on; below 0: at once. */
+/** Expires a token `periodMs` from now. A negative period removes it immediately. */
 export function decideExpireToken(
   view: Pick<View, 'image' | 'settings'>,
   { hmac, periodMs }: { readonly hmac: Buffer; readonly periodMs: number },
@@ -110,7 +110,7 @@ interface FoundToken extends TokenImage {
   readonly tokenId: string
 }
 
-/** Kafka's error where this client may not touch it. */
+/** Returns the token, or an error code if it is unknown, expired or not this client's to change. */
 function findFor(
   { image, settings }: Pick<View, 'image' | 'settings'>,
   hmac: Buffer,
@@ -131,13 +131,13 @@ function findFor(
 export const isOver = (token: TokenImage, nowMs: number): boolean =>
   nowMs >= Math.min(token.expirationTimestamp, token.maxTimestamp)
 
-/** Those that are over are taken out now and then. */
+/** Returns the records that remove expired tokens. Called periodically. */
 export function expiredTokenRecords({ tokens }: MetadataImage, nowMs: number): MetadataRecord[] {
   const over = [...tokens.entries()].filter(([, token]) => isOver(token, nowMs))
   return over.map(([tokenId]) => ({ type: 'RemoveDelegationTokenRecord', tokenId }))
 }
 
-/** Kafka's error where the cluster has none. */
+/** Returns the unexpired tokens, or an error code if delegation tokens are disabled. */
 export function describeTokens(
   { tokens }: MetadataImage,
   settings: Pick<Settings, 'optionalText'>,

@@ -1,4 +1,4 @@
-/** Counts the elections that this controller held, by their reason, and says those that may lose records. */
+/** Counts this controller's leader elections by kind, and logs unclean ones. */
 import type { Logger } from '../base/logger.ts'
 import { isActive, type MetadataImage, topicById } from './image.ts'
 import { RECOVERING } from './partition-change.ts'
@@ -7,7 +7,7 @@ import type { MetadataRecord, RecordOf } from './records.ts'
 export type ElectionKind = 'preferred' | 'failover' | 'reassign' | 'unclean'
 
 export class ElectionFigures {
-  /** Since the node started. */
+  /** Totals since the node started. */
   readonly counts: Readonly<Record<ElectionKind, number>>
   readonly #counts = { preferred: 0, failover: 0, reassign: 0, unclean: 0 }
   readonly #logger: Logger
@@ -17,7 +17,7 @@ export class ElectionFigures {
     this.counts = this.#counts
   }
 
-  /** `records` are committed; `before` is the image in which they were decided. */
+  /** Counts the elections in committed `records`. `before` is the image they were based on. */
   committed(records: readonly MetadataRecord[], before: MetadataImage): void {
     for (const record of records) {
       if (record.type !== 'PartitionChangeRecord' || record.leader < 0) continue

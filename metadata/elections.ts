@@ -1,4 +1,4 @@
-/** ElectLeaders (KIP-460): by request; and preferred leaders, restored from time to time. */
+/** Handles ElectLeaders (KIP-460) and the periodic election of preferred leaders. */
 import type { ElectLeadersRequest, ElectLeadersResponse } from '../kafka/api/43-elect-leaders.ts'
 import { PREFERRED_ELECTION, UNCLEAN_ELECTION } from '../kafka/api/43-elect-leaders.ts'
 import {
@@ -91,7 +91,7 @@ class Election {
     return this.#elect(topic, partition)
   }
 
-  /** Those that need it. */
+  /** Runs an election for each partition that needs one, up to the batch limit. */
   all(): ElectLeadersResponse['replicaElectionResults'] {
     const results: { topic: string; partitionResult: ({ partitionId: number } & Outcome)[] }[] = []
     for (const topic of this.#view.image.topics.values()) {
@@ -137,10 +137,12 @@ class Election {
   }
 }
 
-/** How many are moved at once, so that no node has to take over too many in one breath. */
+/**
+ * Limit on leader changes per round, so that no broker takes over too many partitions at a time.
+ */
 export const BALANCE_MAX = 1_000
 
-/** Elections of preferred leaders where they are in sync and another leads; at most BALANCE_MAX. */
+/** Elects up to BALANCE_MAX preferred replicas that are in the ISR but are not the leader. */
 export function balanceRecords({ image, settings }: View): MetadataRecord[] {
   const rules = new ClusterRules(image, settings)
   const records: MetadataRecord[] = []

@@ -1,8 +1,9 @@
 /**
- * Replicas that their brokers report as failed, one by one or by the directory. A failed disk: the
- * replica is out of service until its broker registers again, or its leader says that it has caught
- * up. Damaged bytes: a leader gives up leadership to a replica that is in sync, and is repaired
- * from it; when there is none, it goes on with what it has.
+ * Handles replicas that their brokers report as failed, individually or by log directory.
+ *
+ * After a disk failure, the replica is offline until its broker registers again or its leader
+ * reports that it has caught up. After corruption, a leader hands leadership to an in-sync replica
+ * and is repaired from it. If there is no such replica, it continues with the data it has.
  */
 import {
   FENCED_LEADER_EPOCH,
@@ -20,7 +21,7 @@ import { changedPartition, changePartition, type PartitionRules } from './partit
 import type { MetadataRecord, RecordOf } from './records.ts'
 import type { FailedReplica } from './replica-apis.ts'
 
-/** The replica has heard of no leader yet. */
+/** Leader epoch reported by a replica that does not know of any leader yet. */
 const ANY_EPOCH = -1
 
 export function decideFailedReplica(view: View, report: FailedReplica): Decision<number> {
@@ -40,7 +41,7 @@ export function decideFailedReplica(view: View, report: FailedReplica): Decision
     if (report.leaderEpoch > partition.leaderEpoch) return nothing(NOT_CONTROLLER)
   }
   const rules = new ClusterRules(image, view.settings).of(topic.name)
-  // Without a leader it could not catch up, and so come back into service, when there is room.
+  // Keep the last replica: with no leader, it could not catch up and return once space is freed.
   if (report.isFull && isLastActive(partition, report.brokerId, rules)) return nothing(NONE)
   const afterBadBytes = report.isDropping ? afterLoss : afterDamage
   const decide = report.isDamaged ? afterBadBytes : afterStorageFailure
@@ -48,7 +49,7 @@ export function decideFailedReplica(view: View, report: FailedReplica): Decision
   return { records: record === undefined ? [] : [record], answer: NONE }
 }
 
-/** The replicas in directories that their broker can't use any more (KIP-858). */
+/** Takes offline the replicas in a broker's failed log directories (KIP-858). */
 export function offlineRecords(
   { image, settings }: View,
   brokerId: number,
@@ -71,10 +72,11 @@ export function offlineRecords(
 type Change = RecordOf<'PartitionChangeRecord'> | undefined
 
 /**
- * With its directory lost it is not active, and leaves the ISR. With `flush=group` it has durably
- * all that counted on it, whatever failed then, so it stays eligible where the ISR gets too small
- * for acknowledgements: else one failure after the other leaves no replica to lead. So does the
- * last one: a repaired disk may bring it back with all it had.
+ * Marks the replica's directory as lost, which removes the replica from the ISR.
+ *
+ * With `flush=group`, everything the replica acknowledged is durable, so it stays in the ELR if the
+ * ISR falls below the minimum. Otherwise successive failures would leave no replica to elect. The
+ * last active replica also stays eligible, since a repaired disk may restore all of its data.
  */
 function afterStorageFailure(
   topicId: string,
@@ -82,7 +84,7 @@ function afterStorageFailure(
   brokerId: number,
   rules: PartitionRules,
 ): Change {
-  // Which directory it waits for is not to be forgotten.
+  // The replica is already offline. Do not overwrite the directory ID that it is waiting for.
   if (!rules.isKept(partition, brokerId)) return undefined
   const directories = new Map([[brokerId, LOST_DIRECTORY]])
   const isLast = isLastActive(partition, brokerId, rules)
@@ -94,7 +96,7 @@ function isLastActive(partition: PartitionImage, brokerId: number, rules: Partit
   return partition.isr.every((id) => id === brokerId || !rules.isActive(partition, id))
 }
 
-/** It follows a leader, so another replica has everything. */
+/** Handles a follower that drops records. Its leader still has a complete log. */
 function afterLoss(
   topicId: string,
   partition: PartitionImage,
@@ -107,8 +109,8 @@ function afterLoss(
 }
 
 /**
- * Without a leader, one that has everything is waited for, if there is one. Until another replica
- * may acknowledge, this one stays the last resort.
+ * Handles a corrupt replica. A leaderless partition waits for a complete replica, if there is one.
+ * The corrupt replica remains the last resort until another replica can acknowledge writes.
  */
 export function afterDamage(
   topicId: string,

@@ -1,4 +1,4 @@
-/** UpdateFeatures (KIP-584): levels that every registered node can run at, all of a request or none. */
+/** Handles UpdateFeatures (KIP-584) atomically. Every registered node must support each level. */
 import {
   SAFE_DOWNGRADE,
   UNSAFE_DOWNGRADE,
@@ -48,7 +48,7 @@ export function decideUpdateFeatures(
       feature === ELR_FEATURE && maxVersionLevel > 0 && levelOf(image, feature) === 0,
   )
   if (isElrNew) for (const record of leastReplicasRecords(view)) records.push(record)
-  // ELRs come and go with their feature.
+  // Enabling or disabling the ELR feature changes the ELRs of existing partitions.
   const offset = view.nextOffset + records.length
   const after = replay(image, records, offset, Math.max(image.epoch, 0)).image
   for (const record of someRepairs(new ClusterRules(after, view.settings))) records.push(record)
@@ -87,10 +87,10 @@ function faultOf(update: Update, image: MetadataImage): Refusal | undefined {
   return invalid(message)
 }
 
-/** Records of a newer level may be in the log: Kafka takes no unsafe downgrade of it either. */
+/** Never downgraded, as the log may hold newer records. Kafka also rejects unsafe downgrades. */
 const OF_RECORDS: ReadonlySet<string> = new Set(['metadata.version', RECORDS_FEATURE])
 
-/** The request is all or nothing: the first fault is the answer for the whole. */
+/** The request is atomic, so the first error becomes the top-level error. */
 function refused(
   updates: readonly Update[],
   faulty: Update,

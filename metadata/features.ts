@@ -1,6 +1,6 @@
 /**
- * Features of the cluster (KIP-584) that this release implements, with the levels it can run at.
- * A feature that is not here is not shown, and clients fall back to what they did before it.
+ * The cluster features (KIP-584) that this release implements, and their supported levels. Other
+ * features are not advertised, so clients fall back to their earlier behaviour.
  */
 import type { FeatureRange } from '../kafka/control.ts'
 import { Unavailable } from '../kafka/unavailable.ts'
@@ -9,35 +9,35 @@ import type { BrokerImage, MetadataImage } from './image.ts'
 import type { MetadataRecord, RecordName } from './records.ts'
 import { hasSealed } from './secrets.ts'
 
-/** 3.3-IV3, the oldest that Kafka 4 knows, and 4.3-IV0. */
+/** Level 7 is 3.3-IV3, the oldest that Kafka 4 supports. Level 30 is 4.3-IV0. */
 const METADATA_VERSION_MIN = 7
 const METADATA_VERSION = 30
 
-/** KIP-966. */
+/** Eligible leader replicas (KIP-966). */
 export const ELR_FEATURE = 'eligible.leader.replicas.version'
 const ELR_VERSION = 1
 
-/** KIP-890: from 2 on a producer has another epoch after each transaction. */
+/** From level 2, the producer epoch is bumped after every transaction (KIP-890). */
 const TRANSACTION_FEATURE = 'transaction.version'
 const TRANSACTION_VERSION = 2
 
 /**
- * Kinds of records that some earlier release can't read, with the level of this feature from which
- * on they are written. A new kind gets the next level, or that of others which come with the same
- * release.
+ * Gates the record types that earlier releases cannot read. `RECORD_LEVELS` gives the level that
+ * each type requires. A new type takes the next level, which it shares with any other types that
+ * are added in the same release.
  */
 export const RECORDS_FEATURE = 'odradek.version'
 const RECORD_LEVELS: Partial<Record<RecordName, number>> = {
   UserScramCredentialRecord: 1,
   RemoveUserScramCredentialRecord: 1,
-  // Earlier releases read it, and leave it out of their snapshots.
+  // Earlier releases can read this record, but omit it from their snapshots.
   ClientQuotaRecord: 2,
   AccessControlEntryRecord: 2,
   RemoveAccessControlEntryRecord: 2,
   DelegationTokenRecord: 2,
   RemoveDelegationTokenRecord: 2,
 }
-/** From which on secrets may be sealed. */
+/** The level required for encrypted secrets. */
 const SEALED_LEVEL = 2
 const RECORDS_VERSION = Math.max(...Object.values(RECORD_LEVELS))
 
@@ -49,8 +49,8 @@ export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
 ]
 
 /**
- * What a new cluster is finalised at. Not RECORDS_FEATURE: the first record that needs a level
- * raises it (`levelFor`), and until then earlier releases can take part.
+ * The finalized levels of a new cluster. RECORDS_FEATURE is omitted so that earlier releases can
+ * join until the first record that needs a higher level is written (see `levelFor`).
  */
 export const FIRST_FEATURES: ReadonlyMap<string, number> = new Map([
   ['metadata.version', METADATA_VERSION],
@@ -58,7 +58,7 @@ export const FIRST_FEATURES: ReadonlyMap<string, number> = new Map([
   [TRANSACTION_FEATURE, TRANSACTION_VERSION],
 ])
 
-/** The range of a registered node; one that says nothing of a feature runs at level 0 alone. */
+/** Returns a broker's supported levels. A feature that it does not list has only level 0. */
 export function rangeOf(
   { features }: Pick<BrokerImage, 'features'>,
   feature: string,
@@ -79,8 +79,8 @@ export function allowsTransactions(image: MetadataImage, areInUse: boolean): boo
 }
 
 /**
- * The record that has to be written with these, if any. Throws Unavailable while a node could not
- * read them: it would have to stop.
+ * Returns the feature level record that must accompany `records`, if any. Throws Unavailable if a
+ * registered node cannot read them, because that node would have to stop.
  */
 export function levelFor(
   image: MetadataImage,
@@ -107,7 +107,7 @@ export function levelFor(
   )
 }
 
-/** Users of builds from before the feature are proof that all nodes read them. */
+/** Users created before this feature existed prove that all nodes can read level 1 records. */
 function levelOfRecords({ features, loginSecret }: MetadataImage): number {
   return features.get(RECORDS_FEATURE) ?? (loginSecret === undefined ? 0 : 1)
 }

@@ -1,18 +1,16 @@
 /**
- * After the disks of a majority are lost: makes one node that has its metadata still the only
- * voter, while it is stopped. Whatever the lost voters had decided and this log does not have is
- * gone, and what this log has counts from then on, decided or not. So it is for a person to ask
- * for.
+ * Recovers from the loss of a majority of voters by making one stopped node, which still has its
+ * metadata log, the only voter. Committed records that are missing from this log are lost, and
+ * uncommitted records in it take effect. For that reason, only an operator can request it.
  *
- * The metadata may be older than the records. So they do not show which replica has everything: the
- * controller asks all brokers what they have, and the replica with the newest records leads
- * (recovered-partitions.ts). And all that counts up goes on far ahead of what the lost voters can
- * have given out, and of any recovery before this one (`Counters`): offsets and terms of the
- * metadata, by which brokers are told apart, producer ids, and the epochs of leaders and
- * partitions.
+ * The metadata may be older than the partition data, so it cannot show which replica is complete.
+ * The controller asks all brokers for their log end offsets and elects the replica with the newest
+ * records (see recovered-partitions.ts). All counters jump far beyond any value that the lost
+ * voters or an earlier recovery could have issued (see `Counters`): metadata offsets (and so broker
+ * epochs), terms, producer IDs, leader epochs and partition epochs.
  *
- * Kept: the metadata count up to one moment, when a snapshot of them is in place; a crash before it
- * leaves all as it was, after it the next start goes on from there.
+ * Invariant: the recovery takes effect atomically when its snapshot is installed. A crash before
+ * that leaves the metadata unchanged. After it, the next start continues from the snapshot.
  */
 import { UserError } from '../base/errors.ts'
 import type { Random } from '../base/random.ts'
@@ -27,10 +25,10 @@ import { imageOf } from './stored-image.ts'
 import { replacedVoterId } from './voter-identity.ts'
 
 /**
- * Where counters go on: at the time of the recovery. A second recovery, perhaps from metadata
- * without the first one, is ahead of it then: one epoch never means two leaders, and no node
- * has committed what is still to come. Offsets and producer ids have 53 bits, enough for a million
- * in each second until 2255; epochs count elections, in 31 bits, one a second until 2088.
+ * Derives new counter values from the time of the recovery. A later recovery is then ahead of an
+ * earlier one even if its metadata does not include it, so an epoch never has two leaders and no
+ * offset is committed twice. Offsets and producer IDs have 53 bits, enough for a million per second
+ * until 2255. Epochs have 31 bits, enough for one election per second until 2088.
  */
 export class Counters {
   readonly #nowMs: number
@@ -39,46 +37,46 @@ export class Counters {
     this.#nowMs = nowMs
   }
 
-  /** Offsets, and ids of producers. */
+  /** Advances an offset or a producer ID. */
   number(before: number): number {
     return ahead(before, this.#nowMs * 1000, 10 ** 12)
   }
 
-  /** Terms, and epochs of leaders and partitions. */
+  /** Advances a term, a leader epoch or a partition epoch. */
   epoch(before: number): number {
     return ahead(before, Math.floor((this.#nowMs - EPOCHS_SINCE_MS) / 1000), 10 ** 6)
   }
 }
 
-/** The first of January 2020. */
+/** 2020-01-01T00:00:00Z. */
 const EPOCHS_SINCE_MS = 1_577_836_800_000
 
-/** `skipped`: where the clock is wrong, and tells nothing. */
+/** Adds `skipped` instead if the clock is wrong and gives a value that is not ahead. */
 function ahead(before: number, byTime: number, skipped: number): number {
   return byTime > before ? Math.floor(byTime) : before + skipped
 }
 
 export interface ForcedQuorumOptions extends RaftLogOptions {
   readonly nodeId: number
-  /** Of the metadata directory. */
+  /** The ID of the metadata directory. */
   readonly directoryId: string
   readonly random: Random
-  /** Nodes whose disks are lost: what they had is not waited for. */
+  /** Nodes whose disks are lost. The recovery does not wait for their replicas. */
   readonly lostIds?: readonly number[]
 }
 
 export interface ForcedQuorum {
-  /** The voters before, this node included. */
+  /** The previous voters, including this node. */
   readonly votersBefore: readonly number[]
-  /** Where the metadata of this node ended. */
+  /** End offset of this node's metadata log before the recovery. */
   readonly endOffset: number
-  /** The other brokers, which are asked what they have before anything is led. */
+  /** The other brokers, which are asked for their log end offsets before leaders are elected. */
   readonly awaitedIds: readonly number[]
 }
 
 /**
- * Durable when it resolves. Throws UserError when there is nothing to go on with, and
- * CorruptionError when the log or the vote is damaged.
+ * Resolves once the recovery is durable. Throws UserError if there is no metadata to recover from,
+ * and CorruptionError if the log or the stored vote is corrupt.
  */
 export async function forceQuorum(options: ForcedQuorumOptions): Promise<ForcedQuorum> {
   const { nodeId, disk, directory, clock, random } = options
@@ -123,7 +121,7 @@ export async function forceQuorum(options: ForcedQuorumOptions): Promise<ForcedQ
   }
 }
 
-/** Other voters that are a majority would go on by themselves, as a second cluster of this id. */
+/** A surviving majority would continue on its own, as a second cluster with the same ID. */
 function refuseSecondQuorum(
   voters: readonly number[],
   nodeId: number,
@@ -138,15 +136,15 @@ function refuseSecondQuorum(
 }
 
 /**
- * A quorum is lost only when at least half of its voters are. If this node is one of up to three,
- * it is then the only one that is left; else that is not known.
+ * Returns the voters that must be lost. Losing a quorum takes at least half of the voters, so if
+ * this node is one of at most three, it is the only survivor. Otherwise nothing can be inferred.
  */
 function surelyLost(voters: readonly number[], nodeId: number): readonly number[] {
   const isOnlyOne = voters.length <= 3 && voters.includes(nodeId)
   return isOnlyOne ? voters.filter((id) => id !== nodeId) : []
 }
 
-/** The image without what it can't know any more, each counter behind all that was given out. */
+/** Yields the image with leaders and ISRs cleared, and each counter past any value issued. */
 function* recoveredRecords(
   image: MetadataImage,
   counters: Counters,

@@ -1,8 +1,9 @@
 /**
- * From which leaders entries are taken. Voters that lost their disks, and were told to be a cluster
- * of their own, know no cluster's id until their first record is committed, so no hello refuses
- * them: a node that is part of a cluster follows no leader of another one, nor one that names none,
- * unless the log lists that leader with its directory.
+ * Filters out Raft messages from the leader of another cluster. Voters that lost their disks and
+ * were configured as a new cluster have no cluster ID until their first record commits, so the
+ * connection handshake cannot reject them. A node that belongs to a cluster therefore ignores
+ * leaders with a different cluster ID, and also leaders with none, unless its log lists that leader
+ * and its directory ID.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -20,7 +21,7 @@ const SAID_AGAIN_MS = 60_000
 export interface ForeignLeadersParts {
   readonly clock: Clock
   readonly logger: Logger
-  /** undefined: this node is part of none yet. */
+  /** Returns undefined if this node has not joined a cluster yet. */
   readonly clusterId: () => string | undefined
   readonly membership: () => Membership
 }
@@ -33,7 +34,7 @@ export class ForeignLeaders {
     this.#parts = parts
   }
 
-  /** `clusterId`: what the sender takes itself for a part of; '' nothing yet. */
+  /** `clusterId` is the sender's cluster ID, or '' if it has none yet. */
   isForeign(message: Message, clusterId: string): boolean {
     if (!OF_LEADERS.has(message.type)) return false
     const own = this.#parts.clusterId()

@@ -1,4 +1,4 @@
-/** What the first leader of a cluster writes: its id, its features, and what they depend on. */
+/** The bootstrap records of a new cluster: its ID, its features and the settings they require. */
 import type { Random } from '../base/random.ts'
 import type { Founding } from '../raft/election.ts'
 import type { View } from './decision.ts'
@@ -7,7 +7,7 @@ import { overridesOf, parseConfigKey, RESOURCE } from './image.ts'
 import { newUuid } from './meta-properties.ts'
 import { type MetadataRecord, noOpRecord } from './records.ts'
 
-/** `clusterId`: what this node's settings or directories say; else a new one is made. */
+/** `clusterId` comes from this node's settings or directories. If undefined, one is generated. */
 export function foundingRecords(
   view: View,
   clusterId: string | undefined,
@@ -27,13 +27,13 @@ export function foundingRecords(
   return records
 }
 
-/** What a node is told that was part of a cluster. */
+/** Error message for a node that belonged to a cluster but has lost its metadata log. */
 export const LOST_METADATA =
   'this node was part of a cluster, and none of its directories has the metadata log any more: put ' +
   'back the disk with __cluster_metadata-0, or start other nodes that have it; use empty directories ' +
   'to begin a new cluster'
 
-/** The voters that keep one without metadata from founding a cluster, and what to do about it. */
+/** Explains which voters prevent an empty node from bootstrapping a cluster, and what to do. */
 export function foundingSentence({ silentIds, informedIds }: Founding): string {
   const list = (ids: readonly number[]) => `node${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
   if (informedIds.length > 0) {
@@ -56,8 +56,8 @@ export function foundingSentence({ silentIds, informedIds }: Founding): string {
 export const LEAST_REPLICAS = 'min.insync.replicas'
 
 /**
- * With eligible leader replicas (KIP-966) the controller and all leaders have to mean the same
- * least ISR: from here on it is the cluster's, and no node's file or override says otherwise.
+ * With ELR (KIP-966), the controller and all leaders must agree on `min.insync.replicas`. Returns
+ * records that set it cluster-wide, overriding configuration files, and remove per-broker values.
  */
 export function leastReplicasRecords({ image, settings }: View): MetadataRecord[] {
   const records: MetadataRecord[] = []

@@ -1,4 +1,4 @@
-/** What lies between two images of which one did not come from the other by replay: a snapshot. */
+/** Computes the delta between two images when the second was loaded from a snapshot. */
 import type { MetadataDelta } from './apply.ts'
 import {
   type ConfigOverrides,
@@ -9,7 +9,7 @@ import {
   type TopicImage,
 } from './image.ts'
 
-/** As replay would have said it. */
+/** Returns the delta that replaying the records in between would have produced. */
 export function deltaBetween(before: MetadataImage, after: MetadataImage): MetadataDelta {
   const createdTopics: TopicImage[] = []
   const removedTopics: TopicImage[] = []
@@ -30,7 +30,7 @@ export function deltaBetween(before: MetadataImage, after: MetadataImage): Metad
     removedTopics,
     missingTopicIds: missing(removedTopics, after),
     changedPartitions,
-    passedPartitions: new Map(), // a snapshot does not tell
+    passedPartitions: new Map(), // a snapshot has no intermediate states
     changedBrokers: changedBrokers(before, after),
     changedConfigs: changedConfigs(before, after),
     isFeaturesChanged: !isSameMap(before.features, after.features),
@@ -51,7 +51,7 @@ function changedIn(before: TopicImage, after: TopicImage): Set<number> {
   return changed
 }
 
-/** Each change raises the epoch; so do all that a snapshot skips. */
+/** Comparing epochs is enough, because every change to a partition bumps one. */
 function isSamePartition(one: PartitionImage, other: PartitionImage): boolean {
   return one.partitionEpoch === other.partitionEpoch && one.leaderEpoch === other.leaderEpoch
 }

@@ -1,7 +1,6 @@
 /**
- * What the cluster has agreed on, up to one offset of the metadata log. Immutable: replay makes the
- * next image (apply.ts), which shares with its predecessor what did not change. Whoever holds an
- * image may keep it.
+ * The committed cluster metadata as of one offset of the metadata log. Images are immutable and
+ * safe to retain. Replay (apply.ts) builds the next image, sharing everything that did not change.
  */
 
 import type { Acl } from '../security/acls.ts'
@@ -16,7 +15,7 @@ export interface PartitionImage {
   readonly isr: readonly number[]
   readonly removingReplicas: readonly number[]
   readonly addingReplicas: readonly number[]
-  /** -1: none. */
+  /** -1 if there is no leader. */
   readonly leader: number
   readonly leaderRecoveryState: number
   readonly leaderEpoch: number
@@ -36,7 +35,7 @@ export interface TopicImage {
 
 export interface BrokerImage {
   readonly id: number
-  /** The offset of its registration. */
+  /** The offset of the broker's registration record. */
   readonly epoch: number
   readonly incarnationId: string
   readonly endpoints: readonly BrokerEndpoint[]
@@ -46,11 +45,11 @@ export interface BrokerImage {
   readonly isInControlledShutdown: boolean
   readonly logDirs: readonly string[]
   readonly cordonedLogDirs: readonly string[]
-  /** Counts how often its disks have said in this run that they go on: see run-marks.ts. */
+  /** A counter that the broker advances on its disks while it runs; see run-marks.ts. */
   readonly diskGeneration: number
 }
 
-/** Kafka's codes for what a setting belongs to. */
+/** Kafka's config resource types. */
 export const RESOURCE = {
   topic: 2,
   broker: 4,
@@ -59,7 +58,7 @@ export const RESOURCE = {
   group: 32,
 } as const
 
-/** Principals, and times by the wall clock. */
+/** A delegation token's principals and wall-clock timestamps. */
 export type TokenImage = Omit<RecordOf<'DelegationTokenRecord'>, 'type' | 'tokenId'>
 
 export interface ConfigResource {
@@ -73,45 +72,45 @@ export type ConfigOverrides = ReadonlyMap<string, string>
 const NO_OVERRIDES: ConfigOverrides = new Map()
 
 export interface MetadataImage {
-  /** The last offset that is in it; -1 for the empty image. */
+  /** Offset of the last applied record, or -1 for the empty image. */
   readonly offset: number
   readonly epoch: number
-  /** Undefined until the first leader has proposed it; then the same for ever. */
+  /** Undefined until the first leader has proposed it. Never changes afterwards. */
   readonly clusterId: string | undefined
   /**
-   * New whenever a person made one node's metadata count for all (`odradek cluster recover`): what
-   * was known before may be newer than they are. Undefined: that never happened.
+   * Changes with each forced recovery (`odradek cluster recover`), after which the metadata may be
+   * older than what nodes saw before. Undefined if there has never been one.
    */
   readonly recoveryId: string | undefined
   readonly topics: SharedMap<TopicImage>
   readonly topicNames: SharedMap<string>
-  /** For the rule that '.' and '_' are the same in names of metrics. */
+  /** Detects topic names that would collide in metric names, where '.' and '_' are the same. */
   readonly normalizedNames: SharedMap<string>
   readonly brokers: ReadonlyMap<number, BrokerImage>
   readonly configs: SharedMap<ConfigOverrides>
   readonly features: ReadonlyMap<string, number>
-  /** By `quotaKey`. */
+  /** Keyed by `quotaKey`. */
   readonly quotas: SharedMap<Limits>
-  /** By `userKey`. */
+  /** Keyed by `userKey`. */
   readonly users: SharedMap<ScramCredential>
-  /** Delegation tokens (KIP-48), by id. */
+  /** Delegation tokens (KIP-48), keyed by token ID. */
   readonly tokens: SharedMap<TokenImage>
-  /** By id. */
+  /** Keyed by ACL ID. */
   readonly acls: SharedMap<Acl>
-  /** Ids, by `aclKey`: none is there twice. */
+  /** ACL IDs keyed by `aclKey`, used to prevent duplicates. */
   readonly aclIds: SharedMap<string>
-  /** base64url; there is one as soon as there is a user. See `ScramParts.secret`. */
+  /** Base64url. Set when the first user is created. See `ScramParts.secret`. */
   readonly loginSecret: string | undefined
   readonly nextProducerId: number
   readonly partitionCount: number
   /**
-   * The last topics that were deleted, the newest at the end. Of a topic that is neither here nor in
-   * `topics` nothing is known: these metadata may be older than it.
+   * The most recently deleted topics, newest last. A topic that is neither here nor in `topics` has
+   * an unknown status, because it may be newer than this image.
    */
   readonly deletedTopicIds: readonly string[]
 }
 
-/** More than are deleted while a node is away, and little to keep. */
+/** More than are likely to be deleted while a node is down, yet cheap to keep. */
 export const DELETED_TOPICS_MAX = 10_000
 
 export const EMPTY_IMAGE: MetadataImage = {
@@ -138,16 +137,16 @@ export const EMPTY_IMAGE: MetadataImage = {
 
 export const configKey = (type: number, name: string): string => `${type}/${name}`
 
-/** What `configKey` made. */
+/** The inverse of `configKey`. */
 export function parseConfigKey(key: string): ConfigResource {
   const slash = key.indexOf('/')
   return { type: Number(key.slice(0, slash)), name: key.slice(slash + 1) }
 }
 
-/** `mechanism` is Kafka's number. */
+/** `mechanism` is Kafka's numeric SCRAM mechanism type. */
 export const userKey = (mechanism: number, name: string): string => `${mechanism}/${name}`
 
-/** What `userKey` made. */
+/** The inverse of `userKey`. */
 export function parseUserKey(key: string): { readonly mechanism: number; readonly name: string } {
   const slash = key.indexOf('/')
   return { mechanism: Number(key.slice(0, slash)), name: key.slice(slash + 1) }
@@ -161,15 +160,15 @@ export function topicById(image: MetadataImage, id: string): TopicImage | undefi
   return name === undefined ? undefined : image.topics.get(name)
 }
 
-/** May it be in an ISR, and lead? Registered, not fenced, and not about to go. */
+/** An active broker is registered, unfenced and not shutting down. It may join an ISR and lead. */
 export function isActive(image: MetadataImage, brokerId: number): boolean {
   const broker = image.brokers.get(brokerId)
   return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown
 }
 
 /**
- * Who leads the partition and can be reached; -1 nobody. The one replica of a partition stays its
- * leader while its broker is fenced (nobody else could be), so `leader` alone does not tell.
+ * Returns the partition's reachable leader, or -1. `partition.leader` alone is not enough, because
+ * a sole replica remains the leader while its broker is fenced.
  */
 export function leaderOf(image: MetadataImage, partition: PartitionImage): number {
   const broker = image.brokers.get(partition.leader)
@@ -180,7 +179,7 @@ export function overridesOf(image: MetadataImage, type: number, name: string): C
   return image.configs.get(configKey(type, name)) ?? NO_OVERRIDES
 }
 
-/** The endpoint of a broker on a listener; undefined also while it is fenced. */
+/** Returns a broker's endpoint for a listener, or undefined if it has none or is fenced. */
 export function endpointOf(
   image: MetadataImage,
   brokerId: number,

@@ -1,7 +1,7 @@
 /**
- * AlterPartition (KIP-497): the leader of a partition proposes the replicas in sync. A proposal
- * counts only from the leader, in the epochs that the controller has, and names only replicas that
- * may lead.
+ * Handles AlterPartition (KIP-497), with which a partition leader proposes a new ISR. A proposal is
+ * accepted only if it comes from the current leader, carries the current leader and partition
+ * epochs, and lists only eligible replicas.
  */
 import type {
   AlterPartitionRequest,
@@ -68,7 +68,9 @@ export function decideAlterPartition(
   return { records, answer: { errorCode: NONE, topics } }
 }
 
-/** The proposed ISR with the epochs of its brokers, -1 where the leader does not know. */
+/**
+ * Returns the proposed ISR with broker epochs, which are -1 where the leader does not know them.
+ */
 function proposedIsr(proposal: Proposal): { brokerId: number; brokerEpoch: number }[] {
   if (proposal.newIsrWithEpochs.length > 0) return [...proposal.newIsrWithEpochs]
   return [...proposal.newIsr].map((brokerId) => ({ brokerId, brokerEpoch: -1 }))
@@ -81,7 +83,7 @@ function fault(
   proposal: Proposal,
 ): number {
   const { leaderEpoch, partitionEpoch, leader } = partition
-  // The leader has newer metadata: another node is the controller by now.
+  // The leader has newer metadata, so another node must have become the controller.
   if (proposal.leaderEpoch > leaderEpoch || proposal.partitionEpoch > partitionEpoch) {
     return NOT_CONTROLLER
   }
@@ -99,9 +101,9 @@ function fault(
     if (id === leader) continue
     if (brokerEpoch !== -1 && image.brokers.get(id)?.epoch !== brokerEpoch)
       return INELIGIBLE_REPLICA
-    // About to go: it may stay, not come.
+    // A broker in controlled shutdown may stay in the ISR, but may not join it.
     if (partition.isr.includes(id) && image.brokers.get(id)?.isFenced === false) continue
-    // Not by the rules: a replica whose disk failed is well again when it has caught up.
+    // Ignore the directory here: a replica whose disk failed is healthy once it has caught up.
     if (!isActive(image, id)) return INELIGIBLE_REPLICA
   }
   return NONE
@@ -130,7 +132,7 @@ function accept(
   if (after.leader === before.leader && after.leaderEpoch === before.leaderEpoch) {
     return described(after, NONE)
   }
-  // It was the last step of a reassignment, or of a shutdown.
+  // The change completed a reassignment or a controlled shutdown, and bumped the leader epoch.
   const error = after.leader === before.leader ? FENCED_LEADER_EPOCH : NEW_LEADER_ELECTED
   return refused(before.index, error)
 }

@@ -1,13 +1,14 @@
 /**
- * Leaders that lack committed records: reported by a follower, or by the leader itself.
+ * Replaces a leader that is missing committed records, because its disk is corrupt or was restored
+ * from an old copy. Either a follower or the leader itself reports this.
  *
- * Their disk was damaged, or put back from an older time. A replica in the ISR, or in it when it
- * got too small to acknowledge, has all that was acknowledged, so its report counts, and another
- * replica leads. Records of others may be of a history that an unclean election has ended, or that
- * went on without them.
+ * A replica that is in the ISR, or was in it when it fell below the minimum, has all acknowledged
+ * records, so its report is accepted and another leader is elected. Reports from other replicas are
+ * not, since their records may belong to a history that an unclean election discarded or that
+ * continued without them.
  *
- * Invariant: each report that counts takes one replica out of those that are known to have
- * everything, and it comes back only by catching up: leaders can't take turns for ever.
+ * Invariant: each accepted report removes one replica from those known to be complete, and it can
+ * return only by catching up. Leadership therefore cannot alternate forever.
  */
 import {
   ELECTION_NOT_NEEDED,
@@ -28,8 +29,8 @@ import { NO_LEADER } from './records.ts'
 import type { LeaderObjection, LeaderYield } from './replica-apis.ts'
 
 /**
- * Answers with NONE when the leader has gone, with ELECTION_NOT_NEEDED when it stays in this epoch,
- * with ELIGIBLE_LEADERS_NOT_AVAILABLE when a replica that has everything is waited for.
+ * Responds with NONE if the leader was removed, ELECTION_NOT_NEEDED if it keeps this epoch, or
+ * ELIGIBLE_LEADERS_NOT_AVAILABLE if the partition must wait for a complete replica.
  */
 export function decideObjection(view: View, objection: LeaderObjection): Decision<number> {
   const found = find(view, objection)
@@ -49,9 +50,10 @@ export function decideObjection(view: View, objection: LeaderObjection): Decisio
 }
 
 /**
- * The successor has all that the leader may have acknowledged, in the ISR or not. Answers with
- * INELIGIBLE_REPLICA when it can't lead now, with ELIGIBLE_LEADERS_NOT_AVAILABLE when the leader
- * has lost records, and a replica that has more of them than the successor may come back.
+ * Hands leadership to a successor, in the ISR or not, that has everything the leader may have
+ * acknowledged. Responds with INELIGIBLE_REPLICA if the successor cannot lead now, or with
+ * ELIGIBLE_LEADERS_NOT_AVAILABLE if the leader has lost records and a replica that has more of them
+ * than the successor may return.
  */
 export function decideYield(view: View, request: LeaderYield): Decision<number> {
   const found = find(view, request)
@@ -73,11 +75,11 @@ const nothing = (error: number) => ({ records: [], answer: error })
 interface Found {
   readonly partition: PartitionImage
   readonly rules: PartitionRules
-  /** Without unclean elections, whatever the topic allows. */
+  /** The same rules with unclean elections disabled, regardless of the topic's setting. */
   readonly clean: PartitionRules
 }
 
-/** What a replica speaks of, in its leader epoch; else the error. */
+/** Returns the reported partition, or an error code if it is unknown or an epoch does not match. */
 function find({ image, settings }: View, said: LeaderObjection): Found | number {
   const { brokerId, brokerEpoch, topicId, partitionIndex, leaderEpoch } = said
   if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) return STALE_BROKER_EPOCH
@@ -102,7 +104,7 @@ function refusalOf(
     return id !== leader && image.brokers.has(id)
   })
   if (isr.includes(brokerId) || outside.includes(brokerId)) return NONE
-  // Nothing is acknowledged before one of those is back, which may report the same.
+  // No write is acknowledged until one of those replicas returns, and it may object as well.
   const isEnough = isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
   const isAwaited = !isEnough && outside.length > 0 && !rules.isUncleanAllowed
   return isAwaited ? ELIGIBLE_LEADERS_NOT_AVAILABLE : ELECTION_NOT_NEEDED

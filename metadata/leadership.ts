@@ -1,17 +1,17 @@
 /**
- * Leaders and ISRs after brokers came, went, or were fenced. What is to be done follows from the
- * image alone, never from the event: so it can be done in portions, and a controller that takes
- * over in the middle finds the rest.
+ * Repairs leaders and ISRs after brokers register, leave or are fenced. The changes are derived
+ * from the image alone, never from the triggering event. They can therefore be made in several
+ * batches, and a new controller can finish what its predecessor started.
  */
 import type { ClusterRules } from './cluster-rules.ts'
 import type { MetadataImage, PartitionImage, TopicImage } from './image.ts'
 import { changePartition, type PartitionRules } from './partition-change.ts'
 import { type MetadataRecord, NO_LEADER } from './records.ts'
 
-/** Each node applies a batch in one turn of its loop, and thousands of leaders take long. */
+/** Kept small because each node applies a batch in a single event loop iteration. */
 export const CHANGES_PER_BATCH = 250
 
-/** What no partition that is well needs, lazily, one record a partition. */
+/** Yields one repair record for each unhealthy partition. */
 export function* repairs(rules: ClusterRules): Generator<MetadataRecord> {
   for (const topic of rules.image.topics.values()) {
     const ofTopic = rules.of(topic.name)
@@ -23,7 +23,7 @@ export function* repairs(rules: ClusterRules): Generator<MetadataRecord> {
   }
 }
 
-/** At most `limit` of the repairs that the image asks for. */
+/** Returns at most `limit` repair records. */
 export function someRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): MetadataRecord[] {
   const records: MetadataRecord[] = []
   if (limit <= 0) return records
@@ -48,8 +48,9 @@ function isWell(partition: PartitionImage, rules: PartitionRules): boolean {
 }
 
 /**
- * Would the end of this broker take something away that others could give, now or soon? It leads a
- * partition that another may lead, or is in an ISR that gets too small without it.
+ * Returns true if a broker's controlled shutdown should wait: it leads a partition that another
+ * replica could lead, or an ISR would fall below the minimum without it and another replica could
+ * still join that ISR.
  */
 export function isNeeded(rules: ClusterRules, brokerId: number): boolean {
   for (const topic of rules.image.topics.values()) {
@@ -70,7 +71,7 @@ function isNeededIn(partition: PartitionImage, rules: PartitionRules, brokerId: 
   return isr.length - 1 < least && others.some((id) => !isr.includes(id))
 }
 
-/** Partitions without a leader that can be reached. */
+/** Yields the partitions that have no reachable leader. */
 export function* offlinePartitions(
   image: MetadataImage,
 ): Generator<{ topic: TopicImage; partition: PartitionImage }> {

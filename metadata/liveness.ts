@@ -1,16 +1,15 @@
 /**
- * Which brokers are alive, by their heartbeats to the controller. Pure: time is passed in
- * (monotonic milliseconds), and nothing is decided here but which broker has been silent for too
- * long.
+ * Tracks broker liveness from heartbeats to the controller. The caller passes in monotonic time in
+ * milliseconds; this module does no I/O and only determines which sessions have expired.
  *
- * Invariants: a heartbeat counts only for the registration that it names, and only when the
- * broker's main loop moved since the one before: a process whose loop hangs may still have bytes on
- * their way. What was learnt of a death holds for the registration that was in force then, not for
- * a later one.
+ * Invariants:
+ * - A heartbeat applies only to the broker epoch that it names, and only if the broker's main loop
+ *   has advanced since the previous one. A hung process may still have heartbeats in flight.
+ * - A known process exit applies only to the broker epoch that was current at the time.
  */
 import { assert } from '../base/assert.ts'
 
-/** A registered broker as the image has it. */
+/** The ID and epoch of a registered broker. */
 export interface LivenessBroker {
   readonly id: number
   readonly epoch: number
@@ -18,11 +17,11 @@ export interface LivenessBroker {
 
 interface Contact {
   readonly epoch: number
-  /** By this node, since it leads. */
+  /** True if this node has heard from the broker since becoming leader. */
   isHeard: boolean
   heardAtMs: number
   progress: number
-  /** The metadata that it has applied; -1 not known. */
+  /** The metadata offset that the broker has applied, or -1 if unknown. */
   metadataOffset: number
 }
 
@@ -34,7 +33,7 @@ interface Death {
 export class Liveness {
   readonly #sessionTimeoutMs: number
   readonly #contacts = new Map<number, Contact>()
-  /** Processes that are known to be dead, by broker. */
+  /** Processes known to have exited, by broker ID. */
   readonly #dead = new Map<number, Death>()
 
   constructor(options: { readonly sessionTimeoutMs: number }) {
@@ -43,8 +42,8 @@ export class Liveness {
   }
 
   /**
-   * This node begins to lead: each broker gets a whole session from now on, except `silent` ones,
-   * with the time since their last heartbeat. Known deaths stay known.
+   * Called when this node becomes leader. Each broker gets a full session timeout, less the time
+   * for which it is already known to have been `silent`. Known process exits are kept.
    */
   begin(
     brokers: Iterable<LivenessBroker>,
@@ -59,7 +58,7 @@ export class Liveness {
     }
   }
 
-  /** A registration is new: it counts as a sign of life. */
+  /** Starts a session. A new registration is treated like a heartbeat. */
   registered({ id, epoch }: LivenessBroker, nowMs: number): void {
     const before = this.#contacts.get(id)
     assert(before === undefined || epoch >= before.epoch, 'broker epochs grow')
@@ -74,7 +73,7 @@ export class Liveness {
     this.#dead.delete(id)
   }
 
-  /** A heartbeat; false when it proves nothing. `progress` -1: the sender does not say. */
+  /** Records a heartbeat. Returns false if it is stale. `progress` is -1 if not reported. */
   heard(broker: LivenessBroker, progress: number, metadataOffset: number, nowMs: number): boolean {
     const { id, epoch } = broker
     let contact = this.#contacts.get(id)
@@ -92,7 +91,7 @@ export class Liveness {
     return true
   }
 
-  /** Proof that the process of this registration is gone. Kept also while another node leads. */
+  /** Records that this registration's process has exited, even if this node is not the leader. */
   died({ id, epoch }: LivenessBroker, nowMs: number): void {
     if (this.#dead.get(id)?.epoch !== epoch) this.#dead.set(id, { epoch, knownAtMs: nowMs })
   }
@@ -102,8 +101,8 @@ export class Liveness {
   }
 
   /**
-   * Has it spoken since `gone` was known to be dead, or fell silent? If not, both may have gone
-   * together.
+   * Returns true if the broker has sent a heartbeat since `gone` was known to be dead or stopped
+   * responding. If it has not, both may have failed together.
    */
   hasOutlived({ id }: LivenessBroker, gone: LivenessBroker, nowMs: number): boolean {
     const heardAtMs = this.#contacts.get(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY
@@ -112,13 +111,13 @@ export class Liveness {
     return nowMs - heardAtMs < this.#sessionTimeoutMs / 2
   }
 
-  /** Has it said anything since this node began to lead? */
+  /** Returns true if the broker has been heard from since this node became leader. */
   wasHeard({ id, epoch }: LivenessBroker): boolean {
     const contact = this.#contacts.get(id)
     return contact?.epoch === epoch && contact.isHeard
   }
 
-  /** It was heard, and there is no proof of its end. */
+  /** Returns true if the broker has been heard from and is not known to have exited. */
   isKnownAlive(broker: LivenessBroker): boolean {
     return this.wasHeard(broker) && !this.isKnownDead(broker)
   }
@@ -127,27 +126,27 @@ export class Liveness {
     return this.isKnownAlive(broker) && this.#contacts.get(broker.id)!.heardAtMs >= sinceMs
   }
 
-  /** Has it said something within the session, and is not known to be dead? */
+  /** Returns true if the broker's session has not expired and it is not known to have exited. */
   isAlive({ id, epoch }: LivenessBroker, nowMs: number): boolean {
     if (this.isKnownDead({ id, epoch })) return false
     const contact = this.#contacts.get(id)
     return contact?.epoch === epoch && nowMs - contact.heardAtMs < this.#sessionTimeoutMs
   }
 
-  /** This node itself stood still for so long: what was said meanwhile may not be read yet. */
+  /** Extends all sessions after this node was paused, since heartbeats may still be unread. */
   forgive(pauseMs: number): void {
     assert(pauseMs >= 0, 'time goes on')
     for (const contact of this.#contacts.values()) contact.heardAtMs += pauseMs
   }
 
-  /** Those of `brokers` that are to be fenced. */
+  /** Returns the IDs of the brokers that should be fenced. */
   expired(brokers: Iterable<LivenessBroker>, nowMs: number): number[] {
     const ids: number[] = []
     for (const broker of brokers) if (!this.isAlive(broker, nowMs)) ids.push(broker.id)
     return ids
   }
 
-  /** When the first of `brokers` will be silent for too long, if it says nothing more. */
+  /** Returns the time at which the first session will expire if no more heartbeats arrive. */
   nextExpiryMs(brokers: Iterable<LivenessBroker>): number | undefined {
     let next: number | undefined
     for (const { id } of brokers) {
@@ -159,12 +158,12 @@ export class Liveness {
     return next
   }
 
-  /** The metadata that the broker said it has applied; -1 not known. */
+  /** Returns the metadata offset that the broker last reported, or -1 if unknown. */
   metadataOffset(id: number): number {
     return this.#contacts.get(id)?.metadataOffset ?? -1
   }
 
-  /** Milliseconds since the last sign of life; undefined: never heard here. */
+  /** Returns the time since the last heartbeat, or undefined if the broker has no session. */
   silenceMs(id: number, nowMs: number): number | undefined {
     const contact = this.#contacts.get(id)
     return contact === undefined ? undefined : nowMs - contact.heardAtMs

@@ -1,6 +1,7 @@
 /**
- * `meta.properties`: whose a directory is. Written at the first start, in Kafka's format (version
- * 1); a directory of another node or another cluster is refused before anything in it is touched.
+ * Reads and writes `meta.properties`, which names the node and cluster that own a directory. It is
+ * written at the first start in Kafka's format (version 1). A directory of another node or cluster
+ * is rejected before anything in it is modified.
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -11,7 +12,7 @@ import type { Random } from '../base/random.ts'
 import { parseProperties } from '../config/properties.ts'
 
 export interface MetaProperties {
-  /** undefined: made before the node knew its cluster. */
+  /** Undefined if the file was written before the node knew its cluster ID. */
   readonly clusterId: string | undefined
   readonly nodeId: number
   /** 22 characters, base64url. */
@@ -20,13 +21,13 @@ export interface MetaProperties {
 
 export const META_PROPERTIES = 'meta.properties'
 
-/** Kafka gives ids below this a meaning of their own. */
+/** Kafka reserves directory IDs below this value. */
 const RESERVED_IDS = 100
 
 /** 16 bytes in base64url without padding: the last character has four bits that are zero. */
 const UUID = /^[A-Za-z0-9_-]{21}[AQgw]$/
 
-/** A new id as Kafka makes them: 16 bytes, base64url without padding, never beginning with '-'. */
+/** Generates a UUID as Kafka does: 16 bytes in unpadded base64url, never starting with '-'. */
 export function newUuid(random: Random): string {
   for (;;) {
     const bytes = random.bytes(16)
@@ -38,7 +39,7 @@ export function newUuid(random: Random): string {
   }
 }
 
-/** undefined when the directory is new. Throws UserError when the file can't be understood. */
+/** Returns undefined for a new directory. Throws UserError if the file is invalid. */
 export function readMetaProperties(disk: Disk, directory: string): MetaProperties | undefined {
   const path = `${directory}/${META_PROPERTIES}`
   if (!disk.exists(path)) return undefined
@@ -75,11 +76,9 @@ export function isOfKafka(disk: Disk, directory: string): boolean {
   return originOf(disk.readFile(`${directory}/${META_PROPERTIES}`).toString('utf8')) === 'kafka'
 }
 
-/**
- * A comment for Kafka. One changed character would make a directory another node's or cluster's.
- */
+/** Kafka reads this line as a comment. It detects corruption that would change the owner. */
 const CHECKSUM = '#crc32c='
-/** In files of Kafka; older ones have the `broker.id` too. */
+/** The properties that Kafka writes. Only older files have `broker.id`. */
 const NAMES: ReadonlySet<string> = new Set([
   'version',
   'cluster.id',
@@ -95,21 +94,21 @@ function checksumOf(text: string): string {
 }
 
 /**
- * The program that wrote it. Files of Kafka have no checksum and are taken as they are, so ours
- * must not be taken for one of them when its first line is damaged too.
+ * Identifies the program that wrote the file. Kafka's files have no checksum and are trusted as
+ * they are, so an Odradek file with a corrupt first line must not be mistaken for one.
  */
 function originOf(text: string): 'odradek' | 'kafka' | 'nobody' {
   if (!text.startsWith(CHECKSUM)) return KAFKA_BEGINNING.test(text) ? 'kafka' : 'nobody'
   return isVouchedFor(text) ? 'odradek' : 'nobody'
 }
 
-/** Lines of properties, with their checksum before them. */
+/** Serializes property lines, preceded by their checksum. */
 export function vouchedFor(lines: readonly string[]): Buffer {
   const text = `${lines.join('\n')}\n`
   return Buffer.from(`${CHECKSUM}${checksumOf(text)}\n${text}`)
 }
 
-/** The bytes are those that `vouchedFor` made. */
+/** Verifies the checksum that `vouchedFor` wrote. */
 export function isVouchedFor(text: string): boolean {
   if (!text.startsWith(CHECKSUM)) return false
   const end = text.indexOf('\n')
@@ -127,8 +126,8 @@ async function write(disk: Disk, directory: string, meta: MetaProperties): Promi
 }
 
 /**
- * Locks the directory of the metadata log, unless it is one of those of the logs, which lock
- * theirs. Throws UserError when another process has it.
+ * Locks the metadata directory, unless it is also a log directory, which has its own lock. Throws
+ * UserError if another process holds the lock.
  */
 export async function lockMetadataDirectory(
   disk: Disk,
@@ -144,16 +143,16 @@ export async function lockMetadataDirectory(
   )
 }
 
-/** Whose the directories of this node are. */
+/** The identity recorded in this node's directories. */
 export interface Claim {
-  /** Undefined: the node has not been part of a cluster yet. */
+  /** Undefined if the node has not joined a cluster yet. */
   readonly clusterId: string | undefined
   readonly nodeId: number
-  /** By directory: those of the logs in the order of the settings, and that of the metadata. */
+  /** Keyed by path: the log directories in configured order, then the metadata directory. */
   readonly directoryIds: ReadonlyMap<string, string>
-  /** Of the directories that hold logs of topics. */
+  /** IDs of the directories that hold topic logs. */
   readonly logDirectoryIds: readonly string[]
-  /** Where the metadata log lies. */
+  /** The directory that holds the metadata log. */
   readonly metadataDirectory: string
 }
 
@@ -166,11 +165,11 @@ export interface IdentityOptions {
   readonly random: Random
   readonly nodeId: number
   readonly directories: readonly string[]
-  /** Where the metadata log lies, if not in the first of them. */
+  /** The directory that holds the metadata log. Defaults to the first of `directories`. */
   readonly metadataDirectory?: string | undefined
-  /** Where the settings want it. */
+  /** The configured metadata directory, which may differ from the current one. */
   readonly wantedMetadataDirectory?: string | undefined
-  /** What the settings say; else it is what the directories say. */
+  /** The configured cluster ID. If undefined, it is read from the directories. */
   readonly clusterId?: string | undefined
 }
 
@@ -205,8 +204,8 @@ export function checkOwners(
 }
 
 /**
- * Checks all directories first, then completes those that are new. Throws UserError for a directory
- * of another node or cluster, or when two directories do not belong together.
+ * Checks all directories, then formats the new ones. Throws UserError if a directory belongs to
+ * another node or cluster, or if two directories disagree.
  */
 export async function claimDirectories(options: IdentityOptions): Promise<Claim> {
   const { disk, random, nodeId, directories } = options
@@ -230,8 +229,8 @@ export async function claimDirectories(options: IdentityOptions): Promise<Claim>
 }
 
 /**
- * The cluster that the node is part of, once the metadata says so: written into its directories.
- * Throws UserError when they belong to another.
+ * Writes the cluster ID to the node's directories once it is known from the metadata. Throws
+ * UserError if they belong to another cluster.
  */
 export async function adoptClusterId(
   disk: Disk,
