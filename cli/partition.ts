@@ -1,4 +1,4 @@
-/** odradek partition move|moves|elect */
+/** odradek partition move|moves|elect|skip-corrupt */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import {
@@ -14,6 +14,7 @@ import { brokersOf } from './cluster.ts'
 import { awaited, movesOf, outlook } from './moves.ts'
 import { type Format, printRows, say } from './output.ts'
 import { EXIT, type SharedOptions, wholeNumber, withCluster, withSharedOptions } from './session.ts'
+import { addSkipCorruptCommand } from './skip-corrupt.ts'
 
 const POLL_MS = 500
 
@@ -46,6 +47,7 @@ export function addPartitionCommands(program: Command): void {
     .action((texts: string[], options: SharedOptions & ElectOptions) =>
       withCluster(options, (cluster) => elect(cluster, texts.map(parsePartition), options)),
     )
+  addSkipCorruptCommand(group, parsePartition)
 }
 
 export interface ElectOptions {

@@ -4,8 +4,10 @@
  */
 import { assert } from '../base/assert.ts'
 import type { LogConfig } from '../log/config.ts'
+import type { DamagedRange } from '../log/log-state.ts'
 import type { Setting } from './definition.ts'
 import type { Settings } from './settings.ts'
+import { rangesByPartition, SKIP_RANGES } from './skip-ranges.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 import { parseValue } from './validators.ts'
 
@@ -13,6 +15,8 @@ export interface TopicValues {
   readonly log: LogConfig
   readonly minInsyncReplicas: number
   readonly throttledReplicas: readonly string[]
+  /** `corrupt.skip.ranges`, by partition. */
+  readonly skippedRanges: ReadonlyMap<number, readonly DamagedRange[]>
 }
 
 const byName = new Map(TOPIC_SETTINGS.map((setting) => [setting.name, setting]))
@@ -97,5 +101,8 @@ export function topicLogConfig(
   }
   const throttledReplicas = raw('leader.replication.throttled.replicas')
   assert(Array.isArray(throttledReplicas), 'throttled replicas are a list')
-  return { log, minInsyncReplicas: number('min.insync.replicas'), throttledReplicas }
+  const skipped = raw(SKIP_RANGES)
+  assert(Array.isArray(skipped), 'skipped ranges are a list')
+  const minInsyncReplicas = number('min.insync.replicas')
+  return { log, minInsyncReplicas, throttledReplicas, skippedRanges: rangesByPartition(skipped) }
 }

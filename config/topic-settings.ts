@@ -11,6 +11,7 @@ import {
   type Setting,
   text,
 } from './definition.ts'
+import { SKIP_RANGES, skipRanges } from './skip-ranges.ts'
 import { atLeast, between, listOf, oneOf, throttledReplicas } from './validators.ts'
 
 const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
@@ -191,6 +192,10 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
 /** All settings of a topic: Kafka's, and ours. */
 export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
+  list(SKIP_RANGES, '', skipRanges, MEDIUM, CLUSTER).is(
+    'Offset ranges that a replica drops if they are corrupt and no reachable replica has an intact ' +
+      'copy. `odradek partition skip-corrupt` adds to this list.',
+  ),
   text('flush', 'group', oneOf('group', 'interval', 'none'), MEDIUM, CLUSTER).is(
     'When a record counts as written. With `group`, each replica must fsync it. With ' +
       '`interval` and `none`, the page cache is enough.',

@@ -113,6 +113,10 @@ export interface CleanableLog {
     cleaned: CleanedSegment,
     cuts: number,
   ): Promise<boolean>
+  /** A repair may be writing a replacement segment, so compaction must not start one. */
+  readonly needsRepair: boolean
+  /** Reports that the segment has bytes that are no valid batch. */
+  reportCorrupt(segment: CleanableSegment): void
   /** Removes the files of an attempt that was given up. */
   discardCleaned(cleaned: CleanedSegment): Promise<void>
 }
@@ -384,6 +388,7 @@ class Pass {
 
   async #cleanGroup(cleaner: BatchCleaner, group: readonly CleanableSegment[]): Promise<void> {
     const log = this.#log
+    if (log.needsRepair) throw new LogChanged()
     const cleaned = log.startCleaned(group[0]!.baseOffset)
     const writer = new Writer(cleaned, this.#tally)
     const before = cleaner.deletionsGoneTo
@@ -439,6 +444,7 @@ class Pass {
   /** What was cut, or removed, while it was read is not damaged. */
   #damage(segment: CleanableSegment, what: string, cause?: Error): Error {
     if (!this.#isThere(segment)) return new LogChanged()
+    this.#log.reportCorrupt(segment)
     const path = `${this.#log.directory}, segment ${segment.baseOffset}`
     return new CorruptionError(path, what, { cause })
   }

@@ -236,6 +236,8 @@ export interface CheckpointKeeper {
    * Else a crash after its end was cut there would look like damage.
    */
   lower(directory: string, offset: number): Promise<void>
+  /** Resolves when it is durable that the log has to be compacted again from `offset` on. */
+  markDirty(directory: string, offset: number): Promise<void>
   /** Resolves when the log's start is durable; false when it was set back meanwhile. */
   saveStart(directory: string, offset: number): Promise<boolean>
   /**

@@ -49,6 +49,9 @@ export function abortedRangesOf(
   toOffset: number,
 ): AbortedRange[] {
   const { segments } = state
+  if (state.corruption.hasUndecided(fromOffset, toOffset)) {
+    throw new CorruptionError(state.directory, 'a transaction marker may be in a corrupt range')
+  }
   const ranges: AbortedRange[] = []
   for (let i = state.segmentIndexOf(fromOffset); i < segments.length; i++) {
     const segment = segments[i]!

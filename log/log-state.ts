@@ -15,6 +15,7 @@ import { LeaderEpochs } from './epochs.ts'
 import type { LogFile, LogShared } from './files.ts'
 import type { LogProbe } from './probe.ts'
 import { Producers } from './producers.ts'
+import { Corruption } from './repair/corruption.ts'
 import { Segment } from './segment.ts'
 import { type FullDiskGate, ShortageRetries } from './shortage.ts'
 import { Tombstones } from './tombstones.ts'
@@ -105,8 +106,11 @@ export class LogState {
   savedLogStart = 0
   /** The start found no segment with the first records. */
   isFrontLost = false
-  /** Found at the start; kept and logged, not served. */
-  damage: DamagedRange[] = []
+  readonly corruption = new Corruption(this)
+  /** The cleaner's checkpoint had an offset for this log when it was opened. */
+  wasCompacted = false
+  /** Replacement segments that are being written, by compaction or by a repair. */
+  openReplacements = 0
   /** As PartitionLog. */
   cutBytes = 0
   /** Names were made or removed since the directory was synced. */
@@ -143,7 +147,13 @@ export class LogState {
 
   newSegment(baseOffset: number, file?: LogFile): Segment {
     const { disk, probe } = this.parts
-    return new Segment(this.directory, baseOffset, { disk, probe, shared: this.shared }, file)
+    const parts = { disk, probe, shared: this.shared, log: this }
+    return new Segment(this.directory, baseOffset, parts, file)
+  }
+
+  /** Compaction can explain a missing offset. */
+  get mayHaveGaps(): boolean {
+    return this.config.isCompacted || this.wasCompacted || this.tombstones.from > 0
   }
 
   /** Index of the last segment whose base is at or below the offset; 0 when there is none. */

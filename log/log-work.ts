@@ -18,6 +18,7 @@ import type { Flushable } from './flush-schedule.ts'
 import { Housekeeping } from './housekeeping.ts'
 import type { LogState } from './log-state.ts'
 import { discard, prepareReplacement, swapIn } from './replacement.ts'
+import type { Segment } from './segment.ts'
 import { Syncer } from './syncer.ts'
 import type { Truncation } from './truncation.ts'
 
@@ -259,6 +260,17 @@ export class LogWork {
     if (this.#housekeeping.isRebuildDue()) await this.#rebuildIndexes()
   }
 
+  /** Closes the segment if it is still the active one. Rejects with StorageError. */
+  roll(segment: Segment): Promise<void> {
+    return this.#keepHouse(async () => {
+      const appender = this.#writer()
+      // Gathered batches are left to the log's owner, which has to learn of a failed write.
+      const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
+      if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
+      appender.roll(this.#state.parts.clock.nowMs())
+    })
+  }
+
   /** A reader that met a damaged index has an answer soon. */
   rebuildSoon(): void {
     this.#rebuildIndexes().catch(ignoreStorageError)
@@ -296,11 +308,14 @@ export class LogWork {
     replaced: readonly CleanableSegment[],
     cleaned: CleanedSegment,
     cuts: number,
+    isRepair = false,
   ): Promise<boolean> {
     return this.#lock.run(async () => {
       let isReady = false
       try {
-        const isAsRead = this.#state.cuts === cuts
+        // Compaction must not turn a hole into a gap.
+        const mayReplace = isRepair || this.#state.corruption.suspects.length === 0
+        const isAsRead = this.#state.cuts === cuts && mayReplace
         const isOpen = !this.#isClosed && this.#failure === undefined
         const isFree = isOpen && this.#copying === undefined
         isReady = isFree && isAsRead && (await prepareReplacement(this.#state, replaced, cleaned))
@@ -309,6 +324,7 @@ export class LogWork {
       }
       if (!isReady) return false
       this.#state.compactions++
+      if (isRepair) this.#state.cuts++
       try {
         await swapIn(this.#state, replaced, cleaned, this.#housekeeping.removeLater)
       } catch (error) {

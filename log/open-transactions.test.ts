@@ -27,6 +27,7 @@ class Bench {
     const probe = new LogProbe()
     const checkpoints = {
       lower: async () => {},
+      markDirty: async () => {},
       saveStart: async () => true,
       restart: async () => {},
     }

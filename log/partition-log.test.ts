@@ -44,6 +44,7 @@ class Bench {
     const { disk, clock, probe } = this
     const checkpoints = {
       lower: async () => {},
+      markDirty: async () => {},
       saveStart: async () => true,
       restart: async () => {},
     }

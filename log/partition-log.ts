@@ -32,6 +32,7 @@ import { LogWork } from './log-work.ts'
 import { type AppendContext, type AppendOutcome, refuse } from './outcome.ts'
 import { LogReader, type ReadPlan } from './reader.ts'
 import { newState, openState } from './recovery.ts'
+import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
 import { discard, Replacement } from './replacement.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import type { ShortageRetries } from './shortage.ts'
@@ -232,9 +233,29 @@ export class PartitionLog implements CleanableLog {
     return this.#state.retries
   }
 
-  /** Durable records that a start found lost or damaged: not served. For the owner to decide. */
+  /** The offset ranges that are known to be corrupt or missing. They are not served. */
   get damage(): readonly DamagedRange[] {
-    return this.#state.damage
+    return this.#state.corruption.ranges
+  }
+
+  /** A segment is corrupt, or is suspected to be and has not been verified yet. */
+  get needsRepair(): boolean {
+    return this.#state.corruption.suspects.length > 0
+  }
+
+  /** Sets the function that is called when a reader of any kind finds corruption. */
+  onCorruption(listener: (() => void) | undefined): void {
+    this.#state.corruption.onSuspect = listener
+  }
+
+  /** One attempt to repair the log from other replicas. Rejects with StorageError. */
+  repair(options: RepairOptions): Promise<RepairResult> {
+    return new LogRepair(this.#state, this.#work).run(options)
+  }
+
+  /** The log is or was compacted. */
+  get mayHaveGaps(): boolean {
+    return this.#state.mayHaveGaps
   }
 
   /**
@@ -249,6 +270,11 @@ export class PartitionLog implements CleanableLog {
   /** Its first records are gone, and were not deleted: a follower fetches them from its leader. */
   get isFrontLost(): boolean {
     return this.#state.isFrontLost
+  }
+
+  /** The first segment is gone, and its range is a hole that awaits repair. */
+  get isFirstSegmentMissing(): boolean {
+    return this.#state.segments[0]!.isMissing
   }
 
   /** What is there is all that there is. */
@@ -558,6 +584,8 @@ export class PartitionLog implements CleanableLog {
   cleanableLimit(): number {
     const { active, savedRecoveryPoint } = this.#state
     const stable = this.lastStableOffset(this.#work.highWatermark)
+    // Compaction would make a hole look like a gap, so it waits for the repair.
+    if (this.needsRepair) return this.logStartOffset
     // What a start would scan must be without gaps.
     return Math.min(stable, active.baseOffset, savedRecoveryPoint)
   }
@@ -586,6 +614,11 @@ export class PartitionLog implements CleanableLog {
   startCleaned(baseOffset: number): CleanedSegment {
     if (this.isClosed) throw new StorageError('ENOENT', this.directory, 'compact')
     return new Replacement(this.#state, baseOffset)
+  }
+
+  reportCorrupt(segment: CleanableSegment): void {
+    const found = this.#state.segments.find((one) => one === segment)
+    if (found !== undefined) this.#state.corruption.suspect(found)
   }
 
   replace(

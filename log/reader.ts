@@ -81,8 +81,10 @@ export class LogReader {
     }
     const limit = Math.min(upTo, state.writtenOffset)
     if (fromOffset >= limit) return
+    const intactLimit = Math.min(limit, state.corruption.readLimit(fromOffset))
     try {
-      this.#find(fromOffset, limit, plan)
+      if (fromOffset < intactLimit) this.#find(fromOffset, intactLimit, plan)
+      if (intactLimit < limit && plan.segment === undefined) plan.error = CORRUPT_MESSAGE
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       plan.error = KAFKA_STORAGE_ERROR
@@ -120,8 +122,16 @@ export class LogReader {
       segments[i]!.find(fromOffset, found)
     }
     // In a compacted log the rest of a segment may be gone.
-    while (found.outcome === 'beyond' && i + 1 < segments.length)
+    while (found.outcome === 'beyond' && i + 1 < segments.length) {
+      const { hasGaps, nextOffset, writtenBytes } = segments[i]!
+      if (nextOffset >= limit && hasGaps) return
+      if (!hasGaps && nextOffset > fromOffset) {
+        plan.error = CORRUPT_MESSAGE
+        this.#say(segments[i]!, writtenBytes, 'the segment ends before its last offset')
+        return
+      }
       segments[++i]!.find(fromOffset, found)
+    }
     if (found.outcome === 'damaged') {
       plan.error = CORRUPT_MESSAGE
       this.#say(segments[i]!, found.position, 'no batch can be made out')
@@ -200,6 +210,7 @@ export class LogReader {
       const wanted = wantedBytes(segment, plan, mostBytes - copied)
       if (segment === undefined || wanted < RECORDS_AT) return copied
       const length = segment.file.use().read(target, at + copied, wanted, plan.position)
+      if (length < wanted && copied === 0) this.#onShortFile(segment, plan)
       const taken = this.#take(segment, plan, upTo, target, at + copied, length, copied === 0)
       copied += taken
       if (taken === 0 || !this.#moveOn(segment, plan, upTo)) return copied
@@ -211,7 +222,8 @@ export class LogReader {
     const segment = this.#segmentOf(plan)
     if (segment === undefined) return 0
     try {
-      return segment.boundaryBefore(plan.position + limitBytes, upTo) - plan.position
+      const limit = Math.min(upTo, this.#state.corruption.readLimit(plan.nextOffset))
+      return segment.boundaryBefore(plan.position + limitBytes, limit) - plan.position
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       return 0 // the read meets it again
@@ -230,9 +242,22 @@ export class LogReader {
     if (segment === undefined || wanted < RECORDS_AT) return 0
     const length = await segment.readAsync(target, at, wanted, plan.position)
     if (this.#segmentOf(plan) !== segment) return 0
+    if (length < wanted) this.#onShortFile(segment, plan)
     const taken = this.#take(segment, plan, upTo, target, at, length, true)
     this.#moveOn(segment, plan, upTo)
     return taken
+  }
+
+  /** Something else truncated or removed the file. While the log is truncated, that is normal. */
+  #onShortFile(segment: Segment, plan: ReadPlan): void {
+    if (
+      plan.nextOffset >= this.#state.writtenOffset ||
+      segment.nextOffset > this.#state.logEndOffset
+    )
+      return
+    const fault = 'the file is shorter than what was written to it'
+    this.#say(segment, plan.position, fault)
+    throw new CorruptionError(segment.file.path, fault)
   }
 
   /** Undefined when there is nothing to read, or the segment has gone or was cut meanwhile. */
@@ -249,6 +274,8 @@ export class LogReader {
     const { segments } = this.#state
     const next = segments[segments.indexOf(segment) + 1]
     if (next === undefined || plan.nextOffset >= upTo) return false
+    // The next `locate` reports the records that are missing here.
+    if (!segment.hasGaps && plan.nextOffset < segment.nextOffset) return false
     next.load() // whether it has gaps, and what its index says of offsets
     plan.segment = next
     plan.cuts = next.cuts
@@ -266,12 +293,17 @@ export class LogReader {
     length: number,
     isFirst: boolean,
   ): number {
-    const { probe } = this.#state.parts
-    const limit = Math.min(upTo, this.#state.writtenOffset)
+    const { parts, writtenOffset, corruption } = this.#state
+    const { probe } = parts
+    const intactLimit = corruption.readLimit(plan.nextOffset)
+    const limit = Math.min(upTo, writtenOffset, intactLimit)
     let at = start
     let position = plan.position
     let expected = plan.nextOffset
-    while (at + RECORDS_AT <= start + length) {
+    if (isFirst && expected >= intactLimit) {
+      throw new CorruptionError(segment.file.path, `offset ${expected} is in a corrupt range`)
+    }
+    while (at + RECORDS_AT <= start + length && expected < intactLimit) {
       const size = batchSizeAt(target, at)
       const isWhole = size >= RECORDS_AT && at + size <= start + length
       // A wrong length may look like a batch that is cut off: its header shows which it is.
@@ -303,13 +335,14 @@ export class LogReader {
   #say(segment: Segment, position: number, fault: string): void {
     const { probe, logger } = this.#state.parts
     probe.corruptReads++
+    this.#state.corruption.suspect(segment)
     const place = `${segment.baseOffset}/${position}`
     this.#said ??= new Set()
     if (this.#said.has(place) || this.#said.size === SAID_MAX) return
     this.#said.add(place)
     const { baseOffset } = segment
     const fields = { ...this.#state.fields(), baseOffset, position, fault }
-    logger.error('Damaged records were met. They are not served.', fields)
+    logger.error('A read found a corrupt batch', { event: 'log.corrupt_read', ...fields })
   }
 
   /** What is wrong with a whole batch; undefined when it may be served. */

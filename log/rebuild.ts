@@ -59,6 +59,13 @@ export async function rebuildSegment(state: LogState, segment: Segment): Promise
 
 async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> {
   const { parts } = state
+  // New indexes would make a hole look like a compaction gap. The repair writes them instead.
+  const verification = await state.corruption.verify(segment)
+  if (verification === undefined) return
+  if (verification.holes.length > 0) {
+    segment.needsRebuild = false
+    return
+  }
   parts.probe.rebuiltIndexes++
   parts.logger.warn('The indexes of a segment were made again from its records.', {
     ...state.fields(),
@@ -82,6 +89,7 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
     const entry = replayBatch(producers, buffer, at, end, base, parts.clock.nowMs())
     if (entry !== undefined) aborted.push(entry)
   })
+  if (expected < nextOffset) segment.hasGaps = true
   segment.aborted = aborted
   segment.noteTimeAtClose()
   segment.areIndexesDurable = false
@@ -105,6 +113,11 @@ export async function producersAt(
   for (const snapshot of snapshots.toReversed()) {
     if (snapshot > offset || snapshot < from) continue
     if (!loadSnapshot(state, snapshot, producers)) continue
+    // Compaction may have removed the marker of a transaction that this snapshot has as open.
+    if (snapshot < state.tombstones.from && producers.firstOpenOffset !== undefined) {
+      producers.clear()
+      continue
+    }
     from = snapshot
     break
   }

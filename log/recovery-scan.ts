@@ -1,7 +1,7 @@
 /**
- * The end of a log after a crash: what lies behind the recovery point is read, checked and indexed
- * again; it ends before the first batch that is not whole. What lies below was durable: damage
- * there is kept, logged, and passed over, never cut.
+ * Crash recovery: the data after the recovery point is read, checked and indexed again, and the log
+ * is truncated at the first torn write. Any other bad data is corruption, which is kept and
+ * reported for repair.
  */
 import { assert } from '../base/assert.ts'
 import type { Disk } from '../base/disk.ts'
@@ -11,6 +11,8 @@ import type { LogOptions, LogState } from './log-state.ts'
 import { replayBatch } from './producers.ts'
 import { producersAt } from './rebuild.ts'
 import type { Listing } from './recovery.ts'
+import { placeholder } from './repair/missing-segments.ts'
+import { isTornWrite } from './repair/torn-write.ts'
 import { resync } from './resync.ts'
 import { type ScanEnd, scanSegment, type VisitBatch } from './scan.ts'
 import type { Segment } from './segment.ts'
@@ -61,7 +63,8 @@ export async function recoverTail(
   const { savedOffset } = start
   const tail = new Tail(state, { recoveryPoint, isKnown, replayFrom, savedOffset })
   const end = await tail.scan(start)
-  state.epochs.truncateFromEnd(end)
+  // The epochs of lost records are needed to recognize another replica's copy of them.
+  state.epochs.truncateFromEnd(Math.max(end, recoveryPoint))
   state.active.nextOffset = end
   state.logEndOffset = end
   if (end < recoveryPoint) goOnBehind(state, recoveryPoint, end)
@@ -237,8 +240,9 @@ class Tail {
       const end = await scanSegment(segment, from, this.#visit)
       this.#state.parts.probe.recoveredBytes += end.position - from.position
       if (!end.isDamaged) return end
-      const next = this.#isTail(end) ? undefined : this.#resync(segment, end)
-      if (next === undefined && (this.#isTail(end) || (isLast && !this.#isKnown))) {
+      const isTorn = this.#isTorn(segment, end, isLast)
+      const next = isTorn ? undefined : this.#resync(segment, end)
+      if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {
         await this.#cut(i, end.position, end.offset)
         return undefined
       }
@@ -253,8 +257,10 @@ class Tail {
     }
   }
 
-  #isTail(end: ScanEnd): boolean {
-    return this.#isKnown && end.offset >= this.#recoveryPoint
+  #isTorn(segment: Segment, end: ScanEnd, isLast: boolean): boolean {
+    if (!this.#isKnown || end.offset < this.#recoveryPoint) return false
+    // A log without checkpoints is no replica, so nothing could repair a hole in it.
+    return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)
   }
 
   #resync(segment: Segment, end: ScanEnd) {
@@ -279,11 +285,8 @@ class Tail {
   /** No offset is missing where whole batches of another log lie over some of this one. */
   #damaged(fromOffset: number, toOffset: number): void {
     assert(fromOffset <= toOffset, 'damage ends behind its beginning')
-    const { damage, parts } = this.#state
-    damage.push({ fromOffset, toOffset })
-    parts.probe.corruptSegments++
-    const message = 'Records that were durable are damaged. They are kept and not served.'
-    parts.logger.error(message, { ...this.#state.fields(), fromOffset, toOffset })
+    if (!this.#segment.isMissing) this.#state.parts.probe.corruptSegments++
+    this.#state.corruption.suspect(this.#segment)
   }
 
   /**
@@ -306,7 +309,7 @@ class Tail {
       segment.file.unpin()
     }
     segment.writtenBytes = segment.sizeBytes = segment.syncedBytes = position
-    segment.isSealed = false
+    segment.isSealed = segment.isMissing = false
     segment.nextOffset = offset
     probe.truncatedTails++
     probe.truncatedTailBytes += lostBytes
@@ -330,21 +333,23 @@ async function saveSnapshot(state: LogState, offset: number): Promise<void> {
 /** Records below the recovery point are missing at the end: their offsets are not given again. */
 function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
   const { parts } = state
-  if (!state.damage.some(({ toOffset }) => toOffset === recoveryPoint)) {
-    state.damage.push({ fromOffset: end, toOffset: recoveryPoint })
-    parts.probe.corruptSegments++
-    const message = 'A log ends below its recovery point: records that were durable are missing.'
-    parts.logger.error(message, { ...state.fields(), fromOffset: end, toOffset: recoveryPoint })
-  }
   const old = state.active
   assert(old.baseOffset < recoveryPoint, 'the log ends in its last segment')
-  old.nextOffset = recoveryPoint
+  // In a segment with gaps, missing offsets at the end would pass for the work of compaction.
+  const isSeparate = old.hasGaps && end > old.baseOffset
+  old.nextOffset = isSeparate ? end : recoveryPoint
+  if (!isSeparate) {
+    old.hasGaps = false
+    parts.probe.corruptSegments++
+    state.corruption.suspect(old)
+  }
   if (old.isEmpty && !parts.disk.exists(old.file.path)) makeFile(state, old)
   const fresh = state.newSegment(recoveryPoint)
   fresh.startEmpty(parts.clock.nowMs())
   makeFile(state, fresh)
   saveLater(state, old, () => old.saveSealed())
   old.isSealed = true
+  if (isSeparate) state.segments.push(placeholder(state, end, recoveryPoint))
   state.segments.push(fresh)
   state.logEndOffset = recoveryPoint
 }
@@ -355,6 +360,7 @@ function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
  */
 async function syncAll(state: LogState, first: number): Promise<void> {
   for (const segment of state.segments.slice(first)) {
+    if (segment.isMissing) continue
     // They may be shorter now than their files: written again as a whole.
     await removeIndexes(state, segment)
     if (segment.isSealed) {

@@ -13,6 +13,7 @@ import { LogShared } from './files.ts'
 import { type LogOptions, LogState, type NewLogOptions } from './log-state.ts'
 import { rebuildEpochs, rebuildSegment } from './rebuild.ts'
 import { recoverTail } from './recovery-scan.ts'
+import { findMissingSegments } from './repair/missing-segments.ts'
 import { finishSwaps } from './replacement.ts'
 import type { Segment } from './segment.ts'
 import {
@@ -60,12 +61,14 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   if (names.includes(CUT_NOTE)) state.cutBytes = notedBytes(state)
   const { compactedTo = 0 } = options
   if (compactedTo > 0 || names.includes(TOMBSTONES_FROM)) state.tombstones.load(compactedTo)
+  state.wasCompacted = compactedTo > 0
   const listing = sortNames(names)
   for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
   if (state.isDirectoryDirty) await state.syncNames()
   makeSegments(state, listing, options)
   await dropNeverSynced(state, options)
   loadEpochs(state)
+  findMissingSegments(state, options)
   if (options.isCleanShutdown && !hasFailedSync(state) && openClean(state, listing, options)) {
     state.syncedOffset = state.logEndOffset
   } else {
@@ -89,6 +92,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   await rebuildMissing(state, listing)
   if (!areEpochsIntact(state)) await rebuildEpochs(state)
   state.epochs.truncateFromStart(state.logStartOffset)
+  for (const segment of state.corruption.suspects) await state.corruption.verify(segment)
   state.checkOrder()
   assert(state.syncedOffset === state.logEndOffset, 'an open log is durable')
 }

@@ -35,8 +35,12 @@ export class Replacement implements CleanedSegment {
   readonly segment: Segment
   deletionsGoneTo = 0
 
-  /** Throws StorageError. */
-  constructor(state: LogState, baseOffset: number) {
+  readonly #indexIntervalBytes: number
+  #isOpen = true
+
+  /** A segment that is not expected to have gaps needs only a sparse index. Throws StorageError. */
+  constructor(state: LogState, baseOffset: number, indexIntervalBytes = EVERY_BATCH) {
+    this.#indexIntervalBytes = indexIntervalBytes
     const { disk, clock } = state.parts
     const { stem } = state.newSegment(baseOffset)
     for (const suffix of FILE_SUFFIXES) {
@@ -46,8 +50,24 @@ export class Replacement implements CleanedSegment {
     const file = state.shared.files.file(stem + LOG_SUFFIX + CLEANED_SUFFIX, 'write')
     this.segment = state.newSegment(baseOffset, file)
     this.segment.startEmpty(clock.nowMs())
-    this.segment.hasGaps = true
+    this.segment.hasGaps = indexIntervalBytes === EVERY_BATCH
     file.use()
+    state.openReplacements++
+  }
+
+  /** The temporary file names are free again. */
+  finish(state: LogState): void {
+    if (this.#isOpen) state.openReplacements--
+    this.#isOpen = false
+  }
+
+  /** Appends bytes that are no batch: they mark a hole that a repair could not fill. */
+  appendInvalid(bytes: Buffer): void {
+    const { segment } = this
+    segment.file.use().write(bytes, 0, bytes.length, segment.writtenBytes)
+    segment.file.isDirty = true
+    segment.writtenBytes += bytes.length
+    segment.sizeBytes = segment.writtenBytes
   }
 
   get baseOffset(): number {
@@ -69,7 +89,7 @@ export class Replacement implements CleanedSegment {
       assert(baseOffset >= segment.nextOffset, 'batches are appended in order')
       const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
       const maxTimestampMs = maxTimestampAt(source, at)
-      segment.note(segment.writtenBytes, size, lastOffset, maxTimestampMs, EVERY_BATCH)
+      segment.note(segment.writtenBytes, size, lastOffset, maxTimestampMs, this.#indexIntervalBytes)
       segment.writtenBytes += size
       segment.sizeBytes = segment.writtenBytes
       at += size
@@ -162,6 +182,7 @@ export async function swapIn(
     state.segments.splice(from, old.length, placed(state, segment))
     state.parts.probe.deletedSegments.compaction += old.length - 1
   } finally {
+    cleaned.finish(state)
     for (const gone of old) {
       gone.file.unpin()
       letGo(gone)
@@ -220,8 +241,12 @@ export async function discard(state: LogState, cleaned: CleanedSegment): Promise
   segment.isGone = true
   segment.file.isDirty = false
   segment.file.close()
-  for (const suffix of FILE_SUFFIXES) {
-    await removeIfThere(state, segment.stem + suffix + CLEANED_SUFFIX)
+  try {
+    for (const suffix of FILE_SUFFIXES) {
+      await removeIfThere(state, segment.stem + suffix + CLEANED_SUFFIX)
+    }
+  } finally {
+    cleaned.finish(state)
   }
 }
 

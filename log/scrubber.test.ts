@@ -38,7 +38,6 @@ class CountingDisk extends SimDisk {
 class Bench {
   readonly scheduler = new Scheduler()
   readonly disk: CountingDisk
-  readonly found: number[] = []
   bytesPerSecond = 1_000_000
   intervalMs = 10_000
   store!: LogStore
@@ -61,9 +60,13 @@ class Bench {
     const scrubbing = {
       bytesPerSecond: () => this.bytesPerSecond,
       intervalMs: () => this.intervalMs,
-      onDamage: (_log: unknown, _error: unknown, offset: number) => this.found.push(offset),
     }
     this.store.startMaintenance((log) => log.syncedOffset, { scrubbing })
+  }
+
+  /** The first offset of each corrupt range. */
+  get found(): number[] {
+    return this.log.damage.map(({ fromOffset }) => fromOffset)
   }
 
   append(value: string): void {
@@ -184,15 +187,14 @@ describe('scrubber', () => {
     await bench.scheduler.complete(bench.store.close())
   })
 
-  it('reads what is damaged again and again, until it is mended', async () => {
+  it('clears a corrupt range that reads correctly again', async () => {
     const bench = new Bench()
     bench.intervalMs = 600_000
     await bench.open()
     bench.disk.flip(FIRST, bench.position(1) + 17, 5)
     await bench.scheduler.runFor(60_000)
-    assert.ok(bench.found.length >= 3 && bench.found.every((offset) => offset === 1))
+    assert.deepEqual(bench.found, [1])
     bench.disk.flip(FIRST, bench.position(1) + 17, 5)
-    bench.found.length = 0
     await bench.scheduler.runFor(60_000)
     assert.deepEqual(bench.found, [])
     await bench.scheduler.complete(bench.store.close())

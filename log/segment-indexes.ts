@@ -152,9 +152,14 @@ function prefix(disk: Disk, path: string, bytes: number, crc: number): Buffer | 
   return crc32c(content, 0, bytes) === crc ? content.subarray(0, bytes) : undefined
 }
 
-export function readSums(segment: Segment, disk: Disk): Sums | undefined {
+/** What the file says, even if the segment has since become shorter. */
+export function storedSums(segment: Segment, disk: Disk): Sums | undefined {
   const bytes = readIfThere(disk, segment.stem + SUMS_SUFFIX)
-  const sums = bytes === undefined ? undefined : decodeSums(bytes)
+  return bytes === undefined ? undefined : decodeSums(bytes)
+}
+
+export function readSums(segment: Segment, disk: Disk): Sums | undefined {
+  const sums = storedSums(segment, disk)
   if (sums === undefined || sums.logBytes > segment.writtenBytes) return undefined
   return sums
 }
@@ -215,7 +220,8 @@ function rebuildFromHeaders(segment: Segment, parts: SegmentParts): void {
   const { window } = parts.shared
   const end = segment.nextOffset
   forgetIndexes(segment)
-  segment.hasGaps = true // not known: without it the check would be too strict
+  const sums = storedSums(segment, parts.disk)
+  segment.hasGaps = sums === undefined ? parts.log.mayHaveGaps : sums.gaps === 1
   if (segment.writtenBytes === 0) return
   window.reset(segment.file.use())
   let position = 0

@@ -17,8 +17,10 @@ import {
   maxTimestampAt,
   RECORDS_AT,
 } from './format.ts'
+import type { DamagedRange } from './log-state.ts'
 import { OffsetIndex } from './offset-index.ts'
 import type { LogProbe } from './probe.ts'
+import type { Stretch, Verification } from './repair/verification.ts'
 import { resync } from './resync.ts'
 import { loadIndexes, readSums, saveIndexes } from './segment-indexes.ts'
 import { TimeIndex } from './time-index.ts'
@@ -54,7 +56,10 @@ export interface SegmentParts {
   readonly disk: Disk
   readonly probe: LogProbe
   readonly shared: LogShared
+  readonly log: { readonly mayHaveGaps: boolean }
 }
+
+const NONE: readonly never[] = []
 
 export class Segment {
   readonly baseOffset: number
@@ -96,6 +101,14 @@ export class Segment {
   aborted: AbortedEntry[] | undefined = undefined
   /** An index was found wrong or missing; maintenance makes it again. */
   needsRebuild = false
+  /** The file is lost, and this object only stands for its offsets. */
+  isMissing = false
+  /** The last verification, if it found holes. */
+  verification: Verification | undefined = undefined
+  /** A reader has met a fault that the last verification does not cover. */
+  needsVerification = false
+  /** Records of transactions whose markers may be in one of the holes. */
+  undecided: readonly DamagedRange[] = NONE
   /** How much of each index its file has. */
   readonly saved = {
     index: 0,
@@ -128,6 +141,11 @@ export class Segment {
     this.timeIndex = new TimeIndex()
     this.aborted = []
     this.createdMs = nowMs
+  }
+
+  /** The known corrupt or missing stretches, in order. */
+  get holes(): readonly Stretch[] {
+    return this.verification?.cuts === this.cuts ? this.verification.holes : NONE
   }
 
   get isEmpty(): boolean {
@@ -262,7 +280,7 @@ export class Segment {
   }
 
   unloadIndexes(): void {
-    if (!this.isSealed || this.needsRebuild) return
+    if (!this.isSealed || this.needsRebuild || this.isMissing) return
     this.index = undefined
     this.timeIndex = undefined
   }
@@ -287,7 +305,11 @@ export class Segment {
     if (this.writtenBytes < RECORDS_AT) return
     window.reset(this.file.use())
     const start = this.#startOf(offset)
-    this.walk(start.position, start.offset, offset, found)
+    // The headers in a hole cannot be trusted to lead to the batches after it.
+    const hole = this.holes.findLast(({ toOffset }) => toOffset <= offset)
+    if (hole !== undefined && hole.toPosition > start.position) {
+      this.walk(hole.toPosition, hole.toOffset, offset, found)
+    } else this.walk(start.position, start.offset, offset, found)
   }
 
   /** A verified place to begin: the last index entry below the offset whose batch agrees. */
@@ -392,10 +414,15 @@ export class Segment {
 
   /** When the index has an entry for this position, the batch must end at its offset. */
   agreesWithIndex(position: number, lastOffset: number): boolean {
-    if (!this.hasGaps || this.index === undefined || this.needsRebuild) return true
+    return this.needsRebuild || !this.contradictsIndex(position, lastOffset)
+  }
+
+  /** Where offsets may have gaps, the index is the only witness of a batch's base offset. */
+  contradictsIndex(position: number, lastOffset: number): boolean {
+    if (!this.hasGaps || this.index === undefined) return false
     const entry = this.index.floorOfPosition(position)
-    if (entry < 0 || this.index.positionAt(entry) !== position) return true
-    return this.index.offsetAt(entry) === lastOffset - this.baseOffset
+    if (entry < 0 || this.index.positionAt(entry) !== position) return false
+    return this.index.offsetAt(entry) !== lastOffset - this.baseOffset
   }
 
   /** As CleanableSegment. */

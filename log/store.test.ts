@@ -495,14 +495,15 @@ describe('log/store', () => {
     assert.ok(bench.log.logStartOffset > 0, 'retention has deleted segments')
     bench.disk.killProcess()
     await bench.open()
-    assert.equal(bench.log.isFrontLost, false)
+    assert.deepEqual([bench.log.isFrontLost, bench.log.damage], [false, []])
     await fill()
     bench.disk.killProcess()
     const [first] = bench.disk.list(`${ROOT}/t-0`).filter(({ name }) => name.endsWith('.log'))
     await bench.complete(bench.disk.remove(`${ROOT}/t-0/${first!.name}`))
     for (let starts = 0; starts < 2; starts++) {
       await bench.open()
-      assert.ok(bench.log.isFrontLost && bench.store.isShort('t', 0), `after ${starts + 1} starts`)
+      assert.ok(bench.store.isShort('t', 0), `after ${starts + 1} starts`)
+      assert.equal(bench.log.damage[0]?.fromOffset, Number(first!.name.slice(0, 20)))
       await bench.scheduler.runFor(6000)
       bench.disk.killProcess()
     }
@@ -529,12 +530,13 @@ describe('log/store', () => {
     await bench.scheduler.runFor(400_000)
     assert.ok(bench.store.probe.cleanings > 0, 'it was compacted')
     await bench.restart('process end')
-    assert.equal(bench.log.isFrontLost, false)
+    assert.deepEqual([bench.log.isFrontLost, bench.log.damage], [false, []])
     bench.disk.killProcess()
     const [first] = bench.disk.list(`${ROOT}/t-0`).filter(({ name }) => name.endsWith('.log'))
     await bench.complete(bench.disk.remove(`${ROOT}/t-0/${first!.name}`))
     await bench.open()
-    assert.ok(bench.log.isFrontLost && bench.store.isShort('t', 0))
+    assert.ok(bench.store.isShort('t', 0))
+    assert.equal(bench.log.damage[0]?.fromOffset, 0)
   })
 
   it('keeps the watermark of the last run when a start ends before a newer one', async () => {

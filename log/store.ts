@@ -333,7 +333,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const { logEndOffset, damage } = log
     const isEndLost = damage.some(({ toOffset }) => toOffset === logEndOffset)
     if (log.isFrontLost) this.#sayFrontLost(log)
-    if (log.isFrontLost || isEndLost || logEndOffset < (parent.watermarks.get(name) ?? 0))
+    const isFrontLost = log.isFrontLost || log.isFirstSegmentMissing
+    if (isFrontLost || isEndLost || logEndOffset < (parent.watermarks.get(name) ?? 0))
       this.#short.add(name)
     this.#onOpened(log)
   }
@@ -764,6 +765,15 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   async lower(directory: string, offset: number): Promise<void> {
     const { parent, name } = this.#placeOf(directory)
     await parent.lower(name, offset)
+  }
+
+  /** As CheckpointKeeper. */
+  async markDirty(directory: string, offset: number): Promise<void> {
+    const { parent, name } = this.#placeOf(directory)
+    const cleanedTo = parent.cleaned.get(name)
+    if (cleanedTo === undefined) return
+    parent.cleaned.set(name, Math.min(cleanedTo, offset))
+    await parent.cleaned.save()
   }
 
   /** As CheckpointKeeper. */

@@ -23,7 +23,7 @@ import {
 import { forgetSaved } from './segment-indexes.ts'
 
 /** What a device puts in a wrong place is a block, or the few that it writes at once. */
-const MISPLACED_BYTES = 64 * 1024
+export const MISPLACED_BYTES = 64 * 1024
 
 /**
  * Where a log that is damaged at `offset`, or was cut there, is sure to be its own: whole batches
@@ -76,6 +76,7 @@ async function truncateSegment(
   const segment = state.segments[i]!
   await retries.run(() => {
     segment.load()
+    segment.isMissing = false
     segment.isSealed = false // Keeps its indexes in memory.
   })
   parts.logger.debug('A log is truncated.', { ...state.fields(), offset: endOffset })
@@ -137,7 +138,6 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   fresh.startEmpty(clock.nowMs())
   state.segments = [fresh]
   state.logStartOffset = state.logEndOffset = state.writtenOffset = state.syncedOffset = offset
-  state.damage = []
   state.epochs.clear()
   // The oldest first: a start after a crash drops what has no predecessors, so all is there or
   // nothing. Without checkpoints it can't know that, and finds the beginning of the log.
@@ -169,7 +169,6 @@ async function settle(state: LogState, endOffset: number): Promise<void> {
   state.logEndOffset = state.writtenOffset = endOffset
   state.logStartOffset = Math.min(state.logStartOffset, endOffset) // it may lie within a batch
   state.syncedOffset = Math.min(state.syncedOffset, endOffset)
-  state.damage = state.damage.filter(({ fromOffset }) => fromOffset < endOffset)
   state.epochs.truncateFromEnd(endOffset)
   await state.retries.run(() => replaceEpochs(state))
   await state.retries.run(() => rebuildProducers(state))

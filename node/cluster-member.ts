@@ -21,7 +21,7 @@ import { RaftQuorum } from '../metadata/raft-quorum.ts'
 import { openOverrides } from '../metadata/secrets.ts'
 import { snapshotRecords } from '../metadata/snapshot-records.ts'
 import type { NewUser } from '../metadata/users.ts'
-import { CLUSTER_ENDS, REPLICATION_FETCH } from '../proto/methods.ts'
+import { CLUSTER_ENDS, CLUSTER_RANGE, REPLICATION_FETCH } from '../proto/methods.ts'
 import { RpcReplicaTransport } from '../replication/transport.ts'
 import type { Vault } from '../security/vault.ts'
 import { NodeRights } from './adapters/rights.ts'
@@ -33,6 +33,7 @@ import type { ControllerClient } from './peers/controller-client.ts'
 import type { SelfIdentity } from './peers/hello.ts'
 import { Mesh } from './peers/mesh.ts'
 import type { BrokerSession } from './peers/session.ts'
+import { RangeReads } from './range-reads.ts'
 
 export interface Endpoint {
   readonly name: string
@@ -77,6 +78,7 @@ export class ClusterMember {
   readonly session: BrokerSession
   /** What this node and others have of partitions. */
   readonly logEnds: LogEnds
+  readonly rangeReads: RangeReads
   /** Where clients can connect; known before the session starts. */
   endpoints: readonly Endpoint[] = []
   readonly #parts: ClusterMemberParts
@@ -110,6 +112,7 @@ export class ClusterMember {
       answer: (question) =>
         this.#partitions?.endOfLog(question) ?? { ...NO_LOG, state: 'UNREADABLE' },
     })
+    this.rangeReads = this.#serveRangeReads()
     this.quorum = this.#makeQuorum()
     const keyFile = settings.optionalText('secrets.key.file')
     const keys = keyFile === null ? undefined : new KeyFile(keyFile, { ...world, logger })
@@ -226,6 +229,17 @@ export class ClusterMember {
       if (broker.id !== self.nodeId && !broker.isFenced && mesh.peers.isUp(broker.id)) return true
     }
     return false
+  }
+
+  /** Served from the start: a node that denies the call is taken for an older release. */
+  #serveRangeReads(): RangeReads {
+    const reads = new RangeReads({
+      self: this.self,
+      peer: (id) => this.mesh.peer(id),
+      find: (topicId, index) => this.#partitions?.findById(topicId, index),
+    })
+    this.mesh.server.routeCall(CLUSTER_RANGE, (bytes, identity) => reads.answer(bytes, identity))
+    return reads
   }
 
   /** Streams of replicas, from now on in both directions. */

@@ -1,6 +1,7 @@
 /** A topic of which this node knows, with the replicas that it hosts. */
 import type { TopicPort } from '../kafka/broker.ts'
 import type { LogConfig } from '../log/config.ts'
+import type { DamagedRange } from '../log/log-state.ts'
 import { INTERNAL_TOPICS } from '../metadata/topic-names.ts'
 import type { Partition } from '../replication/partition.ts'
 
@@ -9,6 +10,8 @@ export interface TopicSettings {
   readonly minInsyncReplicas: number
   /** `leader.replication.throttled.replicas`: `*`, or `partition:broker`. */
   readonly throttledReplicas?: readonly string[]
+  /** `corrupt.skip.ranges`, by partition. */
+  readonly skippedRanges?: ReadonlyMap<number, readonly DamagedRange[]>
 }
 
 export class HostedTopic implements TopicPort {

@@ -149,6 +149,7 @@ export class Node {
         controller: client,
         directories: parts.marks,
         askLogEnds: (id, questions) => member.logEnds.ask(id, questions),
+        readRange: (id, range) => member.rangeReads.read(id, range),
         throttleRate: () => current().number('leader.replication.throttled.rate'),
         isRackAware: () => settings.optionalText('replica.selector.class') !== null,
         leaseUntilMs: () => member.session.lease.untilMs,
@@ -390,9 +391,6 @@ export class Node {
       scrubbing: {
         bytesPerSecond: () => member.settings().number('log.scrub.bytes.per.second'),
         intervalMs: () => member.settings().number('log.scrub.interval.ms'),
-        onDamage: ({ topic, partition }, error, offset) => {
-          partitions.find(topic, partition)?.onCorruption(error, offset)
-        },
       },
     })
     this.state = 'running'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { CorruptionError, StorageError } from '../base/errors.ts'
+import { StorageError } from '../base/errors.ts'
 import { SILENT } from '../base/logger.ts'
 import { SimWorld } from '../base/sim/world.ts'
 import { Turn } from '../base/turn.ts'
@@ -7,6 +7,7 @@ import { FakeController } from '../kafka/api/testing/fake-controller.ts'
 import { DEFAULT_LOG_CONFIG } from '../log/config.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { encodeBatch } from '../log/records.ts'
+import { noCopy } from '../log/repair/range-copy.ts'
 import { LogStore } from '../log/store.ts'
 import { replay } from '../metadata/apply.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../metadata/image.ts'
@@ -85,6 +86,7 @@ class Fixture {
           minInsyncReplicas: 1,
           throttledReplicas: this.throttledReplicas,
         }),
+        readRange: async () => noCopy('UNAVAILABLE'),
         peers: {
           open: (leaderId) => {
             this.opened.push(leaderId)
@@ -584,7 +586,7 @@ describe('node/partitions', () => {
     await fixture.register(5)
     await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, three))
     const partition = fixture.partitions.find('t', 0)!
-    partition.onCorruption(new CorruptionError('x', 'damaged'))
+    partition.handOver()
     await fixture.world.runFor(50)
     assert.deepEqual(
       fixture.reports.map(({ topicId, partitionIndex, isDamaged, brokerEpoch }) => [

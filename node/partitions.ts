@@ -78,6 +78,7 @@ export interface PartitionsParts {
     nodeId: number,
     questions: readonly LogQuestion[],
   ): Promise<readonly LogEnd[] | undefined>
+  readonly readRange: PartitionParts['readRange']
   /** `leader.replication.throttled.rate`, as it is now; undefined: no limit. */
   throttleRate?(): number | undefined
   /** Readers are sent to replicas in their rack (KIP-392). */
@@ -180,6 +181,7 @@ export class Partitions implements DataPort {
       onImpairment: (partition, reason) => this.#onImpairment(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
+      readRange: parts.readRange,
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
@@ -322,6 +324,10 @@ export class Partitions implements DataPort {
     for (const topic of this.#byName.values()) {
       for (const partition of topic.partitions) if (partition !== undefined) yield partition
     }
+  }
+
+  findById(topicId: string, index: number): Partition | undefined {
+    return this.#byId.get(topicId)?.partitions[index]
   }
 
   find(topic: string, index: number): Partition | undefined {
@@ -467,6 +473,7 @@ export class Partitions implements DataPort {
       parts: this.#partitionParts,
     })
     hosted.partitions[index] = partition
+    partition.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
     if (this.#isReported) this.#evidence.place(partition, image)
     this.#lead(partition, image)
   }
@@ -675,6 +682,7 @@ export class Partitions implements DataPort {
       if (partition === undefined) continue
       partition.log.updateConfig(settings.log)
       partition.minInsyncReplicas = settings.minInsyncReplicas
+      partition.allowSkipping(settings.skippedRanges?.get(partition.index) ?? [])
     }
   }
 }

@@ -11,6 +11,8 @@ import type {
   OwnersRequest,
   OwnersResponse,
   RaftFrame,
+  ReadRangeRequest,
+  ReadRangeResponse,
   SessionRequest,
   SessionResponse,
   StatusRequest,
@@ -50,6 +52,8 @@ export const ownersRequest = codec<OwnersRequest>('OwnersRequest')
 export const ownersResponse = codec<OwnersResponse>('OwnersResponse')
 export const logEndsRequest = codec<LogEndsRequest>('LogEndsRequest')
 export const logEndsResponse = codec<LogEndsResponse>('LogEndsResponse')
+export const readRangeRequest = codec<ReadRangeRequest>('ReadRangeRequest')
+export const readRangeResponse = codec<ReadRangeResponse>('ReadRangeResponse')
 export const transactRequest = codec<TransactRequest>('TransactRequest')
 export const transactResponse = codec<TransactResponse>('TransactResponse')
 

@@ -39,18 +39,26 @@ function checkWhole(cluster: TestCluster, count: number): void {
 }
 
 describe('replication of damaged logs', () => {
-  it('a leader with damage gives up leadership and is mended from a follower', async () => {
+  it('a leader repairs a corrupt record from a follower and keeps leading', async () => {
     const cluster = await start(1)
     damage(cluster.node(0), 4)
-    const leader = cluster.node(0).partition()
-    assert.throws(() => readAll(leader), { name: 'CorruptionError' })
-    leader.onCorruption(caught(() => readAll(leader)))
-    await cluster.world.runUntil(() => cluster.leaderOf()?.leaderEpoch === 1, 1000)
+    assert.throws(() => readAll(cluster.node(0).partition()), { name: 'CorruptionError' })
     await cluster.settled()
     checkWhole(cluster, 10)
     assert.equal(cluster.node(0).probe.repairs, 1)
-    assert.deepEqual([...cluster.controller.partitions[0]!.isr].sort(), [0, 1, 2])
+    assert.equal(cluster.leaderOf()!.leaderEpoch, 0)
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(10, 1))), 0)
+  })
+
+  it('a leader hands over and fetches again if the others cannot serve ranges', async () => {
+    const cluster = await start(1)
+    cluster.isRepairUnsupported = true
+    damage(cluster.node(0), 4)
+    assert.throws(() => readAll(cluster.node(0).partition()), { name: 'CorruptionError' })
+    await cluster.world.runUntil(() => cluster.leaderOf()?.leaderEpoch === 1, 1000)
+    await cluster.settled()
+    checkWhole(cluster, 10)
+    assert.deepEqual([...cluster.controller.partitions[0]!.isr].sort(), [0, 1, 2])
   })
 
   /** What a device wrote to a wrong place: whole, with offsets that fit, and damage behind it. */
@@ -72,7 +80,7 @@ describe('replication of damaged logs', () => {
   }
 
   for (const isTail of [false, true]) {
-    const where = isTail ? 'where a start cuts the log' : 'among records that were durable'
+    const where = isTail ? 'after the recovery point' : 'among records that were durable'
     it(`a batch of another log is not kept, ${where}`, async () => {
       const cluster = await start(9)
       await cluster.run(500) // a checkpoint
@@ -88,7 +96,7 @@ describe('replication of damaged logs', () => {
       await cluster.boot(1)
       await cluster.world.runUntil(() => cluster.node(1).partitions[0] !== undefined, 1000)
       const { log } = cluster.node(1).partition()
-      assert.deepEqual([log.cutBytes > 0, log.damage.length], isTail ? [true, 0] : [false, 1])
+      assert.deepEqual([log.cutBytes > 0, log.damage.length], [false, 1])
       await cluster.settled()
       checkWhole(cluster, isTail ? 15 : 10)
       assert.equal(log.cutBytes, 0, 'nothing is left to tell')
@@ -105,18 +113,16 @@ describe('replication of damaged logs', () => {
     damage(cluster.node(0), 3)
     await cluster.boot(2)
     await cluster.settled()
-    assert.notEqual(cluster.controller.partitions[0]!.leaderId, 0)
+    assert.equal(cluster.node(0).probe.repairs, 1)
     checkWhole(cluster, 10)
   })
 
-  it('a follower leaves the ISR before it drops what is damaged', async () => {
+  it('a follower leaves the ISR before it falls back on truncating', async () => {
     const cluster = await start(3)
     damage(cluster.node(1), 2)
     const follower = cluster.node(1).partition()
-    follower.onCorruption(
-      caught(() => readAll(follower)),
-      2,
-    )
+    cluster.isRepairUnsupported = true
+    assert.throws(() => readAll(follower), { name: 'CorruptionError' })
     let lowest = Number.POSITIVE_INFINITY
     await cluster.world.runUntil(() => {
       lowest = Math.min(lowest, follower.logEndOffset)

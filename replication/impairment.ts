@@ -8,11 +8,8 @@ import { isShortage, type StorageError, shortageOf } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 
-/** Damage whose beginning is not known. */
-export const UNKNOWN_OFFSET = -1
-
 export class Impairment {
-  /** The lowest offset known to be damaged; UNKNOWN_OFFSET when only that there is one. */
+  /** The log has to be truncated here and fetched again, because it cannot be repaired in place. */
   damagedFrom: number | undefined
   /** The last start cut the end off: what is right before it may be another log's. */
   isEndUncertain = false
@@ -34,7 +31,7 @@ export class Impairment {
   }
 
   note(offset: number): void {
-    assert(offset >= UNKNOWN_OFFSET, 'an offset, or that there is one')
+    assert(offset >= 0, 'an offset of the log')
     this.damagedFrom = Math.min(this.damagedFrom ?? Number.POSITIVE_INFINITY, offset)
   }
 
@@ -51,7 +48,7 @@ export class Impairment {
         const message = `Failed to read records because the node is out of ${shortageOf(error)}`
         return logger.warn(message, { event: 'replica.read_failed', ...fields })
       }
-      logger.error('Damaged records were found and not served.', fields)
+      logger.error('Failed to serve a read', { event: 'replica.read_failed', ...fields })
     })
   }
 

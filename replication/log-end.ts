@@ -7,13 +7,15 @@
  * only when it is out of the ISR and the controller will not elect it.
  */
 import { assert } from '../base/assert.ts'
-import { CorruptionError } from '../base/errors.ts'
-import { type PartitionLog, ReadPlan } from '../log/partition-log.ts'
-import { CORRUPT_MESSAGE } from '../wire/errors.ts'
-import { type Impairment, UNKNOWN_OFFSET } from './impairment.ts'
+import { StorageError } from '../base/errors.ts'
+import type { PartitionLog } from '../log/partition-log.ts'
+import type { Impairment } from './impairment.ts'
 import { Objection } from './objection.ts'
 import type { PartitionParts, ReplicaState } from './role.ts'
 import type { Watermark } from './watermark.ts'
+
+/** No part of the log can be kept. */
+const NOTHING = -1
 
 /** The replica. */
 export interface EndOwner {
@@ -31,6 +33,8 @@ export interface EndOwner {
    * epoch; false: that is over. Waits for a controller.
    */
   objectToLeader(): Promise<boolean>
+  /** Has the leader verify its copy of this log from `fromOffset` on. */
+  checkLeader(fromOffset: number): Promise<'intact' | 'corrupt' | 'unknown'>
   /** The last change is over: a role that waited for it begins. */
   onEndChanged(): void
   onStorageFailed(error: unknown): void
@@ -170,38 +174,55 @@ export class LogEnd {
   }
 
   /**
-   * Drops what is behind the first damaged record, or before a cut of the last start, to have it
-   * from the leader again. Only when the leader has taken this replica out of the ISR; the
-   * controller is told here, so that it does not elect it. False: not yet.
+   * Truncates the part of the log that is doubtful and cannot be repaired in place, in order to
+   * fetch it again. The leader has taken this replica out of the ISR. It must also have verified
+   * its own copy, and the controller must know not to elect this replica. False: not yet.
    */
   async mend(epoch: number): Promise<boolean> {
     assert(epoch >= 0, 'a follower knows an epoch')
     const owner = this.#owner
-    const isHeard = await owner.reportDropping()
-    const isStill = epoch === owner.leaderEpoch && owner.state === 'following'
-    if (!isHeard || !isStill || this.#impairment.isNone) return false
-    await this.#change(() => this.#dropUncertain())
+    const impairment = this.#impairment
+    const isStill = () => {
+      return epoch === owner.leaderEpoch && owner.state === 'following' && !impairment.isNone
+    }
+    const keptTo = isStill() ? this.#keptTo() : undefined
+    if (keptTo === undefined) return false
+    const leaderCopy = await owner.checkLeader(Math.max(keptTo, owner.log.logStartOffset))
+    if (leaderCopy === 'unknown' || !isStill()) return false
+    if (leaderCopy === 'corrupt') {
+      // A doubtful end is better than none, and the leader may need it for its own repair.
+      if (impairment.damagedFrom !== undefined || impairment.isFrontLost) return false
+      impairment.isEndUncertain = false
+      await owner.log.forgetCut()
+      return false
+    }
+    if (!(await owner.reportDropping()) || !isStill()) return false
+    await this.#change(() => (keptTo === NOTHING ? this.#fetchAll() : this.#dropFrom(keptTo)))
     return true
   }
 
-  async #dropUncertain(): Promise<void> {
-    const impairment = this.#impairment
+  /** Where the log has to be truncated. Undefined if it cannot be read at the moment. */
+  #keptTo(): number | undefined {
     const { log } = this.#owner
-    const known = impairment.damagedFrom
-    const isBeforeStart = known !== undefined && known >= 0 && known < log.logStartOffset
-    if (impairment.isFrontLost || isBeforeStart) return this.#fetchAll()
-    const damagedFrom =
-      known === UNKNOWN_OFFSET ? await log.retries.run(() => findDamage(log)) : known
-    if (this.#owner.state === 'closed') return
+    const { damagedFrom = log.logEndOffset, isFrontLost } = this.#impairment
+    if (isFrontLost || damagedFrom < log.logStartOffset) return NOTHING
+    try {
+      const offset = log.trustedEnd(Math.min(damagedFrom, log.logEndOffset))
+      // The leader may have dropped the tombstones and markers that follow the kept records.
+      return offset < Math.min(log.tombstonesFrom, log.logEndOffset) ? NOTHING : offset
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return undefined
+    }
+  }
+
+  async #dropFrom(offset: number): Promise<void> {
+    const impairment = this.#impairment
+    const { log, watermark } = this.#owner
+    if (impairment.damagedFrom !== undefined) this.#sayMended(impairment.damagedFrom)
+    await log.truncateTo(Math.max(offset, log.logStartOffset))
+    watermark.cut(log.logEndOffset)
     impairment.damagedFrom = undefined
-    if (damagedFrom !== undefined) this.#sayMended(damagedFrom)
-    else if (!impairment.isEndUncertain) return
-    const offset = Math.min(damagedFrom ?? log.logEndOffset, log.logEndOffset)
-    const trusted = await log.retries.run(() =>
-      log.trustedEnd(Math.max(offset, log.logStartOffset)),
-    )
-    await log.truncateTo(Math.max(trusted, log.logStartOffset))
-    this.#owner.watermark.cut(log.logEndOffset)
     impairment.isEndUncertain = false
     await log.forgetCut()
   }
@@ -221,39 +242,8 @@ export class LogEnd {
 
   #sayMended(offset: number): void {
     const { topic, index: partition, leaderId: leader } = this.#owner
-    const message = 'A replica with damaged records is mended from its leader.'
-    this.#parts.logger.warn(message, { topic, partition, leader, offset })
+    const message = 'Truncating a corrupt log to fetch it from the leader again'
+    this.#parts.logger.warn(message, { event: 'replica.refetch', topic, partition, leader, offset })
     this.#parts.probe.repairs++
   }
-}
-
-const PIECE_BYTES = 1024 * 1024
-
-/**
- * The offset of the first damaged record; undefined when all can be read, which takes one pass over
- * the log. Rejects with StorageError.
- */
-async function findDamage(log: PartitionLog): Promise<number | undefined> {
-  const plan = new ReadPlan()
-  let target = Buffer.allocUnsafeSlow(PIECE_BYTES)
-  let offset = log.logStartOffset
-  while (offset < log.writtenOffset) {
-    const upTo = log.writtenOffset
-    log.locate(offset, upTo, plan)
-    if (plan.error === CORRUPT_MESSAGE) return offset
-    if (plan.error !== 0 || plan.firstBatchBytes === 0) return undefined
-    if (plan.firstBatchBytes > target.length) {
-      target = Buffer.allocUnsafeSlow(plan.firstBatchBytes)
-    }
-    offset = plan.nextOffset
-    try {
-      const copied = await log.copyAsync(plan, upTo, target, 0, target.length)
-      if (copied === 0) return undefined
-    } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error
-      return offset
-    }
-    offset = plan.nextOffset
-  }
-  return undefined
 }

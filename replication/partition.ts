@@ -10,7 +10,8 @@
  */
 import { assert } from '../base/assert.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
-import type { PartitionLog } from '../log/partition-log.ts'
+import type { DamagedRange, PartitionLog } from '../log/partition-log.ts'
+import { copyRange, noCopy, type RangeCopy } from '../log/repair/range-copy.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
@@ -24,13 +25,14 @@ import { type Admission, type Admitting, admit, checkEpochs, endOfEpoch } from '
 import { Deletions } from './deletions.ts'
 import { FollowerRole } from './follower.ts'
 import { FORGOTTEN_AFTER_MS, Hold } from './former-leaders.ts'
-import { Impairment, UNKNOWN_OFFSET } from './impairment.ts'
+import { Impairment } from './impairment.ts'
 import { Leader, type Led } from './leader.ts'
 import { offsetForListing } from './list-offsets.ts'
 import { type EndOwner, LogEnd } from './log-end.ts'
 import type { Subscribe } from './messages.ts'
 import type { Isolation } from './readable.ts'
 import type { Feed, RemoteReplica } from './remote-replica.ts'
+import { type RangeRequest, Repair, type RepairOwner } from './repair.ts'
 import {
   type FollowLink,
   type Leadership,
@@ -47,7 +49,10 @@ import { type Yielder, Yielding } from './yielding.ts'
 /** Out of sync no writer waits for this replica, but those of others wait behind a large sync. */
 const CATCH_UP_SYNC_BYTES = 200_000
 
-export class Partition extends WritableReplica implements SyncOwner, EndOwner, Led, Yielder {
+export class Partition
+  extends WritableReplica
+  implements SyncOwner, EndOwner, Led, Yielder, RepairOwner
+{
   minInsyncReplicas: number
   override readonly tail: LogTail
   readonly #syncs: SyncLoop
@@ -65,6 +70,8 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
   /** The watermark waits for former leaders that may still answer readers. */
   readonly hold: Hold
   readonly #yielding: Yielding
+  readonly #repair: Repair
+  skippable: readonly DamagedRange[] = []
   #failure: unknown
   #isClosed = false
 
@@ -97,7 +104,8 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
       this.wake()
     })
     this.tail = new LogTail(options.parts.tails)
-    for (const { fromOffset } of options.log.damage) this.#impairment.note(fromOffset)
+    this.#repair = new Repair(this, options.nodeId, options.parts)
+    options.log.onCorruption(() => this.#repair.start())
     this.#impairment.isEndUncertain = options.log.cutBytes > 0
     this.#impairment.isFrontLost = options.log.isFrontLost
   }
@@ -121,7 +129,7 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
 
   /** Some of its records can't be read. */
   get isDamaged(): boolean {
-    return this.#impairment.damagedFrom !== undefined
+    return this.#impairment.damagedFrom !== undefined || this.log.needsRepair
   }
 
   /** As a follower it has to have records from its leader again. */
@@ -187,7 +195,8 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
       this.#leader.update(replicas, isr, partitionEpoch, NOT_LEADER_OR_FOLLOWER)
       this.#parts.onRole(this, this.leaderEpoch)
     } else this.#parts.onRole(this, -1)
-    if (this.isDamaged) this.#onDamage()
+    if (this.#impairment.damagedFrom !== undefined) this.#onDamage()
+    this.#repair.start()
   }
 
   #changeRole(): void {
@@ -608,30 +617,60 @@ export class Partition extends WritableReplica implements SyncOwner, EndOwner, L
   }
 
   /**
-   * A reader met damage, at `offset` if that is known, and got KAFKA_STORAGE_ERROR. Other offsets
-   * stay readable, until the records are fetched again from a leader that has them whole.
+   * A reader could not be served and got KAFKA_STORAGE_ERROR. If the cause was corruption, the log
+   * has already started the repair.
    */
-  onCorruption(error: unknown, offset = UNKNOWN_OFFSET): void {
+  onCorruption(error: unknown): void {
     const known = error instanceof CorruptionError || error instanceof StorageError
     if (!known) throw error
     this.#impairment.sayDamaged(error)
-    if (error instanceof StorageError) return // the device may read it the next time
-    const isNews = !this.isDamaged
+  }
+
+  /** For another replica that repairs its log. */
+  async copyRange({ fromOffset, toOffset, isVerifyOnly }: RangeRequest): Promise<RangeCopy> {
+    if (this.state !== 'leading' && this.state !== 'following') return noCopy('UNAVAILABLE')
+    const copy = await copyRange(this.log, fromOffset, toOffset)
+    return isVerifyOnly ? noCopy(copy.state, copy.nextOffset) : copy
+  }
+
+  /** Sets the ranges that may be dropped if no replica has an intact copy. */
+  allowSkipping(ranges: readonly DamagedRange[]): void {
+    this.skippable = ranges
+    if (ranges.length > 0) this.#repair.start()
+  }
+
+  handOver(): void {
+    void this.#parts.onImpairment(this, 'damaged')
+  }
+
+  refetchFrom(offset: number): void {
+    const isNews = this.#impairment.damagedFrom === undefined
     this.#impairment.note(offset)
     if (isNews) this.#onDamage()
+  }
+
+  onRepaired(): void {
+    this.wake()
+    this.wakeReaders()
+  }
+
+  checkLeader(fromOffset: number) {
+    return this.#repair.checkLeader(fromOffset)
   }
 
   /** A leader asks for a successor; a follower leaves the ISR, and fetches the records again. */
   #onDamage(): void {
     if (this.state === 'closed' || this.state === 'failed') return
     if (this.#leader === undefined) this.#following.link?.onDamage()
-    else if (this.isr.length > 1) void this.#parts.onImpairment(this, 'damaged')
+    else if (this.isr.length > 1) this.handOver()
   }
 
   /** Ends all requests that wait, and takes none. The owner closes the log. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#repair.stop()
+    this.log.onCorruption(undefined)
     this.#syncs.close()
     this.tail.clear()
     const leader = this.#leader

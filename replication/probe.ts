@@ -23,7 +23,7 @@ export class ReplicationProbe {
   objections = 0
   /** Ends of logs with committed records that were copied beside them before they were cut. */
   copiesAside = 0
-  /** Replicas whose damaged records were dropped, to be fetched again. */
+  /** Corrupt segments that were replaced, and logs that were truncated to be fetched again. */
   repairs = 0
   fetchErrors = 0
 

@@ -2,9 +2,11 @@
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
+import type { RangeCopy } from '../log/repair/range-copy.ts'
 import type { IsrPort } from './isr.ts'
 import type { Partition } from './partition.ts'
 import type { ReplicationProbe } from './probe.ts'
+import type { RangeRequest } from './repair.ts'
 import type { TailMemory } from './tail.ts'
 
 /**
@@ -98,6 +100,8 @@ export interface PartitionParts {
    * it has not, or can't in this epoch.
    */
   onYield(partition: Partition, nodeId: number): Promise<boolean>
+  /** Reads a range from another node's replica. Never rejects. */
+  readRange(nodeId: number, request: RangeRequest): Promise<RangeCopy>
   /** Something waits: the owner of the sweep makes sure that `expire` is called now and then. */
   onWaiting(partition: Partition): void
   /** The ISR may have to change: the owner makes sure that `watch` is called now and then. */

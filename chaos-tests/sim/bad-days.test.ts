@@ -363,16 +363,15 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
       assert.equal(day.lines(node).filter((line) => sentence.test(line)).length, 1)
     })
 
-    day(`a damaged segment of a ${who}: it is mended from the others`, async (day) => {
+    day(`a corrupt segment of a ${who} is repaired from the others`, async (day) => {
       const node = who === 'leader' ? day.leader : day.followers[0]!
       const { disk } = node.host
       await day.until('a segment is closed', () => segmentsOf(disk, TOPIC, 0).length > 1)
       disk.flip(segmentsOf(disk, TOPIC, 0)[0]!, 100)
       // Whoever reads from the start finds it: a client at the leader, or the scrubber.
       if (who === 'leader') void day.readFromStart()
-      await day.says(node, /^error Damaged records were found and not served/)
-      if (who === 'leader') await day.until('another leads', () => day.leader !== node)
-      await day.says(node, /^warn A replica with damaged records is mended from its leader/)
+      await day.says(node, /"event":"log.corrupt_range"/)
+      await day.says(node, /"event":"log.range_repaired"/)
     })
   }
 

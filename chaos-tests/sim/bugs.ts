@@ -35,6 +35,7 @@ const DIRECTORIES = 'chaos-tests/sim/directories.test.js'
 const CLOCKS = 'chaos-tests/sim/clocks.test.js'
 const TOMBSTONES = 'replication/tombstones.test.js'
 const MODEL = 'metadata/controller-model.test.js'
+const CORRUPTION = 'chaos-tests/sim/corruption.test.js'
 const OBJECTION = 'replication/objection.test.js'
 
 export const BUGS: readonly Bug[] = [
@@ -539,6 +540,27 @@ export const BUGS: readonly Bug[] = [
     find: 'if (isToBeMended && followed.isCompared)',
     replace: 'if (isToBeMended)',
     test: OBJECTION,
+  },
+  {
+    name: 'a missing segment is taken for a compaction gap',
+    file: 'log/repair/missing-segments.js',
+    find: 'if (sums.nextOffset >= nextOffset)',
+    replace: 'if (true)',
+    test: CORRUPTION,
+  },
+  {
+    name: 'corruption after the recovery point is taken for a torn write',
+    file: 'log/repair/torn-write.js',
+    find: 'return hasUnwrittenSector(bytes.subarray(0, length), end)',
+    replace: 'return true',
+    test: CORRUPTION,
+  },
+  {
+    name: 'producer state is not derived again after a repair',
+    file: 'log/repair/log-repair.js',
+    find: 'if (isStale)',
+    replace: 'if (false)',
+    test: CORRUPTION,
   },
   {
     name: 'the first leader after all nodes were down keeps the lead, whatever others have',

@@ -217,7 +217,7 @@ describe('chaos-tests/sim: health findings', () => {
       await all.start(4)
       const finding = await expectFinding(all, 'corrupt-records', 'single-0', 4)
       assert.equal(finding.offsets, '0-4')
-      assert.ok(finding.action.includes('odradek partition skip-corrupt single 0'))
+      assert.ok(finding.action.includes('odradek partition skip-corrupt single:0 --offsets 0-4'))
     })
 
     story('is quiet once another replica has repaired the range', async (all) => {

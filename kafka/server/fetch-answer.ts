@@ -260,7 +260,11 @@ export class FetchEncoder {
       return 0
     }
     const records = countRecords(buffer, start + actual, start + actual + copied)
-    if (frame.isolation === 'committed') this.#insertAborted(entry)
+    try {
+      if (frame.isolation === 'committed') this.#insertAborted(entry)
+    } catch (error) {
+      return this.#onUnreadable(frame, entry, error)
+    }
     if (this.#isFlexible) writer.int8(0)
     const partition = entry.partition!
     partition.recordsOut += records

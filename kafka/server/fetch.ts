@@ -6,6 +6,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
 import {
   FETCH_SESSION_ID_NOT_FOUND,
@@ -560,10 +561,7 @@ export class FetchHandler implements Flushable, FetchLooker {
       const entry = this.#planner.entryAt(i, limits)
       const bytes = entry.wantedBytes > 0 ? this.#wholeBytes(entry) : 0
       if (entry.wantedBytes > 0 && bytes === 0) return undefined
-      const { partition, fetchOffset, limitOffset } = entry
-      if (bytes > 0 && ticket.isolation === 'committed') {
-        if (partition!.abortedTransactions(fetchOffset, limitOffset).length > 0) return undefined
-      }
+      if (bytes > 0 && ticket.isolation === 'committed' && mayHaveAborted(entry)) return undefined
       promised.push(bytes)
     }
     return promised
@@ -656,5 +654,15 @@ export class FetchHandler implements Flushable, FetchLooker {
     const { session } = ticket
     if (session?.user === ticket) session.user = undefined
     ticket.done()
+  }
+}
+
+/** An unreadable transaction index is reported when the response is written. */
+function mayHaveAborted({ partition, fetchOffset, limitOffset }: FetchEntry): boolean {
+  try {
+    return partition!.abortedTransactions(fetchOffset, limitOffset).length > 0
+  } catch (error) {
+    if (error instanceof CorruptionError || error instanceof StorageError) return true
+    throw error
   }
 }

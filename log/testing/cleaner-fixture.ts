@@ -100,6 +100,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
 }
 
 export class MemoryLog implements CleanableLog {
+  needsRepair = false
   readonly topic = 'compacted'
   readonly partition = 0
   readonly directory = '/data/compacted-0'
@@ -283,6 +284,9 @@ export class MemoryLog implements CleanableLog {
     this.segments.splice(first, segments.length, segment)
     return true
   }
+
+  /** This log has nothing that could repair it. */
+  reportCorrupt(): void {}
 
   async discardCleaned(cleaned: CleanedSegment): Promise<void> {
     this.unfinished.splice(this.unfinished.indexOf(cleaned), 1)

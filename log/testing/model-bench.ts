@@ -65,6 +65,7 @@ export class ModelBench {
           this.recoveryPoint = Math.min(this.recoveryPoint, offset)
           this.savedStart = Math.min(this.savedStart, offset)
         },
+        markDirty: async () => {},
         saveStart: async (_directory, offset) => {
           this.savedStart = Math.max(this.savedStart, offset)
           return true

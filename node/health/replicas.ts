@@ -97,7 +97,8 @@ function* corruption(replica: Partition): Generator<Symptom> {
       evidence: `Offsets ${offsets} are corrupt or missing in ${log.directory}.`,
       action:
         'Bring all replicas online, so that an intact copy can repair this one. If none is intact, ' +
-        `restore a backup or give up the records with \`odradek partition skip-corrupt ${topic} ${index}\`.`,
+        'restore a backup or give up the records with ' +
+        `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${listed[0]}\`.`,
     }
   }
   yield { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }

@@ -311,6 +311,26 @@ export interface TransactionOwner {
   readonly isOverdue: boolean
 }
 
+export interface ReadRangeRequest {
+  readonly hello: Hello | null
+  readonly topicId: string
+  readonly partition: number
+  readonly fromOffset: number
+  readonly toOffset: number
+  readonly isVerifyOnly: boolean
+}
+
+export interface ReadRangeResponse {
+  readonly hello: Hello | null
+  readonly state: RangeState
+  readonly records: Buffer
+  readonly nextOffset: number
+  readonly epoch: number
+  readonly tombstonesFrom: number
+}
+
+export type RangeState = 'UNAVAILABLE' | 'INTACT' | 'CORRUPT' | 'DELETED' | 'ABSENT' | 'UNSUPPORTED'
+
 export interface LogEndsRequest {
   readonly hello: Hello | null
   readonly logs: readonly LogQuestion[]

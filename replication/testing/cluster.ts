@@ -9,10 +9,12 @@ import { Turn } from '../../base/turn.ts'
 import type { World } from '../../base/world.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../log/config.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
+import { noCopy, type RangeCopy } from '../../log/repair/range-copy.ts'
 import { LogStore } from '../../log/store.ts'
 import { Fetchers } from '../fetchers.ts'
 import { Partition } from '../partition.ts'
 import { ReplicationProbe } from '../probe.ts'
+import type { RangeRequest } from '../repair.ts'
 import type { Leadership } from '../role.ts'
 import { ReplicaService } from '../service.ts'
 import { TailMemory } from '../tail.ts'
@@ -23,6 +25,11 @@ export const TOPIC = 't'
 export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const PORT = 7000
 const UPKEEP_MS = 20
+
+const RANGE_METHOD = 'cluster/range'
+const serialize = (value: object) => Buffer.from(JSON.stringify(value))
+const deserialize = (bytes: Buffer) =>
+  JSON.parse(String(bytes), (key, value) => (key === 'records' ? Buffer.from(value) : value))
 
 export interface ClusterOptions {
   readonly seed: number | string
@@ -110,14 +117,18 @@ export class TestNode {
     this.fetchers = new Fetchers({
       ...parts,
       nodeId: this.nodeId,
-      transport: new RpcReplicaTransport((nodeId) => this.#peerOf(nodeId)),
+      transport: new RpcReplicaTransport((nodeId) => this.peerOf(nodeId)),
       brokerEpoch: () => this.brokerEpoch,
     })
     this.#server = await rpc.serve(
       { host: this.host.name, port: PORT },
       {
         onStream: (method, stream) => this.#accept(method, stream),
-        onCall: () => Promise.reject(new RpcError('denied', 'no calls')),
+        onCall: async (_method, request) => {
+          const range: RangeRequest = deserialize(request)
+          const copy = await find(range.topicId, range.partition)?.copyRange(range)
+          return serialize(copy ?? noCopy('UNAVAILABLE'))
+        },
       },
     )
     if (!this.isRunning || this.boots !== boots) return
@@ -145,7 +156,7 @@ export class TestNode {
     return this.service.accept(stream)
   }
 
-  #peerOf(nodeId: number): RpcPeer {
+  peerOf(nodeId: number): RpcPeer {
     let peer = this.#peers.get(nodeId)
     if (peer === undefined) {
       peer = this.#world.rpc.peer({ host: `n${nodeId}`, port: PORT })
@@ -217,6 +228,7 @@ export class TestNode {
         onLeaderLacks: (one) =>
           this.#cluster.controller.objected(one.index, this.nodeId, one.leaderEpoch),
         onYield: (one, nodeId) => this.#cluster.yieldTo(one, nodeId),
+        readRange: (nodeId, range) => this.#cluster.readRange(this, nodeId, range),
         onWaiting: (one) => this.#waiting.add(one),
         onWatch: (one) => this.#watched.add(one),
         onRole: (one) => {
@@ -288,6 +300,8 @@ export class TestCluster {
   /** Bytes a second for those who catch up. */
   throttleRate: number | undefined
   followerRate: number | undefined
+  /** The nodes respond to range reads as a release without them does. */
+  isRepairUnsupported = false
   /** Of all nodes; monotonic. */
   leaseUntilMs = Number.POSITIVE_INFINITY
   /** How long one leads on that has not heard of another. */
@@ -350,6 +364,18 @@ export class TestCluster {
     if (!holdsAll(other, log)) return false
     const isLacking = this.node(nodeId).partition(index).highWatermark > log.logEndOffset
     return this.controller.yielded(index, nodeId, leaderEpoch, isLacking)
+  }
+
+  /** One node reads a range from another, for a repair. */
+  async readRange(from: TestNode, nodeId: number, range: RangeRequest): Promise<RangeCopy> {
+    if (this.isRepairUnsupported) return noCopy('UNSUPPORTED')
+    try {
+      const response = await from.peerOf(nodeId).call(RANGE_METHOD, serialize(range), 1000)
+      return deserialize(response)
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error
+      return noCopy('UNAVAILABLE')
+    }
   }
 
   /** Until all living replicas are in sync and have all that the leader has. */

@@ -1,0 +1,185 @@
+/** Every record that is intact on one replica is served, and the other copies are repaired. */
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
+import { partitionOf } from '../../coordinator/runtime.ts'
+import { CorruptedTopic } from './corrupted-topic.ts'
+import { Operated } from './operated.ts'
+
+const ALL = [1, 2, 3]
+const COMPACTED = {
+  'cleanup.policy': 'compact',
+  'min.cleanable.dirty.ratio': '0.01',
+  'delete.retention.ms': '1000',
+}
+/** `CORRUPTION_SEEDS=100-600` runs other seeds. */
+const [FIRST_SEED = 0, LAST_SEED = 11] =
+  process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
+
+type Story = (topic: CorruptedTopic, all: Operated) => Promise<void>
+
+function story(name: string, play: Story, nodes = 3): void {
+  it(name, async () => {
+    const settingsOf = () => ({
+      'log.cleaner.backoff.ms': '1000',
+      'offsets.topic.num.partitions': '2',
+      'transaction.state.log.num.partitions': '2',
+    })
+    const begin = async (all: Operated) => {
+      await all.make('t', ALL, 2)
+      const topic = new CorruptedTopic(all, 't')
+      await topic.configure({ 'segment.ms': '100' })
+      try {
+        await play(topic, all)
+      } catch (error) {
+        if (error instanceof Error) error.message += `\n${topic.faults.join('\n')}`
+        throw error
+      }
+    }
+    await Operated.play(name, begin, { nodes, settingsOf })
+  })
+}
+
+const latestByKey = (values: string[]) => new Map(values.map((one) => [one.split(':')[0], one]))
+
+describe('chaos-tests/sim: corruption', () => {
+  for (const [where, offset] of Object.entries({ first: 0, middle: 50, last: 99 })) {
+    story(
+      `a deleted ${where} segment is repaired before a reassignment copies the log`,
+      async (topic, all) => {
+        await topic.write(100)
+        await topic.stop([1], 'clean')
+        topic.deleteSegment(1, offset)
+        await all.start(1)
+        await all.moved('t', [1, 4])
+        await topic.keepOnly(4)
+        assert.deepEqual(await topic.read(), topic.values)
+      },
+      4,
+    )
+  }
+
+  for (const how of ['clean', 'kill', 'kill-late'] as const) {
+    story(`each replica has a different corrupt record (${how})`, async (topic, all) => {
+      await topic.write(100)
+      await topic.stop(ALL, how)
+      topic.flip(1, 19)
+      topic.flip(2, 50)
+      topic.flip(3, 85)
+      await all.start(...ALL)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.repaired()
+      const repaired = ALL.map((id) => topic.events(id, 'log.range_repaired')[0]?.['fromOffset'])
+      assert.deepEqual(repaired, [19, 50, 85])
+    })
+  }
+
+  story('a leader repairs itself from a follower, and keeps leading', async (topic, all) => {
+    await topic.write(30)
+    const { leader, leaderEpoch } = all.partition('t')!
+    topic.scan(leader)
+    topic.flip(leader, 25)
+    assert.deepEqual(await topic.read(), topic.values)
+    assert.equal(topic.events(leader, 'log.range_repaired').length, 1)
+    assert.equal(all.partition('t')!.leaderEpoch, leaderEpoch)
+  })
+
+  story(
+    'only a record without an intact copy is unavailable, until skipped',
+    async (topic, all) => {
+      await topic.write(60)
+      await topic.stop(ALL, 'clean')
+      topic.deleteSegment(1, 30)
+      for (const offset of [30, 35]) topic.flip(2, offset)
+      for (const offset of [25, 30]) topic.flip(3, offset)
+      await all.start(...ALL)
+      await all.cluster.sim.runFor(20_000)
+      const damage = () => ALL.map((id) => topic.replica(id)!.log.damage)
+      const lost = [{ fromOffset: 30, toOffset: 31 }]
+      assert.deepEqual(damage(), [lost, lost, lost])
+      await topic.write(1)
+      assert.deepEqual(await topic.read(0, 30), topic.values.slice(0, 30))
+      assert.deepEqual(await topic.read(31), topic.values.slice(31))
+      all.kill(...ALL)
+      await all.start(...ALL)
+      await all.cluster.sim.runFor(20_000)
+      assert.deepEqual(damage(), [lost, lost, lost], 'a restart does not hide the loss')
+      await topic.configure({ 'corrupt.skip.ranges': '0:20-39' })
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values.toSpliced(30, 1))
+    },
+  )
+
+  story('a deleted segment of a compacted log is not taken for a gap', async (topic, all) => {
+    await topic.configure(COMPACTED)
+    await topic.write(40)
+    await topic.write(40, 20, 3)
+    await all.cluster.sim.runFor(10_000)
+    await topic.configure({ 'cleanup.policy': 'delete', 'retention.ms': '-1' })
+    await topic.write(60)
+    await topic.configure(COMPACTED)
+    await topic.stop([1], 'clean')
+    topic.deleteSegment(1, 110)
+    await all.start(1)
+    await topic.repaired()
+    await topic.keepOnly(1)
+    assert.deepEqual(latestByKey(await topic.read()), latestByKey(topic.values))
+  })
+
+  story('a corrupt .sums file does not stop a read_committed fetch', async (topic, all) => {
+    await topic.transact(40, new SimRandom('sums'), 1000)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      for (const path of topic.files(id)) {
+        if (path.endsWith('.sums')) all.node(id).host.disk.flip(path, 20)
+      }
+    }
+    await all.start(...ALL)
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('a coordinator loads a corrupt log without waiting for the scrubber', async (_, all) => {
+    for (let offset = 1; offset <= 5; offset++) await all.commit('g', 't', offset)
+    const index = partitionOf('g', 2)
+    const { leader, replicas } = all.image!.topics.get('__consumer_offsets')!.partitions[index]!
+    const offsets = new CorruptedTopic(all, '__consumer_offsets')
+    const path = `/data/__consumer_offsets-${index}/${'0'.repeat(20)}.log`
+    const successor = replicas.find((id) => id !== leader)!
+    all.node(successor).host.disk.flip(path, 80)
+    const startedMs = all.cluster.nowMs
+    all.kill(leader)
+    await all.cluster.sim.runFor(1500)
+    assert.equal(await all.committed('g'), 5)
+    assert.ok(all.cluster.nowMs - startedMs < 5000)
+    assert.equal(offsets.events(successor, 'log.range_repaired').length, 1)
+  })
+
+  for (let seed = FIRST_SEED; seed <= LAST_SEED; seed++) {
+    story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {
+      const random = new SimRandom(`corruption/${seed}`)
+      const isCompacted = seed % 3 === 2
+      const keys = isCompacted ? 25 : 1000
+      if (isCompacted) await topic.configure(COMPACTED)
+      await topic.transact(30, random, keys)
+      if (isCompacted) await all.cluster.sim.runFor(random.pick([0, 8000, 16_000]))
+      if (random.chance(0.5)) await all.moved('t', [2, 3, 1])
+      await topic.transact(30, random, keys)
+      const how = random.pick(['clean', 'clean', 'kill', 'kill-late'] as const)
+      await topic.stop(ALL, how)
+      // Directly after a crash, missing data cannot be told from data that was never written.
+      for (let i = 0; i < 9; i++) topic.harm(ALL[i % 3]!, random, how !== 'kill')
+      await all.start(...ALL)
+      await topic.write(1)
+      const check = async () => {
+        const values = await topic.read()
+        if (!isCompacted) return assert.deepEqual(values, topic.values)
+        assert.deepEqual(latestByKey(values), latestByKey(topic.values))
+        assert.ok(values.every((value) => topic.values.includes(value)))
+      }
+      await check()
+      await topic.repaired()
+      await topic.keepOnly(random.pick(ALL))
+      await check()
+    })
+  }
+})

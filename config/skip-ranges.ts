@@ -1,0 +1,35 @@
+/** The topic setting in which an operator gives up corrupt records that no replica has intact. */
+import type { DamagedRange } from '../log/log-state.ts'
+import type { Validator } from './validators.ts'
+
+export const SKIP_RANGES = 'corrupt.skip.ranges'
+
+/** Parses `PARTITION:FIRST-LAST`, where both offsets are included. */
+export function parseSkipRange(text: string): (DamagedRange & { partition: number }) | undefined {
+  const match = /^(\d{1,9}):(\d{1,15})-(\d{1,15})$/.exec(text)
+  if (match === null || Number(match[2]) > Number(match[3])) return undefined
+  const partition = Number(match[1])
+  return { partition, fromOffset: Number(match[2]), toOffset: Number(match[3]) + 1 }
+}
+
+export function rangesByPartition(texts: readonly string[]): Map<number, DamagedRange[]> {
+  const ranges = new Map<number, DamagedRange[]>()
+  for (const text of texts) {
+    const range = parseSkipRange(text)
+    if (range === undefined) continue
+    const known = ranges.get(range.partition)
+    if (known === undefined) ranges.set(range.partition, [range])
+    else known.push(range)
+  }
+  return ranges
+}
+
+export const skipRanges: Validator = {
+  describe: () => '[partition]:[firstOffset]-[lastOffset],...',
+  check(name, value) {
+    if (!Array.isArray(value)) return `${name} needs a value.`
+    const invalid = value.find((text: string) => parseSkipRange(text) === undefined)
+    if (invalid === undefined) return undefined
+    return `${name} is a list of PARTITION:FIRST-LAST such as 0:240-259, not '${invalid}'.`
+  },
+}

@@ -1,0 +1,144 @@
+/**
+ * Obtains a range of offsets from the other replicas of a partition, and accepts it only if it
+ * belongs to the same history as this log.
+ */
+import { crc32c } from '../../base/crc32c.ts'
+import {
+  ATTRIBUTES_AT,
+  baseOffsetAt,
+  batchSizeAt,
+  crcAt,
+  lastOffsetAt,
+  leaderEpochAt,
+  MAGIC,
+  MAGIC_AT,
+  RECORDS_AT,
+} from '../format.ts'
+import type { LogState } from '../log-state.ts'
+import type { RangeCopy } from './range-copy.ts'
+
+/** Another replica of the partition. */
+export interface Donor {
+  readonly nodeId: number
+  /** Never rejects: a failure is a state of the copy. */
+  read(fromOffset: number, toOffset: number): Promise<RangeCopy>
+}
+
+/** Verified batches that cover the requested offset up to `nextOffset`. */
+export interface Donation {
+  readonly records: Buffer
+  readonly nextOffset: number
+}
+
+/** No donor has the requested offset. Asking again before `retryOffset` is pointless. */
+export interface Refusal {
+  readonly records: undefined
+  readonly retryOffset: number
+  /** Every donor has deleted the offset through retention or DeleteRecords. */
+  readonly isDeleted: boolean
+}
+
+/** The donors during one repair attempt. */
+export class Donors {
+  /** A donor may have the records, but they cannot be combined with this log. */
+  isIncompatible = false
+  readonly usedIds = new Set<number>()
+  readonly #state: LogState
+  readonly #all: readonly Donor[]
+  /** Not asked again in this attempt, because each request could wait for a timeout. */
+  readonly #silent = new Set<Donor>()
+
+  constructor(state: LogState, donors: readonly Donor[]) {
+    this.#state = state
+    this.#all = donors
+  }
+
+  get count(): number {
+    return this.#all.length
+  }
+
+  /**
+   * The first batches of [fromOffset, toOffset). No batch may begin before `leastOffset`. In a log
+   * that was never compacted, a donor's gap is accepted only for a hole, and only if no other donor
+   * has records there.
+   */
+  async fetch(
+    range: { fromOffset: number; toOffset: number; leastOffset: number },
+    isHole: boolean,
+  ): Promise<Donation | Refusal> {
+    const { fromOffset, toOffset } = range
+    let retryOffset = toOffset
+    let deletions = 0
+    let gap: Donation | undefined
+    for (const donor of this.#all) {
+      if (this.#silent.has(donor)) continue
+      const copy = await donor.read(fromOffset, toOffset)
+      if (copy.state === 'UNSUPPORTED') this.isIncompatible = true
+      if (copy.state === 'UNSUPPORTED' || copy.state === 'UNAVAILABLE') this.#silent.add(donor)
+      if (copy.state === 'DELETED') deletions++
+      if (copy.state !== 'INTACT') {
+        if (copy.nextOffset > fromOffset) retryOffset = Math.min(retryOffset, copy.nextOffset)
+        continue
+      }
+      if (!this.#isCompatible(copy, range)) {
+        this.isIncompatible ||= isHole
+        continue
+      }
+      const donation = this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
+      if (donation.records.length === 0 && !this.#state.mayHaveGaps) {
+        if (gap === undefined || donation.nextOffset < gap.nextOffset) gap = donation
+        continue
+      }
+      this.usedIds.add(donor.nodeId)
+      return donation
+    }
+    if (gap !== undefined && isHole) return gap
+    return { records: undefined, retryOffset, isDeleted: deletions === this.#all.length }
+  }
+
+  #isCompatible(
+    copy: RangeCopy,
+    { fromOffset, toOffset, leastOffset }: Parameters<Donors['fetch']>[0],
+  ): boolean {
+    const { epochs, tombstones } = this.#state
+    const { records, nextOffset } = copy
+    if (nextOffset <= fromOffset || nextOffset > toOffset) return false
+    if (copy.epoch !== epochs.at(nextOffset - 1)) return false
+    // Replicas compact independently. If one side has dropped a tombstone or a transaction marker
+    // and the other still has what it deleted, combining the two would bring that data back.
+    const donorLacks = Math.min(copy.tombstonesFrom, nextOffset)
+    if (donorLacks > fromOffset && tombstones.from < donorLacks) return false
+    if (tombstones.from > fromOffset && copy.tombstonesFrom < tombstones.from) return false
+    let expected = leastOffset
+    for (let at = 0; at < records.length; at += batchSizeAt(records, at)) {
+      if (!isIntact(records, at)) return false
+      const lastOffset = lastOffsetAt(records, at)
+      if (baseOffsetAt(records, at) < expected || lastOffset >= nextOffset) return false
+      if (lastOffset < fromOffset || leaderEpochAt(records, at) !== epochs.at(lastOffset)) {
+        return false
+      }
+      expected = lastOffset + 1
+    }
+    return true
+  }
+}
+
+function isIntact(records: Buffer, at: number): boolean {
+  if (at + RECORDS_AT > records.length || records[at + MAGIC_AT] !== MAGIC) return false
+  const end = at + batchSizeAt(records, at)
+  if (end < at + RECORDS_AT || end > records.length) return false
+  return crc32c(records, at + ATTRIBUTES_AT, end) === crcAt(records, at)
+}
+
+/** The consecutive batches at the start of the copy, or the gap if it starts with one. */
+function untilFirstGap({ records, nextOffset }: RangeCopy, fromOffset: number): Donation {
+  let expected = fromOffset
+  for (let at = 0; at < records.length; at += batchSizeAt(records, at)) {
+    const baseOffset = baseOffsetAt(records, at)
+    if (baseOffset > expected) {
+      return { records: records.subarray(0, at), nextOffset: at === 0 ? baseOffset : expected }
+    }
+    expected = lastOffsetAt(records, at) + 1
+  }
+  return { records, nextOffset: records.length === 0 ? nextOffset : expected }
+}

@@ -1,0 +1,175 @@
+/**
+ * One attempt to repair all corrupt segments of a log from its other replicas, while the log goes
+ * on serving and appending (decision 17).
+ */
+import type { DamagedRange, LogState } from '../log-state.ts'
+import type { LogWork } from '../log-work.ts'
+import { discard, Replacement } from '../replacement.ts'
+import type { Segment } from '../segment.ts'
+import { type Donor, Donors } from './donors.ts'
+import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
+import {
+  isLaterStateStale,
+  rederiveAfter,
+  replayTransactions,
+  withLostMarkers,
+} from './transaction-state.ts'
+import type { Verification } from './verification.ts'
+
+export interface RepairOptions {
+  readonly donors: readonly Donor[]
+  /** Ranges that the operator has given up, for the case that no donor has them. */
+  readonly skippable: readonly DamagedRange[]
+}
+
+export interface RepairResult {
+  /** Segments that were replaced, including those that still have a hole. */
+  replacedSegments: number
+  /** The first hole for which a donor may have records that cannot be combined with this log. */
+  incompatibleFrom: number | undefined
+}
+
+export class LogRepair {
+  readonly #state: LogState
+  readonly #work: LogWork
+
+  constructor(state: LogState, work: LogWork) {
+    this.#state = state
+    this.#work = work
+  }
+
+  /** Rejects with StorageError. Whatever is not repaired stays listed as corrupt. */
+  async run(options: RepairOptions): Promise<RepairResult> {
+    const state = this.#state
+    const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
+    // All holes are mapped first, because other replicas wait for that to repair their own.
+    for (const segment of state.corruption.suspects) await this.#verified(segment)
+    for (const segment of state.corruption.suspects) {
+      const verification = await this.#sealed(segment)
+      if (verification === undefined || verification.holes.length === 0) continue
+      const donors = new Donors(state, options.donors)
+      try {
+        if (await this.#dropDeletedFront(segment, donors)) continue
+        const deps = { state, segment, verification, donors, skippable: options.skippable }
+        const rewrite = new SegmentRewrite(deps)
+        if (await this.#replace(segment, rewrite, donors)) {
+          result.replacedSegments++
+          if (rewrite.unavailable.length === 0) continue
+        }
+      } catch (error) {
+        if (!(error instanceof RewriteAbandoned)) throw error
+      }
+      if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]!.fromOffset
+    }
+    return result
+  }
+
+  async #verified(segment: Segment): Promise<Verification | undefined> {
+    const known = segment.verification
+    const isCurrent = known?.cuts === segment.cuts && known.isSealed === segment.isSealed
+    if (isCurrent && !segment.needsVerification) return known
+    return this.#work.isClosed ? undefined : this.#state.corruption.verify(segment)
+  }
+
+  /** Only a closed and durable segment can be replaced, so an active one is rolled first. */
+  async #sealed(segment: Segment): Promise<Verification | undefined> {
+    if (segment.isGone) return undefined
+    if (!segment.isSealed && segment.holes.length > 0) await this.#work.roll(segment)
+    if (!segment.isSealed || this.#work.isClosed) return undefined
+    if (segment.syncedBytes < segment.writtenBytes) await this.#work.sync()
+    return this.#verified(segment)
+  }
+
+  /**
+   * Retention on a full disk deletes segments without saving the new log start offset. A missing
+   * first segment is taken for that case unless another replica's log still covers it.
+   */
+  async #dropDeletedFront(segment: Segment, donors: Donors): Promise<boolean> {
+    const state = this.#state
+    if (!segment.isMissing || segment !== state.segments[0]) return false
+    const fromOffset = state.logStartOffset
+    const range = { fromOffset, toOffset: segment.nextOffset, leastOffset: segment.baseOffset }
+    const result = await donors.fetch(range, true)
+    if (result.records !== undefined || !result.isDeleted || segment.isGone) return false
+    const logStartOffset = Math.max(result.retryOffset, state.logStartOffset)
+    state.parts.logger.error('The first records of the log are missing on every replica', {
+      event: 'log.start_advanced',
+      ...state.fields(),
+      fromOffset,
+      logStartOffset,
+    })
+    state.logStartOffset = logStartOffset
+    state.epochs.truncateFromStart(logStartOffset)
+    return true
+  }
+
+  async #replace(segment: Segment, rewrite: SegmentRewrite, donors: Donors): Promise<boolean> {
+    const state = this.#state
+    const { cuts } = state
+    const isUseful = await rewrite.isUseful()
+    // A compaction in progress owns the temporary file names.
+    if (!isUseful || state.openReplacements > 0 || this.#work.isClosed) return false
+    const interval = segment.hasGaps ? undefined : state.config.indexIntervalBytes
+    const target = new Replacement(state, segment.baseOffset, interval)
+    let isStale: boolean
+    try {
+      await rewrite.writeTo(target)
+      // Recovery would take a hole after the recovery point for a torn write, and truncate there.
+      const isPartial = rewrite.unavailable.length > 0
+      if (isPartial && state.savedRecoveryPoint < segment.nextOffset) throw new RewriteAbandoned()
+      isStale = await this.#indexTransactions(segment, target, rewrite)
+      // A donor's copy may hold superseded records, so the range has to be compacted again.
+      await state.shared.checkpoints?.markDirty(state.directory, segment.baseOffset)
+    } catch (error) {
+      await discard(state, target)
+      throw error
+    }
+    const { holes } = segment
+    if (!(await this.#work.replace([segment], target, cuts, true))) return false
+    const repaired = state.segments[state.segmentIndexOf(segment.baseOffset)]!
+    this.#report(holes, rewrite, donors)
+    if (rewrite.unavailable.length > 0) await state.corruption.verify(repaired)
+    if (isStale)
+      await this.#work.changeEnd(
+        async () => () => state.retries.run(() => rederiveAfter(state, repaired)),
+      )
+    return true
+  }
+
+  /** Fills the replacement's transaction index. True if the state after it has to be rebuilt. */
+  async #indexTransactions(
+    segment: Segment,
+    target: Replacement,
+    rewrite: SegmentRewrite,
+  ): Promise<boolean> {
+    const lost = [...rewrite.unavailable, ...rewrite.skipped]
+    target.segment.nextOffset = segment.nextOffset
+    const replayed = await replayTransactions(this.#state, target.segment, [])
+    if (lost.length > 0) {
+      target.segment.aborted = withLostMarkers(replayed.aborted, segment.aborted ?? [], lost)
+      return false
+    }
+    target.segment.aborted = replayed.aborted
+    return isLaterStateStale(this.#state, segment, replayed)
+  }
+
+  #report(holes: readonly DamagedRange[], rewrite: SegmentRewrite, donors: Donors): void {
+    const { logger } = this.#state.parts
+    const fields = this.#state.fields()
+    for (const range of rewrite.skipped) {
+      const message = 'Skipped corrupt records on the order of an operator'
+      logger.error(message, { event: 'log.range_skipped', ...fields, ...range })
+    }
+    const lost = [...rewrite.unavailable, ...rewrite.skipped]
+    for (const { fromOffset, toOffset } of holes) {
+      if (lost.some((one) => one.fromOffset < toOffset && one.toOffset > fromOffset)) continue
+      logger.warn('Repaired corrupt records from other replicas', {
+        event: 'log.range_repaired',
+        ...fields,
+        fromOffset,
+        toOffset,
+        donors: [...donors.usedIds].join(','),
+      })
+    }
+  }
+}

@@ -1,0 +1,74 @@
+/** Reads a range of offsets for another replica that is repairing its own copy. */
+import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { CORRUPT_MESSAGE } from '../../wire/errors.ts'
+import type { PartitionLog } from '../partition-log.ts'
+import { ReadPlan } from '../reader.ts'
+
+/** Size of one response, unless a single batch is larger. */
+const COPY_BYTES = 1_048_576
+const NO_RECORDS = Buffer.alloc(0)
+
+/**
+ * - INTACT: `records` holds every batch from the requested offset up to `nextOffset`.
+ * - CORRUPT, DELETED: the replica has no usable records before `nextOffset`.
+ * - ABSENT: the replica's log ends before the requested offset.
+ * - UNAVAILABLE: the replica did not respond, or cannot read its log at the moment.
+ * - UNSUPPORTED: the node runs a release without range repair.
+ */
+export type RangeState = 'INTACT' | 'CORRUPT' | 'DELETED' | 'ABSENT' | 'UNAVAILABLE' | 'UNSUPPORTED'
+
+export interface RangeCopy {
+  readonly state: RangeState
+  readonly records: Buffer
+  readonly nextOffset: number
+  /** Leader epoch of the offset before `nextOffset`. Logs that agree on it agree up to there. */
+  readonly epoch: number
+  /** As `PartitionLog.tombstonesFrom`. */
+  readonly tombstonesFrom: number
+}
+
+export function noCopy(state: RangeState, nextOffset = -1): RangeCopy {
+  return { state, records: NO_RECORDS, nextOffset, epoch: -1, tombstonesFrom: 0 }
+}
+
+/** The first verified batches of [fromOffset, toOffset). */
+export async function copyRange(
+  log: PartitionLog,
+  fromOffset: number,
+  toOffset: number,
+): Promise<RangeCopy> {
+  if (log.isClosed || log.isEndChanging) return noCopy('UNAVAILABLE')
+  if (fromOffset < log.logStartOffset) return noCopy('DELETED', log.logStartOffset)
+  const upTo = Math.min(toOffset, log.writtenOffset)
+  if (fromOffset >= upTo) return noCopy('ABSENT')
+  const plan = new ReadPlan()
+  log.locate(fromOffset, upTo, plan)
+  if (plan.error === CORRUPT_MESSAGE) return corruptCopy(log, fromOffset)
+  if (plan.error !== 0) return noCopy('UNAVAILABLE')
+  if (plan.segment === undefined) return intactCopy(log, NO_RECORDS, upTo)
+  const sizeBytes = Math.max(plan.firstBatchBytes, Math.min(COPY_BYTES, 2 * plan.availableBytes))
+  const target = Buffer.allocUnsafe(sizeBytes)
+  const { cuts } = log
+  try {
+    const length = await log.copyAsync(plan, upTo, target, 0, target.length)
+    if (log.cuts !== cuts || log.isClosed) return noCopy('UNAVAILABLE')
+    // Without a length, the first batch extends past `toOffset`.
+    if (length === 0) return noCopy('ABSENT')
+    return intactCopy(log, target.subarray(0, length), plan.nextOffset)
+  } catch (error) {
+    if (error instanceof CorruptionError) return corruptCopy(log, fromOffset)
+    if (error instanceof StorageError) return noCopy('UNAVAILABLE')
+    throw error
+  }
+}
+
+function intactCopy(log: PartitionLog, records: Buffer, nextOffset: number): RangeCopy {
+  const epoch = log.epochForOffset(nextOffset - 1)
+  return { state: 'INTACT', records, nextOffset, epoch, tombstonesFrom: log.tombstonesFrom }
+}
+
+/** The extent of a fault that was only just found is unknown until the segment is verified. */
+function corruptCopy(log: PartitionLog, offset: number): RangeCopy {
+  const hole = log.damage.find(({ toOffset }) => toOffset > offset)
+  return hole === undefined ? noCopy('UNAVAILABLE') : noCopy('CORRUPT', hole.toOffset)
+}

@@ -1,0 +1,238 @@
+/**
+ * Writes the replacement of a corrupt segment: intact batches come from the old file, and holes
+ * from other replicas. The old file is not touched. It is swapped out as in compaction, after the
+ * replacement is complete and durable.
+ */
+import { baseOffsetAt } from '../format.ts'
+import type { DamagedRange, LogState } from '../log-state.ts'
+import type { Replacement } from '../replacement.ts'
+import { scanSegment } from '../scan.ts'
+import type { Segment } from '../segment.ts'
+import { MISPLACED_BYTES } from '../truncation.ts'
+import type { Donation, Donors, Refusal } from './donors.ts'
+import type { Stretch, Verification } from './verification.ts'
+
+/** Positions in the offset index have 31 bits. */
+const SEGMENT_BYTES_MAX = 2 ** 31 - 2 ** 27
+/** Syncing in steps keeps the fsyncs of producers from waiting behind a whole segment. */
+const SYNC_BYTES = 4 * 1024 * 1024
+const WRITE_BYTES = 262_144
+/** Stands in for lost records that have left no bytes, so that a verification finds the hole. */
+const FILLER = Buffer.alloc(64)
+
+/** The segment, or the log around it, changed during the rewrite. */
+export class RewriteAbandoned extends Error {
+  override readonly name = 'RewriteAbandoned'
+}
+
+export interface RewriteDeps {
+  readonly state: LogState
+  readonly segment: Segment
+  readonly verification: Verification
+  readonly donors: Donors
+  /** Ranges that the operator has given up, for the case that no donor has them. */
+  readonly skippable: readonly DamagedRange[]
+}
+
+export class SegmentRewrite {
+  /** Ranges that remain holes in the replacement. */
+  readonly unavailable: DamagedRange[] = []
+  /** Ranges that were dropped on the operator's order. */
+  readonly skipped: DamagedRange[] = []
+  readonly #deps: RewriteDeps
+  readonly #cuts: number
+  #target!: Replacement
+  /** The next offset that the replacement needs. */
+  #offset: number
+  /** The offset after the last batch written. */
+  #endOffset: number
+  #syncedBytes = 0
+
+  constructor(deps: RewriteDeps) {
+    this.#deps = deps
+    this.#cuts = deps.state.cuts
+    this.#offset = this.#endOffset = deps.segment.baseOffset
+  }
+
+  /** Asks the donors without writing anything, so that a hopeless retry costs no rewrite. */
+  async isUseful(): Promise<boolean> {
+    const { state, verification, donors } = this.#deps
+    for (const hole of verification.holes) {
+      let offset = Math.max(hole.fromOffset, state.logStartOffset)
+      if (offset >= hole.toOffset) {
+        // No record is missing, but the neighbours of the bad bytes have to be compared.
+        const isObsolete = hole.toOffset <= state.logStartOffset || donors.count === 0
+        if (isObsolete || (await this.#hasDonorFor(hole))) return true
+      }
+      while (offset < hole.toOffset) {
+        const result = await this.#fetch(offset, hole.toOffset, 0, true)
+        if (result.records !== undefined || this.#skipEnd(offset, result) > offset) return true
+        offset = this.#nextChance(offset, result)
+      }
+    }
+    return false
+  }
+
+  async #hasDonorFor(hole: Stretch): Promise<boolean> {
+    const { state, segment } = this.#deps
+    const fromOffset = Math.max(segment.baseOffset, state.logStartOffset)
+    const toOffset = Math.max(hole.toOffset, segment.nextOffset)
+    return (await this.#fetch(fromOffset, toOffset, 0, true)).records !== undefined
+  }
+
+  /** Rejects with StorageError or RewriteAbandoned. */
+  async writeTo(target: Replacement): Promise<void> {
+    this.#target = target
+    const { stretches } = this.#deps.verification
+    const isDoubtful = stretches.map((stretch) => this.#isDoubtful(stretch))
+    for (let first = 0, end = 0; first < stretches.length; first = end) {
+      while (end < stretches.length && isDoubtful[end] === isDoubtful[first]) end++
+      const run = stretches.slice(first, end)
+      if (isDoubtful[first]) await this.#replace(run)
+      else for (const stretch of run) await this.#keep(stretch)
+    }
+    if (this.#endOffset < this.#deps.segment.nextOffset) target.segment.hasGaps = true
+  }
+
+  /** A misdirected write can leave valid batches of another log next to the bytes it broke. */
+  #isDoubtful(stretch: Stretch): boolean {
+    if (stretch.isHole) return true
+    return this.#deps.verification.holes.some(({ fromPosition, toPosition }) => {
+      return (
+        toPosition > fromPosition &&
+        stretch.toPosition > fromPosition - MISPLACED_BYTES &&
+        stretch.fromPosition < toPosition + MISPLACED_BYTES
+      )
+    })
+  }
+
+  /** Prefers the donors' copy, and falls back on the local one where that is intact. */
+  async #replace(run: readonly Stretch[]): Promise<void> {
+    const { state } = this.#deps
+    const endOffset = run.at(-1)!.toOffset
+    for (const stretch of run) {
+      let hasMarked = false
+      while (this.#offset < stretch.toOffset) {
+        if (this.#offset < state.logStartOffset) {
+          if (stretch.isHole) this.#offset = Math.min(state.logStartOffset, stretch.toOffset)
+          else await this.#keep(stretch, 1)
+          continue
+        }
+        const result = await this.#fetch(this.#offset, endOffset, this.#endOffset, stretch.isHole)
+        if (result.records !== undefined) {
+          await this.#write(result.records)
+          this.#offset = result.nextOffset
+        } else if (!stretch.isHole) await this.#keep(stretch, 1)
+        else if (!this.#skip(result, stretch)) {
+          await this.#leaveHole(stretch, result, hasMarked)
+          hasMarked = true
+        }
+      }
+    }
+  }
+
+  async #fetch(fromOffset: number, toOffset: number, leastOffset: number, isHole: boolean) {
+    const { state, segment, donors } = this.#deps
+    // Only the log start offset can lie inside a batch.
+    const least = fromOffset === state.logStartOffset ? leastOffset : fromOffset
+    const range = { fromOffset, toOffset, leastOffset: Math.max(least, segment.baseOffset) }
+    const result: Donation | Refusal = await donors.fetch(range, isHole)
+    this.#checkCurrent()
+    return result
+  }
+
+  #skipEnd(offset: number, { retryOffset }: Refusal): number {
+    const range = this.#deps.skippable.find((one) => {
+      return one.fromOffset <= offset && offset < one.toOffset
+    })
+    return range === undefined ? offset : Math.min(range.toOffset, retryOffset)
+  }
+
+  /** The next offset after `offset` that a donor may have, or that may be skipped. */
+  #nextChance(offset: number, { retryOffset }: Refusal): number {
+    const starts = this.#deps.skippable.map(({ fromOffset }) => fromOffset)
+    return Math.min(retryOffset, ...starts.filter((start) => start > offset))
+  }
+
+  #skip(refusal: Refusal, hole: Stretch): boolean {
+    const fromOffset = this.#offset
+    const toOffset = Math.min(this.#skipEnd(fromOffset, refusal), hole.toOffset)
+    if (toOffset === fromOffset) return false
+    this.skipped.push({ fromOffset, toOffset })
+    this.#offset = toOffset
+    return true
+  }
+
+  /** The corrupt bytes are kept, in case someone wants to salvage records from them. */
+  async #leaveHole(hole: Stretch, refusal: Refusal, hasMarked: boolean): Promise<void> {
+    const fromOffset = this.#offset
+    const toOffset = Math.min(this.#nextChance(fromOffset, refusal), hole.toOffset)
+    this.unavailable.push({ fromOffset, toOffset })
+    this.#offset = this.#endOffset = toOffset
+    this.#target.appendInvalid(FILLER)
+    if (hasMarked) return
+    const buffer = Buffer.allocUnsafe(WRITE_BYTES)
+    for (let position = hole.fromPosition; position < hole.toPosition; position += WRITE_BYTES) {
+      const wanted = Math.min(WRITE_BYTES, hole.toPosition - position)
+      const length = await this.#deps.segment.readAsync(buffer, 0, wanted, position)
+      this.#checkCurrent()
+      this.#target.appendInvalid(buffer.subarray(0, length))
+    }
+  }
+
+  /** Copies the stretch's batches from `#offset` on, checking them again. */
+  async #keep(stretch: Stretch, countMax = Number.POSITIVE_INFINITY): Promise<void> {
+    const { state, segment } = this.#deps
+    const batches: Buffer[] = []
+    let from = { position: stretch.fromPosition, offset: stretch.fromOffset }
+    let nextOffset = stretch.toOffset
+    while (from.position < stretch.toPosition && batches.length < countMax) {
+      const pieceBytes = stretch.toPosition - from.position
+      const end = await scanSegment(
+        segment,
+        { ...from, epoch: -1, allowsGaps: segment.hasGaps, pieceBytes },
+        (buffer, at, next, position, baseOffset, lastOffset) => {
+          if (baseOffset >= this.#offset) batches.push(Buffer.from(buffer.subarray(at, next)))
+          if (batches.length === countMax) nextOffset = lastOffset + 1
+          return batches.length === countMax || position + next - at >= stretch.toPosition
+        },
+      )
+      this.#checkCurrent()
+      if (end.isDamaged) {
+        state.corruption.suspect(segment)
+        throw new RewriteAbandoned()
+      }
+      from = end
+    }
+    // The donor's batches ended inside a local one, so the two logs do not match here.
+    const isMisaligned =
+      !segment.hasGaps && (batches.length === 0 || baseOffsetAt(batches[0]!, 0) > this.#offset)
+    if (isMisaligned) {
+      this.#deps.donors.isIncompatible = true
+      throw new RewriteAbandoned()
+    }
+    await this.#write(Buffer.concat(batches))
+    this.#offset = Math.max(this.#offset, nextOffset)
+  }
+
+  async #write(batches: Buffer): Promise<void> {
+    if (batches.length === 0) return
+    const target = this.#target
+    if (target.sizeBytes + batches.length > SEGMENT_BYTES_MAX) {
+      this.#deps.donors.isIncompatible = true
+      throw new RewriteAbandoned()
+    }
+    if (baseOffsetAt(batches, 0) > this.#endOffset) target.segment.hasGaps = true
+    target.append(batches, 0, batches.length)
+    this.#endOffset = target.segment.nextOffset
+    if (target.sizeBytes - this.#syncedBytes < SYNC_BYTES) return
+    this.#syncedBytes = target.sizeBytes
+    await target.sync()
+    this.#checkCurrent()
+  }
+
+  #checkCurrent(): void {
+    const { state, segment } = this.#deps
+    if (segment.isGone || state.cuts !== this.#cuts) throw new RewriteAbandoned()
+  }
+}

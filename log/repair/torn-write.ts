@@ -1,0 +1,47 @@
+/**
+ * Tells bit rot from a torn write after the recovery point. A torn write was never acknowledged, so
+ * the log is truncated there. Corrupt records may have been acknowledged, and so may the intact
+ * ones after them, which truncating would destroy.
+ *
+ * A device writes whole sectors, and a sector that was never written reads as zeros. Bad bytes
+ * without such a sector, and with valid data after them, were therefore once written completely.
+ */
+import { batchSizeAt, leaderEpochAt, RECORDS_AT, writeInt64 } from '../format.ts'
+import { resync } from '../resync.ts'
+import type { ScanEnd } from '../scan.ts'
+import type { Segment } from '../segment.ts'
+
+const SECTOR_BYTES = 512
+const ZEROS = Buffer.alloc(SECTOR_BYTES)
+/** A longer run of bad bytes is treated as torn. */
+const BAD_BYTES_MAX = 64 * 1024 * 1024
+
+/** `end` is where a scan of the segment met bad bytes. Throws StorageError. */
+export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boolean): boolean {
+  const file = segment.file.use()
+  const next = resync(segment, file, end.position + 1, end.offset)
+  const length = (next?.position ?? segment.writtenBytes) - end.position
+  if (length < RECORDS_AT || length > BAD_BYTES_MAX) return true
+  const bytes = Buffer.alloc(length + RECORDS_AT)
+  file.read(bytes, 0, next === undefined ? length : bytes.length, end.position)
+  // A corrupt epoch before this position makes all later batches look wrong.
+  if (next !== undefined && leaderEpochAt(bytes, length) < end.epoch) return true
+  if (next === undefined && (isLastSegment || batchSizeAt(bytes, 0) !== length)) return true
+  return hasUnwrittenSector(bytes.subarray(0, length), end)
+}
+
+function hasUnwrittenSector(bytes: Buffer, { position, offset }: ScanEnd): boolean {
+  if (bytes.subarray(0, RECORDS_AT).equals(ZEROS.subarray(0, RECORDS_AT))) return true
+  // The batch begins with its offset, whose first bytes are zero anyway.
+  const header = Buffer.alloc(12)
+  writeInt64(header, 0, offset)
+  const naturalZeros = header.findIndex((byte) => byte !== 0)
+  for (let from = 0; from < bytes.length; ) {
+    const to = Math.min(bytes.length, from + SECTOR_BYTES - ((position + from) % SECTOR_BYTES))
+    if (to > naturalZeros && bytes.subarray(from, to).equals(ZEROS.subarray(0, to - from))) {
+      return true
+    }
+    from = to
+  }
+  return false
+}

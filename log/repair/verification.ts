@@ -1,0 +1,144 @@
+/**
+ * Verifies a whole segment and maps it into intact stretches and holes. The result is what the
+ * log knows about its corruption: readers stop at a hole, and a repair fills it.
+ */
+import { leaderEpochAt } from '../format.ts'
+import type { DamagedRange, LogState } from '../log-state.ts'
+import { resync } from '../resync.ts'
+import { scanSegment } from '../scan.ts'
+import type { Segment } from '../segment.ts'
+import { storedSums } from '../segment-indexes.ts'
+
+/** Intact data is split into stretches of about this size, which a repair can replace singly. */
+const STRETCH_BYTES = 16_384
+/** Bytes that are read between two calls of `rest`. */
+const READ_BYTES = 262_144
+
+/** The bytes [fromPosition, toPosition) of a segment, which should hold the given offsets. */
+export interface Stretch extends DamagedRange {
+  readonly fromPosition: number
+  readonly toPosition: number
+  /** The records are corrupt or missing. A hole may have no bytes, or no offsets. */
+  readonly isHole: boolean
+}
+
+export interface Verification {
+  /** In order, covering the segment as it was when the verification began. */
+  readonly stretches: readonly Stretch[]
+  readonly holes: readonly Stretch[]
+  /** The result is void once the segment has been truncated again. */
+  readonly cuts: number
+  readonly isSealed: boolean
+}
+
+/** Called after each read with its size. Resolves with false to abandon the verification. */
+export type Rest = (bytes: number) => Promise<boolean>
+
+/**
+ * Checks the format, CRC, offset and leader epoch of every batch, and that no offsets are missing
+ * unless compaction removed them. Returns undefined if the segment was removed or truncated
+ * meanwhile. Rejects with StorageError.
+ */
+export async function verifySegment(
+  state: LogState,
+  segment: Segment,
+  rest?: Rest,
+): Promise<Verification | undefined> {
+  segment.load()
+  const { writtenBytes, cuts, isSealed, hasGaps: allowsGaps } = segment
+  const endOffset = isSealed ? segment.nextOffset : state.writtenOffset
+  const isCurrent = () =>
+    !segment.isGone && segment.cuts === cuts && state.writtenOffset >= endOffset
+  const map = new StretchMap(segment.baseOffset)
+  while (map.position < writtenBytes) {
+    const start = map.position
+    let isMisplaced = false
+    const from = { position: start, offset: map.offset, epoch: -1, allowsGaps }
+    const end = await scanSegment(
+      segment,
+      { ...from, pieceBytes: READ_BYTES },
+      (buffer, at, next, position, baseOffset, lastOffset) => {
+        // Batches that were appended during the scan are not part of this result.
+        if (position >= writtenBytes || !isCurrent()) return true
+        isMisplaced =
+          !hasExpectedEpoch(state, leaderEpochAt(buffer, at), baseOffset) ||
+          segment.contradictsIndex(position, lastOffset)
+        if (!isMisplaced) map.addBatch(position + next - at, lastOffset + 1)
+        return isMisplaced
+      },
+    )
+    if (!isCurrent()) return undefined
+    if ((isMisplaced || end.isDamaged) && map.position < writtenBytes) {
+      const bounds = { writtenBytes, nextOffset: endOffset }
+      const next = resync(bounds, segment.file.use(), map.position + 1, map.offset)
+      map.addHole(next?.position ?? writtenBytes, next?.baseOffset ?? endOffset)
+    }
+    if (rest !== undefined && !((await rest(map.position - start)) && isCurrent())) return undefined
+  }
+  if (map.offset < endOffset && !mayEndEarly(state, segment)) map.addHole(writtenBytes, endOffset)
+  const stretches = map.finish(endOffset)
+  return { stretches, holes: stretches.filter(({ isHole }) => isHole), cuts, isSealed }
+}
+
+/** The leader epoch is outside the batch's CRC, so the epoch cache is its only witness. */
+function hasExpectedEpoch(state: LogState, epoch: number, baseOffset: number): boolean {
+  const expected = state.epochs.at(baseOffset)
+  return expected === epoch || expected === -1
+}
+
+/** Compaction can remove the last records of a segment, but the file keeps its recorded size. */
+function mayEndEarly(state: LogState, segment: Segment): boolean {
+  if (!segment.hasGaps || segment.isMissing) return false
+  return (storedSums(segment, state.parts.disk)?.logBytes ?? 0) <= segment.writtenBytes
+}
+
+class StretchMap {
+  /** End of what has been mapped. */
+  position = 0
+  offset: number
+  #fromPosition = 0
+  #fromOffset: number
+  readonly #stretches: Stretch[] = []
+
+  constructor(baseOffset: number) {
+    this.offset = this.#fromOffset = baseOffset
+  }
+
+  addBatch(toPosition: number, toOffset: number): void {
+    this.position = toPosition
+    this.offset = toOffset
+    if (toPosition - this.#fromPosition >= STRETCH_BYTES) this.#close(false)
+  }
+
+  addHole(toPosition: number, toOffset: number): void {
+    if (this.position > this.#fromPosition) this.#close(false)
+    // Adjacent holes are one.
+    const before = this.#stretches.at(-1)
+    if (before?.isHole === true) {
+      this.#stretches.pop()
+      this.#fromPosition = before.fromPosition
+      this.#fromOffset = before.fromOffset
+    }
+    this.position = toPosition
+    this.offset = Math.max(this.offset, toOffset)
+    this.#close(true)
+  }
+
+  finish(endOffset: number): Stretch[] {
+    this.offset = Math.max(this.offset, endOffset)
+    if (this.position > this.#fromPosition || this.offset > this.#fromOffset) this.#close(false)
+    return this.#stretches
+  }
+
+  #close(isHole: boolean): void {
+    this.#stretches.push({
+      fromPosition: this.#fromPosition,
+      toPosition: this.position,
+      fromOffset: this.#fromOffset,
+      toOffset: this.offset,
+      isHole,
+    })
+    this.#fromPosition = this.position
+    this.#fromOffset = this.offset
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * Repairs the corrupt ranges of one replica from the others, whatever its role, and retries until
+ * the log is intact. The replica keeps leading or following meanwhile.
+ *
+ * If a range cannot be patched in (the other nodes run an older release, or have compacted
+ * differently), a leader hands over and a follower falls back on truncating and fetching again.
+ * The follower does so only after the leader has verified its own copy of what it would drop.
+ */
+import { Backoff } from '../base/backoff.ts'
+import type { Timer } from '../base/clock.ts'
+import { StorageError } from '../base/errors.ts'
+import type { DamagedRange, PartitionLog } from '../log/partition-log.ts'
+import type { RangeCopy } from '../log/repair/range-copy.ts'
+import type { PartitionParts, ReplicaState } from './role.ts'
+
+const RETRY_MS = 100
+const RETRY_MAX_MS = 5000
+
+export interface RangeRequest {
+  readonly topicId: string
+  readonly partition: number
+  readonly fromOffset: number
+  readonly toOffset: number
+  /** The range is read and checked, but the response has no records. */
+  readonly isVerifyOnly: boolean
+}
+
+export interface RepairOwner {
+  readonly topic: string
+  readonly topicId: string
+  readonly index: number
+  readonly log: PartitionLog
+  readonly state: ReplicaState
+  readonly leaderId: number
+  readonly replicas: readonly number[]
+  readonly isr: readonly number[]
+  /** Ranges that the operator has given up. */
+  readonly skippable: readonly DamagedRange[]
+  /** Asks the controller to elect another in-sync replica. */
+  handOver(): void
+  /** As a follower: drops the log from `offset` on, and fetches it from the leader. */
+  refetchFrom(offset: number): void
+  /** Records have become readable. */
+  onRepaired(): void
+}
+
+type RepairDeps = Pick<PartitionParts, 'clock' | 'logger' | 'probe' | 'readRange'>
+
+export class Repair {
+  readonly #owner: RepairOwner
+  readonly #nodeId: number
+  readonly #deps: RepairDeps
+  #backoff: Backoff | undefined
+  #timer: Timer | undefined
+  #isRunning = false
+  /** Once per incident, so that replicas with the same problem do not pass leadership around. */
+  #hasHandedOver = false
+  #hasLoggedFailure = false
+
+  constructor(owner: RepairOwner, nodeId: number, deps: RepairDeps) {
+    this.#owner = owner
+    this.#nodeId = nodeId
+    this.#deps = deps
+  }
+
+  /** Starts an attempt soon, if the log has a suspect segment. */
+  start(): void {
+    if (!this.#isWanted) return
+    this.#backoff = new Backoff(RETRY_MS, RETRY_MAX_MS)
+    if (!this.#isRunning) this.#schedule(0)
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  get #isWanted(): boolean {
+    const { state, log, replicas } = this.#owner
+    const isInService = state !== 'closed' && state !== 'failed' && !log.isClosed
+    return log.needsRepair && isInService && replicas.length > 0
+  }
+
+  #schedule(delayMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = this.#deps.clock.after(delayMs, () => void this.#run())
+  }
+
+  async #run(): Promise<void> {
+    this.#timer = undefined
+    this.#isRunning = true
+    try {
+      if (this.#isWanted) await this.#attempt()
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      this.#onStorageError(error)
+    } finally {
+      this.#isRunning = false
+    }
+    if (this.#isWanted) this.#schedule(this.#backoff!.next())
+    else this.#hasHandedOver = this.#hasLoggedFailure = false
+  }
+
+  async #attempt(): Promise<void> {
+    const owner = this.#owner
+    const { log, isr, skippable } = owner
+    const donors = owner.replicas
+      .filter((nodeId) => nodeId !== this.#nodeId)
+      .sort((a, b) => Number(isr.includes(b)) - Number(isr.includes(a)))
+      .map((nodeId) => ({
+        nodeId,
+        read: (from: number, to: number) => this.#read(nodeId, from, to, false),
+      }))
+    const { replacedSegments, incompatibleFrom } = await log.repair({ donors, skippable })
+    this.#deps.probe.repairs += replacedSegments
+    if (replacedSegments > 0) owner.onRepaired()
+    if (incompatibleFrom === undefined || !this.#isWanted) return
+    if (owner.state === 'leading') return this.#handOver()
+    const fromOffset = log.mayHaveGaps ? log.logStartOffset : incompatibleFrom
+    if ((await this.checkLeader(fromOffset)) !== 'intact') return
+    if (owner.state === 'following' && log.needsRepair) owner.refetchFrom(incompatibleFrom)
+  }
+
+  /**
+   * Has the leader verify its copy of this log from `fromOffset` on. A leader that finds corruption
+   * starts its own repair, for which this replica is a donor. An older release cannot be asked, and
+   * counts as intact because it hands over when it finds corruption.
+   */
+  async checkLeader(fromOffset: number): Promise<'intact' | 'corrupt' | 'unknown'> {
+    const { leaderId, log } = this.#owner
+    if (leaderId < 0 || leaderId === this.#nodeId) return 'unknown'
+    const { logEndOffset } = log
+    for (let offset = fromOffset; offset < logEndOffset; ) {
+      const { state, nextOffset } = await this.#read(leaderId, offset, logEndOffset, true)
+      if (state === 'CORRUPT') return 'corrupt'
+      if (state === 'UNAVAILABLE' || this.#owner.leaderId !== leaderId) return 'unknown'
+      if (state === 'UNSUPPORTED' || state === 'ABSENT') break
+      if (nextOffset <= offset) return 'unknown'
+      offset = nextOffset
+    }
+    return 'intact'
+  }
+
+  #read(nodeId: number, from: number, to: number, isVerifyOnly: boolean): Promise<RangeCopy> {
+    const { topicId, index: partition } = this.#owner
+    const request = { topicId, partition, fromOffset: from, toOffset: to, isVerifyOnly }
+    return this.#deps.readRange(nodeId, request)
+  }
+
+  /** Typically a full disk. Another replica can serve the range until there is space. */
+  #onStorageError(error: StorageError): void {
+    if (!this.#isWanted) return
+    if (this.#owner.state === 'leading' && this.#owner.log.damage.length > 0) this.#handOver()
+    if (this.#hasLoggedFailure) return
+    this.#hasLoggedFailure = true
+    const { topic, index: partition } = this.#owner
+    this.#deps.logger.warn('Failed to repair a corrupt segment; retrying', {
+      event: 'replica.repair_failed',
+      topic,
+      partition,
+      error: error.message,
+    })
+  }
+
+  #handOver(): void {
+    if (this.#hasHandedOver || this.#owner.isr.length < 2) return
+    this.#hasHandedOver = true
+    this.#owner.handOver()
+  }
+}
