@@ -1,8 +1,8 @@
 /**
- * Where the metadata log of a node lies, and whether there has to be one. The settings name a
- * directory for it; but a disk may have been put in front of the one that has it, or the setting
- * been changed. A log that is not where it should be is used where it is: "nothing here" is never
- * "there never was anything".
+ * Locates a node's metadata log and determines whether it should have one. The log may not be in
+ * the configured directory, because the setting changed or another disk was listed first. In that
+ * case it is used where it is found. An empty directory is never taken as proof that the node had
+ * no log.
  */
 import type { Disk } from '../base/disk.ts'
 import { CorruptionError, UserError } from '../base/errors.ts'
@@ -13,12 +13,12 @@ import { METADATA_LOG, RaftLog, type RaftLogOptions } from './raft-log.ts'
 import { imageOf } from './stored-image.ts'
 import { VOTER_ID, writeVoterId } from './voter-identity.ts'
 
-/** Has an entry or a snapshot: one that was only opened has neither. */
+/** Returns true if the log has an entry or a snapshot. A log that was only opened has neither. */
 function hasMetadataLog(disk: Disk, directory: string): boolean {
   return hasFiles(disk, `${directory}/${METADATA_LOG}`, /\.(log|checkpoint)$/)
 }
 
-/** Records of some partition. */
+/** Returns true if the directory holds records of any topic partition. */
 function hasLogs(disk: Disk, directory: string): boolean {
   if (!disk.exists(directory)) return false
   return disk.list(directory).some(({ name, isDirectory }) => {
@@ -36,18 +36,18 @@ function hasFiles(disk: Disk, directory: string, names: RegExp): boolean {
 
 export interface PlaceOptions extends Omit<RaftLogOptions, 'directory'> {
   readonly nodeId: number
-  /** All that the settings name. */
+  /** All configured directories. */
   readonly directories: readonly string[]
-  /** Where the settings want it. */
+  /** The configured metadata directory. */
   readonly wanted: string
-  /** Of the topics whose logs lie in the directories. */
+  /** Returns the IDs of the topics that have logs in these directories. */
   topicIds(): ReadonlySet<string>
 }
 
-/** `wanted`, unless the log lies in another of the directories. */
+/** Returns `wanted`, unless the metadata log is found in another directory. */
 export async function findMetadataLog(options: PlaceOptions): Promise<string> {
   const { disk, logger, directories, wanted } = options
-  // Of two that say the same, the one where it should be.
+  // List the configured directory first, so that it wins a tie.
   const places = [wanted, ...directories.filter((directory) => directory !== wanted)].filter(
     (directory) => hasMetadataLog(disk, directory),
   )
@@ -75,7 +75,7 @@ export async function findMetadataLog(options: PlaceOptions): Promise<string> {
   return found
 }
 
-/** The log keeps its vote when its files are moved to another directory, or have been. */
+/** Preserves the log's voter identity if its files have been, or will be, moved. */
 async function keepVoterId(found: string, options: PlaceOptions): Promise<void> {
   const { disk, directories, wanted, nodeId } = options
   if (disk.exists(`${found}/${VOTER_ID}`)) return
@@ -92,13 +92,13 @@ async function keepVoterId(found: string, options: PlaceOptions): Promise<void> 
 
 interface Evidence {
   readonly directory: string
-  /** Topics whose logs are here, and that it knows. */
+  /** Number of topics with local logs that this metadata log knows. */
   readonly knownTopics: number
   readonly term: number
   readonly endOffset: number
 }
 
-/** Decided by what they say, never by the order of the directories. */
+/** Picks the newest metadata log by its contents rather than by directory order. */
 async function newestOf(places: readonly string[], options: PlaceOptions): Promise<string> {
   const topicIds = options.topicIds()
   let newest: Evidence | undefined
@@ -135,11 +135,11 @@ export interface Stored {
   readonly image: MetadataImage
   readonly term: number
   readonly endOffset: number
-  /** Directory ids of the voters, by node. */
+  /** Directory IDs of the voters, by node ID. */
   readonly voters: ReadonlyMap<number, string>
 }
 
-/** Of a node that does not run. Rejects with CorruptionError. */
+/** Reads the metadata of a stopped node. Rejects with CorruptionError. */
 export async function readStored(options: RaftLogOptions): Promise<Stored> {
   const storage = await RaftLog.open(options)
   try {
@@ -157,9 +157,9 @@ export async function readStored(options: RaftLogOptions): Promise<Stored> {
 }
 
 /**
- * Logs without `meta.properties`: their node and cluster are not known, and under new ids the node
- * would have no vote, and its replicas would count as lost. Throws UserError, with what to write
- * into the file as far as the metadata log tells.
+ * Rejects directories that contain logs but no `meta.properties`. Their node and cluster are
+ * unknown, and with new IDs the node would lose its vote and its replicas would be treated as lost.
+ * The UserError includes the file's contents if they can be derived from the metadata log.
  */
 export async function refuseUnnamed(
   directories: readonly string[],
@@ -170,7 +170,7 @@ export async function refuseUnnamed(
   const named = directories.filter((one) => disk.exists(`${one}/${META_PROPERTIES}`))
   for (const directory of directories) {
     if (named.includes(directory)) continue
-    // A metadata log that was moved there is that of the node that has the other directories.
+    // A metadata log that was moved here belongs to the node that owns the other directories.
     const isUnnamed = hasMetadataLog(disk, directory) && named.length === 0
     if (!isUnnamed && !hasLogs(disk, directory)) continue
     const lines = await linesFor(directory, { ...options, nodeId, named, directories })
@@ -181,7 +181,7 @@ export async function refuseUnnamed(
   }
 }
 
-/** Of a directory that this node had when it was registered last. */
+/** Reconstructs a directory's `meta.properties` from the node's last registration. */
 async function linesFor(
   directory: string,
   options: Omit<RaftLogOptions, 'directory'> & {
@@ -209,9 +209,9 @@ async function linesFor(
 }
 
 /**
- * The node has been part of a cluster, whatever becomes of its metadata log: it founds none, and
- * does not pass for a new one. `clusterId`: of the settings, which a node has before its first
- * start.
+ * Returns true if the node has ever belonged to a cluster, even if its metadata log is gone. Such a
+ * node must not bootstrap a cluster or pose as a new node. `clusterId` is the configured ID, which
+ * proves nothing because a node has it before its first start.
  */
 export function hasBeenMember(
   disk: Disk,

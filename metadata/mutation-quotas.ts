@@ -1,7 +1,7 @@
 /**
- * How many partitions clients may make and delete (KIP-599): counted by the controller for all of the
- * cluster. Clients that know the error are refused once they have used more than their quota; of
- * others every request is carried out, and the answer says how long to wait.
+ * Controller mutation quotas (KIP-599), which limit how fast clients create and delete partitions
+ * across the cluster. Clients that understand THROTTLING_QUOTA_EXCEEDED are rejected once they
+ * exceed their quota. Requests from older clients always succeed, with a throttle time.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Refused } from '../config/alter.ts'
@@ -15,18 +15,18 @@ import { QuotaTable, userOf } from '../security/quotas.ts'
 import { THROTTLING_QUOTA_EXCEEDED } from '../wire/errors.ts'
 import type { MetadataImage } from './image.ts'
 
-/** By API: the first version whose clients know the error. */
+/** The first version of each API that supports THROTTLING_QUOTA_EXCEEDED. */
 const KNOWN_SINCE: ReadonlyMap<number, number> = new Map([
   [createTopics.key, 6],
   [deleteTopics.key, 5],
   [createPartitions.key, 3],
 ])
 
-/** What one request may still change. */
+/** The mutation quota as applied to one request. */
 export interface Mutations {
-  /** So many partitions are made or deleted, or the reason why not. */
+  /** Charges for creating or deleting this many partitions. Returns an error if over quota. */
   change(partitions: number): Refused | undefined
-  /** How long the client should wait now. */
+  /** The throttle time for the response. */
   readonly throttleTimeMs: number
 }
 
@@ -59,7 +59,7 @@ class Limited implements Mutations {
 }
 
 export class MutationQuotas {
-  /** Seconds that clients were told to wait. */
+  /** Total throttle time returned to clients, in seconds. */
   throttledSeconds = 0
   readonly #clock: Clock
   readonly #allowances: Allowances
@@ -73,7 +73,7 @@ export class MutationQuotas {
     this.#allowances = new Allowances(burstMs)
   }
 
-  /** For one request. Without a caller a node asks for itself. */
+  /** Returns the quota for one request. Internal requests have no caller and are unlimited. */
   of({ quotas }: MetadataImage, caller: Caller | undefined): Mutations {
     if (quotas !== this.#quotas) {
       this.#quotas = quotas
@@ -90,7 +90,7 @@ export class MutationQuotas {
     return new Limited(allowance, this.#clock, isStrict)
   }
 
-  /** The answer with how long to wait. */
+  /** Adds the throttle time to a response. */
   told<A>(answer: A, { throttleTimeMs }: Mutations): A {
     if (throttleTimeMs === 0) return answer
     this.throttledSeconds += throttleTimeMs / 1000

@@ -1,28 +1,27 @@
 /**
- * The next state of one partition, as one PartitionChangeRecord: from what is wanted of it (another
- * ISR, other replicas, an election) and which brokers are active. Every change of a partition goes
- * through here, so that the rules hold whatever the cause.
+ * Computes the next state of a partition as one PartitionChangeRecord, given a target (a new ISR, a
+ * new replica set or an election) and the set of active brokers. Every partition change goes
+ * through this module, so these invariants hold for every record:
  *
- * Invariants, for every record:
- * - the leader is -1 or in the ISR, and ISR and ELR are apart and among the replicas;
- * - a replica leaves the set only when all that are wanted are in sync, and serve. One exception: a
- *   cancel ends at once what it can of the copying, where enough replicas have everything without
- *   it;
- * - a replica that is not active leaves the ISR, but for the only one of a partition, and for those
- *   about to go without which producers would be refused;
- * - a replica that leaves the ISR while it is (or gets) smaller than the least that producers
- *   accept stays eligible (ELR, KIP-966): it has all that was acknowledged to acks=all;
- * - leaders come from the ISR, then from the ELR, then from the last that are known to have been
- *   eligible, and only where a topic or an operator allows it from any replica (from one that a
- *   move is still adding only if an operator does); an election from outside of ISR and ELR is
- *   marked as recovering;
- * - while it is not known which replica has everything (`UNVERIFIED`, `UNCOMPARED`) none is elected
- *   here: recovered-partitions.ts finds the one with the newest records;
- * - the last known are the one that led last, and those that were eligible before they became
- *   suspect, for as long as nothing can have been acknowledged since. They count only when all of
- *   ISR and ELR are known to be lost, the first of them before the others, and it is waited for
- *   (docs/decisions/0006);
- * - a new leader, and the removal of a replica, are a new leader epoch (KIP-320).
+ * - The leader is -1 or in the ISR. The ISR and ELR are disjoint subsets of the replicas.
+ * - A replica is removed only once all target replicas are in sync and active. As an exception,
+ *   cancelling a reassignment immediately drops partial copies if enough replicas are complete
+ *   without them.
+ * - An inactive replica leaves the ISR, unless it is the partition's only replica, or it is in
+ *   controlled shutdown and producers would be rejected without it.
+ * - A replica that leaves the ISR while the ISR is, or falls, below `min.insync.replicas` joins the
+ *   ELR (KIP-966), because it has every record acknowledged with acks=all.
+ * - Leaders are elected from the ISR, then the ELR, then the last known ELR. Any other replica
+ *   requires an unclean election, allowed by the topic or requested by an operator; one that a
+ *   reassignment is still adding requires an operator. A leader from outside the ISR and ELR is
+ *   marked as recovering.
+ * - No leader is elected here while it is unknown which replica is complete (`UNVERIFIED`,
+ *   `UNCOMPARED`). Instead, recovered-partitions.ts finds the one with the newest records.
+ * - The last known ELR holds the last leader and the replicas that were eligible before they became
+ *   suspect, for as long as no write can have been acknowledged since. It is used only when the
+ *   whole ISR and ELR are known to be lost, and the election then waits for its first member
+ *   (docs/decisions/0006).
+ * - A new leader or the removal of a replica bumps the leader epoch (KIP-320).
  */
 import { assert } from '../base/assert.ts'
 import type { PartitionImage } from './image.ts'
@@ -30,57 +29,54 @@ import { NO_LEADER, partitionChangeRecord, type RecordOf } from './records.ts'
 
 export const RECOVERED = 0
 export const RECOVERING = 1
-/** After a forced recovery: no replica leads before all brokers have reported what they have. */
+/** After a forced recovery, no leader is elected until all brokers have reported their logs. */
 export const UNVERIFIED = 2
-/** All replicas that should have everything lack records: the best of the replicas is to lead. */
+/** Every replica that should be complete is missing records, so the logs must be compared. */
 export const UNCOMPARED = 3
 
 export const isLeaderUnknown = (recoveryState: number): boolean => recoveryState >= UNVERIFIED
 
-/** What a change of a partition depends on, beside the partition. */
+/** The cluster state and topic settings that a partition change depends on. */
 export interface PartitionRules {
-  /** May this replica join the ISR, and become leader? */
+  /** Returns true if the replica may join the ISR and become leader. */
   isActive(partition: PartitionImage, brokerId: number): boolean
-  /** Its broker serves, though perhaps not for long: a leader may go on leading. */
+  /** Like `isActive`, but also true in controlled shutdown, when a leader may keep leading. */
   isServing(partition: PartitionImage, brokerId: number): boolean
-  /** Where a new replica lies. */
+  /** Returns the directory ID for a new replica on the broker. */
   directoryOf(brokerId: number): string
   readonly isElrEnabled: boolean
   readonly minInsyncReplicas: number
   readonly isUncleanAllowed: boolean
-  /** Replicas keep what they acknowledged, whatever happens to their machine. */
+  /** True if acknowledged records survive a crash or power loss (`flush=group`). */
   readonly isDurable: boolean
-  /** Its broker is registered, and has the directory where the replica lies. */
+  /** Returns true if the broker is registered and still has the replica's directory. */
   isKept(partition: PartitionImage, brokerId: number): boolean
 }
 
-/** What is wanted; what is not given stays. */
+/** The requested change. Omitted fields stay as they are. */
 export interface PartitionTarget {
   readonly isr?: readonly number[]
-  /**
-   * The replicas that are to hold it, the preferred leader first: a move begins, or goes elsewhere.
-   */
+  /** The target replicas, preferred leader first. Starts or redirects a reassignment. */
   readonly wanted?: readonly number[]
-  /** With `wanted`: they are those before the move, which is taken back. */
+  /** True if `wanted` is the original replica set and the reassignment is being cancelled. */
   readonly isCancel?: boolean
-  /** Not a replica yet, but it has the records: it is one until those that are wanted have them. */
+  /** A non-replica that has the records. It is added until the target replicas have copied them. */
   readonly source?: number
   readonly leaderRecoveryState?: number
-  /** Replica -> its directory from now on. */
+  /** New directory IDs, by broker ID. */
   readonly directories?: ReadonlyMap<number, string>
   /**
-   * These may lack what they had: neither in sync nor eligible, though the last to lead may again.
+   * Replicas that may have lost records. They leave the ISR and ELR, though the last leader may be
+   * elected again.
    */
   readonly uncertain?: ReadonlySet<number>
-  /**
-   * As uncertain, but most likely they have all they had: a last resort, when the others are lost.
-   */
+  /** Like `uncertain`, but probably complete. They are a last resort if the others are lost. */
   readonly suspect?: ReadonlySet<number>
-  /** These have lost what they had. */
+  /** Replicas that are known to have lost records. */
   readonly lost?: ReadonlySet<number>
   /**
-   * `preferred`: the first replica, if it is in sync. `unclean`: any replica, when there is no
-   * other.
+   * `preferred` elects the first replica if it is in sync. `unclean` elects any replica if no
+   * eligible one is available.
    */
   readonly election?: 'preferred' | 'unclean'
 }
@@ -88,31 +84,32 @@ export interface PartitionTarget {
 type Change = RecordOf<'PartitionChangeRecord'>
 
 const NOBODY: ReadonlySet<number> = new Set()
-/** As Kafka lists those that come and go. */
+/** Kafka lists adding and removing replicas in ascending order. */
 const byId = (one: number, other: number) => one - other
 
 type Moving = Pick<PartitionImage, 'replicas' | 'addingReplicas' | 'removingReplicas'>
 
-/**
- * The replicas that held it before the move that is under way, and those that a move is to leave.
- */
+/** Returns the original replicas of a reassignment: all except those being added. */
 export function settledReplicas({ replicas, addingReplicas }: Moving): number[] {
   return replicas.filter((id) => !addingReplicas.includes(id))
 }
 
-/** The replicas that it has when no move is under way any more. */
+/** Returns the replicas that remain once the reassignment completes. */
 export function wantedReplicas({ replicas, removingReplicas }: Moving): number[] {
   return replicas.filter((id) => !removingReplicas.includes(id))
 }
 
-/** Those for which a move waits: until then one that is to go may have the only whole copy. */
+/**
+ * Returns the replicas that must be in sync for a reassignment to complete. Until then, a replica
+ * that is being removed may hold the only complete copy.
+ */
 export function awaitedReplicas(partition: Moving): readonly number[] {
   return partition.removingReplicas.length === 0
     ? partition.addingReplicas
     : wantedReplicas(partition)
 }
 
-/** undefined: nothing changes. */
+/** Returns the record for a change, or undefined if nothing changes. */
 export function changePartition(
   topicId: string,
   before: PartitionImage,
@@ -122,7 +119,7 @@ export function changePartition(
   return new PartitionChange(before, target, rules).record(topicId)
 }
 
-/** The partition after the record: for replay, and for decisions that depend on it. */
+/** Applies a change record to a partition. Used by replay and by dependent decisions. */
 export function changedPartition(before: PartitionImage, change: Change): PartitionImage {
   const isLeaderNamed = change.leader >= NO_LEADER
   return {
@@ -142,13 +139,13 @@ export function changedPartition(before: PartitionImage, change: Change): Partit
   }
 }
 
-/** Do the metadata take the replica for one that has everything, or most likely has? */
+/** Returns true if the metadata treats the replica as complete, or probably complete. */
 export function isCounted(partition: PartitionImage, brokerId: number): boolean {
   const { isr, eligibleLeaderReplicas, lastKnownElr } = partition
   return [isr, eligibleLeaderReplicas, lastKnownElr].some((ids) => ids.includes(brokerId))
 }
 
-/** And is it the only one? */
+/** Returns true if the replica is the only one for which `isCounted` holds. */
 export function isLastWithAll(partition: PartitionImage, brokerId: number): boolean {
   const { isr, eligibleLeaderReplicas, lastKnownElr } = partition
   const isOther = (id: number) => id !== brokerId
@@ -158,7 +155,7 @@ export function isLastWithAll(partition: PartitionImage, brokerId: number): bool
 
 class PartitionChange {
   readonly #before: PartitionImage
-  /** With the directories that are to be, which say what is in service. */
+  /** The partition with its target directories, which determine which replicas are online. */
   #seen: PartitionImage
   readonly #target: PartitionTarget
   readonly #rules: PartitionRules
@@ -196,7 +193,7 @@ class PartitionChange {
     this.#keepEligible()
     this.#keepLastKnown()
     this.#elect()
-    // An election from outside the ISR may have made it complete.
+    // An election from outside the ISR may have completed the reassignment.
     if (this.#leader !== NO_LEADER && !this.#removing.includes(this.#leader)) {
       this.#completeMove()
       const isLeft = (id: number) => this.#replicas.includes(id)
@@ -226,14 +223,15 @@ class PartitionChange {
     return !this.#lost.has(id) && this.#rules.isActive(this.#seen, id)
   }
 
-  /** Perhaps not for long. An active one serves too. */
+  /** True for active replicas and for those in controlled shutdown. */
   #isServing(id: number): boolean {
     return !this.#lost.has(id) && this.#rules.isServing(this.#seen, id)
   }
 
   /**
-   * KIP-455. A replica that an earlier move was adding, and that is not wanted any more, is in both
-   * lists: it goes when the others go, and a cancel does not keep it.
+   * Starts or redirects a reassignment (KIP-455). A replica that an earlier reassignment was
+   * adding, and that is no longer a target, is listed as both adding and removing. It is removed on
+   * completion, and a cancellation does not keep it.
    */
   #move(wanted: readonly number[]): void {
     const settled = settledReplicas(this.#before)
@@ -244,7 +242,7 @@ class PartitionChange {
     this.#adding = this.#replicas.filter((id) => !settled.includes(id)).sort(byId)
   }
 
-  /** As a replica that a move was adding and that is not wanted any more. */
+  /** Adds the source as a temporary replica, listed as both adding and removing. */
   #copyFrom(source: number): void {
     assert(!this.#replicas.includes(source), 'a replica needs no source of itself')
     this.#replicas = [...this.#replicas, source]
@@ -253,8 +251,9 @@ class PartitionChange {
   }
 
   /**
-   * What a move began to copy, and would go on copying for as long as one of the others is away.
-   * Only of brokers that serve: one that restarts may have had everything a moment ago.
+   * Returns the partial copies that a cancellation can drop immediately, instead of copying on
+   * while another replica is offline. Only active brokers qualify, because one that is restarting
+   * may have been complete a moment ago.
    */
   #halfCopies(wanted: readonly number[]): number[] {
     const { addingReplicas, eligibleLeaderReplicas, isr, lastKnownElr } = this.#before
@@ -276,7 +275,7 @@ class PartitionChange {
     this.#removing = []
   }
 
-  /** Replicas that are not active leave the ISR, as far as the rules allow. */
+  /** Removes inactive replicas from the ISR, as far as the invariants allow. */
   #shrink(): void {
     if (this.#isSole() || this.#isr.length === 0) return
     const active = this.#isr.filter((id) => this.#isActive(id))
@@ -287,8 +286,9 @@ class PartitionChange {
   }
 
   /**
-   * The only replica of a partition: no other could lead, whatever becomes of its broker, and when
-   * it is back it has all that it ever showed to readers. Naming it again would only cost a record.
+   * Returns true for a partition's only replica if it is durable. It stays leader while its broker
+   * is down: no other could lead, and it returns with everything that consumers saw. Electing it
+   * again would only cost a record.
    */
   #isSole(): boolean {
     const [only] = this.#replicas
@@ -305,7 +305,7 @@ class PartitionChange {
     )
   }
 
-  /** The newest first: the last leader has at least what the others had when they left. */
+  /** Updates the last known ELR, newest first. The last leader has at least what the others had. */
   #keepLastKnown(): void {
     if (!this.#rules.isElrEnabled || this.#isEnough()) return
     const { eligibleLeaderReplicas, isr, leader, lastKnownElr } = this.#before
@@ -320,9 +320,7 @@ class PartitionChange {
     )
   }
 
-  /**
-   * Does the ISR suffice for an acknowledgement? Then those outside may lack what is acknowledged.
-   */
+  /** True if the ISR can acknowledge writes, which replicas outside it may then be missing. */
   #isEnough(): boolean {
     return this.#isr.length >= this.#least()
   }
@@ -354,7 +352,7 @@ class PartitionChange {
     this.#recovery = RECOVERING
   }
 
-  /** There is a leader: once its ISR suffices, others may lack what it acknowledges. */
+  /** Prunes the last known ELR after an election, and clears it once writes can be acknowledged. */
   #forgetLastKnown(): void {
     const isLeft = (id: number) =>
       this.#replicas.includes(id) && !this.#isr.includes(id) && !this.#elr.includes(id)
@@ -374,14 +372,14 @@ class PartitionChange {
     return active[0] ?? this.#replicas.find((id) => this.#elr.includes(id) && this.#isActive(id))
   }
 
-  /** All that had everything for sure are lost. What others may have is waited for. */
+  /** Elects the first of the last known ELR, or waits for it, once the ISR and ELR are empty. */
   #lastResort(): number | undefined {
     if (this.#isr.length > 0 || this.#elr.length > 0) return undefined
     const [first] = this.#lastKnown
     return first !== undefined && this.#isActive(first) ? first : undefined
   }
 
-  /** What this leader lacks is gone: a topic or a person wants it so. */
+  /** Picks a leader that may be missing records, if the topic or an operator allows it. */
   #uncleanLeader(): number | undefined {
     if (!this.#rules.isUncleanAllowed && this.#target.election !== 'unclean') return undefined
     const isActive = (id: number) => this.#rules.isActive(this.#seen, id)
@@ -393,9 +391,7 @@ class PartitionChange {
     return candidates[0] ?? this.#emptyLeader()
   }
 
-  /**
-   * The disks of all are gone, and a person orders it all the same: one begins anew, with nothing.
-   */
+  /** Starts over with an empty replica if all disks are lost and an operator forces an election. */
   #emptyLeader(): number | undefined {
     const { directoryOf, isActive } = this.#rules
     const anew = new Map(this.#replicas.map((id) => [id, directoryOf(id)]))

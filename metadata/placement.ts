@@ -1,11 +1,11 @@
 /**
- * Where the replicas of new partitions lie. Brokers stand in a ring in which racks take turns, and
- * within a rack the hosts; the first replicas go round it, the others follow at a distance that
- * changes with each round, so that a broker's load is shared by all others when it is gone.
+ * Places the replicas of new partitions. Brokers form a ring that alternates between racks and,
+ * within a rack, between hosts. First replicas go round-robin around the ring. The others follow at
+ * an offset that changes each round, so that a failed broker's load spreads over all the rest.
  *
- * Kept: replicas of a partition lie on different brokers, on as many racks as there are before a rack
- * gets a second one, and within a rack likewise on different hosts: a machine may run several nodes.
- * The first replica, which will lead, is on a broker that is not fenced.
+ * Invariants: a partition's replicas are on different brokers. Every rack gets one replica before
+ * any gets a second, and the same holds for the hosts in a rack, since a machine may run several
+ * nodes. The first replica, which becomes the leader, is on an unfenced broker.
  */
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
@@ -13,20 +13,20 @@ import type { Random } from '../base/random.ts'
 export interface PlacementBroker {
   readonly id: number
   readonly rack: string | null
-  /** Where it can be reached; null: not known. Hosts of different racks differ. */
+  /** The broker's host, or null if unknown. Hosts in different racks are treated as distinct. */
   readonly host: string | null
   readonly isFenced: boolean
 }
 
 export interface PlacementRequest {
-  /** How many partitions. */
+  /** Number of partitions. */
   readonly count: number
   readonly replicationFactor: number
   readonly brokers: readonly PlacementBroker[]
   readonly random: Random
 }
 
-/** With the names of the places that fail together. */
+/** A broker with the keys of its failure domains. */
 interface Located extends PlacementBroker {
   readonly inRack: string
   readonly onHost: string
@@ -38,7 +38,7 @@ const located = (broker: PlacementBroker): Located => ({
   onHost: JSON.stringify([broker.rack ?? '', broker.host ?? '']),
 })
 
-/** Replicas by partition, the first leads; or why it can't be. */
+/** Returns the replicas of each partition, leader first, or an error message. */
 export function placeReplicas(request: PlacementRequest): number[][] | string {
   const { count, replicationFactor, brokers, random } = request
   assert(count > 0 && replicationFactor > 0, 'something is to be placed')
@@ -49,7 +49,7 @@ export function placeReplicas(request: PlacementRequest): number[][] | string {
   const usable = brokers.filter((broker) => !broker.isFenced)
   if (usable.length === 0) return `${times}no broker is there to take one.`
   const ring = interleave(usable.map(located), random)
-  // Fenced brokers hold a replica only where the others do not suffice.
+  // Fenced brokers get replicas only if there are too few unfenced ones.
   const reserve = interleave(brokers.filter((broker) => broker.isFenced).map(located), random)
   const start = random.below(ring.length)
   const placed: number[][] = []
@@ -62,7 +62,7 @@ export function placeReplicas(request: PlacementRequest): number[][] | string {
   return placed
 }
 
-/** A ring in which racks take turns, and the hosts of each rack, beginning anywhere in each. */
+/** Builds a ring that alternates racks and their hosts, from a random start within each. */
 function interleave(brokers: readonly Located[], random: Random): Located[] {
   const inOrder = [...brokers].sort((one, other) => one.id - other.id)
   const racks = groups(inOrder, (broker) => broker.inRack).map((inRack) => {
@@ -73,7 +73,7 @@ function interleave(brokers: readonly Located[], random: Random): Located[] {
   return takeTurns(racks)
 }
 
-/** By name, in the order of the names. */
+/** Groups elements by name and sorts the groups by name. */
 function groups<T>(list: readonly T[], nameOf: (element: T) => string): T[][] {
   const byName = new Map<string, T[]>()
   for (const element of list) {
@@ -125,10 +125,7 @@ function pick(
   return replicas
 }
 
-/**
- * Fewest replicas in its rack first, then fewest on its host; a fenced broker after all that are
- * not.
- */
+/** Prefers unfenced brokers, then the rack with the fewest replicas, then the host. */
 function cost(broker: Located, taken: ReadonlyMap<string, number>): number {
   const inRack = taken.get(broker.inRack) ?? 0
   const onHost = taken.get(broker.onHost) ?? 0

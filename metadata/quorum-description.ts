@@ -1,4 +1,4 @@
-/** What DescribeQuorum tells, of what a member of the group knows. */
+/** Builds the DescribeQuorum view from the state of a Raft member. */
 import type { Clock } from '../base/clock.ts'
 import type { ReplicaState } from '../raft/driver.ts'
 import type { Member } from '../raft/messages.ts'
@@ -8,7 +8,7 @@ export interface KnownGroup {
   readonly self: Member
   readonly endOffset: number
   readonly voters: readonly Member[]
-  /** The others, as the leader sees them; empty elsewhere. */
+  /** The leader's view of the other members. Empty on other nodes. */
   readonly replicas: readonly ReplicaState[]
 }
 

@@ -1,4 +1,4 @@
-/** What clients ask of the metadata quorum itself, answered by the node that leads it. */
+/** Handles DescribeQuorum, AddRaftVoter and RemoveRaftVoter on the metadata quorum's leader. */
 import type { Settings } from '../config/settings.ts'
 import type { DescribeQuorumResponse } from '../kafka/api/55-describe-quorum.ts'
 import type { AddRaftVoterRequest, AddRaftVoterResponse } from '../kafka/api/80-add-raft-voter.ts'
@@ -59,7 +59,9 @@ export class QuorumRequests {
     }
   }
 
-  /** KIP-853. The new voter follows the log already, as an observer with this directory id. */
+  /**
+   * The new voter must already replicate the log as an observer with this directory ID (KIP-853).
+   */
   async addRaftVoter(request: AddRaftVoterRequest): Promise<AddRaftVoterResponse> {
     const { voterId, voterDirectoryId, clusterId } = request
     const foreign = this.#foreign(clusterId)
@@ -92,7 +94,7 @@ export class QuorumRequests {
     return this.#change(voters.filter((one) => !isIt(one)))
   }
 
-  /** Where nodes reach each other, as they have registered. */
+  /** Returns the registered controller listener of each node. */
   #nodes() {
     const names = this.#settings().list('controller.listener.names')
     return [...this.#quorum.image.brokers.values()].flatMap(({ id: nodeId, endpoints }) => {

@@ -1,9 +1,11 @@
 /**
- * Term and vote, the two things that a voter must never forget, and how far its log reached at
- * least: one that is shorter has lost records that were promised. One small file with two slots of
- * the same content, each with its checksum, written one after the other with a sync after each: one
- * torn write or one damaged slot costs nothing. A vote counts from the first sync on; the second
- * slot follows before the next vote. When both are unreadable the node must not vote.
+ * Persists a voter's term and vote, and a lower bound on its log end offset. A log shorter than
+ * that bound has lost acknowledged records.
+ *
+ * The file has two checksummed slots with the same content, written in turn with an fsync after
+ * each, so one torn write or corrupt slot loses nothing. A vote takes effect after the first fsync,
+ * and the second slot is written before the next vote. If neither slot is readable, the node must
+ * not vote.
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -13,22 +15,22 @@ import type { ShortageRetries } from '../log/shortage.ts'
 
 export interface Vote {
   readonly term: number
-  /** -1: none in this term. */
+  /** -1 if the node has not voted in this term. */
   readonly votedId: number
-  /** 22 characters; of the voter that was voted for. */
+  /** Directory ID (22 characters) of the candidate that received the vote. */
   readonly votedDirectoryId: string
 }
 
 export const QUORUM_STATE = 'quorum-state'
 export const NO_VOTE: Vote = { term: 0, votedId: -1, votedDirectoryId: 'AAAAAAAAAAAAAAAAAAAAAA' }
 
-/** A sector each, so that a torn write can't reach the other. */
+/** Each slot has its own sector, so that a torn write cannot affect the other. */
 const SLOT_BYTES = 4096
 const MAGIC = 0x6f647173
 const FORMAT = 2
 // crc32c, magic, format, sequence (8), term (8), votedId, votedDirectoryId (16), logEnd (8)
 const CONTENT_BYTES = 4 + 4 + 4 + 8 + 8 + 4 + 16 + 8
-/** The first format did not know the log's end. */
+/** Format 1 has no `logEnd`. */
 const CONTENT_BYTES_1 = CONTENT_BYTES - 8
 
 interface Slot extends Vote {
@@ -68,9 +70,9 @@ export class QuorumState {
   readonly #file: DiskFile
   readonly #retries: ShortageRetries | undefined
   #slot: Slot
-  /** One write at a time: each takes over what the one before has saved, in both slots. */
+  /** Serializes writes. Each starts only after the previous one has reached both slots. */
   #writing: Promise<void> = Promise.resolve()
-  /** The second slot could not be written. */
+  /** The error from a failed write of the second slot. */
   #failure: unknown
 
   private constructor(file: DiskFile, slot: Slot, retries: ShortageRetries | undefined) {
@@ -79,7 +81,7 @@ export class QuorumState {
     this.#slot = slot
   }
 
-  /** Throws CorruptionError when there is a file and no slot of it can be read. */
+  /** Throws CorruptionError if the file exists but neither slot is readable. */
   static async open(
     disk: Disk,
     directory: string,
@@ -107,8 +109,8 @@ export class QuorumState {
       file.close()
       throw new CorruptionError(path, 'neither slot can be read: this node must not vote')
     }
-    // The sync of the process before this one may have failed: then readers see a vote that the
-    // device does not have, and that no later sync would bring there. Written again, it is durable.
+    // If the previous process's fsync failed, the page cache may hold a vote that is not on disk
+    // and that no later fsync would flush. Writing it again makes it durable.
     const state = new QuorumState(file, newest, retries)
     await state.#write({ ...newest, sequence: newest.sequence + 1 })
     await state.#put(state.#slot, SLOT_BYTES)
@@ -119,12 +121,12 @@ export class QuorumState {
     return this.#slot
   }
 
-  /** The log reached at least so far, durably, when this was saved. */
+  /** The log was durable up to at least this offset when the state was saved. */
   get logEnd(): number {
     return this.#slot.logEnd
   }
 
-  /** Durable when it resolves. Terms never go back, and there is one vote a term. */
+  /** Resolves once the vote is durable. Terms never decrease, and there is one vote per term. */
   save(vote: Vote, logEnd = this.#slot.logEnd): Promise<void> {
     return this.#next(async () => {
       const { term, votedId, votedDirectoryId } = vote
@@ -142,7 +144,7 @@ export class QuorumState {
     })
   }
 
-  /** The log is durable up to there. Durable when it resolves. */
+  /** Records that the log is durable up to `logEnd`. Resolves once that is persisted. */
   raiseLogEnd(logEnd: number): Promise<void> {
     return this.#next(async () => {
       if (logEnd <= this.#slot.logEnd) return
@@ -150,7 +152,7 @@ export class QuorumState {
     })
   }
 
-  /** Before the end of the log is cut off on purpose. Durable when it resolves. */
+  /** Lowers the bound before a deliberate truncation. Resolves once that is persisted. */
   lowerLogEnd(logEnd: number): Promise<void> {
     return this.#next(async () => {
       if (logEnd >= this.#slot.logEnd) return
@@ -158,13 +160,13 @@ export class QuorumState {
     })
   }
 
-  /** Resolves when both slots are the same. No other call may follow. */
+  /** Resolves once both slots are identical. No other call may follow. */
   async close(): Promise<void> {
     await this.#writing
     this.#file.close()
   }
 
-  /** Lets go of the file at once. */
+  /** Closes the file without waiting for pending writes. */
   abandon(): void {
     this.#file.close()
   }

@@ -1,18 +1,18 @@
 /**
- * The port to the agreement on metadata: records go in, and come back on every node in the same
- * order once they are committed. A Raft group of one voter or more; nothing else may know.
+ * The interface to the metadata quorum. Proposed records are delivered to every node in the same
+ * order once they are committed. It hides the Raft group, of one or more voters, from callers.
  */
 import type { RaftRole } from '../raft/driver.ts'
 import type { MetadataDelta } from './apply.ts'
 import type { MetadataImage } from './image.ts'
 import type { MetadataRecord } from './records.ts'
 
-/** The proposal was not, or not surely, committed: another node leads, or this one stopped. */
+/** Another node is the leader, or this one stopped. The proposal may still have been committed. */
 export class NotLeaderError extends Error {
   override readonly name = 'NotLeaderError'
 }
 
-/** The proposal is too large, or too many are under way: nothing was tried. */
+/** The proposal is too large, or too many are in flight. Nothing was appended. */
 export class ProposalRefusedError extends Error {
   override readonly name = 'ProposalRefusedError'
 }
@@ -27,14 +27,14 @@ export class ChangeTooLargeError extends ProposalRefusedError {
   }
 }
 
-/** A wait or a transfer did not come to its end in time. */
+/** A wait or a leadership transfer timed out. */
 export class QuorumTimeoutError extends Error {
   override readonly name = 'QuorumTimeoutError'
 }
 
 /**
- * Called in the order of the log, after the image has changed and before the promise of a local
- * proposal resolves. Must not throw. `delta` is relative to the image before.
+ * Called in log order, after the image has changed and before a local proposal's promise resolves.
+ * Must not throw. `delta` is relative to the previous image.
  */
 export type AppliedListener = (image: MetadataImage, delta: MetadataDelta) => void
 
@@ -52,9 +52,9 @@ export interface VoterKey {
 
 /** A voter or an observer, as the leader sees it. */
 export interface ReplicaDescription extends VoterKey {
-  /** -1 when not known. */
+  /** -1 if unknown. */
   readonly logEndOffset: number
-  /** Wall clock; -1 when not known. The leader's own are "now". */
+  /** Wall-clock time, or -1 if unknown. The leader reports the current time for itself. */
   readonly lastFetchMs: number
   readonly lastCaughtUpMs: number
 }
@@ -63,64 +63,68 @@ export interface QuorumDescription {
   readonly leaderId: number
   readonly leaderEpoch: number
   readonly highWatermark: number
-  /** Only the leader knows more of the others than their ids. */
+  /** Only the leader knows the progress of the other voters. */
   readonly voters: readonly ReplicaDescription[]
   readonly observers: readonly ReplicaDescription[]
 }
 
 /**
- * `leads` true: this node's image has everything of earlier epochs, and proposals in `epoch` are
- * taken. False: another node leads, or none.
+ * If `leads` is true, this node has applied everything from earlier epochs and accepts proposals in
+ * `epoch`. If it is false, another node is the leader or there is none.
  */
 export type LeadershipListener = (leads: boolean, epoch: number) => void
 
 export interface MetadataQuorum {
   /** Everything committed and applied on this node. */
   readonly image: MetadataImage
-  /** -1 when not known; this node only while it takes proposals. */
+  /** -1 if unknown. Equals this node's ID only while it accepts proposals. */
   readonly leaderId: number
   readonly leaderEpoch: number
-  /** Of a node without a vote: follower. */
+  /** An observer reports `follower`. */
   readonly role: RaftRole
-  /** On the leader: the offset that the first record of the next proposal gets. */
+  /** On the leader, the offset that the first record of the next proposal will get. */
   readonly nextOffset: number
-  /** Offset below which all is committed. */
+  /** All records below this offset are committed. */
   readonly highWatermark: number
   readonly voters: readonly VoterState[]
 
-  /** Loads what is on disk, applies it, and takes part. Resolves when the image is up to date. */
+  /** Loads and applies the stored log and joins the quorum. Resolves once the image is current. */
   start(): Promise<void>
-  /** Rejects what is not committed. Idempotent. */
+  /** Stops and rejects uncommitted proposals. Idempotent. */
   stop(): Promise<void>
   /**
-   * Appends one atomic batch. Resolves with the offset of its last record when it is committed and
-   * applied on this node; rejects with NotLeaderError or the failure of the storage. Proposals are
-   * ordered by their calls; a caller need not wait for one to make the next.
+   * Appends one atomic batch. Resolves with the offset of its last record once it is committed and
+   * applied on this node. Rejects with NotLeaderError or a storage error. Proposals are appended in
+   * call order and may be pipelined.
    */
   propose(records: readonly MetadataRecord[]): Promise<number>
-  /** Returns the way to end it. */
+  /** Returns a function that unsubscribes. */
   onApplied(listener: AppliedListener): () => void
-  /** Tells at once when this node leads already. Returns the way to end it. */
+  /**
+   * Calls the listener immediately if this node is already the leader. Returns a function that
+   * unsubscribes.
+   */
   onLeadership(listener: LeadershipListener): () => void
   /**
-   * An offset such that an image with it has all that was committed before the call. Rejects with
-   * NotLeaderError when no leader can confirm it in time. `isPatient`: on the leader, the next
-   * heartbeat of the quorum is early enough to ask the others.
+   * Raft ReadIndex: returns an offset that covers everything committed before the call. Rejects
+   * with NotLeaderError if no leader confirms it in time. With `isPatient`, the leader waits for
+   * its next regular heartbeat instead of contacting the voters immediately.
    */
   readIndex(isPatient?: boolean): Promise<number>
-  /** Resolves when the image has `offset`; rejects with QuorumTimeoutError. */
+  /** Resolves once the image includes `offset`. Rejects with QuorumTimeoutError. */
   whenApplied(offset: number, timeoutMs: number): Promise<void>
   /**
-   * Leader only: makes `nodeId` leader, which has to be a voter. Resolves when this node no longer
-   * leads; rejects with QuorumTimeoutError, and then it goes on leading.
+   * Leader only. Transfers leadership to the voter `nodeId` and resolves once this node has stepped
+   * down. Rejects with QuorumTimeoutError, in which case this node remains the leader.
    */
   transferLeadership(nodeId: number): Promise<void>
-  /** DescribeQuorum. */
+  /** Returns the state for DescribeQuorum. */
   describe(): QuorumDescription
   /**
-   * Leader only: the voters from now on, in one step whatever their number. Those that are new have
-   * to follow the log already. Resolves when the change is committed; rejects with NotLeaderError,
-   * ProposalRefusedError (another change is under way, a new voter is unknown or far behind).
+   * Leader only. Replaces the voter set in one step, however many voters change. New voters must
+   * already replicate the log. Resolves once the change is committed. Rejects with NotLeaderError,
+   * or with ProposalRefusedError if another change is in progress or a new voter is unknown or lags
+   * too far behind.
    */
   changeVoters(voters: readonly VoterKey[]): Promise<void>
 }

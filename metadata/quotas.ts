@@ -1,6 +1,6 @@
 /**
- * Quotas of clients and addresses: the controller's decisions about them, and what nodes tell of
- * them. Kafka's records and error codes.
+ * Handles AlterClientQuotas and DescribeClientQuotas for users, client IDs and IP addresses, with
+ * Kafka's records and error codes.
  */
 import type {
   DescribeQuotasRequest,
@@ -36,7 +36,7 @@ export const partsOf = (entity: QuotaEntity): Part[] =>
 const LONG_MAX = 2 ** 63
 const INT_MAX = 2 ** 31 - 1
 
-/** The largest value of each limit that is a whole number; of the others there is none. */
+/** The maximum of each integer quota. Fractional quotas have no maximum. */
 const OF_CLIENTS: Readonly<Partial<Record<QuotaName, number | undefined>>> = {
   producer_byte_rate: LONG_MAX,
   consumer_byte_rate: LONG_MAX,
@@ -45,7 +45,7 @@ const OF_CLIENTS: Readonly<Partial<Record<QuotaName, number | undefined>>> = {
 }
 const OF_ADDRESSES: typeof OF_CLIENTS = { connection_creation_rate: INT_MAX }
 
-/** Each entity by itself: what is wrong with one leaves the others. */
+/** Validates each entity independently, so an invalid one does not affect the others. */
 export function decideAlterQuotas(
   { image }: Pick<View, 'image'>,
   { entries, validateOnly }: AlterQuotasRequest,
@@ -119,7 +119,7 @@ function faultOfEntity(parts: readonly Part[], entity: QuotaEntity): string | un
 
 const MATCH = { exact: 0, default: 1, specified: 2 } as const
 
-/** Undefined: any name, and the default. */
+/** Maps an entity type to the name to match. Undefined matches any name and the default. */
 type Wanted = ReadonlyMap<string, string | null | undefined>
 
 export function describeQuotas(

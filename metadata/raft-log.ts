@@ -1,9 +1,9 @@
 /**
- * The metadata log, its snapshots and the vote as the storage of a Raft member.
+ * Implements Raft storage on top of the metadata log, its snapshots and the quorum state file.
  *
- * Invariants: an entry is a batch, byte for byte the same on every member; the log begins where a
- * snapshot covers what is below; a log that is shorter than it is known to have been is damaged,
- * and is not opened.
+ * Invariants: each entry is one record batch, byte-identical on every member. A snapshot covers
+ * everything below the log start offset. A log that is shorter than it is known to have been is
+ * corrupt and is not opened.
  */
 
 import { assert } from '../base/assert.ts'
@@ -47,10 +47,10 @@ export const METADATA_TOPIC = '__cluster_metadata'
 export const METADATA_LOG = `${METADATA_TOPIC}-0`
 
 const READ_BYTES = 1024 * 1024
-/** How long what is durable may go unnoted. */
+/** Maximum delay before the durable log end offset is recorded in the quorum state file. */
 const NOTE_AFTER_MS = 1000
 
-/** How the metadata log is kept: whole, and synced before anything in it counts. */
+/** The metadata log has no retention or compaction, and is fsynced before entries take effect. */
 const METADATA_LOG_CONFIG: LogConfig = {
   ...DEFAULT_LOG_CONFIG,
   segmentBytes: 64 * 1024 * 1024,
@@ -69,21 +69,21 @@ export interface RaftLogOptions {
   readonly logger: Logger
   readonly probe: LogProbe
   readonly maybe: (name: string) => boolean
-  /** Has `quorum-state` and the directory of the log. */
+  /** Contains `quorum-state` and the log's directory. */
   readonly directory: string
 }
 
 export class RaftLog implements RaftStorage {
   readonly state: StoredState
   readonly log: PartitionLog
-  /** Of the newest snapshot, at the start. */
+  /** The contents of the newest snapshot at startup. */
   readonly loaded: LoadedCheckpoint | undefined
   /** Repeats writes of votes and snapshots during a shortage. The log has its own. */
   readonly retries: ShortageRetries
   readonly #clock: Clock
   readonly #checkpoints: Checkpoints
   readonly #quorumState: QuorumState
-  /** A full disk must take the note that a topic is deleted. */
+  /** Reserved disk space, so that a topic deletion can be recorded on a full disk. */
   readonly #reserve: Reserve
   readonly #plan = new ReadPlan()
   #noting: Timer | undefined
@@ -109,7 +109,7 @@ export class RaftLog implements RaftStorage {
     this.state = this.#read()
   }
 
-  /** Throws CorruptionError: this member must not vote under the identity that it had. */
+  /** Throws CorruptionError, after which this member must not vote under its previous identity. */
   static async open(options: RaftLogOptions): Promise<RaftLog> {
     const { disk, clock, logger, probe, directory, maybe } = options
     const reserve = new Reserve({ disk, clock, logger, directory: `${directory}/reserve` })
@@ -126,9 +126,9 @@ export class RaftLog implements RaftStorage {
         topic: METADATA_TOPIC,
         partition: 0,
         config: METADATA_LOG_CONFIG,
-        // Small, and the one log whose every byte counts: checked whole at each start. Intact
-        // batches behind a bad one make it damage, which is refused, and not an unfinished write,
-        // which would be cut off with all that follows.
+        // This log is small and critical, so all of it is verified at each start. A bad batch that
+        // is followed by intact ones is reported as corruption. It is not treated as a torn write,
+        // which would truncate everything after it.
         recoveryPoint: -1,
         logStartOffset: 0,
         isCleanShutdown: false,
@@ -177,7 +177,7 @@ export class RaftLog implements RaftStorage {
     }
   }
 
-  /** What the files say. */
+  /** Reads the Raft state from the stored files. */
   #read(): StoredState {
     const { log } = this
     const snapshot = this.#checkpoints.newest
@@ -222,7 +222,7 @@ export class RaftLog implements RaftStorage {
     return this.#quorumState.save({ term, votedId, votedDirectoryId }, this.log.syncedOffset)
   }
 
-  /** What is kept for a full disk has not been used up. */
+  /** True while some reserved disk space remains. */
   get hasRoom(): boolean {
     return this.#reserve.pieceCount > 0
   }
@@ -235,7 +235,7 @@ export class RaftLog implements RaftStorage {
       log.write()
     } catch (error) {
       if (!(error instanceof StorageError) || log.isFailed) throw error
-      // What is still gathered was before the one that failed, and goes with it.
+      // Flush the buffered entries that precede the one that failed.
       this.#writeRest()
       throw new StorageFull(log.logEndOffset, { cause: error })
     }
@@ -263,11 +263,11 @@ export class RaftLog implements RaftStorage {
     return endOffset
   }
 
-  /** So that a later start knows when something is missing. */
+  /** Records the durable end offset, so that a later start can detect lost records. */
   #noteEnd(): void {
     const work = this.#quorumState.raiseLogEnd(this.log.syncedOffset)
     work.catch((error: unknown) => {
-      // A device that broke says so at the next vote or sync.
+      // A failed device is reported by the next vote or fsync.
       if (!(error instanceof StorageError)) throw error
     })
   }
@@ -284,7 +284,7 @@ export class RaftLog implements RaftStorage {
     const { log } = this
     const plan = this.#plan
     log.locate(from, upTo, plan)
-    // A device that does not answer now may do so at the next start: no reason to give up a vote.
+    // An I/O error may be transient, so do not report corruption, which would cost the vote.
     if (plan.error === KAFKA_STORAGE_ERROR) {
       throw new StorageError('EIO', log.directory, `read offset ${from} of`)
     }
@@ -334,8 +334,8 @@ export class RaftLog implements RaftStorage {
   }
 
   /**
-   * Empties the log, which goes on at the end of the newest snapshot. Durable when it resolves; after
-   * a crash the next start does it.
+   * Empties the log and restarts it at the end of the newest snapshot. Resolves once that is
+   * durable. After a crash, the next start completes it.
    */
   async beginBehindSnapshot(): Promise<void> {
     const { snapshot } = this
@@ -350,21 +350,21 @@ export class RaftLog implements RaftStorage {
     const { log } = this
     log.advanceLogStart(startOffset)
     const work = log.maintain(this.#clock.nowMs(), startOffset)
-    // A log that failed says so itself at its next sync.
+    // A failed log reports the error at its next fsync.
     work.catch((error: unknown) => {
       if (!(error instanceof StorageError)) throw error
     })
   }
 }
 
-/** A log that does not reach the snapshot starts again behind it; one that lost records is refused. */
+/** Rejects a log that has lost records. A log that ends before the snapshot restarts after it. */
 async function checkLog(
   log: PartitionLog,
   quorumState: QuorumState,
   snapshot: Snapshot | undefined,
 ): Promise<void> {
   const covered = snapshot?.endOffset ?? 0
-  // Behind what is known to have been durable, it is what a power loss left of the last write.
+  // Corruption past the known durable offset is a write torn by a power loss, and is truncated.
   const hurt = log.damage[0]?.fromOffset
   if (hurt !== undefined && hurt < quorumState.logEnd) {
     throw new CorruptionError(log.directory, `records from offset ${hurt} on are damaged`)
@@ -380,7 +380,7 @@ async function checkLog(
   if (log.logEndOffset < covered) await log.truncateFullyAndStartAt(covered)
 }
 
-/** `data` is kept. */
+/** The entry references `data` without copying it. */
 export function entryOf(data: Buffer): Entry {
   const kind = kindOf(data)
   return {

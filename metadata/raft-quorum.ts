@@ -1,9 +1,9 @@
 /**
- * The metadata quorum as a Raft group: one voter or many, and nodes that only follow.
+ * Implements the metadata quorum as a Raft group of one or more voters, plus observers.
  *
- * Invariants: the image is replay of what is committed, in order, and nothing else; listeners hear
- * of it before the promise of the proposal resolves; what is proposed is proposed by a leader whose
- * image has all that was committed before its term.
+ * Invariants: the image is exactly the replay of the committed records, in order. Listeners are
+ * notified before the proposal's promise resolves. A leader proposes only after it has applied
+ * everything that was committed before its term.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -46,61 +46,61 @@ import { replacedVoterId, setAsideDamaged, writeVoterId } from './voter-identity
 
 export interface RaftQuorumOptions {
   readonly nodeId: number
-  /** Of `directory`. */
+  /** The ID of `directory`. */
   readonly directoryId: string
-  /** Ids of controller.quorum.voters. They count until the log has a list of voters. */
+  /** Node IDs from `controller.quorum.voters`. They apply until the log contains a voter set. */
   readonly voterIds: readonly number[]
-  /** The metadata directory: has quorum-state, the log and its checkpoints. Must exist. */
+  /** The metadata directory, which holds `quorum-state`, the log and its snapshots. Must exist. */
   readonly directory: string
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
   readonly transport: RaftTransport
-  /** The node was part of a cluster: without a metadata log it has lost it, and founds none. */
+  /** True if the node has belonged to a cluster. It then never bootstraps one from an empty log. */
   readonly wasMember?: boolean
-  /** What this node is part of, as far as its metadata or directories say. */
+  /** Returns this node's cluster ID, if its metadata or directories have one. */
   readonly clusterId?: () => string | undefined
-  /** Figures of the log; its own when there is none. */
+  /** Metrics for the log. A private probe is used if omitted. */
   readonly probe?: LogProbe
   readonly maybe?: (name: string) => boolean
   readonly timing?: Partial<RaftTiming>
-  /** The image as records, for snapshots. */
+  /** Serializes an image to records for a snapshot. */
   readonly snapshotRecords: (image: MetadataImage) => Iterable<MetadataRecord>
-  /** So much is appended between snapshots. */
+  /** Number of bytes appended between snapshots. */
   readonly snapshotBytes?: number
-  /** Offsets that stay in the log behind a snapshot, for members that are a little late. */
+  /** Number of offsets retained before a snapshot, so that lagging members can use the log. */
   readonly retainedOffsets?: number
-  /** Another member has proof that this node is dead: check it, and report. */
+  /** Called when another member reports that `nodeId` is dead. The callee should verify it. */
   readonly onSuspect: (nodeId: number) => void
-  /** The storage failed and nothing more can be done: end the node. */
+  /** Called after an unrecoverable storage failure. The node must shut down. */
   readonly onFatal: (error: unknown) => void
 }
 
 const NOBODY: Membership = { voters: [], outgoing: [] }
 const SNAPSHOT_BYTES = 20 * 1024 * 1024
 const RETAINED_OFFSETS = 10_000
-/** A stop waits so long for what is under way, and then for another leader. */
+/** How long a shutdown waits for in-flight proposals, and then for the leadership transfer. */
 const STOP_MS = 500
 
 export class RaftQuorum implements MetadataQuorum {
-  /** As the log had them at the start, where voters can be found by nothing else. */
+  /** The brokers in the log at startup, if they are the only way to locate some voters. */
   storedBrokers: MetadataImage['brokers'] | undefined
   readonly #options: RaftQuorumOptions
   readonly #replayed = new ReplayedImage()
   readonly #leadershipListeners: LeadershipListener[] = []
   #storage: RaftLog | undefined
   #driver: RaftDriver | undefined
-  /** Of this log among the voters. */
+  /** The directory ID under which this log votes. */
   #directoryId: string
-  /** It has had another log, and lost it. */
+  /** True if this node lost an earlier log and has a new voter identity. */
   #isReplaced = false
   #isStopped = false
   #isSnapshotting = false
   #leaderlessSinceMs: number | undefined
   readonly #foreign: ForeignLeaders
   readonly #pending = new Set<Promise<unknown>>()
-  /** Told when this node leads, or can't any more. */
+  /** Settled when this node becomes leader or fails during startup. */
   #starting: { resolve(): void; reject(error: unknown): void } | undefined
 
   constructor(options: RaftQuorumOptions) {
@@ -115,10 +115,10 @@ export class RaftQuorum implements MetadataQuorum {
     return this.#replayed.image
   }
 
-  /** Figures of the group. */
+  /** Raft metrics. */
   readonly raftProbe = new RaftProbe()
 
-  /** For figures and maintenance; undefined before the start. */
+  /** Exposed for metrics and maintenance. Undefined before `start`. */
   get log(): PartitionLog | undefined {
     return this.#storage?.log
   }
@@ -134,7 +134,7 @@ export class RaftQuorum implements MetadataQuorum {
     return this.#driver?.status.role ?? 'follower'
   }
 
-  /** Why a voter without metadata has found no cluster, in a sentence; undefined where it has. */
+  /** Explains why a voter without metadata has no cluster yet. Undefined once it has one. */
   get waitsToFound(): string | undefined {
     const status = this.#driver?.status
     if (this.#options.wasMember === true && status?.endOffset === 0) return LOST_METADATA
@@ -160,8 +160,8 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   /**
-   * Ids of the voters when this node was elected. A majority of each group has given it:
-   * there are two while the voters change, and none when it does not lead.
+   * The voter sets that elected this node, each by a majority. There are two during joint
+   * consensus, and none if this node is not the leader.
    */
   get electorates(): readonly (readonly number[])[] {
     const { voters = [], outgoing = [] } = this.#driver?.status.electorate ?? {}
@@ -170,10 +170,10 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   /**
-   * Loads what is on disk and takes part. A sole voter has applied all of it when this resolves; of
-   * several, `readIndex` and `whenApplied` say when that is so. When the vote or the log is
-   * damaged, the node begins anew, without a vote, and gets all from the others; rejects with
-   * CorruptionError when there are none.
+   * Loads the stored state and joins the quorum. A sole voter has applied everything when this
+   * resolves; with several voters, use `readIndex` and `whenApplied` to wait for that. If the vote
+   * or the log is corrupt, the node starts over without a vote and replicates from the other
+   * voters. Rejects with CorruptionError if there are none.
    */
   async start(): Promise<void> {
     assert(this.#storage === undefined, 'started once')
@@ -195,7 +195,7 @@ export class RaftQuorum implements MetadataQuorum {
     assert(voterIds.length > 0 || voters.length > 0, 'somebody votes')
     const led = isSole ? this.#whenLeading() : undefined
     driver.start()
-    driver.peerIsUp() // some may have come before
+    driver.peerIsUp() // some peers may have connected already
     await led
   }
 
@@ -228,7 +228,9 @@ export class RaftQuorum implements MetadataQuorum {
     }
   }
 
-  /** It may have voted in the log that is lost: it does not vote under that name again. */
+  /**
+   * Takes a new voter identity, because the node may have voted under the one whose log is lost.
+   */
   async #goOnWithout(log: RaftLog): Promise<RaftLog> {
     const { disk, directory, random, logger } = this.#options
     logger.error('The metadata log is gone: this node gives up its vote, and fetches all anew.', {
@@ -261,7 +263,7 @@ export class RaftQuorum implements MetadataQuorum {
       codec: entryCodec(() => clock.nowMs()),
       timing: {
         ...this.#options.timing,
-        // What others take at once comes to them entry by entry.
+        // In simulation, replicate one entry per message instead of batching.
         ...(this.#maybe('raft.message') && { messageBytes: 1 }),
       },
       probe: this.raftProbe,
@@ -285,12 +287,12 @@ export class RaftQuorum implements MetadataQuorum {
     else this.#leaderlessSinceMs ??= this.#options.clock.monotonicMs()
   }
 
-  /** Since when there is no leader, on the monotonic clock; undefined while there is one. */
+  /** The monotonic time since which there has been no leader, or undefined if there is one. */
   get leaderlessSinceMs(): number | undefined {
     return this.#leaderlessSinceMs
   }
 
-  /** Rejects what is not committed; a leader hands over first. Idempotent. */
+  /** Transfers leadership if needed, then stops and rejects uncommitted proposals. Idempotent. */
   async stop(): Promise<void> {
     if (this.#isStopped) return
     const driver = this.#driver
@@ -306,7 +308,7 @@ export class RaftQuorum implements MetadataQuorum {
     await this.#storage?.close()
   }
 
-  /** Whatever comes of it. */
+  /** Waits up to STOP_MS for `work` and ignores its outcome. */
   async #atMost(work: Promise<unknown>): Promise<void> {
     await new Promise<void>((resolve) => {
       const timer = this.#options.clock.after(STOP_MS, resolve)
@@ -366,18 +368,18 @@ export class RaftQuorum implements MetadataQuorum {
     return end
   }
 
-  /** For the transport. `clusterId`: of the sender, '' when it is part of none yet. */
+  /** Called by the transport. `clusterId` is the sender's, or '' if it has none yet. */
   receive(from: number, message: Message, clusterId: string): void {
     if (message.from !== from || this.#foreign.isForeign(message, clusterId)) return
     this.#driver?.receive(message)
   }
 
-  /** A connection with another node stands: it may be the last voter that was missing. */
+  /** Reports a new connection to a peer, which may be the last voter that was missing. */
   peerIsUp(nodeId: number): void {
     this.#driver?.peerIsUp(nodeId)
   }
 
-  /** Proof that a node's process is gone: a leader is not waited for. */
+  /** Reports that a peer's process has exited, so that followers do not wait for a dead leader. */
   peerIsDead(nodeId: number): void {
     this.#driver?.peerIsDead(nodeId)
   }
@@ -424,7 +426,7 @@ export class RaftQuorum implements MetadataQuorum {
     return { leaderId, leaderEpoch, highWatermark, ...describeGroup(clock, known) }
   }
 
-  // What comes from the group
+  // Callbacks from the Raft driver
 
   #onLeadership(leads: boolean, term: number): void {
     if (leads) {
@@ -462,7 +464,7 @@ export class RaftQuorum implements MetadataQuorum {
     if (bytesSinceSnapshot >= limit || isEarly) this.#startSnapshot(isEarly)
   }
 
-  /** In simulation now and then: another leader, or an early snapshot without entries behind it. */
+  /** Simulation hook that triggers leader changes, and early snapshots that retain no entries. */
   #maybe(name: string): boolean {
     return this.#options.maybe?.(name) === true
   }
@@ -506,13 +508,13 @@ export class RaftQuorum implements MetadataQuorum {
       logger.info('A snapshot of the metadata was written.', { endOffset, term: id.term })
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      // The log is whole without it. A device that broke says so at the next append.
+      // The log is complete without the snapshot. A failed device is reported by the next append.
       logger.warn('A snapshot of the metadata could not be written.', { error: error.message })
     }
   }
 }
 
-/** Errors of the group as errors of the quorum. */
+/** Translates Raft errors into quorum errors. */
 function rethrow(error: unknown): never {
   if (error instanceof NotLeading) throw new NotLeaderError(error.message)
   if (error instanceof ProposalRefused) throw new ProposalRefusedError(error.message)
