@@ -207,7 +207,8 @@ export class RaftQuorum implements MetadataQuorum {
     const hasOthers = voterIds.some((id) => id !== nodeId)
     try {
       const replaced = replacedVoterId(disk, directory)
-      // The file also exists, with the directory's own ID, for a log that is only about to be moved.
+      // The file also exists, with the directory's own ID, for a log that is only about to be
+      // moved.
       this.#isReplaced = replaced !== undefined && replaced !== directoryId
       this.#directoryId = replaced ?? directoryId
       const log = await RaftLog.open(options)

@@ -1,7 +1,7 @@
 /**
- * Moving replicas (KIP-455): new ones are added to a partition, and when all that are wanted are in
- * sync the others are removed (partition-change.ts completes it with the change that makes it true).
- * A cancel is a move back to the replicas before, under the same rule.
+ * Partition reassignment (KIP-455). New replicas are added first, and the old ones are removed once
+ * all target replicas are in sync; partition-change.ts does that in the same record as the ISR
+ * change. A cancellation is a reassignment back to the original replicas, under the same rule.
  */
 import type {
   AlterPartitionReassignmentsRequest,
@@ -162,7 +162,7 @@ function faultOf(
   return undefined
 }
 
-/** The nodes that have to come back before the moves of this request can end. */
+/** Returns the inactive brokers that this request's reassignments are waiting for. */
 export function absentNodes(
   image: MetadataImage,
   { topics }: AlterPartitionReassignmentsRequest,
@@ -178,7 +178,7 @@ export function absentNodes(
   return [...absent].sort((one, other) => one - other)
 }
 
-/** What is under way; changes nothing. */
+/** Lists the reassignments in progress. */
 export function listReassignments(
   image: MetadataImage,
   request: ListPartitionReassignmentsRequest,
@@ -212,7 +212,7 @@ export function listReassignments(
   return { errorCode: NONE, errorMessage: null, topics }
 }
 
-/** The nodes that are left with a partition when this request ends its move at once. */
+/** Returns the brokers left holding a partition whose reassignment would complete immediately. */
 export function remainingNodes(
   image: MetadataImage,
   request: AlterPartitionReassignmentsRequest,

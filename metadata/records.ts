@@ -1,8 +1,8 @@
 /**
  * The records of `__cluster_metadata-0`, in Kafka's formats and at the versions that metadata
- * version 4.3-IV0 writes. A value is framed: uvarint frame version (1), uvarint type, uvarint
- * version, message. A type or version that is not listed here is an error, never skipped: a node
- * that ignores a record has another state than its peers.
+ * version 4.3-IV0 writes. Each value consists of the frame version (1), type and version as
+ * uvarints, followed by the message. An unknown type or version is an error and is never skipped,
+ * because a node that ignored a record would diverge from its peers.
  */
 import { CorruptionError } from '../base/errors.ts'
 import { defineRecord, readPrefix } from '../wire/record.ts'
@@ -25,11 +25,11 @@ import {
   uuid,
 } from '../wire/schema.ts'
 
-/** "Leave the leader as it is" in a PartitionChangeRecord. */
+/** The `leader` value of a PartitionChangeRecord that does not change the leader. */
 const NO_LEADER_CHANGE = -2
 export const NO_LEADER = -1
 
-/** Far from Kafka's own tags. */
+/** Chosen to avoid collisions with Kafka's own tags. */
 const CLUSTER_ID_TAG = 10_000
 const DELETED_TOPICS_TAG = 10_001
 const RECOVERY_ID_TAG = 10_002
@@ -106,21 +106,21 @@ const clientQuota = struct({
 const registrationChange = struct({
   brokerId: int32(),
   brokerEpoch: int64(),
-  /** 1 fences, -1 unfences, 0 leaves as it is. */
+  /** 1 fences the broker, -1 unfences it, and 0 means no change. */
   fenced: int8({ tag: 0 }),
-  /** 1 begins, 0 leaves as it is. */
+  /** 1 starts a controlled shutdown, and 0 means no change. */
   inControlledShutdown: int8({ since: 1, tag: 1 }),
   logDirs: array(uuid(), { since: 2, tag: 2 }),
   cordonedLogDirs: array(uuid(), { since: 3, tag: 3, nullable: true, default: null }),
-  /** 0 leaves as it is. */
+  /** 0 means no change. */
   diskGeneration: int32({ tag: DISK_GENERATION_TAG }),
 })
 
 /**
- * What Kafka has no record for; it passes over tagged fields that it does not know. The first leader
- * makes the cluster's id known with it (Kafka formats directories before the first start), and a
- * snapshot says which topics were deleted last, and when the metadata were last recovered. The first
- * user comes with a secret, of which logins of unknown users are answered.
+ * Carries state that Kafka has no record for, in tagged fields that Kafka ignores. The first leader
+ * publishes the cluster ID (which Kafka sets when formatting directories). Snapshots store the
+ * recently deleted topics and the ID of the last forced recovery. The first user comes with a
+ * secret from which SCRAM responses for unknown users are derived.
  */
 const noOp = struct({
   clusterId: nullableString({ tag: CLUSTER_ID_TAG, default: null }),
@@ -129,7 +129,7 @@ const noOp = struct({
   loginSecret: nullableString({ tag: LOGIN_SECRET_TAG, default: null }),
 })
 
-/** All versions up to this one are read, the highest is written. */
+/** Defines a record that is read at any version up to `version` and written at `version`. */
 const define = <S extends Struct>(id: number, version: number, schema: S & Field) =>
   defineRecord({
     name: `metadata record ${id}`,
@@ -140,7 +140,7 @@ const define = <S extends Struct>(id: number, version: number, schema: S & Field
     schema,
   })
 
-/** Kafka's names, type ids and latest versions. */
+/** Kafka's record names, type IDs and latest versions. */
 export const DEFINITIONS = {
   RegisterBrokerRecord: define(0, 4, registerBroker),
   UnregisterBrokerRecord: define(1, 0, struct({ brokerId: int32(), brokerEpoch: int64() })),
@@ -226,12 +226,12 @@ export type BrokerFeature = RecordOf<'RegisterBrokerRecord'>['features'][number]
 const names = Object.keys(DEFINITIONS) as RecordName[]
 const nameById = new Map<number, RecordName>(names.map((name) => [DEFINITIONS[name].id, name]))
 
-/** The framed value, at the highest version. */
+/** Encodes a record as a framed value at its latest version. */
 export function encodeRecord(record: MetadataRecord): Buffer {
   return DEFINITIONS[record.type].encode(record as never)
 }
 
-/** Throws CorruptionError for what this release can't read. */
+/** Throws CorruptionError for a record that this release cannot read. */
 export function decodeRecord(value: Buffer): MetadataRecord {
   const { id, version } = readPrefix(value, 'metadata')
   const name = nameById.get(id)
@@ -244,7 +244,7 @@ export function decodeRecord(value: Buffer): MetadataRecord {
   return { type: name, ...DEFINITIONS[name].decode(value) } as MetadataRecord
 }
 
-/** A record that says only this. */
+/** Builds a NoOpRecord with only the given fields set. */
 export function noOpRecord(
   said: Partial<Omit<RecordOf<'NoOpRecord'>, 'type'>>,
 ): RecordOf<'NoOpRecord'> {
@@ -270,7 +270,7 @@ const UNCHANGED = {
   lastKnownElr: null,
 } as const
 
-/** A change of one partition; what is not given stays. */
+/** Builds a PartitionChangeRecord. Omitted fields are left unchanged. */
 export function partitionChangeRecord(
   topicId: string,
   partitionId: number,

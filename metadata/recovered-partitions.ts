@@ -1,16 +1,16 @@
 /**
- * Partitions of which nobody knows who has everything: the controller asks brokers what they have, and
- * the log with the newest leader epoch, then the longest, leads, as in Raft.
+ * Elects leaders for partitions where no replica is known to be complete. The controller asks
+ * brokers for their log ends and, as in Raft, picks the highest leader epoch and then the longest
+ * log. There are two such states:
  *
- * - `UNVERIFIED`, after a forced recovery (forced-quorum.ts): the metadata may be older than the
- *   records, so their lists of replicas prove nothing. Every broker is asked; the best log may lie on
- *   one that these metadata never heard to be a replica, which then leads until the others are in sync.
- * - `UNCOMPARED`: each replica that should have everything was found to lack records, since disks were
- *   harmed or put back from older times. The replicas are asked.
+ * - `UNVERIFIED` follows a forced recovery (forced-quorum.ts). The metadata may be older than the
+ *   partition data, so its replica lists cannot be trusted and every broker is asked. The best log
+ *   may be on a broker that is not a listed replica, which then leads until the others are in sync.
+ * - `UNCOMPARED` means that every replica that should be complete is missing records, because disks
+ *   were corrupted or restored from old copies. Only the replicas are asked.
  *
- * Kept: nobody is elected before all who are asked have answered, unless a person goes on without the
- * rest. What is to be done follows from the image; answers are asked for again when another node takes
- * over.
+ * Invariant: no leader is elected until every broker that was asked has responded, unless an
+ * operator forces an election. The work is derived from the image, and a new controller asks again.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -28,11 +28,11 @@ import {
 } from './partition-change.ts'
 import type { MetadataRecord, RecordOf } from './records.ts'
 
-/** What a broker has of a partition. */
+/** The state of a partition's log on one broker. */
 export interface StoredEnd {
-  /** UNREADABLE: a log that can't be opened now; MISSING: one that was there, and is not. */
+  /** UNREADABLE: the log cannot be opened at present. MISSING: it existed but is gone. */
   readonly state: 'NONE' | 'UNREADABLE' | 'MISSING' | 'STORED' | 'LEADING'
-  /** Of its last record; -1: it has none. */
+  /** Leader epoch of the last record, or -1 if the log is empty. */
   readonly epoch: number
   readonly endOffset: number
 }
@@ -40,11 +40,11 @@ export interface StoredEnd {
 export interface LogPlace {
   readonly topicId: string
   readonly partition: number
-  /** -1: the end of the log. */
+  /** -1 asks for the log end offset. */
   readonly epoch: number
 }
 
-/** In the order of the places; undefined: no answer. */
+/** Resolves with one result per entry of `places`, or undefined if the node does not respond. */
 export type AskLogEnds = (
   nodeId: number,
   places: readonly LogPlace[],
@@ -60,21 +60,21 @@ export interface RecoveredPartitionsParts {
 
 const LOOK_AGAIN_MS = 500
 const SAY_AGAIN_MS = 30_000
-/** Recovered metadata may not know all brokers: so long after the last new one came. */
+/** Time to wait after the last new broker registers, as recovered metadata may not list all. */
 const GATHER_MS = 10_000
 
 interface Answer {
-  /** Of the registration that gave it. */
+  /** The broker epoch at the time of the response. */
   readonly epoch: number
   readonly ends: Map<string, StoredEnd>
-  /** Some of its logs may open later. */
+  /** True if some logs were unreadable or missing, so the broker must be asked again. */
   readonly isPartial: boolean
 }
 
 export class RecoveredPartitions {
   readonly #parts: RecoveredPartitionsParts
   readonly #answers = new Map<number, Answer>()
-  /** There may be such partitions. */
+  /** True if any partition may need such an election. */
   #isPending = false
   #looking: Promise<void> | undefined
   #lookAgainMs = Number.NEGATIVE_INFINITY
@@ -86,12 +86,12 @@ export class RecoveredPartitions {
     this.#parts = parts
   }
 
-  /** This node leads now, or the metadata may have got such partitions. */
+  /** Called on becoming leader, and whenever a partition may have entered one of these states. */
   begin(): void {
     this.#isPending = true
   }
 
-  /** Call it often while this node leads. Rejects with what a decision rejects with. */
+  /** Must be called frequently on the leader. Rejects if a decision fails. */
   async check(): Promise<void> {
     if (!this.#isPending) return
     const nowMs = this.#parts.clock.monotonicMs()
@@ -112,7 +112,7 @@ export class RecoveredPartitions {
     this.#saySilent()
   }
 
-  /** Asks all that run and have not answered yet. */
+  /** Queries all active brokers that have not fully responded yet. */
   #look(): Promise<void> {
     this.#looking ??= this.#ask().finally(() => {
       this.#looking = undefined
@@ -141,7 +141,7 @@ export class RecoveredPartitions {
     await Promise.all(brokers.map(({ id, epoch }) => askOne(id, epoch)))
   }
 
-  /** In its present life. */
+  /** Returns true if the broker has responded for this partition in its current broker epoch. */
   #hasAnswered(image: MetadataImage, id: number, key: string): boolean {
     const known = this.#answers.get(id)
     return (
@@ -149,7 +149,7 @@ export class RecoveredPartitions {
     )
   }
 
-  /** Who has to say what it has before the partition gets a leader, and has not; or has to come back. */
+  /** Returns the brokers that block the election: they must still respond, or come back online. */
   #silentIds(image: MetadataImage, topic: TopicImage, partition: PartitionImage): number[] {
     const { leaderRecoveryState, replicas, index } = partition
     const key = keyOf({ topicId: topic.id, partition: index })
@@ -160,7 +160,7 @@ export class RecoveredPartitions {
     return silent.length > 0 ? silent : this.#awayIds(image, key, asked)
   }
 
-  /** Who has answered, is away since, and has newer records than all that are here. */
+  /** Returns the brokers that responded with newer records than any active one, then went down. */
   #awayIds(image: MetadataImage, key: string, asked: readonly number[]): number[] {
     const here = asked.filter((id) => isActive(image, id)).map((id) => this.#endOf(id, key))
     return asked.filter((id) => {
@@ -205,7 +205,7 @@ export class RecoveredPartitions {
         partitions: elected.length,
         leaders: [...new Set(elected.map(({ leader }) => leader))].join(', '),
       })
-      // What was said of them is over.
+      // The responses for these partitions are now obsolete.
       for (const { ends } of this.#answers.values()) for (const { key } of elected) ends.delete(key)
       if (elected.length < CHANGES_PER_BATCH) return
     }
@@ -227,7 +227,7 @@ export class RecoveredPartitions {
     return { records, answer: elected }
   }
 
-  /** All who may have it have said what they have. */
+  /** Returns true once every broker that may hold the partition has reported its log. */
   #isKnown(image: MetadataImage, topic: TopicImage, partition: PartitionImage): boolean {
     const isGathering =
       partition.leaderRecoveryState === UNVERIFIED &&
@@ -236,7 +236,7 @@ export class RecoveredPartitions {
     return this.#unreadableIds(topic, partition).length === 0
   }
 
-  /** Who has a log of it that can't be read; or had one, when nobody else has records. */
+  /** Returns the brokers whose log is unreadable, or is missing while no other has records. */
   #unreadableIds({ id: topicId }: TopicImage, { index }: PartitionImage): number[] {
     const key = keyOf({ topicId, partition: index })
     const ends = [...this.#answers].map(([id, answer]) => ({ id, end: answer.ends.get(key) }))
@@ -248,12 +248,12 @@ export class RecoveredPartitions {
       .map(({ id }) => id)
   }
 
-  /** A person goes on without those that do not answer: asks the others once more. */
+  /** Queries the brokers once more before an operator forces an unclean election. */
   async prepare(): Promise<void> {
     if (this.#isPending) await this.#look()
   }
 
-  /** After `prepare`: the best of those that are here. undefined: there is none. */
+  /** Elects the best available replica, or returns undefined if none. Call `prepare` first. */
   elected(
     topic: TopicImage,
     partition: PartitionImage,
@@ -280,7 +280,7 @@ export class RecoveredPartitions {
     return changePartition(topicId, partition, target, rules)
   }
 
-  /** Who has the newest records; of equals the preferred one. Any replica, when nobody has any. */
+  /** Returns the active broker with the newest records. Ties go to the preferred replica. */
   #newest(key: string, partition: PartitionImage, rules: PartitionRules): number | undefined {
     const { replicas, leaderRecoveryState } = partition
     const isAnybody = leaderRecoveryState === UNVERIFIED

@@ -1,9 +1,9 @@
 /**
- * The state machine of the metadata group: committed entries become the next image, which each
- * listener is given.
+ * The Raft state machine for metadata. Applies committed entries to build the next image and passes
+ * it to each listener.
  *
- * Invariants: no offset of the log is skipped or replayed twice; listeners are given images in the
- * order of the log, after `image` has changed.
+ * Invariants: no offset is skipped or replayed twice. Listeners receive images in log order, after
+ * `image` has been updated.
  */
 import { assert } from '../base/assert.ts'
 import { decodeBatches } from '../log/records.ts'
@@ -16,7 +16,6 @@ import type { AppliedListener } from './quorum.ts'
 import { decodeRecord, type MetadataRecord } from './records.ts'
 import { imageOfSnapshot } from './snapshot-records.ts'
 
-/** Where a snapshot ends. */
 export interface SnapshotEnd {
   readonly endOffset: number
   readonly term: number
@@ -24,11 +23,11 @@ export interface SnapshotEnd {
 
 export class ReplayedImage {
   image: MetadataImage = EMPTY_IMAGE
-  /** Replayed since the last snapshot was begun or taken over. */
+  /** Bytes replayed since the last snapshot was started or installed. */
   bytesSinceSnapshot = 0
   readonly #listeners: AppliedListener[] = []
 
-  /** Returns the way to end it. */
+  /** Returns a function that unsubscribes. */
   onApplied(listener: AppliedListener): () => void {
     return addTo(this.#listeners, listener)
   }
@@ -56,13 +55,13 @@ export class ReplayedImage {
     if (hasRecords) for (const listener of [...this.#listeners]) listener(image, delta)
   }
 
-  /** At the start, before anybody listens. */
+  /** Loads a snapshot at startup, before there are any listeners. */
   load({ records }: LoadedCheckpoint, end: SnapshotEnd): void {
     assert(this.image === EMPTY_IMAGE, 'loaded once')
     this.image = imageOf(records, end)
   }
 
-  /** A snapshot came from the leader. */
+  /** Installs a snapshot received from the leader and notifies the listeners. */
   restore({ records }: LoadedCheckpoint, end: SnapshotEnd): void {
     const before = this.image
     assert(end.endOffset > before.offset + 1, 'a snapshot brings something')

@@ -1,6 +1,7 @@
 /**
- * What brokers tell the controller of replicas, where Kafka has no API for it. Declared as Kafka's
- * are, with keys far beyond them, and answered with one of its error codes. No client can ask them.
+ * Internal APIs with which brokers report replica state that Kafka has no API for. They are
+ * declared like Kafka's APIs, use keys far above Kafka's range, and return a Kafka error code.
+ * Clients cannot call them.
  */
 import { defineApi } from '../kafka/api/define.ts'
 import {
@@ -18,13 +19,13 @@ import {
 
 export type ReplicaState = 'whole' | 'cut' | 'short' | 'missing'
 
-/** A replica, and the broker that has it. */
+/** Identifies a replica and its broker. */
 const replica = {
   brokerId: int32(),
   brokerEpoch: int64(),
   topicId: uuid(),
   partitionIndex: int32(),
-  /** As the broker knows it; one from an older epoch is answered with FENCED_LEADER_EPOCH. */
+  /** The broker's view of the leader epoch. A stale one gets FENCED_LEADER_EPOCH. */
   leaderEpoch: int32(),
 }
 
@@ -33,11 +34,14 @@ const response = struct({ errorCode: int16() })
 export type ErrorAnswer = typeof response
 
 /**
- * A replica that can't go on. Leader epoch -1: any. By itself: out of service until its broker
- * registers again. `isDamaged`: bytes are wrong, and it will be repaired from another leader, if there
- * can be one. `isDropping` too: it is about to drop records that it has, to fetch them again, and is no
- * last resort until it is in sync. `isFull`: a leader's disk has no room for now, which counts only while
- * another replica can lead. NONE also when there was nothing to do.
+ * Reports a failed replica. A leader epoch of -1 matches any epoch. The response is NONE even if
+ * nothing had to change. With no flag set, the replica is offline until its broker registers again.
+ *
+ * - `isDamaged`: the log is corrupt and will be repaired from another leader, if one can be
+ *   elected.
+ * - `isDropping` (with `isDamaged`): the replica is about to drop records and fetch them again, so
+ *   it is not a last resort until it is back in sync.
+ * - `isFull`: the leader's disk is temporarily full. Applies only if another replica can lead.
  */
 export const reportFailedReplica = defineApi({
   ...betweenNodes,
@@ -49,7 +53,7 @@ export const reportFailedReplica = defineApi({
 })
 export type FailedReplica = Infer<typeof reportFailedReplica.request>
 
-/** Where replicas lie, and which lack what they had: see replica-reports.ts. */
+/** Reports each replica's directory and whether it lost records; see replica-reports.ts. */
 export const reportReplicas = defineApi({
   ...betweenNodes,
   key: 10_004,
@@ -61,7 +65,7 @@ export const reportReplicas = defineApi({
       topicId: uuid(),
       partitionIndexes: array(int32()),
       state: string() as Field<ReplicaState, ReplicaState, false>,
-      /** Of the log directory where they lie; of one that is gone, where they lay; '' not known. */
+      /** The log directory that holds, or last held, the replicas. Empty if unknown. */
       directoryId: string(),
     }),
   }),
@@ -69,10 +73,10 @@ export const reportReplicas = defineApi({
   rights: 'nodes',
 })
 export type ReplicaReport = Infer<typeof reportReplicas.request>
-/** Replicas of one topic that are alike. */
+/** Replicas of one topic that share a state and a directory. */
 export type ReplicaGroup = ReplicaReport['groups'][number]
 
-/** How far the disks of a broker have come: see run-marks.ts. */
+/** Reports a broker's disk generation; see run-marks.ts. */
 export const noteDiskGeneration = defineApi({
   ...betweenNodes,
   key: 10_005,
@@ -83,7 +87,7 @@ export const noteDiskGeneration = defineApi({
 })
 export type DiskGeneration = Infer<typeof noteDiskGeneration.request>
 
-/** A follower's word that the leader of an epoch lacks records that were committed. */
+/** Sent by a follower to report that the leader of an epoch is missing committed records. */
 export const objectToLeader = defineApi({
   ...betweenNodes,
   key: 10_002,
@@ -94,12 +98,12 @@ export const objectToLeader = defineApi({
 })
 export type LeaderObjection = Infer<typeof objectToLeader.request>
 
-/** A leader that gives way to a replica that has all it has itself, and more. */
+/** Sent by a leader to hand over to a replica that has all of the leader's records and more. */
 export const yieldLeadership = defineApi({
   ...betweenNodes,
   key: 10_003,
   name: 'YieldLeadership',
-  // `isLacking`: the successor knows that records were committed which the leader lacks.
+  // `isLacking` is true if the successor knows that the leader is missing committed records.
   request: struct({ ...replica, successorId: int32(), isLacking: bool() }),
   response,
   rights: 'nodes',

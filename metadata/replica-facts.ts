@@ -1,6 +1,6 @@
 /**
- * What a node concludes of its own replicas, from its disks and from the metadata. Pure: the node
- * asks with what it finds (node/replica-evidence.ts), the controller's model with what it makes up.
+ * Derives the state of a node's replicas from its disks and the metadata. These pure functions are
+ * shared by the node (node/replica-evidence.ts) and the controller's model test.
  */
 import { ZERO_UUID } from '../wire/schema.ts'
 import { LOST_DIRECTORY } from './cluster-rules.ts'
@@ -10,33 +10,34 @@ import type { ReplicaState } from './replica-apis.ts'
 
 export interface NodeFacts {
   readonly nodeId: number
-  /** Of its log directories. */
+  /** IDs of the node's log directories. */
   readonly directoryIds: ReadonlySet<string>
-  /** Of those that it had, and does not have now, or has as they were before its last run. */
+  /** IDs of directories that are missing, or that are older than the node's last run. */
   readonly suspectIds: ReadonlySet<string>
 }
 
 export interface LogFacts {
-  /** Where it lies. */
+  /** The directory that holds the log. */
   readonly directoryId: string
   /** The directory is older than the node's last run. */
   readonly isOld: boolean
-  /** That run had to do without the directory. */
+  /** The directory was absent during that run. */
   readonly wasAway: boolean
-  /** It ends before what was known to be committed. */
+  /** The log ends before an offset that was known to be committed. */
   readonly isShort: boolean
-  /** Its end was cut at an unfinished write, or records are damaged. */
+  /** The log was truncated at a torn write, or contains corrupt records. */
   readonly isCut: boolean
 }
 
-/** Where the replica lies, by the metadata; undefined when they do not know. */
+/** Returns the replica's directory according to the metadata, or undefined if unknown. */
 export function knownDirectory(partition: PartitionImage, nodeId: number): string | undefined {
   const id = partition.directories[partition.replicas.indexOf(nodeId)]
   return id === undefined || id === ZERO_UUID || id === LOST_DIRECTORY ? undefined : id
 }
 
 /**
- * There is no log; was there one that the metadata count on? `isRemembered`: checkpoints name it.
+ * For a replica with no log, returns true if it had one that the metadata relies on. `isRemembered`
+ * is true if the checkpoint files list it.
  */
 export function isLogGone(
   partition: PartitionImage,
@@ -46,7 +47,7 @@ export function isLogGone(
   if (!isCounted(partition, nodeId)) return false
   const known = knownDirectory(partition, nodeId)
   if (isRemembered) return true
-  // Where the metadata do not know in which directory it lay, it may be any of those.
+  // If the metadata does not name a directory, the log may have been in any suspect one.
   if (known === undefined) return suspectIds.size > 0
   return suspectIds.has(known) || !directoryIds.has(known)
 }
@@ -58,10 +59,10 @@ export function stateOfLog(
 ): ReplicaState {
   if (!isCounted(partition, nodeId)) return 'whole'
   const known = knownDirectory(partition, nodeId)
-  // While its directory was away there was no leader: it has everything.
+  // The partition had no leader while the directory was absent, so this log is complete.
   const wasAwaited = log.wasAway && known === log.directoryId
   if (log.isOld && !wasAwaited) return 'short'
-  // The metadata count on a log in a directory that is gone: this may be an older copy of it.
+  // The metadata expects the log in a missing directory, so this may be an outdated copy.
   const isOther = known !== undefined && !directoryIds.has(known)
   if ((isOther && partition.replicas.length > 1) || log.isShort) return 'short'
   return log.isCut ? 'cut' : 'whole'

@@ -1,15 +1,15 @@
 /**
- * What a broker that starts reports of its replicas, before it is unfenced: where each lies, and
- * which lack records that they had. Only what the image does not have yet is reported.
+ * Handles the report that a starting broker sends before it is unfenced: the directory of each
+ * replica, and which replicas have lost records. Only differences from the image are reported.
  *
- * - `cut`: the end was cut at an unfinished write, or records are damaged. Most likely nothing that
- *   was acknowledged is missing: a last resort.
- * - `short`: it ends before what it knew to be committed, or is older than its broker's last run.
- *   Replicas that have everything lead, if there are any; else the longest one does
+ * - `cut`: the log was truncated at a torn write, or has corrupt records. It probably has all
+ *   acknowledged records, so it remains a last resort.
+ * - `short`: the log ends before an offset known to be committed, or predates the broker's last
+ *   run. A complete replica leads if there is one, otherwise the longest does
  *   (recovered-partitions.ts).
- * - `missing`: its log is gone. If no other replica has everything it is out of service until the
- *   log is back: its broker reports it again at every start. An operator may order that it begins
- *   anew (ElectLeaders, unclean).
+ * - `missing`: the log is gone. If no other replica is complete, it stays offline until the log
+ *   returns, and its broker reports it at every start. An operator can restart it empty with an
+ *   unclean ElectLeaders request.
  */
 import { NONE, STALE_BROKER_EPOCH } from '../wire/errors.ts'
 import { ClusterRules, LOST_DIRECTORY } from './cluster-rules.ts'
@@ -29,10 +29,10 @@ import type { ReplicaReport, ReplicaState } from './replica-apis.ts'
 
 type Change = RecordOf<'PartitionChangeRecord'> | undefined
 
-/** Replicas in one report: their records fit one batch of the metadata log. */
+/** Limit on replicas per report, so that the records fit in one metadata batch. */
 export const REPORT_REPLICAS_MAX = 2_000
 
-/** Kafka's error code. Replicas that the broker does not have, by the image, are passed over. */
+/** Responds with an error code. Ignores replicas that the image does not assign to the broker. */
 export function decideReplicaReport(view: View, report: ReplicaReport): Decision<number> {
   const { image } = view
   const { brokerId } = report
@@ -71,7 +71,7 @@ class ReportedReplica {
     this.#rules = rules
   }
 
-  /** `directoryId`: as ReplicaGroup. */
+  /** See `ReplicaGroup` for the meaning of `directoryId`. */
   changeAs(state: ReplicaState, directoryId: string): Change {
     if (state === 'missing') return this.#whenMissing(directoryId)
     const lies = directoryId === '' ? undefined : new Map([[this.#id, directoryId]])
@@ -87,7 +87,7 @@ class ReportedReplica {
     if (this.#isCounted && !this.#isLast) return this.#change({ ...place, lost })
     const { isDurable, isUncleanAllowed } = this.#rules
     if (!this.#isCounted || this.#partition.replicas.length === 1) return this.#change(place)
-    // What the metadata count on lies in a directory that is gone: it is waited for.
+    // The log that the metadata relies on is in a missing directory, so wait for it.
     if (!this.#isHere) return undefined
     if (!isDurable || isUncleanAllowed) return this.#change(place)
     return this.#change({ ...place, lost, leaderRecoveryState: UNCOMPARED })
@@ -116,7 +116,7 @@ class ReportedReplica {
     return isLastWithAll(this.#partition, this.#id)
   }
 
-  /** Its broker has the directory that the image names. */
+  /** True if the broker has the directory that the image assigns to the replica. */
   get #isHere(): boolean {
     return this.#rules.isKept(this.#partition, this.#id)
   }

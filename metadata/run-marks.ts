@@ -1,13 +1,16 @@
 /**
- * `last-run` in each log directory: in which runs of its node it took part. The metadata name the
- * last registration of each broker, under an id that is new with each process. A directory that
- * knows nothing of that registration was not there in the run: it is back after a repair, or was
- * restored from a copy, and others have gone on without its logs. During a run the marks count on, and
- * the metadata with them: a copy that was made in the last run, and put back, is found out as well.
+ * Detects stale log directories with a `last-run` file (a mark), which lists the runs of the node
+ * that used the directory.
  *
- * Invariants: a mark names a run, durably, before that run is registered, and counts on before the
- * metadata do. An old directory keeps its mark until the controller knows what lies there, so that a
- * crash does not make it look new. No mark, or a damaged one, says nothing.
+ * The metadata holds each broker's last registration and its incarnation ID. A directory whose mark
+ * does not know that registration was absent from the run: it has returned from repair or was
+ * restored from a copy, and other replicas have moved on. During a run, a generation counter
+ * advances in the marks and in the metadata, which also exposes a copy taken during the last run.
+ *
+ * Invariants: a mark durably names a run before that run registers, and its generation advances
+ * before the one in the metadata. A stale directory keeps its old mark until the controller knows
+ * its contents, so that a crash cannot make it look current. A missing or corrupt mark proves
+ * nothing.
  */
 import { assert } from '../base/assert.ts'
 import type { Disk } from '../base/disk.ts'
@@ -19,19 +22,21 @@ import type { BrokerImage, MetadataImage } from './image.ts'
 import { isVouchedFor, vouchedFor } from './meta-properties.ts'
 
 export interface RunMark {
-  /** Of runs that the directory knows, the newest first: any but the last may have been registered. */
+  /**
+   * The runs that the directory knows, newest first. Any but the last may have registered since.
+   */
   readonly incarnationIds: readonly string[]
-  /** Of the last registration that was known when the newest run began; -1: none. */
+  /** Epoch of the last registration known when the newest run started, or -1. */
   readonly brokerEpoch: number
-  /** The node's log directories, as far as the controller may still ask for what lay there. */
+  /** The node's log directories, including missing ones not yet reported to the controller. */
   readonly directoryIds: readonly string[]
-  /** As MetadataImage: after a recovery broker epochs say nothing of those before. */
+  /** See `MetadataImage.recoveryId`. Broker epochs are not comparable across a recovery. */
   readonly recoveryId: string | undefined
-  /** How often the newest run has counted on. */
+  /** A counter that advances during the newest run. */
   readonly generation: number
 }
 
-/** Processes that ended before they were registered, in a row. */
+/** Limit on remembered consecutive runs that exited before registering. */
 const RUNS_MAX = 16
 
 export function readRunMark(disk: Disk, directory: string): RunMark | undefined {
@@ -75,7 +80,7 @@ async function erase(disk: Disk, path: string): Promise<void> {
 
 type Registered = Pick<BrokerImage, 'epoch' | 'incarnationId' | 'diskGeneration'>
 
-/** `registered`: the node's last registration. */
+/** Returns true if the mark predates `registered`, the node's last registration. */
 export function isOldMark(
   mark: RunMark | undefined,
   registered: Registered | undefined,
@@ -83,17 +88,17 @@ export function isOldMark(
 ): boolean {
   if (mark === undefined || registered === undefined) return false
   if (mark.recoveryId !== recoveryId) return false
-  // A mark of a later run was made when the directory was not old.
+  // Only this run's mark can be behind: later runs write marks only to current directories.
   if (mark.incarnationIds[0] === registered.incarnationId) {
     return mark.generation < registered.diskGeneration
   }
-  // Metadata that are older than the directory make it no older.
+  // Metadata that is older than the directory does not make the directory stale.
   return (
     registered.epoch > mark.brokerEpoch && !mark.incarnationIds.includes(registered.incarnationId)
   )
 }
 
-/** The last registration that a directory knows: of a broker that was unregistered since. */
+/** Returns the last registration in any mark, for a broker that has since been unregistered. */
 function newestOf(marks: readonly (RunMark | undefined)[]): Registered | undefined {
   const known = marks.flatMap((mark) => {
     const incarnationId = mark?.incarnationIds.at(-1)
@@ -108,13 +113,13 @@ export interface RunMarksParts {
   readonly disk: Disk
   readonly logger: Logger
   readonly nodeId: number
-  /** Of this process. */
+  /** The incarnation ID of this process. */
   readonly incarnationId: string
-  /** Of the log directories, by path. */
+  /** Log directory IDs by path. */
   readonly directoryIds: ReadonlyMap<string, string>
 }
 
-/** The marks of one process: read before its logs are opened, written before it is registered. */
+/** The marks of one process. They are read before logs open and written before registration. */
 export class RunMarks {
   readonly #parts: RunMarksParts
   readonly #image: MetadataImage
@@ -122,12 +127,12 @@ export class RunMarks {
   #old: ReadonlySet<string>
   #goneIds: ReadonlySet<string>
   #suspectIds: ReadonlySet<string>
-  /** The last run before this one, as far as anybody knows. */
+  /** The last known registration before this run. */
   readonly #registered: Registered | undefined
-  /** Of this run, by path: what is written when it counts on. */
+  /** The marks written in this run, by path. They are rewritten for each new generation. */
   readonly #written = new Map<string, RunMark>()
 
-  /** `image`: current, without the registration of this process. */
+  /** `image` must be current, and must not yet contain this process's registration. */
   constructor(parts: RunMarksParts, image: MetadataImage) {
     const { disk, nodeId, directoryIds } = parts
     const paths = [...directoryIds.keys()]
@@ -165,39 +170,39 @@ export class RunMarks {
     }
   }
 
-  /** Of the log directories, by path. */
+  /** Log directory IDs by path. */
   get ids(): ReadonlyMap<string, string> {
     return this.#parts.directoryIds
   }
 
-  /** The node ran without this directory, or with a later state of it. */
+  /** Returns true if the node has run without this directory, or with a newer state of it. */
   isOld(path: string): boolean {
     return this.#old.has(path)
   }
 
-  /** The last run had to do without it: what the metadata leave there is complete. */
+  /** True if the last run lacked this directory, so replicas still assigned to it are complete. */
   wasAway(path: string): boolean {
     const { directoryIds, nodeId } = this.#parts
     const logDirs = this.#image.brokers.get(nodeId)?.logDirs ?? []
     return this.isOld(path) && !logDirs.includes(directoryIds.get(path)!)
   }
 
-  /** How late the last run was that the directory knows. */
+  /** Returns the broker epoch in the directory's mark, or -1. Higher means more recent. */
   ageOf(path: string): number {
     return this.#marks.get(path)?.brokerEpoch ?? -1
   }
 
-  /** Ids of directories that the node had, and for which the controller may still have to be told. */
+  /** IDs of missing directories that may still have to be reported to the controller. */
   get goneIds(): ReadonlySet<string> {
     return this.#goneIds
   }
 
-  /** With those that are old: a log may have been there that is not there now. */
+  /** IDs of missing and stale directories, any of which may have lost a log. */
   get suspectIds(): ReadonlySet<string> {
     return this.#suspectIds
   }
 
-  /** Before the registration. Rejects with StorageError. */
+  /** Writes this run's marks. Call it before registering. Rejects with StorageError. */
   async begin(): Promise<void> {
     const { directoryIds, incarnationId } = this.#parts
     const registered = this.#registered
@@ -215,7 +220,7 @@ export class RunMarks {
     })
   }
 
-  /** The controller knows what lies in each directory. Rejects with StorageError. */
+  /** Resets the marks once the controller knows all directories. Rejects with StorageError. */
   async settle(registered: BrokerImage): Promise<void> {
     const { directoryIds, incarnationId } = this.#parts
     assert(registered.incarnationId === incarnationId, 'this process is registered')
@@ -232,7 +237,7 @@ export class RunMarks {
     }))
   }
 
-  /** Returns the number that the controller may know now. Rejects with StorageError. */
+  /** Persists the next generation and returns it for reporting. Rejects with StorageError. */
   async countOn(): Promise<number> {
     const generation = 1 + Math.max(0, ...[...this.#written.values()].map((one) => one.generation))
     await this.#write((path) => {
@@ -242,7 +247,7 @@ export class RunMarks {
     return generation
   }
 
-  /** Where no mark can be written there must be none: it would make the directory look old. */
+  /** Writes the marks. On a full disk, deletes the old mark, which would otherwise look stale. */
   async #write(markOf: (path: string) => RunMark | undefined): Promise<void> {
     const { disk, directoryIds, logger } = this.#parts
     await Promise.all(
@@ -262,7 +267,7 @@ export class RunMarks {
   }
 }
 
-/** The run that was registered last, and those after it that may still come to be. */
+/** Returns the last registered run and the later runs whose registration may still commit. */
 function knownRuns(before: readonly string[], registered: string | undefined): string[] {
   if (registered === undefined) return before.slice(0, RUNS_MAX)
   const at = before.indexOf(registered)

@@ -1,7 +1,7 @@
 /**
- * Secrets of the metadata: what logins are checked with, and settings that are passwords. With a
- * key file they are sealed before they are proposed, so that the log, its snapshots and images have
- * none of them in the clear; they are opened where they are used, and nowhere else.
+ * Encrypts the secrets in the metadata: SCRAM credentials and password settings. If a key file is
+ * configured, they are encrypted (sealed) before being proposed, so the log, snapshots and images
+ * never hold plaintext. They are decrypted (opened) only at the point of use.
  */
 import { brokerSetting } from '../config/settings.ts'
 import type { ScramCredential } from '../security/scram.ts'
@@ -9,7 +9,7 @@ import { isSealed, type Vault } from '../security/vault.ts'
 import { type ConfigOverrides, type MetadataImage, parseConfigKey, parseUserKey } from './image.ts'
 import { type MetadataRecord, noOpRecord, type RecordOf } from './records.ts'
 
-/** Base64 begins alike for all that is sealed. */
+/** Encrypted values share a prefix, so they can be recognized in base64 too. */
 const asText = (sealed: Buffer) => sealed.toString('base64')
 const ofText = (text: string) => Buffer.from(text, 'base64')
 
@@ -24,7 +24,7 @@ const purposeOfSetting = (name: string) => JSON.stringify(['setting', name])
 
 const isPassword = (name: string) => brokerSetting(name)?.type === 'PASSWORD'
 
-/** The same record, without a secret in the clear. */
+/** Returns the record with its secrets encrypted. */
 export function sealRecord(record: MetadataRecord, vault: Vault): MetadataRecord {
   switch (record.type) {
     case 'UserScramCredentialRecord': {
@@ -53,7 +53,7 @@ export function sealRecord(record: MetadataRecord, vault: Vault): MetadataRecord
   }
 }
 
-/** Older releases would take a sealed secret for the secret itself. */
+/** Detects an encrypted secret, which older releases would mistake for plaintext. */
 export function hasSealed(record: MetadataRecord): boolean {
   if (record.type === 'UserScramCredentialRecord') return isSealed(record.storedKey)
   const text =
@@ -65,7 +65,7 @@ export function hasSealed(record: MetadataRecord): boolean {
   return text !== null && isSealed(ofText(text))
 }
 
-/** Undefined: no key that this node has opens it. */
+/** Decrypts a credential. Returns undefined if none of this node's keys fits. */
 export function openCredential(
   user: { readonly name: string; readonly mechanism: number },
   credential: ScramCredential,
@@ -85,7 +85,7 @@ export function openLoginSecret(text: string, vault: Vault | undefined): string 
   return isSealed(sealed) ? vault?.open(sealed, PURPOSES.login)?.toString() : text
 }
 
-/** Passwords that can't be opened are left out. */
+/** Decrypts password settings, omitting those that cannot be decrypted. */
 export function openOverrides(
   overrides: ConfigOverrides,
   vault: Vault | undefined,
@@ -103,8 +103,8 @@ export function openOverrides(
 }
 
 /**
- * Records that say again, in the clear, what is not sealed with the newest key, `most` of them: the
- * controller seals all that it proposes. What can't be opened stays as it is.
+ * Returns up to `most` plaintext records for secrets that are not encrypted with the newest key.
+ * The controller encrypts them when it proposes them. Secrets that cannot be decrypted are skipped.
  */
 export function staleSecrets(image: MetadataImage, vault: Vault, most: number): MetadataRecord[] {
   const records: MetadataRecord[] = []

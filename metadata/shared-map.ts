@@ -1,9 +1,9 @@
 /**
- * An immutable map whose copies share what did not change: entries lie in a fixed number of
- * buckets by hash, and a change copies one bucket. Ten thousand topics made one by one cost some
+ * An immutable map with structural sharing. Entries are hashed into a fixed number of buckets, and
+ * a change copies only one bucket. Creating ten thousand topics one by one therefore takes
  * milliseconds instead of seconds of copying.
  *
- * A draft changes buckets in place when it made them itself; published maps never change.
+ * A draft mutates only the buckets that it created. Published maps never change.
  */
 
 const BUCKETS = 256
@@ -20,7 +20,7 @@ export class SharedMap<V> {
   readonly size: number
   readonly #buckets: readonly (Bucket<V> | undefined)[]
 
-  /** For SharedMapDraft; others begin with `SharedMap.empty`. */
+  /** Only for SharedMapDraft. Other callers start with `SharedMap.empty`. */
   constructor(buckets: readonly (Bucket<V> | undefined)[], size: number) {
     this.#buckets = buckets
     this.size = size
@@ -38,7 +38,7 @@ export class SharedMap<V> {
     return this.#buckets[bucketOf(key)]?.has(key) === true
   }
 
-  /** In no particular order, but always the same for the same history. */
+  /** The order is unspecified, but deterministic for the same sequence of changes. */
   *entries(): Generator<[string, V]> {
     for (const bucket of this.#buckets) if (bucket !== undefined) yield* bucket.entries()
   }
@@ -51,7 +51,7 @@ export class SharedMap<V> {
     for (const bucket of this.#buckets) if (bucket !== undefined) yield* bucket.values()
   }
 
-  /** Entries that are not the same in `before`. Quick where one map came from the other. */
+  /** Yields the entries that differ from `before`. Fast if one map was derived from the other. */
   *changesSince(before: SharedMap<V>): Generator<{ before: V | undefined; after: V | undefined }> {
     for (let at = 0; at < BUCKETS; at++) {
       const [old, own] = [before.#buckets[at], this.#buckets[at]]
@@ -71,7 +71,7 @@ export class SharedMap<V> {
   }
 }
 
-/** Changes on the way to the next map. */
+/** A mutable builder for the next version of a map. */
 class SharedMapDraft<V> {
   readonly #base: SharedMap<V>
   readonly #buckets: (Bucket<V> | undefined)[]
@@ -110,7 +110,7 @@ class SharedMapDraft<V> {
     this.#size--
   }
 
-  /** The next map; the same object as before when nothing changed. The draft must not be used again. */
+  /** Returns the new map, or the base map if nothing changed. The draft must not be used again. */
   finish(): SharedMap<V> {
     return this.#isChanged ? new SharedMap(this.#buckets, this.#size) : this.#base
   }

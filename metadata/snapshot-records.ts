@@ -1,6 +1,6 @@
 /**
- * An image as records: what a snapshot holds. Replayed into the empty image they give the same image
- * again, but for its offset and epoch, which belong to the snapshot's name.
+ * Serializes an image to the records of a snapshot. Replaying them into the empty image restores
+ * the same image, except for its offset and epoch, which come from the snapshot's file name.
  */
 import { parseQuotaKey } from '../security/quotas.ts'
 import { ImageBuilder } from './apply.ts'
@@ -16,7 +16,7 @@ import { type MetadataRecord, noOpRecord, type RecordOf } from './records.ts'
 
 const IDS_PER_RECORD = 1000
 
-/** Lazily, in an order in which each record finds what it needs; equal images give equal records. */
+/** Yields the records in dependency order. Equal images produce equal records. */
 export function* snapshotRecords(image: MetadataImage): Generator<MetadataRecord> {
   if (image.clusterId !== undefined) {
     yield noOpRecord({ clusterId: image.clusterId })
@@ -78,7 +78,7 @@ export function* snapshotRecords(image: MetadataImage): Generator<MetadataRecord
   }
 }
 
-/** The image of a snapshot: everything up to and with `offset`, which lies in `epoch`. */
+/** Builds the image of a snapshot whose last record is at `offset` in `epoch`. */
 export function imageOfSnapshot(
   records: Iterable<MetadataRecord>,
   offset: number,

@@ -1,4 +1,4 @@
-/** An image as the batches of a checkpoint: a header, the records, a footer. */
+/** Writes an image as a snapshot file: a header batch, the record batches and a footer batch. */
 import { SNAPSHOT_BATCH_BYTES } from '../base/size-limits.ts'
 import { encodeBatch } from '../log/records.ts'
 import type { Snapshot } from '../raft/storage.ts'
@@ -6,7 +6,7 @@ import type { Checkpoints } from './checkpoints.ts'
 import { snapshotFooterBatch, snapshotHeaderBatch } from './control-records.ts'
 import { encodeRecord, type MetadataRecord } from './records.ts'
 
-/** A batch of the file: the loop is not held up for longer. */
+/** Records per batch, which bounds how long the event loop is blocked. */
 const BATCH_RECORDS = 500
 
 type Id = Pick<Snapshot, 'endOffset' | 'term' | 'membership'>
@@ -17,7 +17,7 @@ export interface SnapshotContent {
   readonly pause: () => Promise<void>
 }
 
-/** False: a newer snapshot came meanwhile. Rejects with StorageError. */
+/** Resolves to false if a newer snapshot arrived meanwhile. Rejects with StorageError. */
 export function takeSnapshot(
   checkpoints: Checkpoints,
   id: Id,

@@ -1,4 +1,4 @@
-/** All that a metadata log and its snapshot say, committed or not, without taking part in the group. */
+/** Builds an image from a stored snapshot and log, committed or not, without joining the quorum. */
 import { assert } from '../base/assert.ts'
 import { decodeBatches } from '../log/records.ts'
 import { endOf } from '../raft/messages.ts'
@@ -28,8 +28,9 @@ export function imageOf(storage: RaftLog): MetadataImage {
 }
 
 /**
- * The brokers, if the log has a voter that the settings do not name. After a restart of all nodes
- * nothing is applied until there is a leader, and to elect one such voters have to find each other.
+ * Returns the stored brokers if the log has a voter that is not in the configuration. After a full
+ * restart, nothing is applied until there is a leader, and electing one requires the addresses of
+ * such voters.
  */
 export function brokersForAddedVoters(
   storage: RaftLog,

@@ -1,6 +1,6 @@
 /**
- * CreateTopics, DeleteTopics, CreatePartitions: from a request and an image to records and an
- * answer. Nothing here changes anything.
+ * Pure functions that turn CreateTopics, DeleteTopics and CreatePartitions requests into records
+ * and responses.
  */
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
@@ -49,14 +49,14 @@ const DUPLICATE_NAME: Refusal = {
   message: 'The topic is named more than once.',
 }
 
-/** Each node applies a batch in one turn of its loop. One topic is always one batch. */
+/** Each node applies a batch in one event loop iteration. A topic is never split over batches. */
 const PARTITIONS_PER_BATCH = 250
-/** A topic with its settings takes as long as so many partitions. */
+/** Applying a topic and its settings costs about as much as this many partitions. */
 const TOPIC_WEIGHT = 5
 
 /**
- * The same request in portions, to be decided one after the other. Whole where topics depend on each
- * other: one is named twice, or the limit of a request is reached.
+ * Splits a request into smaller ones that are decided in turn. Keeps it whole if its topics affect
+ * each other: a name is repeated, or the per-request partition limit is exceeded.
  */
 export function portionsOf(request: CreateTopicsRequest): readonly CreateTopicsRequest[] {
   const topics = [...request.topics]
@@ -69,7 +69,7 @@ export function portionsOf(request: CreateTopicsRequest): readonly CreateTopicsR
   return portioned(topics, sizeOf).map((portion) => ({ ...request, topics: portion }))
 }
 
-/** As `portionsOf`. Whole where a topic is asked for twice, by whichever means. */
+/** Like `portionsOf`. Keeps the request whole if a topic appears twice, by name or by ID. */
 export function deletionPortionsOf(
   image: MetadataImage,
   request: DeleteTopicsRequest,
@@ -86,7 +86,7 @@ export function deletionPortionsOf(
   return portions.map((portion) => ({ ...request, topics: portion }))
 }
 
-/** At least one. `sizeOf`: its partitions. */
+/** Splits topics into one or more groups. `sizeOf` returns a topic's partition count. */
 function portioned<T>(topics: readonly T[], sizeOf: (topic: T) => number): T[][] {
   const portions: T[][] = [[]]
   let room = PARTITIONS_PER_BATCH
@@ -181,7 +181,7 @@ export function decideDeleteTopics(
   const ids = repeated(asked.flatMap(({ name, topicId }) => (name === null ? [topicId] : [])))
   const byId = new Set(asked.flatMap(({ name, topicId }) => (name === null ? [topicId] : [])))
   const records: MetadataRecord[] = []
-  // One answer for each topic, however often it is asked for.
+  // Respond once per topic, however often the request lists it.
   const isNamedToo = (name: string | null, id: string) =>
     name === null && named.has(topicById(image, id)?.name ?? '')
   const wanted = new Map(
@@ -231,7 +231,7 @@ function topicToDelete(
   return topicById(image, topicId) ?? GONE_BY_ID
 }
 
-/** Groups are looked for by their name and the number of partitions: most would be in another one. */
+/** A group's partition depends on the partition count, so adding any would orphan most groups. */
 const NEVER_GROWS: Refusal = {
   error: INVALID_PARTITIONS,
   message:

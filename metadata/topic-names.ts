@@ -1,4 +1,4 @@
-/** Which names a topic may have. */
+/** Validates topic names. */
 import { INVALID_REQUEST, INVALID_TOPIC_EXCEPTION } from '../wire/errors.ts'
 import { normalizeTopicName } from './image.ts'
 import type { Refusal } from './topic-plan.ts'
@@ -6,14 +6,14 @@ import type { Refusal } from './topic-plan.ts'
 const NAME_LENGTH_MAX = 249
 const METADATA_TOPIC = '__cluster_metadata'
 
-/** Where a coordinator's state lies in them follows from how many partitions they have. */
+/** Coordinator topics. The partition that holds a key's state depends on the partition count. */
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   '__consumer_offsets',
   '__transaction_state',
   '__share_group_state',
 ])
 
-/** What is wrong with the name, whatever else exists. */
+/** Validates a name on its own, without checking for collisions. */
 export function checkTopicName(name: string): Refusal | undefined {
   if (name === METADATA_TOPIC) {
     const message = `${METADATA_TOPIC} is the cluster's own.`
@@ -34,7 +34,7 @@ function nameFault(name: string): string | undefined {
   return `'${name}' may have letters and digits of ASCII, '.', '_' and '-', and nothing else`
 }
 
-/** Metrics write '.' as '_': names that differ in nothing else can't be told apart there. */
+/** Rejects names that would collide in metrics, where '.' is written as '_'. */
 export function checkCollision(
   name: string,
   existing: (normalized: string) => string | undefined,
@@ -45,7 +45,7 @@ export function checkCollision(
   return { error: INVALID_TOPIC_EXCEPTION, message }
 }
 
-/** Topics by their names in lower case: what a disk that ignores letter case can't tell apart. */
+/** Detects topic names that would collide on a case-insensitive file system. */
 export class LowerCaseNames {
   readonly #names = new Map([[METADATA_TOPIC, METADATA_TOPIC]])
 

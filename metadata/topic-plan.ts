@@ -1,4 +1,4 @@
-/** The rules for a new topic: its name, its size, where its replicas lie, its settings. */
+/** Validates and plans a new topic: its name, partition count, replica placement and settings. */
 import type { Random } from '../base/random.ts'
 import { checkNewTopicConfigs, type Refused } from '../config/alter.ts'
 import { type DescribedSetting, describeTopic } from '../config/describe.ts'
@@ -30,22 +30,22 @@ export interface TopicPlan {
   readonly described: readonly DescribedSetting[]
 }
 
-/** What a decision about topics looks at. */
+/** The inputs for planning the topics of one request. */
 export interface PlanContext {
   readonly image: MetadataImage
   readonly settings: Settings
   readonly random: Random
-  /** By normal form: names made earlier in the same decision. */
+  /** Topics created earlier in the same decision, keyed by normalized name. */
   readonly planned: ReadonlyMap<string, string>
-  /** Undefined: letter case tells topics apart. */
+  /** Undefined if the file system is case-sensitive. */
   readonly lowerCase: LowerCaseNames | undefined
-  /** How many more partitions this request may make. */
+  /** Number of partitions that this request may still create. */
   readonly partitionsLeft: number
-  /** Rows for the answer, by the settings asked for: many topics of a request ask for the same. */
+  /** Caches config descriptions by overrides, since many topics in a request use the same ones. */
   readonly described: Map<string, readonly DescribedSetting[]>
 }
 
-/** One batch of the metadata log holds a request: its size has a limit, as in Kafka. */
+/** Limited as in Kafka, because a request must fit in one metadata batch. */
 export const PARTITIONS_PER_REQUEST_MAX = 10_000
 
 const TOO_MANY: Refusal = {
@@ -100,7 +100,7 @@ function checkIsNew(name: string, image: MetadataImage): Refusal | undefined {
   return { error: TOPIC_ALREADY_EXISTS, message: `There is a topic '${name}' already.` }
 }
 
-/** The node chooses. -1 stands for the broker's default. */
+/** Assigns replicas automatically. A count of -1 selects the broker's default. */
 function placed(asked: NewTopic, context: PlanContext): Assignments | Refusal {
   const { settings, image, random } = context
   if (asked.replicationFactor === 0 || asked.replicationFactor < -1) {
@@ -143,7 +143,7 @@ export function placeOn(
   return { error: INVALID_REPLICATION_FACTOR, message: assignments }
 }
 
-/** KIP-1066: every directory of the broker is closed to new replicas. */
+/** Returns true if all of the broker's directories are closed to new replicas (KIP-1066). */
 function isCordoned(broker: BrokerImage): boolean {
   return (
     broker.logDirs.length > 0 &&
@@ -180,7 +180,7 @@ function asAsked(asked: NewTopic, image: MetadataImage): Assignments | Refusal {
   return checkAssignments(inOrder, inOrder[0]!.length, 0, image) ?? inOrder
 }
 
-/** Replicas that the request names for the partitions from `first` on. */
+/** Validates a manual assignment for the partitions starting at index `first`. */
 export function checkAssignments(
   assignments: Assignments,
   replicationFactor: number,
@@ -212,7 +212,7 @@ export function checkAssignments(
   return undefined
 }
 
-/** The records of new partitions from index `first` on. */
+/** Returns the records for new partitions starting at index `first`. */
 export function partitionRecords(
   topicId: string,
   first: number,

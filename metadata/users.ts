@@ -1,6 +1,6 @@
 /**
- * Who may log in: the controller's decisions about users, and what nodes tell of them. Kafka's records,
- * so that its tools read them; of a password only what a login is checked with is kept.
+ * Handles AlterUserScramCredentials and DescribeUserScramCredentials. The records are Kafka's, so
+ * its tools can read them. Only the SCRAM verifier of a password is stored.
  */
 
 import type { Random } from '../base/random.ts'
@@ -35,7 +35,7 @@ import { type MetadataRecord, noOpRecord, type RecordOf } from './records.ts'
 import { repeated } from './topic-changes.ts'
 
 const SECRET_BYTES = 32
-/** A name is in the first message of each login. */
+/** Limited because the user name is sent in the first SASL message. */
 const NAME_LENGTH_MAX = 1000
 const SALT_BYTES_MAX = 1024
 
@@ -45,7 +45,7 @@ export interface NewUser {
   readonly credential: ScramCredential
 }
 
-/** Those that the settings name, while there are none: somebody has to be able to log in. */
+/** Creates the configured initial users if there are none, so that someone can authenticate. */
 export function firstUserRecords(
   { image }: Pick<View, 'image'>,
   users: readonly NewUser[],
@@ -146,7 +146,7 @@ function faultIn({ iterations, mechanism, salt, saltedPassword }: Upsertion): Fa
   return [UNACCEPTABLE_CREDENTIAL, 'The salted password has a wrong length.']
 }
 
-/** What the request has of the salt is a view of its frame. */
+/** Copies the salt, which is a view into the request's frame. */
 function newUser({ name, mechanism: code, iterations, salt, saltedPassword }: Upsertion): NewUser {
   const mechanism = scramOfCode(code)!
   const salted = { salt: Buffer.from(salt), iterations }
@@ -166,7 +166,7 @@ function userRecord({
   }
 }
 
-/** Made with the first user, and the same from then on. */
+/** The secret is generated with the first user and never changes. */
 function secretRecords(image: MetadataImage, random: Random): MetadataRecord[] {
   if (image.loginSecret !== undefined) return []
   return [noOpRecord({ loginSecret: random.bytes(SECRET_BYTES).toString('base64url') })]

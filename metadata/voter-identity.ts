@@ -1,19 +1,19 @@
 /**
- * The id of this node's log among the voters: that of its directory, until the vote or the log is
- * found damaged. Then what is damaged is set aside, and the node goes on with an empty log under a
- * new id: it must not vote under one that it has given promises with.
+ * The ID under which this node's metadata log votes. It is the directory ID until the vote or the
+ * log is found to be corrupt. The corrupt files are then quarantined, and the node continues with
+ * an empty log and a new ID, because it can no longer honour the promises made under the old one.
  */
 import type { Disk } from '../base/disk.ts'
 import { CorruptionError } from '../base/errors.ts'
 import { QUORUM_STATE } from './quorum-state.ts'
 import { METADATA_LOG } from './raft-log.ts'
 
-/** Holds the id of the log; missing where that is the id of its directory. */
+/** The file that holds the log's ID. If it is absent, the directory ID applies. */
 export const VOTER_ID = 'quorum-directory-id'
 const DAMAGED = '.damaged'
 const ID = /^[\w-]{22}$/
 
-/** undefined: the directory's own id counts. Throws CorruptionError. */
+/** Returns undefined if the directory's own ID applies. Throws CorruptionError. */
 export function replacedVoterId(disk: Disk, directory: string): string | undefined {
   const path = `${directory}/${VOTER_ID}`
   if (!disk.exists(path)) return undefined
@@ -22,12 +22,12 @@ export function replacedVoterId(disk: Disk, directory: string): string | undefin
   return id
 }
 
-/** Durable when it resolves. */
+/** Resolves once the ID is durable. */
 export function writeVoterId(disk: Disk, directory: string, id: string): Promise<void> {
   return disk.replaceFile(`${directory}/${VOTER_ID}`, Buffer.from(`${id}\n`))
 }
 
-/** Durable when it resolves. A crash in between does it again, with another id. */
+/** Durably quarantines the log and the vote. After a crash, it is repeated with another ID. */
 export async function setAsideDamaged(disk: Disk, directory: string, id: string): Promise<void> {
   await writeVoterId(disk, directory, id)
   const log = `${directory}/${METADATA_LOG}`
