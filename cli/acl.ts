@@ -37,20 +37,21 @@ interface AclOptions extends SharedOptions {
 }
 
 export function addAclCommands(program: Command): void {
-  const group = program.command('acl').description('who may do what, where rights are checked')
-  withEntry(group.command('list').description('all of them, or those for what is named')).action(
-    (options: AclOptions) =>
-      withCluster(options, async (cluster, format) => {
-        printAcls(await findAcls(cluster, filtersOf(options)), format)
-      }),
+  const group = program.command('acl').description('List, create or delete ACLs')
+  withEntry(
+    group.command('list').description('List all ACLs, or those that match the options'),
+  ).action((options: AclOptions) =>
+    withCluster(options, async (cluster, format) => {
+      printAcls(await findAcls(cluster, filtersOf(options)), format)
+    }),
   )
   for (const [name, permission, description] of [
     [
       'allow',
       PERMISSIONS.allow,
-      'allow operations, such as: allow read --user alice --topic orders',
+      'Allow operations, for example: allow read --user alice --topic orders',
     ],
-    ['deny', PERMISSIONS.deny, 'deny operations: that wins over whatever allows them'],
+    ['deny', PERMISSIONS.deny, 'Deny operations; a deny ACL takes precedence over any allow ACL'],
   ] as const) {
     withEntry(group.command(`${name} <operation...>`).description(description)).action(
       (operations: string[], options: AclOptions) =>
@@ -64,8 +65,12 @@ export function addAclCommands(program: Command): void {
         }),
     )
   }
-  withEntry(group.command('delete [operation...]').description('delete what allows or denies'))
-    .option('--yes', 'do not ask')
+  withEntry(
+    group
+      .command('delete [operation...]')
+      .description('Delete the matching ACLs, both allow and deny'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
     .action((operations: string[], options: AclOptions) =>
       withCluster(options, async (cluster, format) => {
         const codes = operations.length === 0 ? [ANY] : operations.map(operationOf)
@@ -84,15 +89,15 @@ export function addAclCommands(program: Command): void {
 
 function withEntry(command: Command): Command {
   return withSharedOptions(command)
-    .option('--user <name...>', 'for these users')
-    .option('--role <name...>', 'for the members of these roles')
-    .option('--everybody', 'for all users')
-    .option('--topic <name...>', 'on these topics; * for all')
-    .option('--group <name...>', 'on these groups')
-    .option('--transactional-id <id...>', 'on transactions with these ids')
-    .option('--cluster', 'on the cluster itself')
-    .option('--prefix', 'names are beginnings of names')
-    .option('--host <address>', 'from this address alone')
+    .option('--user <name...>', 'Users that the ACLs apply to')
+    .option('--role <name...>', 'Roles that the ACLs apply to')
+    .option('--everybody', 'Use the wildcard principal User:*, which applies to all users')
+    .option('--topic <name...>', 'Topics that the ACLs apply to; * is the wildcard')
+    .option('--group <name...>', 'Consumer groups that the ACLs apply to')
+    .option('--transactional-id <id...>', 'Transactional IDs that the ACLs apply to')
+    .option('--cluster', 'Use the cluster resource')
+    .option('--prefix', 'Treat resource names as prefixes (pattern type PREFIXED)')
+    .option('--host <address>', 'Client IP address that the ACLs apply to (default: any)')
 }
 
 function principalsOf({ user = [], role = [], everybody }: AclOptions): string[] {

@@ -21,29 +21,31 @@ const NODES_MAX = 9
 export function addChaosCommands(program: Command): void {
   const chaos = program
     .command('chaos')
-    .description('kill, pause or cut off a node of a running odradek dev, and heal it')
+    .description('Inject faults into a running `odradek dev` cluster, or heal them')
   const add = (name: string, about: string, run: (id: number, options: ChaosOptions) => void) => {
     chaos
       .command(`${name} <node>`)
       .description(about)
-      .option('--data <directory>', 'the directory of odradek dev', '.odradek')
+      .option('--data <directory>', 'Data directory of `odradek dev`', '.odradek')
       .action((node: string, options: ChaosOptions) => run(wholeNumber(node, '<node>'), options))
   }
-  add('kill', 'kill -9', (id, options) => send('SIGKILL', id, options))
+  add('kill', 'Kill a node with SIGKILL', (id, options) => send('SIGKILL', id, options))
   add(
     'pause',
-    'stop it in the middle, as SIGSTOP: it stays connected and answers nothing',
+    'Pause a node with SIGSTOP; its connections stay open, but it does not respond',
     (id, o) => send('SIGSTOP', id, o),
   )
   chaos
     .command('cut <node> [others...]')
-    .description('the node and the others (all, when none is named) hear nothing of each other')
-    .option('--data <directory>', 'the directory of odradek dev', '.odradek')
+    .description('Create a network partition between a node and the others (default: all others)')
+    .option('--data <directory>', 'Data directory of `odradek dev`', '.odradek')
     .action((node: string, others: string[], options: ChaosOptions) => cut(node, others, options))
   chaos
     .command('heal')
-    .description('mends links, wakes paused nodes, and says how to start those that were killed')
-    .option('--data <directory>', 'the directory of odradek dev', '.odradek')
+    .description(
+      'Remove network partitions, resume paused nodes and show how to restart killed ones',
+    )
+    .option('--data <directory>', 'Data directory of `odradek dev`', '.odradek')
     .action(heal)
 }
 

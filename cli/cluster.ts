@@ -19,10 +19,12 @@ const ADDRESS_TIMEOUT_MS = 2000
 const METADATA_TOPIC = '__cluster_metadata'
 
 export function addClusterCommands(program: Command): void {
-  const group = program.command('cluster').description('show the cluster')
-  withSharedOptions(group.command('info').description('its id and its nodes')).action(
-    (options: SharedOptions) => withCluster(options, info),
-  )
+  const group = program
+    .command('cluster')
+    .description('Inspect the cluster, and manage its features and metadata quorum')
+  withSharedOptions(
+    group.command('info').description('Show the cluster ID, the controller and the brokers'),
+  ).action((options: SharedOptions) => withCluster(options, info))
   withSharedOptions(
     group
       .command('health')
@@ -34,7 +36,9 @@ export function addClusterCommands(program: Command): void {
       withCluster(options, (cluster, format) => watchHealth(cluster, format, options)),
     )
   withSharedOptions(
-    group.command('quorum').description('who votes on metadata, who leads, who is behind'),
+    group
+      .command('quorum')
+      .description('Show the leader, voters and observers of the metadata quorum, with their lag'),
   ).action((options: SharedOptions) => withCluster(options, quorum))
   addFeatureCommands(group)
   addVoterCommands(group)

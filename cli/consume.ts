@@ -19,15 +19,23 @@ interface ConsumeOptions extends SharedOptions {
 }
 
 export function addConsumeCommand(program: Command): void {
-  withSharedOptions(program.command('consume <topic>').description('print records as they come'))
-    .option('-g, --group <name>', 'share the work with the members of this group, and commit')
-    .option('--from-beginning', 'start with the oldest record')
-    .option('-n, --count <n>', 'end after so many records')
-    .option('-e, --exit', 'end when all that is there has been read')
-    .option('-p, --partition <n>', 'this partition only')
-    .option('--offset <n>', 'start here (with --partition)')
-    .option('-k, --keys', 'print keys too: KEY, tab, VALUE')
-    .option('--rack <name>', 'read from replicas there, where brokers send readers to them')
+  withSharedOptions(
+    program.command('consume <topic>').description('Consume records from a topic and print them'),
+  )
+    .option('-g, --group <name>', 'Join this consumer group and commit offsets')
+    .option(
+      '--from-beginning',
+      'Start at the earliest offset, unless the group has a committed offset',
+    )
+    .option('-n, --count <n>', 'Exit after this many records')
+    .option('-e, --exit', 'Exit after reading up to the current end of each partition')
+    .option('-p, --partition <n>', 'Read only this partition (ignored with --group)')
+    .option('--offset <n>', 'Start at this offset (requires --partition)')
+    .option('-k, --keys', 'Print each key before its value, separated by a tab')
+    .option(
+      '--rack <name>',
+      'Rack of this client (client.rack), for fetching from a follower in that rack',
+    )
     .action((topic: string, options: ConsumeOptions) =>
       withCluster(options, (cluster, format) => consume(cluster, topic, options, format)),
     )

@@ -47,14 +47,24 @@ const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*P
 export function addDebugCommands(program: Command): void {
   program
     .command('debug')
-    .description('collect what somebody else needs to help')
+    .description('Collect diagnostic information')
     .command('bundle')
-    .description('settings, logs, metrics and state in one archive, without secrets and records')
-    .option('--http <addresses>', 'http.address of nodes, by comma', '127.0.0.1:9644')
+    .description(
+      'Collect a support bundle: an archive of settings, logs, metrics and cluster state, ' +
+        'without secrets or records',
+    )
+    .option(
+      '--http <addresses>',
+      'HTTP addresses (http.address) of the nodes, comma-separated',
+      '127.0.0.1:9644',
+    )
     .addOption(commandConfigOption())
-    .option('--settings <files...>', 'settings files to put in, secrets removed')
-    .option('--log <files...>', 'log files of which to put in the last 2 MiB, secrets removed')
-    .option('--file <path>', 'the archive (default: odradek-bundle-TIME.tar.gz)')
+    .option('--settings <files...>', 'Properties files to include, with secrets redacted')
+    .option(
+      '--log <files...>',
+      'Log files to include (the last 2 MiB of each), with secrets redacted',
+    )
+    .option('--file <path>', 'Path of the archive (default: odradek-bundle-TIME.tar.gz)')
     .action(bundle)
 }
 

@@ -49,16 +49,23 @@ const RUN_HEADER = 'demo'
 export function addDemoCommand(program: Command): void {
   program
     .command('demo')
-    .description('send orders and read them in a group, and count, while you kill nodes')
-    .option('-b, --bootstrap <addresses>', 'HOST:PORT of brokers, by comma', DEFAULT_BOOTSTRAP)
+    .description(
+      'Produce and consume sample orders, counting lost and duplicated records while you ' +
+        'kill nodes',
+    )
+    .option(
+      '-b, --bootstrap <addresses>',
+      'Bootstrap brokers, as a comma-separated list of HOST:PORT',
+      DEFAULT_BOOTSTRAP,
+    )
     .addOption(commandConfigOption())
-    .option('--rate <n>', 'orders a second', '500')
-    .option('--seconds <n>', 'end after so long (default: Ctrl-C ends it)')
+    .option('--rate <n>', 'Orders to produce per second', '500')
+    .option('--seconds <n>', 'Stop after this many seconds (default: run until Ctrl-C)')
     .option(
       '--topic <name>',
-      'where orders go, also if it exists (default: orders, if it does not)',
+      'Topic to use, even if it exists (default: orders, or a generated name if that exists)',
     )
-    .option('--keep', 'do not delete the topic at the end')
+    .option('--keep', 'Keep the topic that the demo created instead of deleting it on exit')
     .action(demo)
 }
 

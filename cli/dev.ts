@@ -40,13 +40,17 @@ const PARENT_LOOK_MS = 500
 export function addDevCommand(program: Command): void {
   program
     .command('dev')
-    .description('run a cluster on this machine')
-    .option('--nodes <n>', 'number of nodes', '3')
-    .option('--data <directory>', 'where records are kept', '.odradek')
-    .option('--port <port>', 'Kafka port of the first node; the next ones are 100 apart', '9092')
-    .option('--set <key=value...>', 'settings for all nodes')
-    .option('--ephemeral', 'a new directory, removed at the end')
-    .option('--secure', 'TLS, and a login for clients; see docs/security.md')
+    .description('Run a local development cluster until Ctrl-C')
+    .option('--nodes <n>', 'Number of nodes, from 1 to 9', '3')
+    .option(
+      '--data <directory>',
+      'Directory for the data and configuration of the nodes',
+      '.odradek',
+    )
+    .option('--port <port>', 'Kafka port of the first node; each further node adds 100', '9092')
+    .option('--set <key=value...>', 'Broker settings to apply to every node')
+    .option('--ephemeral', 'Use a temporary data directory and delete it on exit')
+    .option('--secure', 'Enable TLS and SASL authentication; see docs/security.md')
     .action(dev)
 }
 

@@ -41,16 +41,19 @@ const DEFAULT_HTTP = '127.0.0.1:9644'
 export function addDoctorCommand(program: Command): void {
   program
     .command('doctor [file]')
-    .description('look for what keeps a node from starting, or clients from reaching it')
+    .description(
+      'Diagnose why a node does not start or clients cannot reach it, optionally using its ' +
+        'properties file',
+    )
     .addOption(
       new Option(
         '-b, --bootstrap <addresses>',
-        'HOST:PORT of brokers, as clients of yours have it',
+        'Bootstrap brokers that your clients use, as a comma-separated list of HOST:PORT',
       ).env('ODRADEK_BOOTSTRAP'),
     )
     .addOption(commandConfigOption())
-    .option('-o, --output <format>', 'text, wide, json, yaml or ndjson', 'text')
-    .option('--timeout <ms>', 'how long to wait for an answer', '5000')
+    .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
+    .option('--timeout <ms>', 'Request timeout in milliseconds', '5000')
     .action(doctor)
 }
 

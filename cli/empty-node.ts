@@ -23,10 +23,10 @@ const AT_ONCE = 1000
 
 export function addEmptyCommand(group: Command): void {
   withSharedOptions(
-    group.command('empty <node>').description('move all replicas of a node to the others'),
+    group.command('empty <node>').description('Reassign all replicas of a node to the other nodes'),
   )
-    .option('--wait', 'until it holds nothing')
-    .option('--yes', 'do not ask')
+    .option('--wait', 'Wait until the node has no replicas left')
+    .option('--yes', 'Do not ask for confirmation')
     .action((text: string, options: SharedOptions & { wait?: boolean; yes?: boolean }) =>
       withCluster(options, (cluster) => empty(cluster, wholeNumber(text, 'the node'), options)),
     )

@@ -25,17 +25,22 @@ const UPDATE_OF = /^([a-z.]+)=(\d+)$/
 
 export function addFeatureCommands(group: Command): void {
   withSharedOptions(
-    group.command('features').description('the level of each feature, and what the node can do'),
+    group
+      .command('features')
+      .description('Show the finalized and supported levels of each feature'),
   ).action((options: SharedOptions) =>
     withCluster(options, async (cluster, format) => printFeatures(cluster, format)),
   )
   withSharedOptions(
     group
       .command('finalize [feature=level...]')
-      .description('raise features, such as metadata.version, when all nodes run a new version'),
+      .description(
+        'Finalize feature levels, such as metadata.version, after upgrading all nodes ' +
+          '(default: the highest supported levels)',
+      ),
   )
-    .option('--dry-run', 'only ask whether every node can run at these levels')
-    .option('--downgrade', 'allow lower levels that lose no metadata')
+    .option('--dry-run', 'Check that every node supports the levels, without changing them')
+    .option('--downgrade', 'Allow a safe downgrade, which loses no metadata')
     .action((words: string[], options: SharedOptions & FinalizeOptions) =>
       withCluster(options, async (cluster) => say(await finalize(cluster, words, options))),
     )

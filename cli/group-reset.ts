@@ -31,14 +31,17 @@ export function addResetCommand(group: Command): void {
   withSharedOptions(
     group
       .command('reset <name>')
-      .description('let a group read on elsewhere; shows what would change, and asks'),
+      .description('Reset the committed offsets of an inactive group, after showing the changes'),
   )
     .requiredOption(
       '--to <place>',
-      'beginning, end, an offset, or a time such as 2026-03-01T12:00Z',
+      'New position: beginning, end, an offset, or a timestamp such as 2026-03-01T12:00Z',
     )
-    .option('--topic <topic...>', 'TOPIC or TOPIC:PARTITION; without: all that the group committed')
-    .option('--yes', 'do not ask')
+    .option(
+      '--topic <topic...>',
+      'TOPIC or TOPIC:PARTITION to reset (default: all with a committed offset)',
+    )
+    .option('--yes', 'Do not ask for confirmation')
     .action((name: string, options: ResetOptions) =>
       withCluster(options, async (cluster, format) => {
         const rows = await planOf(cluster, name, options)

@@ -22,7 +22,7 @@ const CONCURRENT_PARTITIONS = 16
 export function addGroupCommands(program: Command): void {
   const group = program
     .command('group')
-    .description('show consumer groups, let them read on elsewhere, delete them')
+    .description('List, describe, reset or delete consumer groups')
   addList(group)
   addDescribe(group)
   addResetCommand(group)
@@ -30,7 +30,7 @@ export function addGroupCommands(program: Command): void {
 }
 
 function addList(group: Command): void {
-  withSharedOptions(group.command('list').description('all groups')).action(
+  withSharedOptions(group.command('list').description('List consumer groups')).action(
     (options: SharedOptions) =>
       withCluster(options, async (cluster, format) => {
         const found = await fromEachNode(cluster, 'groups', async (node) => {
@@ -58,7 +58,9 @@ function addList(group: Command): void {
 
 function addDescribe(group: Command): void {
   withSharedOptions(
-    group.command('describe <name>').description('members, committed offsets and lag'),
+    group
+      .command('describe <name>')
+      .description('Show the state, assignments, committed offsets and lag of a group'),
   ).action((name: string, options: SharedOptions) =>
     withCluster(options, async (cluster, format) => {
       const coordinator = await coordinatorOf(cluster, name)
@@ -159,9 +161,11 @@ export async function committedOffsets(cluster: Cluster, name: string, read: Ite
 
 function addDelete(group: Command): void {
   withSharedOptions(
-    group.command('delete <name...>').description('delete groups and their committed offsets'),
+    group
+      .command('delete <name...>')
+      .description('Delete consumer groups and their committed offsets'),
   )
-    .option('--yes', 'do not ask')
+    .option('--yes', 'Do not ask for confirmation')
     .action((names: string[], options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, async (cluster) => {
         await ask(`delete ${names.join(', ')} and their committed offsets?`, options.yes === true)

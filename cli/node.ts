@@ -14,15 +14,17 @@ const DEFAULT_HTTP = '127.0.0.1:9644'
 export function addNodeCommands(program: Command): void {
   const group = program
     .command('node')
-    .description('show nodes, empty one before it is stopped, forget one that is gone')
-  withSharedOptions(group.command('status').description('what each node leads and holds')).action(
-    (options: SharedOptions) => withCluster(options, status),
-  )
+    .description('Show the status of nodes, or drain, empty or unregister a node')
+  withSharedOptions(
+    group
+      .command('status')
+      .description('Show the state of each node and its leader and replica counts'),
+  ).action((options: SharedOptions) => withCluster(options, status))
   group
     .command('drain')
-    .description('move all that the node on this machine leads to others, before it is stopped')
-    .option('--http <address>', 'its http.address', DEFAULT_HTTP)
-    .option('--timeout <ms>', 'how long that may take', '60000')
+    .description('Move leadership away from the node on this machine before stopping it')
+    .option('--http <address>', 'HTTP address (http.address) of the node', DEFAULT_HTTP)
+    .option('--timeout <ms>', 'Maximum time to wait for the drain, in milliseconds', '60000')
     .action(drain)
   addEmptyCommand(group)
   addUnregisterCommand(group)

@@ -19,31 +19,39 @@ import { addSkipCorruptCommand } from './skip-corrupt.ts'
 const POLL_MS = 500
 
 export function addPartitionCommands(program: Command): void {
-  const group = program.command('partition').description('move replicas and elect leaders')
+  const group = program.command('partition').description('Reassign partitions and elect leaders')
   withSharedOptions(
     group
       .command('move <partition> [nodes]')
-      .description('put the replicas of TOPIC:INDEX on these nodes, the preferred leader first'),
+      .description(
+        'Reassign a partition (TOPIC:INDEX) to a comma-separated list of node IDs; the first ' +
+          'is the preferred leader',
+      ),
   )
-    .option('--cancel', 'take back a move that is under way; needs no nodes')
-    .option('--wait', 'until it is done')
+    .option('--cancel', 'Cancel the reassignment in progress; no node IDs are needed')
+    .option('--wait', 'Wait until the reassignment completes')
     .action((text: string, nodes: string | undefined, options: SharedOptions & MoveOptions) =>
       withCluster(options, (cluster) => move(cluster, parsePartition(text), nodes, options)),
     )
-  withSharedOptions(group.command('moves').description('replicas that are being moved')).action(
-    (options: SharedOptions) => withCluster(options, printMoves),
-  )
+  withSharedOptions(
+    group.command('moves').description('List the reassignments in progress'),
+  ).action((options: SharedOptions) => withCluster(options, printMoves))
   withSharedOptions(
     group
       .command('elect [partition...]')
-      .description('give TOPIC:INDEX back to its preferred leader; without arguments: all'),
+      .description('Elect the preferred leader of each partition (TOPIC:INDEX; default: all)'),
   )
-    .option('--unclean', 'take a leader that lacks acknowledged records, where there is no other')
+    .option(
+      '--unclean',
+      'Run an unclean election for partitions without a leader; this can lose acknowledged ' +
+        'records',
+    )
     .option(
       '--lost <nodes>',
-      'with --unclean: all that wait for these nodes, which are lost for good',
+      'With --unclean: IDs of permanently lost nodes, comma-separated. Selects every ' +
+        'partition without a leader, provided that no other node is down',
     )
-    .option('--yes', 'do not ask')
+    .option('--yes', 'Do not ask for confirmation')
     .action((texts: string[], options: SharedOptions & ElectOptions) =>
       withCluster(options, (cluster) => elect(cluster, texts.map(parsePartition), options)),
     )

@@ -24,13 +24,16 @@ export function addProduceCommand(program: Command): void {
   withSharedOptions(
     program
       .command('produce <topic> [value]')
-      .description('send one record, or each line of standard input'),
+      .description('Produce one record, or one record for each line of standard input'),
   )
-    .option('-k, --key <key>', 'key of the records')
-    .option('-K, --key-separator <text>', 'each line is KEY, this text, VALUE')
-    .option('-p, --partition <n>', 'send to this partition')
-    .option('-H, --header <name=value...>', 'headers of the records')
-    .option('-z, --compression <codec>', CODECS.join(', '), 'none')
+    .option('-k, --key <key>', 'Key for every record')
+    .option(
+      '-K, --key-separator <text>',
+      'Split each line into key and value at the first occurrence of this text',
+    )
+    .option('-p, --partition <n>', 'Produce to this partition')
+    .option('-H, --header <name=value...>', 'Headers to add to every record')
+    .option('-z, --compression <codec>', `Compression codec: ${CODECS.join(', ')}`, 'none')
     .action((topic: string, value: string | undefined, options: ProduceOptions) =>
       withCluster(options, async (cluster) => {
         const compression = CODECS.find((codec) => codec === options.compression)

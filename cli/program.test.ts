@@ -40,7 +40,7 @@ describe('cli/program', () => {
     const { status, stdout, stderr } = odradek()
     assert.equal(status, EXIT.usage)
     assert.equal(stdout, '')
-    assert.match(stderr, /odradek dev +three nodes on this machine/)
+    assert.match(stderr, /odradek dev +Run three local nodes/)
     const help = odradek('--help').stdout
     assert.match(help, /Exit codes: 0 ok/)
     assert.ok(!help.includes('\u001b'), 'no colours where there is no terminal')

@@ -28,12 +28,12 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
 }
 
 const EXAMPLES = `
-Begin with:
-  odradek dev                                three nodes on this machine, until Ctrl-C
+Examples:
+  odradek dev                                Run three local nodes until Ctrl-C
   odradek topic create orders --partitions 6
   odradek produce orders 'hello'
   odradek consume orders --from-beginning
-  odradek demo                               orders, a group that reads them, nodes to kill
+  odradek demo                               Run a workload while you kill nodes
 
 Exit codes: 0 ok, 1 failure, 2 usage, 3 cannot connect, 4 not found, 5 timeout, 6 denied,
 7 unhealthy, 130 interrupted.`
@@ -41,8 +41,10 @@ Exit codes: 0 ok, 1 failure, 2 usage, 3 cannot connect, 4 not found, 5 timeout, 
 /** With the command `name` alone; with all where that is none. */
 export async function makeProgram(name = ''): Promise<Command> {
   const program = new Command('odradek')
-    .description('Event streaming that speaks the Kafka protocol and needs Node alone')
-    .version(VERSION)
+    .description('A Kafka-compatible event streaming platform that needs only Node.js')
+    .version(VERSION, '-V, --version', 'Print the version number')
+    .helpOption('-h, --help', 'Show this help')
+    .helpCommand('help [command]', 'Show help for a command')
     .addHelpText('after', EXAMPLES)
     .exitOverride((error) => {
       process.exit(error.exitCode === 0 ? EXIT.ok : EXIT.usage)

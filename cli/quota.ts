@@ -20,13 +20,15 @@ type Entity = AlterQuotasRequest['entries'][number]['entity']
 type Op = AlterQuotasRequest['entries'][number]['ops'][number]
 
 export function addQuotaCommands(program: Command): void {
-  const group = program.command('quota').description('how much clients may use of a node')
-  withSharedOptions(group.command('list').description('all quotas')).action(
+  const group = program.command('quota').description('List, set or delete client quotas')
+  withSharedOptions(group.command('list').description('List client quotas')).action(
     (options: SharedOptions) => withCluster(options, list),
   )
   const set = group
     .command('set <limit=value...>')
-    .description('such as producer_byte_rate=1000000')
+    .description(
+      'Set quotas for a user, client ID or IP address, for example producer_byte_rate=1000000',
+    )
   withEntity(set).action((limits: string[], options: EntityOptions) =>
     withCluster(options, async (cluster) => {
       await alter(cluster, entityOf(options), limits.map(limitOf))
@@ -35,7 +37,9 @@ export function addQuotaCommands(program: Command): void {
   )
   const remove = group
     .command('delete [limit...]')
-    .description('those that are named, or all of it')
+    .description(
+      'Delete the named quotas of a user, client ID or IP address (default: all of them)',
+    )
   withEntity(remove).action((limits: string[], options: EntityOptions) =>
     withCluster(options, async (cluster) => {
       const entity = entityOf(options)
@@ -50,12 +54,18 @@ export function addQuotaCommands(program: Command): void {
 
 function withEntity(command: Command): Command {
   return withSharedOptions(command)
-    .option('--user <name>', 'of this user')
-    .option('--client-id <id>', 'of clients with this id; with a user: of that one')
-    .option('--address <ip>', 'of connections from this address')
-    .option('--default-user', 'of each user without a quota of its own')
-    .option('--default-client-id', 'of each client id without one')
-    .option('--default-address', 'of each address without one')
+    .option('--user <name>', 'User that the quota applies to')
+    .option('--client-id <id>', 'Client ID that the quota applies to; can be combined with a user')
+    .option('--address <ip>', 'Client IP address that the quota applies to')
+    .option('--default-user', 'Select the default quota for users that have none of their own')
+    .option(
+      '--default-client-id',
+      'Select the default quota for client IDs that have none of their own',
+    )
+    .option(
+      '--default-address',
+      'Select the default quota for IP addresses that have none of their own',
+    )
 }
 
 function entityOf(options: EntityOptions): Entity {

@@ -30,9 +30,19 @@ interface RecoverOptions {
 export function addRecoverCommand(group: Command): void {
   group
     .command('recover <file>')
-    .description('make the stopped node of this file the only voter, when most voters are lost')
-    .option('--accept-loss', 'what the lost voters had decided, and this node not heard, is lost')
-    .option('--lost <nodes>', 'nodes whose disks are gone: nobody waits for what they have')
+    .description(
+      'Recover from the permanent loss of a majority of voters by making the stopped node ' +
+        'that this properties file configures the only voter',
+    )
+    .option(
+      '--accept-loss',
+      'Accept the loss of metadata changes that this node has not replicated',
+    )
+    .option(
+      '--lost <nodes>',
+      'IDs of nodes whose disks are lost, comma-separated; leader elections do not wait ' +
+        'for them',
+    )
     .action(async (file: string, options: RecoverOptions) => {
       try {
         await recover(file, options)

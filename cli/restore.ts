@@ -44,10 +44,15 @@ export function addRestoreCommand(topic: Command): void {
   withSharedOptions(
     topic
       .command('restore <folder>')
-      .description('send the records of a log that was set aside (*-stray) to their topic again'),
+      .description(
+        'Produce the records of a quarantined log directory (*-stray) to their topic again',
+      ),
   )
-    .option('--to <partition>', "TOPIC:INDEX, when it is not the one in the folder's name")
-    .option('--dry-run', 'only say what the folder has')
+    .option(
+      '--to <partition>',
+      'Target partition as TOPIC:INDEX (default: taken from the directory name)',
+    )
+    .option('--dry-run', 'Summarize the records in the directory without producing them')
     .option('--include-undecided', 'Also send transactions that have no commit or abort marker')
     .action(async (folder: string, options: RestoreOptions) => {
       const target = targetOf(folder, options.to)

@@ -33,10 +33,12 @@ const ALL: AclFilter = {
 }
 
 export function addRoleCommands(program: Command): void {
-  const group = program.command('role').description('rights that several users have')
+  const group = program
+    .command('role')
+    .description('Manage roles, which grant the same ACLs to several users')
   addList(group)
   withSharedOptions(
-    group.command('add <role> <user...>').description('give users the rights of a role'),
+    group.command('add <role> <user...>').description('Add users to a role'),
   ).action((role: string, users: string[], options: SharedOptions) =>
     withCluster(options, async (cluster) => {
       await addAcls(
@@ -50,7 +52,7 @@ export function addRoleCommands(program: Command): void {
     }),
   )
   withSharedOptions(
-    group.command('remove <role> <user...>').description('take the rights of a role from users'),
+    group.command('remove <role> <user...>').description('Remove users from a role'),
   ).action((role: string, users: string[], options: SharedOptions) =>
     withCluster(options, async (cluster) => {
       const filters = users.map((user) => membership(role, `User:${user}`))
@@ -60,8 +62,10 @@ export function addRoleCommands(program: Command): void {
       say(`no more members of ${role}: ${users.join(', ')}`)
     }),
   )
-  withSharedOptions(group.command('delete <role>').description('its rights and its members'))
-    .option('--yes', 'do not ask')
+  withSharedOptions(
+    group.command('delete <role>').description('Delete a role, including its ACLs and memberships'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
     .action((role: string, options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, async (cluster) => {
         const members = { ...ALL, resourceType: RESOURCES.user, resourceName: ROLE + role }
@@ -86,7 +90,7 @@ const membership = (role: string, principal: string): Acl => ({
 })
 
 function addList(group: Command): void {
-  withSharedOptions(group.command('list').description('all roles, with their members')).action(
+  withSharedOptions(group.command('list').description('List roles and their members')).action(
     (options: SharedOptions) =>
       withCluster(options, async (cluster, format) => {
         const acls = await findAcls(cluster, [ALL])

@@ -33,20 +33,24 @@ const NOT_FOUND_ERRORS: ReadonlySet<number> = new Set([3, 69, 91, 100])
 const DENIED_ERRORS: ReadonlySet<number> = new Set([29, 30, 31, 53, 58])
 
 export const commandConfigOption = () =>
-  new Option('--command-config <file>', "how to log in, by Kafka's names of client settings").env(
-    'ODRADEK_COMMAND_CONFIG',
-  )
+  new Option(
+    '--command-config <file>',
+    'Properties file with Kafka client settings for TLS and SASL',
+  ).env('ODRADEK_COMMAND_CONFIG')
 
 export function withSharedOptions(command: Command): Command {
   return command
     .addOption(
-      new Option('-b, --bootstrap <addresses>', 'HOST:PORT of brokers, by comma')
+      new Option(
+        '-b, --bootstrap <addresses>',
+        'Bootstrap brokers, as a comma-separated list of HOST:PORT',
+      )
         .env('ODRADEK_BOOTSTRAP')
         .default(DEFAULT_BOOTSTRAP),
     )
     .addOption(commandConfigOption())
-    .option('-o, --output <format>', 'text, wide, json, yaml or ndjson', 'text')
-    .option('--timeout <ms>', 'how long to wait for an answer', '15000')
+    .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
+    .option('--timeout <ms>', 'Request timeout in milliseconds', '15000')
 }
 
 type Work = (cluster: Cluster, format: Format) => Promise<void>

@@ -14,10 +14,18 @@ const PROFILES = ['dev', 'test', 'prod'] as const
 export function addStartCommand(program: Command): void {
   program
     .command('start <file>')
-    .description('run one node with the settings of a properties file')
-    .option('--set <key=value...>', 'settings that override the file')
-    .option('--profile <name>', 'defaults for dev, test or prod', 'prod')
-    .option('--log-level <level>', LEVELS.join(', '), process.env['ODRADEK_LOG_LEVEL'] ?? 'info')
+    .description('Run one node in the foreground, configured by a properties file')
+    .option('--set <key=value...>', 'Settings that override those in the file')
+    .option(
+      '--profile <name>',
+      'Profile that selects the default settings: dev, test or prod',
+      'prod',
+    )
+    .option(
+      '--log-level <level>',
+      `Log level: ${LEVELS.join(', ')}`,
+      process.env['ODRADEK_LOG_LEVEL'] ?? 'info',
+    )
     .action(start)
 }
 

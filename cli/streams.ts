@@ -25,26 +25,35 @@ interface Found {
 export function addStreamsCommands(program: Command): void {
   const streams = program
     .command('streams')
-    .description('show applications made with odradek/streams, and let them begin anew')
+    .description('Inspect or reset stream processing applications (odradek/streams)')
   withSharedOptions(
-    streams.command('list').description('all that keep something, with their processes'),
+    streams
+      .command('list')
+      .description('List applications that have changelog or repartition topics'),
   ).action((options: SharedOptions) => withCluster(options, list))
   withSharedOptions(
-    streams.command('describe <app>').description('its processes, topics, and what they read'),
+    streams
+      .command('describe <app>')
+      .description(
+        'Show the state, processes, input topics and changelog topics of an application',
+      ),
   ).action((app: string, options: SharedOptions) =>
     withCluster(options, (cluster, format) => describe(cluster, app, format)),
   )
   withSharedOptions(
-    streams.command('lag <app>').description('how many records wait in each topic that it reads'),
+    streams.command('lag <app>').description('Show the lag of an application for each input topic'),
   ).action((app: string, options: SharedOptions) =>
     withCluster(options, (cluster, format) => lag(cluster, app, format)),
   )
   withSharedOptions(
     streams
       .command('reset <app>')
-      .description('forget what it has read and kept, so that it begins anew; asks first'),
+      .description(
+        'Delete the committed offsets and the changelog and repartition topics of a stopped ' +
+          'application, so that it starts from scratch',
+      ),
   )
-    .option('--yes', 'do not ask')
+    .option('--yes', 'Do not ask for confirmation')
     .action((app: string, options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, (cluster) => reset(cluster, app, options.yes === true)),
     )

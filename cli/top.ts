@@ -1,4 +1,4 @@
-/** odradek top: P(t), and the partitions through which most of it flows, as their leaders count it. */
+/** odradek top: shows the throughput of the cluster and of its busiest partitions. */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import type { ThroughputOfCluster } from '../node/cluster-throughput.ts'
@@ -24,12 +24,12 @@ const CLEAR = '\u001b[H\u001b[J'
 export function addTopCommand(program: Command): void {
   program
     .command('top')
-    .description('how much flows now, in all and through the busiest partitions')
-    .option('--http <address>', 'http.address of any node', '127.0.0.1:9644')
+    .description('Show the live throughput of the cluster and its busiest partitions')
+    .option('--http <address>', 'HTTP address (http.address) of any node', '127.0.0.1:9644')
     .addOption(commandConfigOption())
-    .option('-n, --lines <n>', 'partitions to show', '20')
-    .option('-o, --output <format>', 'text, wide, json, yaml or ndjson', 'text')
-    .option('--once', 'print and end, as it does where there is no terminal')
+    .option('-n, --lines <n>', 'Number of partitions to show', '20')
+    .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
+    .option('--once', 'Print once and exit (the default unless text is printed to a terminal)')
     .action(top)
 }
 

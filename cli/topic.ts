@@ -23,7 +23,9 @@ const DYNAMIC_TOPIC_CONFIG = 1
 const MOVES_MS = 2000
 
 export function addTopicCommands(program: Command): void {
-  const topic = program.command('topic').description('make, show, change and delete topics')
+  const topic = program
+    .command('topic')
+    .description('List, create, describe, alter, delete or restore topics')
   addList(topic)
   addCreate(topic)
   addDescribe(topic)
@@ -33,8 +35,8 @@ export function addTopicCommands(program: Command): void {
 }
 
 function addList(topic: Command): void {
-  withSharedOptions(topic.command('list').description('all topics'))
-    .option('--internal', 'also those that the cluster keeps for itself')
+  withSharedOptions(topic.command('list').description('List topics'))
+    .option('--internal', 'Include internal topics')
     .action((options: SharedOptions & { internal?: boolean }) =>
       withCluster(options, async (cluster, format) => {
         const { topics } = await cluster.metadata(null)
@@ -62,11 +64,17 @@ function addList(topic: Command): void {
 }
 
 function addCreate(topic: Command): void {
-  withSharedOptions(topic.command('create <name...>').description('make topics'))
-    .option('-p, --partitions <n>', 'number of partitions; the default is the broker’s')
-    .option('-r, --replicas <n>', 'replication factor; the default is the broker’s')
-    .option('-c, --config <key=value...>', 'settings of the topic')
-    .option('--validate-only', 'check, and make nothing')
+  withSharedOptions(topic.command('create <name...>').description('Create topics'))
+    .option(
+      '-p, --partitions <n>',
+      'Number of partitions (default: the broker setting num.partitions)',
+    )
+    .option(
+      '-r, --replicas <n>',
+      'Replication factor (default: the broker setting default.replication.factor)',
+    )
+    .option('-c, --config <key=value...>', 'Topic settings')
+    .option('--validate-only', 'Validate the request without creating the topics')
     .action(
       (
         names: string[],
@@ -103,7 +111,9 @@ function addCreate(topic: Command): void {
 
 function addDescribe(topic: Command): void {
   withSharedOptions(
-    topic.command('describe <name>').description('partitions, leaders, replicas, settings'),
+    topic
+      .command('describe <name>')
+      .description('Show the partitions, leaders, replicas, ISR and setting overrides of a topic'),
   ).action((name: string, options: SharedOptions) =>
     withCluster(options, async (cluster, format) => {
       const { topics } = await cluster.metadata([name])
@@ -181,10 +191,12 @@ async function topicSettings(cluster: Cluster, name: string): Promise<Record<str
 }
 
 function addAlter(topic: Command): void {
-  withSharedOptions(topic.command('alter <name>').description('change settings, or grow'))
-    .option('-p, --partitions <n>', 'grow to this number of partitions')
-    .option('-c, --config <key=value...>', 'settings to set')
-    .option('-d, --delete-config <key...>', 'settings to take back to their default')
+  withSharedOptions(
+    topic.command('alter <name>').description('Change the settings of a topic or add partitions'),
+  )
+    .option('-p, --partitions <n>', 'Increase the number of partitions to this total')
+    .option('-c, --config <key=value...>', 'Topic settings to add or change')
+    .option('-d, --delete-config <key...>', 'Topic settings to reset to their defaults')
     .action(
       (
         name: string,
@@ -248,9 +260,9 @@ async function grow(cluster: Cluster, name: string, count: number): Promise<void
 
 function addDelete(topic: Command): void {
   withSharedOptions(
-    topic.command('delete <name...>').description('delete topics and their records'),
+    topic.command('delete <name...>').description('Delete topics and all their records'),
   )
-    .option('--yes', 'do not ask')
+    .option('--yes', 'Do not ask for confirmation')
     .action((names: string[], options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, async (cluster) => {
         await ask(`delete ${names.join(', ')} and all records in them?`, options.yes === true)

@@ -12,9 +12,9 @@ export function addUnregisterCommand(group: Command): void {
   withSharedOptions(
     group
       .command('unregister <node>')
-      .description('let the cluster forget a node that is stopped, and will not come back'),
+      .description('Unregister a node that has been stopped permanently'),
   )
-    .option('--yes', 'do not ask')
+    .option('--yes', 'Do not ask for confirmation')
     .action((node: string, options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, (cluster) =>
         unregister(cluster, wholeNumber(node, 'node'), options.yes === true),

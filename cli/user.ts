@@ -19,21 +19,28 @@ const MECHANISMS = Object.keys(SCRAM) as ScramMechanism[]
 const PASSWORD_BYTES = 18
 
 export function addUserCommands(program: Command): void {
-  const group = program.command('user').description('who may log in, where clients have to')
-  withSharedOptions(group.command('list').description('all users')).action(
-    (options: SharedOptions) => withCluster(options, list),
-  )
+  const group = program.command('user').description('Manage the SCRAM credentials of SASL users')
   withSharedOptions(
-    group.command('add <name>').description('make a user, or give one another password; prints it'),
+    group.command('list').description('List users and their SCRAM mechanisms'),
+  ).action((options: SharedOptions) => withCluster(options, list))
+  withSharedOptions(
+    group
+      .command('add <name>')
+      .description('Create a user or replace its password, and print the generated password'),
   )
-    .option('--password-stdin', 'take the first line of the input instead of a new password')
+    .option(
+      '--password-stdin',
+      'Read the password from the first line of standard input instead of generating one',
+    )
     .action((name: string, options: SharedOptions & { passwordStdin?: boolean }) =>
       withCluster(options, (cluster) => add(cluster, name, options.passwordStdin === true)),
     )
   withSharedOptions(
-    group.command('delete <name>').description('from now on nobody logs in as this user'),
+    group
+      .command('delete <name>')
+      .description('Delete the credentials of a user; existing connections stay open'),
   )
-    .option('--yes', 'do not ask')
+    .option('--yes', 'Do not ask for confirmation')
     .action((name: string, options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, async (cluster) => {
         await ask(`delete user ${name}?`, options.yes === true)

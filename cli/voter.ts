@@ -12,14 +12,14 @@ export function addVoterCommands(group: Command): void {
   withSharedOptions(
     group
       .command('add-voter <node>')
-      .description('let a node that follows the metadata log vote on it'),
+      .description('Promote an observer to a voter of the metadata quorum'),
   ).action((node: string, options: SharedOptions) =>
     withCluster(options, (cluster) => addVoter(cluster, wholeNumber(node, 'node'))),
   )
   withSharedOptions(
     group
       .command('remove-voter <node>')
-      .description('take the vote from a node, for example before it goes for good'),
+      .description('Remove a voter from the metadata quorum, for example to decommission it'),
   ).action((node: string, options: SharedOptions) =>
     withCluster(options, (cluster) => removeVoter(cluster, wholeNumber(node, 'node'))),
   )

@@ -20,7 +20,7 @@ RUN NODE_OPTIONS=--max-semi-space-size=16 npm run build \
 FROM ${RUNTIME}
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="odradek" \
-      org.opencontainers.image.description="Event streaming that speaks the Kafka protocol and needs Node alone" \
+      org.opencontainers.image.description="A Kafka-compatible event streaming platform that needs only Node.js" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.revision="${REVISION}"
 RUN groupadd --gid 10001 odradek \
