@@ -38,14 +38,16 @@ export function familiesOf(app: string, figures: Figures, shown: () => Shown): M
     {
       name: 'odradek_streams_commit_seconds',
       type: 'histogram',
-      help: 'How long commits take.',
+      help: 'Duration of a commit.',
       collect: (emit) => emit({ app }, figures.commitSeconds),
     },
     ...gaugesOf(app, shown),
     {
       name: 'odradek_streams_blocked_seconds',
       type: 'gauge',
-      help: 'How long the process was blocked the last time, and at which record.',
+      help:
+        'Duration of the most recent event loop stall. The labels identify the function and ' +
+        'the record being processed, if known.',
       collect: (emit) => {
         if (figures.lastBlock === undefined) return
         const { calls, forMs } = figures.lastBlock
@@ -80,14 +82,26 @@ function countersOf(app: string, figures: Figures): MetricFamily[] {
     return { operator, reason }
   }
   return [
-    counter('records_in', 'Records read.', figures.recordsIn, topic),
-    counter('records_out', 'Records written and committed.', figures.recordsOut, topic),
-    counter('dropped_records', 'Records left out: late, null_value.', figures.dropped, drop),
-    counter('commits', 'Commits; what was undone is done again.', figures.commits, result),
+    counter('records_in', 'Records consumed, by topic.', figures.recordsIn, topic),
+    counter('records_out', 'Records produced and committed, by topic.', figures.recordsOut, topic),
+    counter(
+      'dropped_records',
+      'Records dropped, by operator and reason: late or null_value.',
+      figures.dropped,
+      drop,
+    ),
+    counter(
+      'commits',
+      'Commit attempts, by result. committed: succeeded; refused: the output was written, ' +
+        'but a rebalance rejected the offsets; postponed: to be retried because of a ' +
+        'rebalance; undone: processing resumes from the committed offsets.',
+      figures.commits,
+      result,
+    ),
     {
       name: 'odradek_streams_rebalances_total',
       type: 'counter',
-      help: 'How often this process was given its share anew.',
+      help: 'Rebalances in which this process received an assignment.',
       collect: (emit) => emit({ app }, figures.rebalances),
     },
   ]
@@ -109,14 +123,24 @@ function gaugesOf(app: string, shown: () => Shown): MetricFamily[] {
     },
   })
   return [
-    gauge('input_lag_records', 'Records that were not read when last asked.', (one) => {
-      return Math.max(0, one.endOffset - one.readTo)
-    }),
-    gauge('buffered_records', 'Records read, and not committed yet.', (one) => one.size),
+    gauge(
+      'input_lag_records',
+      'Number of records not yet consumed from the input partition, as of the last fetch.',
+      (one) => {
+        return Math.max(0, one.endOffset - one.readTo)
+      },
+    ),
+    gauge(
+      'buffered_records',
+      'Number of records consumed but not yet committed.',
+      (one) => one.size,
+    ),
     {
       name: 'odradek_streams_stuck_seconds',
       type: 'gauge',
-      help: 'How long a function has worked on the record at this place, from 30 s on.',
+      help:
+        'Time that a user function has spent on the record that the labels identify. ' +
+        'Reported only after 30 seconds.',
       collect: (emit) => {
         for (const { name, record, forMs } of shown().slow) {
           const { topic: from, partition, offset } = record

@@ -1,19 +1,28 @@
-/** The page that lists the families of `/metrics`, made from those that a node shows. */
+/** Generates docs/metrics.md from the metric families that a node serves at `/metrics`. */
 import { FAMILIES } from '../../http/metrics/all.ts'
 
 const HEAD = `# Metrics
 
-This page is generated from the families that a node shows: after a change there, run
+Every node serves the metrics on this page at \`/metrics\`, in the Prometheus text format, together
+with the standard \`process_*\` and \`nodejs_*\` metrics of prom-client. \`/metrics/kafka\` serves
+metrics under the names that Kafka dashboards expect from kafka_exporter and the JMX exporter.
+Recording rules, alerts and dashboards are in [deploy](../deploy/README.md).
+
+Metric names are stable across releases. The units are seconds, bytes and records, and the names of
+counters end in \`_total\`.
+
+Only the leader of a partition reports its traffic and offsets, so a sum over all nodes is correct
+at any replication factor. For example, \`sum(rate(odradek_topic_records_in_total[1m]))\` is the
+throughput of the cluster in records per second. The setting \`metrics.partition.level\` controls
+whether series are reported per partition, per topic or not at all.
+
+Connections that fail to authenticate are counted in \`odradek_connections_closed_total\` with
+\`reason="denied"\`, and authorization errors in \`odradek_request_errors_total\`. There are no metrics
+for replica fetch requests, because a leader streams records to its followers; use
+\`odradek_replica_lag_seconds\` to monitor replication.
+
+This page is generated from the definitions in \`http/metrics/\`. After changing them, run
 \`npm run build && node dist/deploy/docs/write.js\`.
-
-\`/metrics\` of each node has these, and what prom-client shows of each process (\`process_*\`, \`nodejs_*\`). Names are an interface:
-one that is here stays. Seconds, bytes and records are the units; counters end in \`_total\`. Records, bytes and offsets of topics and partitions are
-shown by their leader alone, so that a sum over the nodes is right: P(t) is \`sum(rate(odradek_partition_records_in_total[1m]))\`.
-\`metrics.partition.level\` says whether each partition has series of its own, or each topic. Rules, alerts and dashboards that use them are in
-[deploy](../deploy/README.md); \`/metrics/kafka\` has the names that dashboards for Kafka ask for.
-
-A test compares this page with three nodes that run. There is no family for what a release does not have: logins and rights, a probe of itself.
-There is none for fetches between replicas either, since a leader sends what it has over a stream as it comes: see \`odradek_replica_lag_seconds\`.
 
 | Family | Type | Meaning |
 | --- | --- | --- |

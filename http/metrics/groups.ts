@@ -13,7 +13,7 @@ const GROUPS: readonly Family[] = [
   {
     name: 'odradek_groups',
     type: 'gauge',
-    help: 'Groups coordinated by this node, by state and protocol.',
+    help: 'Number of groups coordinated by this node, by state and protocol.',
     collect({ node }, emit) {
       const counts = new Map<string, { labels: Labels; count: number }>()
       for (const { state, kind } of node.groups.figures()) {
@@ -28,7 +28,7 @@ const GROUPS: readonly Family[] = [
   {
     name: 'odradek_group_members',
     type: 'gauge',
-    help: 'Members of a group.',
+    help: 'Number of members in the group.',
     collect({ node }, emit) {
       for (const { groupId: group, memberCount } of node.groups.figures()) {
         emit({ group }, memberCount)
@@ -38,7 +38,7 @@ const GROUPS: readonly Family[] = [
   {
     name: 'odradek_group_rebalances_total',
     type: 'counter',
-    help: 'Rebalances that were begun, by what made them necessary.',
+    help: 'Group rebalances started, by reason.',
     collect({ node }, emit) {
       for (const [reason, count] of Object.entries(node.groups.probe.rebalances)) {
         emit({ reason }, count)
@@ -48,13 +48,13 @@ const GROUPS: readonly Family[] = [
   {
     name: 'odradek_group_rebalance_seconds',
     type: 'histogram',
-    help: 'From the first member that asked for a rebalance to the assignment.',
+    help: 'Duration of a group rebalance, from its start until the assignment is complete.',
     collect: ({ node }, emit) => emit({}, node.groups.probe.rebalanceSeconds),
   },
   {
     name: 'odradek_offset_commits_total',
     type: 'counter',
-    help: 'Committed partitions, by the error they were answered with.',
+    help: 'Partition offset commits, by result: ok or the name of the error.',
     collect({ node }, emit) {
       for (const [code, count] of node.groups.probe.commits) {
         emit({ result: code === 0 ? 'ok' : errorName(code) }, count)
@@ -73,13 +73,16 @@ const COORDINATOR: readonly Family[] = [
   single(
     'odradek_coordinator_table_loads_total',
     'counter',
-    'Loads that began with the table of the partition, and read only the rest of its log.',
+    'Coordinator loads that started from the local state table and replayed only the ' +
+      'rest of the log.',
     ({ node }) => node.tables.probe.loads,
   ),
   {
     name: 'odradek_coordinator_tables_dropped_total',
     type: 'counter',
-    help: 'Tables that were not believed and are made anew, by reason.',
+    help:
+      'Coordinator state tables that failed validation and were discarded for rebuilding, ' +
+      'by reason.',
     collect({ node }, emit) {
       for (const reason of MISMATCHES) emit({ reason }, node.tables.probe.dropped.get(reason) ?? 0)
     },
@@ -87,7 +90,9 @@ const COORDINATOR: readonly Family[] = [
   {
     name: 'odradek_store_op_seconds',
     type: 'histogram',
-    help: 'Time of a call of the store under state/, by kind. iterate: a whole reading, with what is done with it.',
+    help:
+      'Duration of operations on the key-value store under state/, by operation. iterate ' +
+      'covers a whole scan, including the processing of its rows.',
     collect({ node }, emit) {
       for (const op of STORE_OPERATIONS) emit({ op }, node.tables.probe.storeSeconds[op])
     },
@@ -101,13 +106,13 @@ const COORDINATOR: readonly Family[] = [
   single(
     'odradek_coordinator_appends_failed_total',
     'counter',
-    'Changes of groups that could not be written.',
+    'Failed appends of group state or offsets to __consumer_offsets.',
     ({ node }) => node.groups.probe.appendsFailed,
   ),
   single(
     'odradek_group_offsets_expired_total',
     'counter',
-    'Committed offsets that were forgotten because nobody used them.',
+    'Committed offsets deleted because their retention period expired.',
     ({ node }) => node.groups.probe.offsetsExpired,
   ),
 ]
@@ -116,7 +121,7 @@ const LAG: readonly Family[] = [
   {
     name: 'odradek_group_committed_offset',
     type: 'gauge',
-    help: 'The next offset that a group will read, as it committed it.',
+    help: 'Committed offset of the group, which is the next offset that it will consume.',
     collect(source, emit) {
       if (!hasPartitionSeries(source)) return
       for (const { labels, offset } of committed(source)) emit(labels, offset)
@@ -125,7 +130,9 @@ const LAG: readonly Family[] = [
   {
     name: 'odradek_group_lag_records',
     type: 'gauge',
-    help: 'Records between the committed offset of a group and the last stable offset; 0 if only transaction markers and aborted records remain.',
+    help:
+      'Consumer lag: records between the committed offset of the group and the last stable ' +
+      'offset; 0 if only transaction markers and aborted records remain.',
     collect(source, emit) {
       if (source.level === 'none') return
       if (hasPartitionSeries(source)) {

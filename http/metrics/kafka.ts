@@ -14,7 +14,7 @@ const EXPORTER_CLUSTER: readonly Family[] = [
   {
     name: 'kafka_brokers',
     type: 'gauge',
-    help: 'Brokers of the cluster.',
+    help: 'Number of registered brokers in the cluster.',
     collect(source, emit) {
       if (source.isController) emit({}, source.node.partitions.image.brokers.size)
     },
@@ -22,7 +22,7 @@ const EXPORTER_CLUSTER: readonly Family[] = [
   {
     name: 'kafka_broker_info',
     type: 'gauge',
-    help: 'Brokers by id and address.',
+    help: 'ID and address of each broker, as labels. The value is always 1.',
     collect(source, emit) {
       if (!source.isController) return
       for (const { id, endpoints } of source.node.partitions.image.brokers.values()) {
@@ -34,7 +34,7 @@ const EXPORTER_CLUSTER: readonly Family[] = [
   {
     name: 'kafka_topic_partitions',
     type: 'gauge',
-    help: 'Partitions of a topic.',
+    help: 'Number of partitions in the topic.',
     collect(source, emit) {
       if (!source.isController) return
       for (const { name: topic, partitions } of source.node.partitions.image.topics.values()) {
@@ -45,17 +45,27 @@ const EXPORTER_CLUSTER: readonly Family[] = [
 ]
 
 const EXPORTER_PARTITIONS: readonly Family[] = [
-  atLeader('current_offset', 'Next offset of a partition.', ([one]) => one.highWatermark),
-  atLeader('oldest_offset', 'First offset of a partition.', ([one]) => one.logStartOffset),
-  atLeader('in_sync_replica', 'Replicas in sync.', ([, { isr }]) => isr.length),
-  atLeader('leader', 'Id of the leader.', ([, { leader }]) => leader),
-  atLeader('leader_is_preferred', '1 when the first replica leads.', ([, image]) =>
-    image.leader === image.replicas[0] ? 1 : 0,
+  atLeader('current_offset', 'High watermark of the partition.', ([one]) => one.highWatermark),
+  atLeader('oldest_offset', 'Log start offset of the partition.', ([one]) => one.logStartOffset),
+  atLeader(
+    'in_sync_replica',
+    'Number of in-sync replicas of the partition.',
+    ([, { isr }]) => isr.length,
   ),
-  atLeader('replicas', 'Replicas of a partition.', ([, { replicas }]) => replicas.length),
+  atLeader('leader', 'Broker ID of the partition leader.', ([, { leader }]) => leader),
+  atLeader(
+    'leader_is_preferred',
+    '1 if the preferred replica is the leader, otherwise 0.',
+    ([, image]) => (image.leader === image.replicas[0] ? 1 : 0),
+  ),
+  atLeader(
+    'replicas',
+    'Number of replicas assigned to the partition.',
+    ([, { replicas }]) => replicas.length,
+  ),
   atLeader(
     'under_replicated_partition',
-    '1 when not all replicas are in sync.',
+    '1 if the partition is under-replicated, otherwise 0.',
     ([, { isr, replicas }]) => (isr.length < replicas.length ? 1 : 0),
   ),
 ]
@@ -64,13 +74,13 @@ const EXPORTER_GROUPS: readonly Family[] = [
   {
     name: 'kafka_consumergroup_current_offset',
     type: 'gauge',
-    help: 'Committed offset of a group.',
+    help: 'Committed offset of the consumer group for the partition.',
     collect: (source, emit) => eachCommitted(source, (labels, offset) => emit(labels, offset)),
   },
   {
     name: 'kafka_consumergroup_lag',
     type: 'gauge',
-    help: 'Records that a group has not committed yet.',
+    help: 'Lag of the consumer group for the partition, in records.',
     collect: (source, emit) =>
       eachCommitted(source, (labels, _offset, lag) => {
         if (lag !== undefined) emit(labels, lag)
@@ -79,7 +89,7 @@ const EXPORTER_GROUPS: readonly Family[] = [
   {
     name: 'kafka_consumergroup_lag_sum',
     type: 'gauge',
-    help: 'Records that a group has not committed yet, over all partitions of a topic.',
+    help: 'Lag of the consumer group in records, summed over the partitions of the topic.',
     collect(source, emit) {
       const sums = new Map<string, { labels: Record<string, string>; lag: number }>()
       eachCommitted(source, ({ consumergroup, topic }, _offset, lag) => {
@@ -95,7 +105,7 @@ const EXPORTER_GROUPS: readonly Family[] = [
   {
     name: 'kafka_consumergroup_members',
     type: 'gauge',
-    help: 'Members of a group.',
+    help: 'Number of members in the consumer group.',
     collect({ node }, emit) {
       for (const { groupId, memberCount } of node.groups.figures()) {
         emit({ consumergroup: groupId }, memberCount)
@@ -105,30 +115,34 @@ const EXPORTER_GROUPS: readonly Family[] = [
 ]
 
 const REPLICA_MANAGER: readonly Family[] = [
-  gauge('kafka_server_replicamanager_partitioncount', 'Replicas on this broker.', ({ node }) =>
-    count(node.partitions.all(), () => true),
+  gauge(
+    'kafka_server_replicamanager_partitioncount',
+    'Number of partition replicas on this broker.',
+    ({ node }) => count(node.partitions.all(), () => true),
   ),
-  gauge('kafka_server_replicamanager_leadercount', 'Partitions led by this broker.', ({ node }) =>
-    count(node.partitions.all(), ({ isLeader }) => isLeader),
+  gauge(
+    'kafka_server_replicamanager_leadercount',
+    'Number of partitions led by this broker.',
+    ({ node }) => count(node.partitions.all(), ({ isLeader }) => isLeader),
   ),
   gauge(
     'kafka_server_replicamanager_underreplicatedpartitions',
-    'Partitions led here that have too few replicas in sync.',
+    'Number of under-replicated partitions led by this broker.',
     (source) => count(source.ledImages(), ({ isr, replicas }) => isr.length < replicas.length),
   ),
   gauge(
     'kafka_server_replicamanager_underminisrpartitioncount',
-    'Partitions led here below min.insync.replicas.',
+    'Number of partitions led by this broker whose ISR is below min.insync.replicas.',
     ({ node }) => count(node.partitions.all(), (one) => isrMargin(one) < 0),
   ),
   gauge(
     'kafka_server_replicamanager_atminisrpartitioncount',
-    'Partitions led here at min.insync.replicas.',
+    'Number of partitions led by this broker whose ISR is at min.insync.replicas.',
     ({ node }) => count(node.partitions.all(), (one) => isrMargin(one) === 0),
   ),
   gauge(
     'kafka_server_replicamanager_offlinereplicacount',
-    'Replicas of this broker that are out of service.',
+    'Number of offline replicas on this broker.',
     ({ node }) => count(node.partitions.all(), ({ state }) => state === 'failed'),
   ),
 ]
@@ -136,31 +150,31 @@ const REPLICA_MANAGER: readonly Family[] = [
 const CONTROLLER: readonly Family[] = [
   gauge(
     'kafka_controller_kafkacontroller_activecontrollercount',
-    '1 on the active controller.',
+    '1 if this node is the active controller, otherwise 0.',
     ({ isController }) => (isController ? 1 : 0),
   ),
-  atController('offlinepartitionscount', 'Partitions without a leader.', (source) =>
+  atController('offlinepartitionscount', 'Number of partitions without a leader.', (source) =>
     count(partitionsOf(source), ({ leader }) => leader < 0),
   ),
   atController(
     'preferredreplicaimbalancecount',
-    'Partitions that another than their first replica leads.',
+    'Number of partitions whose leader is not the preferred replica.',
     (source) => count(partitionsOf(source), ({ leader, replicas }) => leader !== replicas[0]),
   ),
   atController(
     'globaltopiccount',
-    'Topics of the cluster.',
+    'Number of topics in the cluster.',
     ({ node }) => node.partitions.image.topics.size,
   ),
   atController(
     'globalpartitioncount',
-    'Partitions of the cluster.',
+    'Number of partitions in the cluster.',
     ({ node }) => node.partitions.image.partitionCount,
   ),
-  atController('activebrokercount', 'Brokers that are not fenced.', ({ node }) =>
+  atController('activebrokercount', 'Number of active (unfenced) brokers.', ({ node }) =>
     count(node.partitions.image.brokers.values(), ({ isFenced }) => !isFenced),
   ),
-  atController('fencedbrokercount', 'Brokers that are fenced.', ({ node }) =>
+  atController('fencedbrokercount', 'Number of fenced brokers.', ({ node }) =>
     count(node.partitions.image.brokers.values(), ({ isFenced }) => isFenced),
   ),
 ]
@@ -169,22 +183,31 @@ const PRODUCE = 0
 const FETCH = 1
 
 const TRAFFIC: readonly Family[] = [
-  flow('messagesin', 'Records appended.', (one) => one.recordsIn),
-  flow('bytesin', 'Bytes appended.', (one) => one.bytesIn),
-  flow('bytesout', 'Bytes served to consumers.', (one) => one.bytesOut),
+  flow('messagesin', 'Records appended to partitions led by this broker.', (one) => one.recordsIn),
+  flow('bytesin', 'Bytes appended to partitions led by this broker.', (one) => one.bytesIn),
+  flow(
+    'bytesout',
+    'Bytes fetched by consumers from partitions led by this broker.',
+    (one) => one.bytesOut,
+  ),
   requests(
     'totalproducerequests',
-    'Produce requests.',
+    'Produce requests completed.',
     PRODUCE,
     (api) => api.succeeded + api.failed,
   ),
   requests('failedproducerequests', 'Produce requests that failed.', PRODUCE, (api) => api.failed),
-  requests('totalfetchrequests', 'Fetch requests.', FETCH, (api) => api.succeeded + api.failed),
+  requests(
+    'totalfetchrequests',
+    'Fetch requests completed.',
+    FETCH,
+    (api) => api.succeeded + api.failed,
+  ),
   requests('failedfetchrequests', 'Fetch requests that failed.', FETCH, (api) => api.failed),
   {
     name: 'kafka_network_requestmetrics_requests_total',
     type: 'counter',
-    help: 'Requests by API.',
+    help: 'Requests completed, by API.',
     collect({ node }, emit) {
       for (const api of node.server.probe.apis) {
         if (api !== undefined) emit({ request: api.name }, api.succeeded + api.failed)
@@ -194,15 +217,20 @@ const TRAFFIC: readonly Family[] = [
 ]
 
 const STORAGE: readonly Family[] = [
-  perPartition('kafka_log_log_size', 'Bytes of a replica.', false, ({ log }) => log.sizeBytes()),
+  perPartition('kafka_log_log_size', 'Size of the log of the replica in bytes.', false, ({ log }) =>
+    log.sizeBytes(),
+  ),
   perPartition(
     'kafka_cluster_partition_underminisr',
-    '1 below min.insync.replicas.',
+    '1 if the ISR is smaller than min.insync.replicas, otherwise 0.',
     true,
     (one) => (isrMargin(one) < 0 ? 1 : 0),
   ),
-  perPartition('kafka_cluster_partition_atminisr', '1 at min.insync.replicas.', true, (one) =>
-    isrMargin(one) === 0 ? 1 : 0,
+  perPartition(
+    'kafka_cluster_partition_atminisr',
+    '1 if the ISR size equals min.insync.replicas, otherwise 0.',
+    true,
+    (one) => (isrMargin(one) === 0 ? 1 : 0),
   ),
 ]
 
@@ -210,27 +238,27 @@ const RAFT: readonly Family[] = [
   {
     name: 'kafka_server_raft_metrics_current_state',
     type: 'gauge',
-    help: 'The part that this node has in the quorum is 1.',
+    help: 'Role of this node in the metadata quorum, as the label state. The value is always 1.',
     collect: (source, emit) => emit({ state: source.isController ? 'leader' : 'follower' }, 1),
   },
   gauge(
     'kafka_server_raft_metrics_current_leader',
-    'Id of the leader.',
+    'Node ID of the leader of the metadata quorum, or -1 if unknown.',
     ({ node }) => node.quorum.leaderId,
   ),
   gauge(
     'kafka_server_raft_metrics_current_epoch',
-    'Epoch of the leader.',
+    'Current leader epoch of the metadata quorum.',
     ({ node }) => node.quorum.leaderEpoch,
   ),
   gauge(
     'kafka_server_raft_metrics_high_watermark',
-    'Committed up to here.',
+    'High watermark of the metadata log.',
     ({ node }) => node.quorum.highWatermark,
   ),
   gauge(
     'kafka_server_raft_metrics_log_end_offset',
-    'Next offset of the metadata log.',
+    'Log end offset of the metadata log on this node.',
     ({ node }) => node.quorum.nextOffset,
   ),
 ]

@@ -6,19 +6,19 @@ const SIZES: readonly Family[] = [
   {
     name: 'odradek_log_size_bytes',
     type: 'gauge',
-    help: 'Bytes of records on this node, by topic.',
+    help: 'Size of the logs on this node in bytes, by topic.',
     collect: (source, emit) => perTopic(source, emit, (log) => log.sizeBytes()),
   },
   {
     name: 'odradek_log_segments',
     type: 'gauge',
-    help: 'Segments on this node, by topic.',
+    help: 'Number of log segments on this node, by topic.',
     collect: (source, emit) => perTopic(source, emit, (log) => log.segmentCount()),
   },
   single(
     'odradek_producer_states',
     'gauge',
-    'Idempotent producers that the logs of this node remember.',
+    'Number of idempotent producer states, summed over the logs on this node.',
     ({ node }) => {
       let count = 0
       for (const { log } of node.partitions.all()) count += log.producerCount
@@ -28,7 +28,7 @@ const SIZES: readonly Family[] = [
   single(
     'odradek_log_open_files',
     'gauge',
-    'Segment files that are open.',
+    'Number of open segment files.',
     ({ node }) => node.store.probe.openFiles,
   ),
 ]
@@ -36,24 +36,26 @@ const SIZES: readonly Family[] = [
 const WORK: readonly Family[] = [
   perDirectory(
     'odradek_log_append_seconds',
-    'Time of a write to the page cache.',
+    'Duration of a log write to the page cache.',
     (source) => source.node.store.probe.writeSeconds,
   ),
   perDirectory(
     'odradek_log_flush_seconds',
-    'Time of a sync to the device.',
+    'Duration of a log fsync.',
     (source) => source.node.store.probe.syncSeconds,
   ),
   single(
     'odradek_log_rolled_segments_total',
     'counter',
-    'Segments that were closed because they were full or old.',
+    'Log segments rolled because of their size or age.',
     ({ node }) => node.store.probe.rolledSegments,
   ),
   {
     name: 'odradek_log_segments_deleted_total',
     type: 'counter',
-    help: 'Segments that went, by why: too old, too many bytes, below the start of the log, or compacted into others.',
+    help:
+      'Log segments deleted, by reason: time or size (retention), start_offset (below the ' +
+      'log start offset) or compaction.',
     collect({ node }, emit) {
       for (const [reason, count] of Object.entries(node.store.probe.deletedSegments)) {
         emit({ reason }, count)
@@ -67,9 +69,10 @@ const TROUBLE: readonly Family[] = [
     name: 'odradek_log_corruptions_total',
     type: 'counter',
     help:
-      'Damage that was found. refused: records that are not served; truncated: an unfinished ' +
-      'write cut off after an unclean stop; rebuilt: an index, snapshot or checkpoint made again; ' +
-      'distrusted: a wrong index entry passed over; lost: a checkpoint that can not be made again.',
+      'Log corruptions detected, by action. refused: corrupt records were not served; ' +
+      'truncated: an incomplete write was removed after an unclean shutdown; rebuilt: an ' +
+      'index, snapshot or checkpoint was rebuilt; distrusted: an invalid index entry was ' +
+      'ignored; lost: a checkpoint could not be rebuilt.',
     collect({ node: { store } }, emit) {
       const { probe } = store
       emit({ action: 'refused' }, probe.corruptReads + probe.corruptSegments)
@@ -85,19 +88,20 @@ const TROUBLE: readonly Family[] = [
   single(
     'odradek_log_recovery_seconds',
     'gauge',
-    'Time spent at the last start on logs that were not closed, summed over them.',
+    'Time spent on log recovery at the last startup, summed over all logs that were not ' +
+      'closed cleanly.',
     ({ node }) => node.store.probe.recoverySeconds.sum,
   ),
   single(
     'odradek_log_recovered_bytes',
     'gauge',
-    'Bytes that the last start had to read and check.',
+    'Bytes read and validated by log recovery at the last startup.',
     ({ node }) => node.store.probe.recoveredBytes,
   ),
   single(
     'odradek_log_failed',
     'gauge',
-    'Logs that are out of service: they could not be opened, written or synced.',
+    'Number of logs that are offline because an open, write or fsync failed.',
     ({ node }) => {
       let count = node.store.failedLogs().length
       for (const partition of node.partitions.all()) if (partition.state === 'failed') count++
@@ -107,7 +111,7 @@ const TROUBLE: readonly Family[] = [
   single(
     'odradek_log_full_disk_refusals_total',
     'counter',
-    'Appends that were refused because the disk was full.',
+    'Appends rejected because the disk was full.',
     ({ node }) => node.store.probe.fullDiskRefusals,
   ),
 ]
@@ -116,13 +120,13 @@ const COMPACTION: readonly Family[] = [
   {
     name: 'odradek_compaction_seconds',
     type: 'histogram',
-    help: 'Time of a pass of compaction over one log.',
+    help: 'Duration of a compaction pass over one log.',
     collect: ({ node }, emit) => emit({}, node.store.probe.cleaningSeconds),
   },
   {
     name: 'odradek_compaction_passes_total',
     type: 'counter',
-    help: 'Passes of compaction, by how they ended.',
+    help: 'Compaction passes, by result: done or abandoned.',
     collect({ node: { store } }, emit) {
       emit({ result: 'done' }, store.probe.cleanings)
       emit({ result: 'abandoned' }, store.probe.abandonedCleanings)
@@ -131,26 +135,27 @@ const COMPACTION: readonly Family[] = [
   single(
     'odradek_compaction_reclaimed_bytes_total',
     'counter',
-    'Bytes that compaction took away: what it read less what it wrote.',
+    'Bytes reclaimed by compaction: bytes read minus bytes written.',
     ({ node: { store } }) =>
       Math.max(0, store.probe.cleanedReadBytes - store.probe.cleanedWrittenBytes),
   ),
   single(
     'odradek_compaction_removed_records_total',
     'counter',
-    'Records that compaction took away.',
+    'Records removed by compaction.',
     ({ node }) => node.store.probe.cleanedRecords,
   ),
   single(
     'odradek_compaction_dirty_ratio',
     'gauge',
-    'Dirty bytes by all bytes of the dirtiest compacted log, at the last look.',
+    'Highest dirty ratio (uncompacted bytes divided by total bytes) of any compacted log ' +
+      'at the last check.',
     ({ node }) => node.store.probe.dirtiestRatio,
   ),
   single(
     'odradek_compaction_uncleanable_logs',
     'gauge',
-    'Logs that compaction has to leave alone because a pass over them failed.',
+    'Number of logs marked as uncleanable because a compaction pass failed.',
     ({ node }) => node.store.probe.uncleanableLogs,
   ),
 ]

@@ -9,7 +9,7 @@ const IDENTITY: readonly Family[] = [
   {
     name: 'odradek_build_info',
     type: 'gauge',
-    help: 'The release that runs, and the commit of which it was made.',
+    help: 'Odradek version, Git revision and Node.js version, as labels. The value is always 1.',
     collect(_source, emit) {
       emit({ version: VERSION, revision: REVISION, node_version: process.versions.node }, 1)
     },
@@ -17,7 +17,7 @@ const IDENTITY: readonly Family[] = [
   {
     name: 'odradek_node_info',
     type: 'gauge',
-    help: 'Which node this is.',
+    help: 'Node ID, cluster ID, rack and roles of this node, as labels. The value is always 1.',
     collect({ node: { settings, identity } }, emit) {
       const labels = {
         node_id: String(settings.nodeId),
@@ -31,7 +31,7 @@ const IDENTITY: readonly Family[] = [
   {
     name: 'odradek_node_state',
     type: 'gauge',
-    help: 'The state that the node is in is 1.',
+    help: 'Lifecycle state of this node: 1 for the current state and 0 for the others.',
     collect({ node }, emit) {
       for (const state of STATES) emit({ state }, node.state === state ? 1 : 0)
     },
@@ -42,13 +42,13 @@ const WORKERS: readonly Family[] = [
   single(
     'odradek_heap_limit_bytes',
     'gauge',
-    'So large may the heap of JavaScript become before the process ends.',
+    'V8 heap size limit in bytes.',
     () => getHeapStatistics().heap_size_limit,
   ),
   {
     name: 'odradek_worker_busy_ratio',
     type: 'gauge',
-    help: 'Share of the time in which the event loop of a thread was busy, since the last scrape.',
+    help: 'Event loop utilization of the thread since the last scrape, from 0 to 1.',
     collect: (source, emit) => emit({ worker: 'main' }, source.busyRatio()),
   },
 ]
@@ -57,7 +57,9 @@ const CLOCK: readonly Family[] = [
   {
     name: 'odradek_certificate_expiry_timestamp_seconds',
     type: 'gauge',
-    help: 'When the certificate of this node ends, in seconds since 1970. Without one there is no series.',
+    help:
+      'Expiry time of the TLS certificate of this node, as a Unix timestamp. Absent if the ' +
+      'node has no certificate.',
     collect(source, emit) {
       const endsMs = source.certificateEndsMs()
       if (endsMs !== undefined) emit({}, endsMs / 1000)
@@ -66,7 +68,8 @@ const CLOCK: readonly Family[] = [
   single(
     'odradek_clock_ahead_seconds',
     'gauge',
-    'How far the wall clock of this node is ahead of the time on which the nodes agree; 0 when that is not known.',
+    'Clock skew: how far the wall clock of this node is ahead of the time that the nodes ' +
+      'agree on. Negative if it is behind, and 0 if unknown.',
     ({ node }) => node.member.mesh.time.aheadMs / 1000,
   ),
 ]
@@ -76,13 +79,13 @@ const METADATA: readonly Family[] = [
   single(
     'odradek_raft_term',
     'gauge',
-    'Term of the metadata log.',
+    'Current Raft term (leader epoch) of the metadata quorum.',
     ({ node }) => node.quorum.leaderEpoch,
   ),
   single(
     'odradek_raft_leader_id',
     'gauge',
-    'Node that leads the metadata log; -1 when not known.',
+    'Node ID of the leader of the metadata quorum, or -1 if unknown.',
     ({ node }) => node.quorum.leaderId,
   ),
   single(
@@ -94,7 +97,7 @@ const METADATA: readonly Family[] = [
   single(
     'odradek_raft_commit_index',
     'gauge',
-    'Last offset of the metadata log that is committed, as far as this node knows.',
+    'Last offset of the metadata log that this node knows to be committed.',
     ({ node }) => node.quorum.highWatermark - 1,
   ),
   single(
@@ -106,20 +109,23 @@ const METADATA: readonly Family[] = [
   single(
     'odradek_metadata_lag_entries',
     'gauge',
-    'Offsets of the metadata log that are committed and not applied yet.',
+    'Number of committed metadata log entries that this node has not applied yet.',
     ({ node }) => Math.max(0, node.quorum.highWatermark - 1 - node.partitions.image.offset),
   ),
 ]
 
 /** Shown by the controller alone. */
 const CONTROLLER: readonly Family[] = [
-  single('odradek_controller_active', 'gauge', '1 on the node that is the controller.', (source) =>
-    source.isController ? 1 : 0,
+  single(
+    'odradek_controller_active',
+    'gauge',
+    '1 if this node is the active controller, otherwise 0.',
+    (source) => (source.isController ? 1 : 0),
   ),
   {
     name: 'odradek_controller_nodes',
     type: 'gauge',
-    help: 'Nodes of the cluster by state; the controller alone shows it.',
+    help: 'Number of nodes in the cluster, by state. Only the active controller reports this.',
     collect(source, emit) {
       if (!source.isController) return
       const counts = { active: 0, fenced: 0, draining: 0 }
@@ -133,17 +139,17 @@ const CONTROLLER: readonly Family[] = [
   },
   ofController(
     'odradek_controller_topics',
-    'Topics of the cluster; the controller alone shows it.',
+    'Number of topics in the cluster. Only the active controller reports this.',
     (source) => source.node.partitions.image.topics.size,
   ),
   ofController(
     'odradek_controller_partitions',
-    'Partitions of the cluster; the controller alone shows it.',
+    'Number of partitions in the cluster. Only the active controller reports this.',
     (source) => source.node.partitions.image.partitionCount,
   ),
   ofController(
     'odradek_controller_offline_partitions',
-    'Partitions without a leader; the controller alone shows it.',
+    'Number of partitions without a leader. Only the active controller reports this.',
     (source) => {
       let count = 0
       for (const topic of source.node.partitions.image.topics.values()) {
@@ -169,7 +175,7 @@ const DISKS: readonly Family[] = [
   {
     name: 'odradek_disk_free_bytes',
     type: 'gauge',
-    help: 'Bytes free on the file system that holds a log directory.',
+    help: 'Free space on the file system that holds a log directory.',
     collect(source, emit) {
       for (const dir of source.node.settings.logDirectories) {
         const space = source.spaceOf(dir)
@@ -180,7 +186,7 @@ const DISKS: readonly Family[] = [
   {
     name: 'odradek_disk_readonly',
     type: 'gauge',
-    help: '1 when a log of this directory is out of service because it could not be written.',
+    help: '1 if a log in this directory is offline after a storage failure, otherwise 0.',
     collect({ node }, emit) {
       for (const dir of node.settings.logDirectories) {
         let isHurt = node.store.failedLogs().some(({ directory }) => isWithin(directory, dir))

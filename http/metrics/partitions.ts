@@ -1,6 +1,6 @@
 /**
- * Families of partitions. What flows is counted by the leader alone, so a plain sum over the nodes
- * is right at any replication factor: P(t) = sum of P_i(t).
+ * Topic and partition metrics. Only the leader of a partition reports its traffic, so a sum over
+ * the nodes gives the throughput of the cluster at any replication factor.
  */
 import type { MetricType } from '../../base/metrics.ts'
 import {
@@ -25,23 +25,23 @@ type Reading = readonly [
 const FLOWS: readonly Reading[] = [
   ['records_in_total', 'counter', 'Records appended by the leader.', (one) => one.recordsIn],
   ['bytes_in_total', 'counter', 'Bytes appended by the leader.', (one) => one.bytesIn],
-  ['records_out_total', 'counter', 'Records served to consumers.', (one) => one.recordsOut],
-  ['bytes_out_total', 'counter', 'Bytes served to consumers.', (one) => one.bytesOut],
+  ['records_out_total', 'counter', 'Records fetched by consumers.', (one) => one.recordsOut],
+  ['bytes_out_total', 'counter', 'Bytes fetched by consumers.', (one) => one.bytesOut],
 ]
 
 const STATES: readonly Reading[] = [
-  ['log_start_offset', 'gauge', 'First offset, at the leader.', (one) => one.logStartOffset],
-  ['log_end_offset', 'gauge', 'Next offset, at the leader.', (one) => one.logEndOffset],
-  ['high_watermark', 'gauge', 'Committed up to here, at the leader.', (one) => one.highWatermark],
+  ['log_start_offset', 'gauge', 'Log start offset of the leader.', (one) => one.logStartOffset],
+  ['log_end_offset', 'gauge', 'Log end offset of the leader.', (one) => one.logEndOffset],
+  ['high_watermark', 'gauge', 'High watermark of the leader.', (one) => one.highWatermark],
   [
     'last_stable_offset',
     'gauge',
-    'Committed and free of open transactions up to here, at the leader.',
+    'Last stable offset (LSO) of the leader, up to which read_committed consumers can read.',
     (one) => one.lastStableOffset,
   ],
-  ['leader', 'gauge', '1 at the leader.', () => 1],
-  ['leader_epoch', 'gauge', 'Epoch of the leader.', (one) => one.leaderEpoch],
-  ['isr_size', 'gauge', 'Replicas in sync.', (one) => one.isr.length],
+  ['leader', 'gauge', 'Always 1. Only the leader of the partition reports this.', () => 1],
+  ['leader_epoch', 'gauge', 'Leader epoch of the partition.', (one) => one.leaderEpoch],
+  ['isr_size', 'gauge', 'Number of in-sync replicas.', (one) => one.isr.length],
 ]
 
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
@@ -95,7 +95,7 @@ const PER_TOPIC: readonly Family[] = [
   {
     name: 'odradek_topic_rejected_records_total',
     type: 'counter',
-    help: 'Records that the leader did not append, by reason.',
+    help: 'Records rejected by the leader, by reason.',
     collect(source, emit) {
       if (source.level === 'none') return
       const sums = new Map<string, Map<string, number>>()
@@ -130,7 +130,7 @@ const PER_PARTITION: readonly Family[] = [
   {
     name: 'odradek_partition_replicas',
     type: 'gauge',
-    help: 'Replicas that the partition should have, at the leader.',
+    help: 'Number of replicas assigned to the partition, as reported by its leader.',
     collect(source, emit) {
       if (source.level !== 'partition') return
       const { image } = source.node.partitions
@@ -144,36 +144,39 @@ const PER_PARTITION: readonly Family[] = [
 
 /** What this node leads or hosts, in numbers. */
 const COUNTS: readonly Family[] = [
-  single('odradek_replicas', 'gauge', 'Partition replicas on this node.', ({ node }) =>
+  single('odradek_replicas', 'gauge', 'Number of partition replicas on this node.', ({ node }) =>
     count(node.partitions.all(), () => true),
   ),
-  single('odradek_leaders', 'gauge', 'Partitions that this node leads.', ({ node }) =>
+  single('odradek_leaders', 'gauge', 'Number of partitions led by this node.', ({ node }) =>
     count(node.partitions.all(), ({ isLeader }) => isLeader),
   ),
   single(
     'odradek_partitions_under_replicated',
     'gauge',
-    'Partitions led here with fewer replicas in sync than they should have.',
+    'Number of partitions led by this node with fewer in-sync replicas than assigned ' +
+      'replicas.',
     (source) => count(source.ledImages(), ({ isr, replicas }) => isr.length < replicas.length),
   ),
   single(
     'odradek_partitions_under_min_isr',
     'gauge',
-    'Partitions led here that refuse acks=all: fewer replicas in sync than min.insync.replicas.',
+    'Number of partitions led by this node whose ISR is below min.insync.replicas. They ' +
+      'reject writes with acks=all.',
     ({ node }) =>
       count(node.partitions.all(), (one) => one.isLeader && one.isr.length < one.minIsr),
   ),
   single(
     'odradek_partitions_at_min_isr',
     'gauge',
-    'Partitions led here that refuse acks=all when one more replica goes.',
+    'Number of partitions led by this node whose ISR is at min.insync.replicas. They ' +
+      'will reject writes with acks=all if the ISR shrinks.',
     ({ node }) =>
       count(node.partitions.all(), (one) => one.isLeader && one.isr.length === one.minIsr),
   ),
   single(
     'odradek_partitions_reassigning',
     'gauge',
-    'Partitions led here whose replicas are on the move.',
+    'Number of partitions led by this node with a reassignment in progress.',
     (source) =>
       count(
         source.ledImages(),
@@ -184,19 +187,20 @@ const COUNTS: readonly Family[] = [
   single(
     'odradek_replicas_failed_total',
     'counter',
-    'Replicas that left service because their storage failed.',
+    'Replicas that went offline because of a storage failure.',
     ({ node }) => node.replicationProbe.failedReplicas,
   ),
   single(
     'odradek_logs_moved_away',
     'gauge',
-    'Logs that other nodes are to have, here until all of those have their records.',
+    'Number of logs that are no longer assigned to this node, but are kept until all ' +
+      'assigned replicas have their records.',
     ({ node }) => node.partitions.movedAway,
   ),
   single(
     'odradek_produces_expired_total',
     'counter',
-    'Partitions of produce requests that were not replicated in time.',
+    'Produce requests that timed out waiting for replication, counted per partition.',
     ({ node }) => node.replicationProbe.producesExpired,
   ),
 ]

@@ -5,7 +5,7 @@ const RPC: readonly Family[] = [
   {
     name: 'odradek_rpc_client_seconds',
     type: 'histogram',
-    help: 'Calls to other nodes, by method, until they are answered or fail.',
+    help: 'Latency of RPCs to other nodes, including failed ones, by method and peer.',
     collect({ node }, emit) {
       for (const { method, peer, seconds } of node.member.mesh.peers.probe.calls()) {
         emit({ method, peer: String(peer) }, seconds)
@@ -15,7 +15,7 @@ const RPC: readonly Family[] = [
   {
     name: 'odradek_rpc_errors_total',
     type: 'counter',
-    help: 'Calls and streams to other nodes that ended with an error.',
+    help: 'RPCs and streams to other nodes that failed, by method, peer and error code.',
     collect({ node }, emit) {
       for (const { method, peer, code, count } of node.member.mesh.peers.probe.errors()) {
         emit({ method, peer: String(peer), code }, count)
@@ -29,25 +29,27 @@ export const RAFT_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_leader_elections_total',
     type: 'counter',
-    help: 'Leaders of partitions that this node elected as the controller; unclean ones may lose records.',
+    help:
+      'Partition leader elections performed by this node as the controller, by type. ' +
+      'Unclean elections can lose records.',
     collect({ node }, emit) {
       for (const [type, count] of Object.entries(node.elections)) emit({ type }, count)
     },
   },
   counted(
     'odradek_raft_leader_changes_total',
-    'Changes of the leader of the metadata log that this node has seen.',
+    'Leader changes of the metadata quorum observed by this node.',
     ({ node }) => node.raftProbe.leaderChanges,
   ),
   counted(
     'odradek_raft_campaigns_total',
-    'Times that this node asked for votes in earnest.',
+    'Raft elections started by this node, not counting pre-votes.',
     ({ node }) => node.raftProbe.elections,
   ),
   {
     name: 'odradek_raft_elections_total',
     type: 'counter',
-    help: 'Elections of the metadata log in which this node stood, by their end.',
+    help: 'Raft elections and failed pre-votes in which this node was the candidate, by result.',
     collect({ node: { raftProbe } }, emit) {
       const { lost, timeout, preVoteDenied } = raftProbe.endings
       emit({ result: 'won' }, raftProbe.electionsWon)
@@ -59,18 +61,21 @@ export const RAFT_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_raft_proposal_seconds',
     type: 'histogram',
-    help: 'From a proposal to the metadata log until it is applied, on the node that leads it.',
+    help:
+      'Time from proposing a metadata change until it is applied, measured on the quorum ' +
+      'leader.',
     collect: ({ node }, emit) => emit({ result: 'applied' }, node.raftProbe.commitSeconds),
   },
   counted(
     'odradek_raft_proposals_refused_total',
-    'Proposals that were refused because this node did not lead, or had too many waiting.',
+    'Metadata proposals rejected because this node was not the leader or had too many ' +
+      'pending proposals.',
     ({ node }) => node.raftProbe.proposalsRefused,
   ),
   {
     name: 'odradek_raft_snapshots_total',
     type: 'counter',
-    help: 'Snapshots of the metadata, by what was done with them.',
+    help: 'Metadata snapshots that this node has taken, sent or installed.',
     collect({ node: { raftProbe } }, emit) {
       emit({ direction: 'taken' }, raftProbe.snapshotsTaken)
       emit({ direction: 'sent' }, raftProbe.snapshotsSent)
@@ -80,19 +85,19 @@ export const RAFT_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_raft_snapshot_size_bytes',
     type: 'gauge',
-    help: 'The newest snapshot of the metadata on this node; 0 while there is none.',
+    help: 'Size of the latest metadata snapshot on this node, or 0 if there is none.',
     collect: ({ node }, emit) => emit({}, node.raftProbe.snapshotSizeBytes),
   },
   {
     name: 'odradek_raft_fsync_seconds',
     type: 'histogram',
-    help: 'Syncs of the metadata log on this node.',
+    help: 'Duration of an fsync of the metadata log on this node.',
     collect: ({ node }, emit) => emit({}, node.raftProbe.syncSeconds),
   },
   {
     name: 'odradek_raft_peer_rtt_seconds',
     type: 'histogram',
-    help: 'From a heartbeat of the leader of the metadata log to its answer, by who answers.',
+    help: 'Round-trip time of Raft heartbeats from the quorum leader, by peer.',
     collect({ node }, emit) {
       for (const [peer, seconds] of node.raftProbe.roundTrips) emit({ peer: String(peer) }, seconds)
     },
@@ -100,7 +105,7 @@ export const RAFT_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_raft_messages_total',
     type: 'counter',
-    help: 'Messages of the group of the metadata log; dropped ones found a full mailbox.',
+    help: 'Raft messages sent, received, or dropped because the message queue was full.',
     collect({ node: { raftProbe } }, emit) {
       emit({ direction: 'sent' }, raftProbe.messagesSent)
       emit({ direction: 'received' }, raftProbe.messagesReceived)
@@ -109,7 +114,7 @@ export const RAFT_FAMILIES: readonly Family[] = [
   },
   counted(
     'odradek_raft_appended_bytes_total',
-    'Bytes that were added to the metadata log on this node.',
+    'Bytes appended to the metadata log on this node.',
     ({ node }) => node.raftProbe.appendedBytes,
   ),
 ]

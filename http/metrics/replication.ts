@@ -14,7 +14,7 @@ const REPLICAS: readonly Family[] = [
   {
     name: 'odradek_replica_lag_records',
     type: 'gauge',
-    help: 'Records of the leader that a follower does not have yet.',
+    help: 'Number of records by which the follower lags behind the leader.',
     collect(source, emit) {
       if (source.level !== 'partition') return
       for (const { partition, nodeId, lag } of followers(source)) {
@@ -27,7 +27,9 @@ const REPLICAS: readonly Family[] = [
   {
     name: 'odradek_replica_lag_seconds',
     type: 'gauge',
-    help: 'Time since a follower had all that this leader has, the longest of its partitions.',
+    help:
+      'Time since the follower was last caught up; the maximum over the partitions led by ' +
+      'this node.',
     collect(source, emit) {
       const nowMs = source.clock.monotonicMs()
       const longest = new Map<number, number>()
@@ -41,7 +43,7 @@ const REPLICAS: readonly Family[] = [
   {
     name: 'odradek_replication_bytes_total',
     type: 'counter',
-    help: 'Bytes between replicas: sent to followers, received from leaders.',
+    help: 'Replication bytes sent to followers or received from leaders, by peer.',
     collect({ node: { replicationProbe: probe } }, emit) {
       for (const [peer, bytes] of probe.sentBytes) {
         emit({ peer: String(peer), direction: 'sent' }, bytes)
@@ -54,7 +56,7 @@ const REPLICAS: readonly Family[] = [
   {
     name: 'odradek_isr_changes_total',
     type: 'counter',
-    help: 'Times that a leader here took replicas out of the ISR, or in again.',
+    help: 'ISR shrinks and expansions proposed by partition leaders on this node.',
     collect({ node: { replicationProbe: probe } }, emit) {
       emit({ change: 'shrink' }, probe.isrShrinks)
       emit({ change: 'expand' }, probe.isrExpansions)
@@ -63,25 +65,28 @@ const REPLICAS: readonly Family[] = [
   single(
     'odradek_replica_truncations_total',
     'counter',
-    'Times that a follower here cut off what its leader does not have.',
+    'Log truncations by followers on this node to match their leader.',
     ({ node }) => node.replicationProbe.truncations,
   ),
   single(
     'odradek_leader_objections_total',
     'counter',
-    'Times that a follower here told the controller that its leader lacks committed records.',
+    'Reports from followers on this node to the controller that their leader is missing ' +
+      'committed records.',
     ({ node }) => node.replicationProbe.objections,
   ),
   single(
     'odradek_replica_copies_aside_total',
     'counter',
-    'Times that committed records which the leader lacked were cut here, and a copy set aside.',
+    'Truncations on this node that removed committed records missing from the leader. A ' +
+      'copy of the records is quarantined first.',
     ({ node }) => node.replicationProbe.copiesAside,
   ),
   single(
     'odradek_replicas_without_room',
     'gauge',
-    'Replicas out of service until there is room to set committed records aside.',
+    'Number of replicas that cannot follow their leader until there is disk space to ' +
+      'quarantine committed records before truncation.',
     ({ node }) => {
       let count = 0
       for (const { isWithoutRoom } of node.partitions.all()) if (isWithoutRoom) count++
@@ -91,7 +96,7 @@ const REPLICAS: readonly Family[] = [
   single(
     'odradek_replica_fetch_errors_total',
     'counter',
-    'Errors that followers here met while they followed.',
+    'Replication errors encountered by followers on this node.',
     ({ node }) => node.replicationProbe.fetchErrors,
   ),
 ]
@@ -102,7 +107,7 @@ const QUORUM: readonly Family[] = [
   {
     name: 'odradek_raft_state',
     type: 'gauge',
-    help: 'The part that this node has in the metadata quorum is 1.',
+    help: 'Role of this node in the metadata quorum: 1 for the current role and 0 for the others.',
     collect(source, emit) {
       const state = raftState(source)
       for (const one of RAFT_STATES) {
@@ -113,13 +118,15 @@ const QUORUM: readonly Family[] = [
   single(
     'odradek_raft_voters',
     'gauge',
-    'Voters of the metadata quorum, as this node knows them.',
+    'Number of voters in the metadata quorum, as known to this node.',
     ({ node }) => node.quorum.voters.length,
   ),
   {
     name: 'odradek_raft_peer_lag_entries',
     type: 'gauge',
-    help: 'Offsets of the metadata log that a voter does not have yet; the leader alone shows it.',
+    help:
+      'Number of metadata log entries by which the voter lags behind the leader. Only the ' +
+      'quorum leader reports this.',
     collect(source, emit) {
       if (!source.isController) return
       const { quorum, settings } = source.node

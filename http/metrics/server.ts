@@ -8,7 +8,9 @@ const REQUESTS: readonly Family[] = [
   {
     name: 'odradek_requests_total',
     type: 'counter',
-    help: 'Requests by API and how they ended; dropped: the connection went before the answer.',
+    help:
+      'Requests by API and result: ok, error, or dropped if the connection closed before ' +
+      'the response was sent.',
     collect(source, emit) {
       for (const api of apis(source)) {
         emit({ api: api.name, result: 'ok' }, api.succeeded)
@@ -20,7 +22,7 @@ const REQUESTS: readonly Family[] = [
   {
     name: 'odradek_request_errors_total',
     type: 'counter',
-    help: 'Requests that were answered with an error, by its name in the protocol.',
+    help: 'Error responses, by API and Kafka error name.',
     collect(source, emit) {
       for (const api of apis(source)) {
         for (const [code, count] of api.errors) {
@@ -31,15 +33,16 @@ const REQUESTS: readonly Family[] = [
   },
   perApi(
     'odradek_request_duration_seconds',
-    'From the receipt of a request until its answer is handed to the socket.',
+    'Time from receiving a request until its response is written to the socket.',
     (api) => api.seconds,
   ),
   {
     name: 'odradek_request_phase_seconds',
     type: 'histogram',
     help:
-      'Of one produce or fetch request in 17. local: until this node had done its part; remote: ' +
-      'from then on to the answer, waiting for the disk, for replicas or for data.',
+      'Time spent in each phase of Produce and Fetch requests, sampled from 1 request in ' +
+      '17. local: processing on this node; remote: waiting for fsync, replication or new ' +
+      'records.',
     collect(source, emit) {
       for (const api of apis(source)) {
         if (api.localSeconds.counts.every((count) => count === 0)) continue
@@ -48,18 +51,24 @@ const REQUESTS: readonly Family[] = [
       }
     },
   },
-  perApi('odradek_request_size_bytes', 'Sizes of requests.', (api) => api.requestBytes),
-  perApi('odradek_response_size_bytes', 'Sizes of answers.', (api) => api.responseBytes),
+  perApi('odradek_request_size_bytes', 'Request size in bytes, by API.', (api) => api.requestBytes),
+  perApi(
+    'odradek_response_size_bytes',
+    'Response size in bytes, by API.',
+    (api) => api.responseBytes,
+  ),
   single(
     'odradek_requests_in_flight',
     'gauge',
-    'Requests that were accepted and not answered yet.',
+    'Number of requests that have been received and are awaiting a response.',
     ({ node }) => node.server.probe.inFlight,
   ),
   {
     name: 'odradek_purgatory_size',
     type: 'gauge',
-    help: 'Requests that wait: for replicas, for data, for the members of a group.',
+    help:
+      'Number of delayed requests, by operation: produce (waiting for replication), fetch ' +
+      '(for records) or join (for other group members).',
     collect({ node }, emit) {
       let produces = 0
       for (const partition of node.partitions.all()) produces += partition.waitingProduces
@@ -76,19 +85,19 @@ const CONNECTIONS: readonly Family[] = [
   {
     name: 'odradek_connections',
     type: 'gauge',
-    help: 'Open connections of clients.',
+    help: 'Number of open client connections, by listener.',
     collect: ({ node }, emit) => perListener(node.server.probe.openConnections, emit),
   },
   {
     name: 'odradek_connections_opened_total',
     type: 'counter',
-    help: 'Connections of clients that were accepted.',
+    help: 'Client connections accepted, by listener.',
     collect: ({ node }, emit) => perListener(node.server.probe.openedConnections, emit),
   },
   {
     name: 'odradek_connections_closed_total',
     type: 'counter',
-    help: 'Connections of clients that ended or were refused, by reason.',
+    help: 'Client connections closed or rejected, by listener and reason.',
     collect({ node }, emit) {
       for (const [listener, reasons] of node.server.probe.closedConnections) {
         for (const [reason, count] of reasons) emit({ listener, reason }, count)
@@ -98,7 +107,9 @@ const CONNECTIONS: readonly Family[] = [
   {
     name: 'odradek_client_software_connections',
     type: 'gauge',
-    help: 'Open connections by what clients say they are (KIP-511): 20 kinds, then other.',
+    help:
+      'Number of open connections by client software name and version (KIP-511). ' +
+      'Combinations beyond the first 20 are counted as other.',
     collect({ node }, emit) {
       for (const [kind, count] of node.server.probe.softwareConnections) {
         const space = kind.lastIndexOf(' ')
@@ -126,8 +137,9 @@ const QUOTAS: readonly Family[] = [
     name: 'odradek_throttled_seconds_total',
     type: 'counter',
     help:
-      'How long clients were told to wait, as they had used more than their quota. controller: ' +
-      'of partitions that are made and deleted, counted by the node that leads the quorum.',
+      'Throttle time imposed on clients that exceeded a quota, by quota type. The ' +
+      'controller quota limits partition creation and deletion, and is counted by the ' +
+      'active controller.',
     collect({ node }, emit) {
       for (const [quota, seconds] of Object.entries(node.throttledSeconds)) {
         emit({ quota }, seconds)

@@ -7,7 +7,7 @@ export const TRANSACTION_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_transactions',
     type: 'gauge',
-    help: 'Transactional ids coordinated by this node, by the state of their last transaction.',
+    help: 'Number of transactional IDs coordinated by this node, by transaction state.',
     collect({ node }, emit) {
       const counts = new Map([['Ongoing', 0]])
       for (const [, { state }] of node.transactions.snapshot()) {
@@ -19,19 +19,21 @@ export const TRANSACTION_FAMILIES: readonly Family[] = [
   single(
     'odradek_transaction_oldest_open_seconds',
     'gauge',
-    'Age of the transaction that has been open for longest; 0: none is open.',
+    'Age of the oldest open transaction coordinated by this node, or 0 if there is none.',
     oldestOpenSeconds,
   ),
   single(
     'odradek_transactions_committed_total',
     'counter',
-    'Transactions that were committed.',
+    'Transactions committed.',
     ({ node }) => node.transactions.transactions.committed,
   ),
   {
     name: 'odradek_transactions_aborted_total',
     type: 'counter',
-    help: 'Transactions that were aborted, by who asked for it: the client, its timeout, or the next producer of the id.',
+    help:
+      'Transactions aborted, by reason: client (the producer requested it), timeout, or ' +
+      'fenced (a new producer took over the transactional ID).',
     collect({ node }, emit) {
       const { aborted } = node.transactions.transactions
       for (const [reason, count] of Object.entries(aborted)) emit({ reason }, count)
