@@ -1,27 +1,27 @@
 /**
- * The answers of one connection, in the order of the requests.
+ * Queues the responses of one connection in request order.
  *
- * Invariants: an answer leaves only after all before it; the bytes of an answer are not used for
- * anything else until they have left the process.
+ * Invariants: a response is sent only after all earlier ones, and its buffer is not reused until
+ * the socket has flushed its bytes.
  */
 import type { Chunk } from './answer-writer.ts'
 import type { ServerProbe } from './probe.ts'
 import type { Ticket } from './ticket.ts'
 
 export class AnswerQueue {
-  /** Requests that were accepted and whose answer has not been handed to the socket. */
+  /** Number of accepted requests whose response has not been written to the socket. */
   unanswered = 0
-  /** Bytes of complete answers that wait for one before them. */
+  /** Bytes of complete responses that are waiting for an earlier one. */
   readyBytes = 0
-  /** Bytes of answers that are being made. */
+  /** Bytes of responses that are still being built. */
   plannedBytes = 0
-  /** What the unanswered requests take on the heap. */
+  /** Heap bytes used by the in-flight requests. */
   heapBytes = 0
   writtenBytes = 0
   readonly #probe: ServerProbe
   #first: Ticket | undefined
   #last: Ticket | undefined
-  /** Chunks handed to the socket, and the count of written bytes at which each has left. */
+  /** Chunks written to the socket, and the `writtenBytes` value at which each is fully flushed. */
   readonly #held: Chunk[] = []
   readonly #heldUntil: number[] = []
 
@@ -51,16 +51,14 @@ export class AnswerQueue {
     this.plannedBytes += ticket.plannedBytes
   }
 
-  /** The ticket's answer is complete. */
+  /** Called when the ticket's response is complete. */
   onDone(ticket: Ticket): void {
     this.plannedBytes -= ticket.plannedBytes
     if (ticket.chunk !== undefined) this.readyBytes += ticket.end - ticket.start
     for (const { start, end } of ticket.parts) this.readyBytes += end - start
   }
 
-  /**
-   * Puts the buffers that may leave now into `out`, joined where they touch. Returns their bytes.
-   */
+  /** Appends the sendable buffers to `out`, merging adjacent ones. Returns the byte count. */
   collect(out: Uint8Array[], nowMs: number): number {
     let bytes = 0
     let chunk: Chunk | undefined
@@ -93,7 +91,7 @@ export class AnswerQueue {
     return bytes
   }
 
-  /** Returns their bytes. */
+  /** Appends the ready parts of a streamed response to `out`. Returns the byte count. */
   #collectParts(ticket: Ticket, out: Uint8Array[], writtenBytes: number): number {
     let bytes = 0
     for (const { chunk, start, end } of ticket.parts.splice(0)) {
@@ -126,7 +124,7 @@ export class AnswerQueue {
     ticket.recycle()
   }
 
-  /** `queuedBytes` of what was written have not left the process. */
+  /** Releases flushed chunks. `queuedBytes` is what the socket still has buffered. */
   settle(queuedBytes: number): void {
     const left = this.writtenBytes - queuedBytes
     let gone = 0
@@ -136,12 +134,12 @@ export class AnswerQueue {
     this.#heldUntil.splice(0, gone)
   }
 
-  /** The client has taken what it was sent. */
+  /** Called when the socket is no longer congested. */
   onRoom(): void {
     this.#first?.onRoom()
   }
 
-  /** Asks all that wait to answer at once. */
+  /** Asks all delayed requests to respond immediately. */
   hurry(): void {
     let ticket = this.#first
     while (ticket !== undefined) {
@@ -151,7 +149,7 @@ export class AnswerQueue {
     }
   }
 
-  /** The connection went: nothing leaves any more. */
+  /** Discards all responses after the connection has closed. */
   abandon(): void {
     this.settle(0)
     let ticket = this.#first

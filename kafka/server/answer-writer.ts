@@ -1,9 +1,9 @@
 /**
- * Writes answers into chunks that are lent by the pool. Small answers of all connections share a
- * chunk; a chunk goes back when the last answer in it has left.
+ * Writes responses into pooled chunks. Small responses from all connections share a chunk, which
+ * returns to the pool once its last response has been sent.
  *
- * Invariant: an answer is contiguous, and its bytes stay where they are from `finish` on, so that
- * fields can be patched until it leaves.
+ * Invariant: a response is contiguous and does not move after `finish`, so its fields can be
+ * patched until it is sent.
  */
 import { assert } from '../../base/assert.ts'
 import { writeInt16, writeInt32, writeInt64 } from '../../log/format.ts'
@@ -11,14 +11,14 @@ import type { BufferPool } from './memory.ts'
 import type { Ticket } from './ticket.ts'
 
 const CHUNK_BYTES = 16 * 1024
-/** Room that an answer finds at its start; below it a fresh chunk is taken. */
+/** A response starts in a new chunk if the current one has less free space than this. */
 const START_BYTES = 512
 
-/** A lent buffer and how many use it. */
+/** A reference-counted buffer. */
 export class Chunk {
   readonly buffer: Buffer
   uses = 1
-  /** Undefined when the bytes are the garbage collector's. */
+  /** Undefined if the buffer is not pooled. */
   readonly #pool: BufferPool | undefined
 
   constructor(buffer: Buffer, pool: BufferPool | undefined) {
@@ -33,7 +33,7 @@ export class Chunk {
   }
 }
 
-/** Thrown when an answer would be larger than any client could want it: the request is refused. */
+/** Thrown when a response would exceed the size limit. The request is rejected. */
 export class AnswerTooLarge extends Error {
   override readonly name = 'AnswerTooLarge'
 }
@@ -45,7 +45,7 @@ export class AnswerWriter {
   readonly #answerBytesMax: number
   #chunk: Chunk
   #start = 0
-  /** This chunk is for one answer that was too large for the usual ones. */
+  /** True if the current chunk was allocated for one oversized response. */
   #isGrown = false
 
   constructor(pool: BufferPool, answerBytesMax: number, firstChunkBytes = CHUNK_BYTES) {
@@ -55,17 +55,17 @@ export class AnswerWriter {
     this.buffer = this.#chunk.buffer
   }
 
-  /** Bytes of the answer so far. */
+  /** Size of the current response so far. */
   get sizeBytes(): number {
     return this.position - this.#start
   }
 
-  /** Where a field of this answer lies, counted from its first byte. */
+  /** The write position relative to the start of the current response. */
   get offset(): number {
     return this.position - this.#start
   }
 
-  /** Starts an answer: room for its size, then the header. */
+  /** Starts a response by reserving the size prefix and writing the header. */
   begin(correlationId: number, isFlexible: boolean): void {
     if (this.buffer.length - this.position < START_BYTES) this.#replace(CHUNK_BYTES)
     this.#start = this.position
@@ -74,7 +74,7 @@ export class AnswerWriter {
     if (isFlexible) this.buffer[this.position++] = 0
   }
 
-  /** Hands the answer to its ticket. */
+  /** Completes the response and attaches it to its ticket. */
   finish(ticket: Ticket): void {
     const start = this.#start
     writeInt32(this.buffer, start, this.position - start - 4)
@@ -83,22 +83,22 @@ export class AnswerWriter {
     ticket.start = start
     ticket.end = this.position
     this.#start = this.position
-    // Small answers should not hold a large chunk.
+    // Do not let small responses pin a large chunk.
     if (this.#isGrown) this.#replace(CHUNK_BYTES)
   }
 
-  /** Drops what was written since `begin`. */
+  /** Discards everything written since `begin`. */
   abandon(): void {
     this.position = this.#start
     if (this.#isGrown) this.#replace(CHUNK_BYTES)
   }
 
-  /** The writer's own use of its chunk ends. It writes no more. */
+  /** Releases the writer's reference to its chunk. The writer must not be used again. */
   close(): void {
     this.#chunk.release()
   }
 
-  /** Makes room for `count` bytes at the position. */
+  /** Ensures that `count` bytes can be written at the current position. */
   reserve(count: number): void {
     if (count > this.buffer.length - this.position) this.#grow(count)
   }
@@ -109,7 +109,7 @@ export class AnswerWriter {
     const from = this.buffer
     const start = this.#start
     const before = this.#chunk
-    before.uses++ // its bytes are still needed
+    before.uses++ // keep it until its bytes are copied
     this.#replace(Math.max(CHUNK_BYTES, (written + count) * 2))
     from.copy(this.buffer, 0, start, start + written)
     before.release()
@@ -155,7 +155,7 @@ export class AnswerWriter {
     this.position = putUvarint(this.buffer, this.position, value)
   }
 
-  /** A count of elements or bytes, -1 for null. */
+  /** Writes an array or byte length, or -1 for null. */
   length(value: number, isFlexible: boolean): void {
     if (isFlexible) this.uvarint(value + 1)
     else this.int32(value)
@@ -187,7 +187,7 @@ export function uvarintBytes(value: number): number {
   return bytes
 }
 
-/** Returns the position behind it. */
+/** Returns the position after the varint. */
 export function putUvarint(target: Uint8Array, position: number, value: number): number {
   let rest = value
   let at = position

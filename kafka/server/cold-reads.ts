@@ -1,9 +1,10 @@
 /**
- * Reads of records that may have to come from the device, on the thread pool. A client with a backlog
- * asks next for what follows its last answer, so that is read and checked while it deals with that one.
+ * Reads records that may not be in the page cache, using the thread pool. A consumer with a backlog
+ * next fetches what follows its last response, so that range is read ahead and verified while the
+ * consumer is busy.
  *
- * Invariants: few reads are under way at once, so that syncs find a thread; what was read ahead is
- * served only where a new look-up has found the very place at which it was read.
+ * Invariants: only a few reads run concurrently, so that an fsync always finds a free thread.
+ * Read-ahead data is served only if a fresh lookup resolves to the position it was read from.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import { Slots } from '../../log/background.ts'
@@ -14,12 +15,12 @@ import { reportUnreadable } from './fetch-answer.ts'
 import type { BufferPool } from './memory.ts'
 import { type Place, placeOf } from './shared-reads.ts'
 
-/** Of the thread pool's 16. */
+/** The thread pool has 16 threads. */
 const READS_AT_ONCE = 4
-/** What nobody has asked for is given up after one to two of these. */
+/** Sweep interval. Unclaimed read-ahead data is dropped after one to two intervals. */
 const KEPT_MS = 1000
 
-/** Whole batches of one partition, from where `plan` stands. */
+/** Whole batches of one partition, starting at the position of `plan`. */
 export interface RecordRange {
   readonly partition: PartitionPort
   readonly plan: ReadPlan
@@ -30,10 +31,10 @@ export interface RecordRange {
 export class ColdRead {
   readonly range: RecordRange
   readonly place: Place
-  /** Has the records in front, once they are read. */
+  /** Holds the records, from position 0, once the read completes. */
   readonly chunk: Chunk
   state: 'reading' | 'read' | 'failed' = 'reading'
-  /** Nobody has asked for it since the last sweep. */
+  /** True if the read was already unclaimed at the last sweep. */
   isOld = false
   onDone: (() => void) | undefined
   #isWanted = true
@@ -42,8 +43,8 @@ export class ColdRead {
     this.range = range
     this.place = placeOf(range.plan)
     this.chunk = new Chunk(pool.lend(range.sizeBytes), pool)
-    this.chunk.uses++ // until nothing is written to it any more
-    // What it throws is a fault of ours: the unhandled rejection ends the process.
+    this.chunk.uses++ // held until the read stops writing to it
+    // A rejection here is a bug, and is left unhandled so that it terminates the process.
     void slots.run(() => this.#run())
   }
 
@@ -63,7 +64,7 @@ export class ColdRead {
     const { buffer } = this.chunk
     let done = 0
     try {
-      // A copy ends before damage; the next one throws.
+      // A copy stops short of corrupt data, and the next one throws.
       while (done < sizeBytes && this.#isWanted) {
         const copied = await partition.copyAsync(plan, limitOffset, buffer, done, sizeBytes - done)
         if (copied === 0) break
@@ -94,7 +95,7 @@ export class ColdReads {
     return new ColdRead(range, this.#pool, this.#slots)
   }
 
-  /** Up to `wantedBytes` behind what `done` has read, while there is memory to spare. */
+  /** Reads up to `wantedBytes` past the end of `done`, if there is memory to spare. */
   readAhead(done: ColdRead, wantedBytes: number): void {
     const { partition, plan, limitOffset } = done.range
     if (!this.#pool.memory.hasRoomToSpare(wantedBytes)) return
@@ -106,7 +107,7 @@ export class ColdReads {
     this.#sweepLater()
   }
 
-  /** What was read ahead of `range`, or of its beginning. It is the caller's from now on. */
+  /** Returns a read-ahead that covers `range` or a prefix of it. The caller takes ownership. */
   take({ partition, plan, sizeBytes }: RecordRange): ColdRead | undefined {
     const reads = this.#ahead.get(partition)
     const at = reads?.findIndex((read) => read.beginsAt(plan)) ?? -1
@@ -129,7 +130,7 @@ export class ColdReads {
     })
   }
 
-  /** Gives up all that was read ahead. */
+  /** Discards all read-ahead data. */
   empty(): void {
     this.#sweep?.cancel()
     this.#sweep = undefined

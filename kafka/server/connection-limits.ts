@@ -1,6 +1,6 @@
 /**
- * How many connections clients may have, and how fast they may open them: of each address and in
- * all. All of it may change while the node runs; connections that are there stay.
+ * Limits the number of client connections and their creation rate, per IP address and in total. The
+ * limits can change at runtime; existing connections are not affected.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
@@ -49,14 +49,17 @@ export class ConnectionCounts {
     return this.#count >= this.descriptorsMax
   }
 
-  /** There is no room for another one. */
+  /** Returns true if the total limit or the address's limit has been reached. */
   isFullFor(address: string): boolean {
     const { connectionsMax, connectionsPerAddressMax, connectionsOfAddressMax } = this.#limits
     const most = connectionsOfAddressMax.get(address) ?? connectionsPerAddressMax
     return this.#count >= connectionsMax || (this.#perAddress.get(address) ?? 0) >= most
   }
 
-  /** How long a new one is kept waiting before it is refused, as its address opens too many; 0: it is not. */
+  /**
+   * Applies the per-address creation rate. Returns the delay before the connection is closed, or 0
+   * if it is accepted.
+   */
   refusedAfterMs(address: string): number {
     const match = this.#quotas.table.ofAddress(address)
     if (match === undefined) return 0
@@ -66,7 +69,7 @@ export class ConnectionCounts {
     return this.#said(Math.min(waitMs, this.#quotas.options.waitMsMax))
   }
 
-  /** Returns for how long nothing is read from it, as clients open too many. */
+  /** Counts a new connection. Returns how long to mute it for the broker-wide creation rate. */
   add(address: string): number {
     this.#count++
     this.#perAddress.set(address, (this.#perAddress.get(address) ?? 0) + 1)
@@ -85,7 +88,7 @@ export class ConnectionCounts {
   }
 }
 
-/** A connection that is refused after a while: who tries again at once gains nothing. */
+/** A rejected connection that is closed after a delay, so that fast retries gain nothing. */
 export class RefusedConnection implements ConnectionHandler, Served {
   readonly #connection: Connection
   readonly #timer: Timer

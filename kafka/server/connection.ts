@@ -1,14 +1,16 @@
 /**
- * One client's connection: bytes to frames, frames to requests, answers back in the order of the
- * requests.
+ * One client connection. Splits the byte stream into frames, dispatches the requests, and sends the
+ * responses in request order.
  *
- * Order: Produce and Fetch may begin while earlier ones still wait for their answer. Any other
- * request begins when all earlier such requests are done, and what follows it waits until it is
- * done, so that a client sees the effects of what it sends in that order.
+ * Produce and Fetch (the hot requests) are pipelined: they may start while earlier ones await their
+ * responses. Other requests run one at a time and block all later requests until they complete, so
+ * a client sees their effects in order.
  *
- * Invariants: whatever the bytes are, only this connection suffers; a connection that owes more
- * than its limits of answers is not read; nor is one whose client has used more than its quota;
- * nothing is sent after `close`.
+ * Invariants:
+ * - Malformed input affects only this connection.
+ * - Backpressure: the socket is not read while the pending responses exceed their limits, or while
+ *   the client is throttled by a quota.
+ * - Nothing is sent after `close`.
  */
 import { AssertionFailed } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
@@ -31,10 +33,10 @@ import { API_VERSIONS, FETCH, type Peer, PRODUCE } from './slow-requests.ts'
 import { Ticket } from './ticket.ts'
 
 /**
- * `stallMs` while others wait for memory: a client that holds some and does not move is cut off.
+ * Replaces `stallMs` while others wait for memory, to disconnect stalled clients that hold some.
  */
 const STALL_MS_SHORT = 3000
-/** Not below the limit of any network, so that `onDrain` follows. */
+/** Must be at least the socket's write buffer limit, so that `onDrain` is sure to follow. */
 const CONGESTED_BYTES = 128 * 1024
 
 export class KafkaConnection
@@ -49,7 +51,7 @@ export class KafkaConnection
   readonly rights: ClientRights
   readonly openedMs: number
   readonly requestConnection = this
-  /** When bytes last came or went. */
+  /** When bytes were last received or sent. */
   activeMs: number
   readonly #connection: Connection
   readonly #parts: ServerParts
@@ -62,12 +64,12 @@ export class KafkaConnection
   #isPaused = false
   #isDraining = false
   #drainReason: CloseReason = 'stopping'
-  /** A request that is not hot is under way. */
+  /** True while a request other than Produce or Fetch is in progress. */
   #isBusy = false
   #unsentBytes = 0
-  /** What the client may use, while there are quotas. */
+  /** The client's quota account. Set only while quotas are enabled. */
   #account: ClientAccount | undefined
-  /** Until it ends nothing is read: the client was told to wait. */
+  /** Set while the client is throttled. The socket is not read until the timer fires. */
   #throttle: Timer | undefined
   #throttledUntilMs = 0
   #softwareRow: string | undefined
@@ -76,7 +78,7 @@ export class KafkaConnection
     connectionId: number
     listener: string
     connection: Connection
-    /** Who has logged in; not given where nobody does. */
+    /** The authenticated principal. Omitted on listeners without authentication. */
     principal?: string
     session?: LoginSession
     parts: ServerParts
@@ -106,7 +108,7 @@ export class KafkaConnection
     return this.#closeReason !== undefined
   }
 
-  // What the network tells.
+  // Socket events
 
   onBytes(slab: Buffer, start: number, end: number): void {
     if (this.isClosed || this.#isDraining) return
@@ -135,7 +137,7 @@ export class KafkaConnection
     this.#onGone(this)
   }
 
-  // Frames.
+  // Frames
 
   isAccepting(): boolean {
     const { options } = this.#parts
@@ -191,7 +193,7 @@ export class KafkaConnection
     }
   }
 
-  /** As `#handle`, for a client that may have quotas. */
+  /** Like `#handle`, but charges the request to the client's quotas. */
   #handleCounted(header: FrameHeader, buffer: Buffer, start: number, end: number): boolean {
     const { hot, quotas } = this.#parts
     const account = quotas.accountOf(this.principal, header, buffer, this.#account)
@@ -200,7 +202,7 @@ export class KafkaConnection
     return account.timed(() => this.#handle(header, buffer, start, end))
   }
 
-  /** False when the API or version is not served. */
+  /** Returns false if the API or version is not supported. */
   #handle(header: FrameHeader, buffer: Buffer, start: number, end: number): boolean {
     const { slow } = this.#parts
     const { apiKey, apiVersion } = header
@@ -242,7 +244,7 @@ export class KafkaConnection
     if (throttleMs > 0) this.throttle(throttleMs)
   }
 
-  /** The client was told to wait: nothing is read from it for so long (KIP-219). */
+  /** Mutes the connection for the throttle time (KIP-219). */
   throttle(waitMs: number): void {
     const untilMs = this.#parts.clock.monotonicMs() + waitMs
     if (this.isClosed || this.#isDraining || untilMs <= this.#throttledUntilMs) return
@@ -268,7 +270,7 @@ export class KafkaConnection
   #handleSlow(api: Api, header: FrameHeader, buffer: Buffer, start: number, end: number): void {
     const { slow, memory } = this.#parts
     const ticket = this.#slowTicket(header, end - start)
-    // The handler keeps what it likes of the frame: it gets a copy of its own.
+    // Copy the frame, because the handler may keep references into it.
     const frame = Buffer.from(buffer.subarray(start, end))
     const run = slow.prepare(api, ticket, frame, this)
     let running: Promise<void> | undefined
@@ -300,7 +302,7 @@ export class KafkaConnection
     )
   }
 
-  /** A handler that throws has a fault; so the client is not told anything. */
+  /** An exception from a handler is a bug, so the connection is closed without a response. */
   #onFailed(ticket: Ticket, error: unknown): void {
     if (error instanceof AssertionFailed) throw error
     this.#parts.logger.error('A request could not be handled.', {
@@ -318,7 +320,7 @@ export class KafkaConnection
     this.#softwareRow = this.#parts.probe.onSoftware(name, version)
   }
 
-  // Answers.
+  // Responses
 
   accept(ticket: Ticket): void {
     this.#answers.push(ticket)
@@ -332,7 +334,7 @@ export class KafkaConnection
     return this.#unsentBytes >= CONGESTED_BYTES
   }
 
-  /** At once: the next part that is read, for whichever client, has the same memory. */
+  /** Sends the part immediately, so that the next read, for any client, can reuse its buffer. */
   onPart(): void {
     if (this.isClosed) return
     this.#send()
@@ -360,7 +362,7 @@ export class KafkaConnection
     this.drain()
   }
 
-  /** The end of the turn: everything that may leave goes with one write. */
+  /** Sends all ready responses in one write at the end of the event loop iteration. */
   flush(): void {
     if (this.isClosed) return
     if (this.#answers.hasReady) this.#send()
@@ -380,7 +382,7 @@ export class KafkaConnection
     out.length = 0
   }
 
-  /** Takes note of what has left, and gives its buffers back. */
+  /** Releases the buffers that the socket has flushed. */
   #settle(): void {
     const before = this.#unsentBytes
     this.#unsentBytes = this.#connection.queuedBytes()
@@ -421,9 +423,9 @@ export class KafkaConnection
     this.#proceed()
   }
 
-  // The end.
+  // Closing
 
-  /** Called now and then: closes the connection when nothing moves. */
+  /** Called periodically to close the connection if it is stalled or idle. */
   sweep(nowMs: number): void {
     if (this.isClosed) return
     if (this.#answers.holdsChunks || this.#unsentBytes > 0) this.#settle()
@@ -431,7 +433,8 @@ export class KafkaConnection
     const { options } = this.#parts
     const isInsideRequest = this.#frames.gatheredBytes > 0 && this.#answers.unanswered === 0
     const isWaitedFor = this.#parts.memory.waiterCount > 0
-    // A connection that is not read can't go on. What it holds is not for those who have to wait.
+    // A paused connection cannot make progress, so it is not stalled. The exception is a throttled
+    // one, which must not hold on to memory that others are waiting for.
     const isExcused = this.#isPaused && !(isWaitedFor && this.#throttle !== undefined)
     const isStuck = this.#unsentBytes > 0 || (isInsideRequest && !isExcused)
     const stallMs = isWaitedFor ? Math.min(STALL_MS_SHORT, options.stallMs) : options.stallMs
@@ -443,11 +446,11 @@ export class KafkaConnection
     } else if (restMs > options.idleMs && this.#answers.unanswered === 0) this.close('idle')
   }
 
-  /** The node stops: no further request is taken, answers leave, then the connection ends. */
+  /** Graceful close: stops accepting requests, sends pending responses, then ends the stream. */
   drain(): void {
     if (this.isClosed || this.#isDraining) return
     this.#isDraining = true
-    // The end of the stream has to be read.
+    // Stop throttling, because the end of the stream must be read.
     this.#throttle?.cancel()
     this.#throttle = undefined
     this.#answers.hurry()
@@ -470,7 +473,7 @@ export class KafkaConnection
     this.close(reason)
   }
 
-  /** Ends it now, also while it drains. What was not sent is dropped. */
+  /** Closes immediately, even while draining. Unsent responses are dropped. */
   close(reason: CloseReason): void {
     if (this.isClosed && !this.#isDraining) return
     this.#closeReason ??= reason
@@ -493,7 +496,7 @@ const HTTP_VERBS = [
   'PRI ',
 ]
 
-/** The protocol of clients that do not speak Kafka's; undefined: not known. */
+/** Recognizes TLS and HTTP sent to a Kafka listener. Returns undefined for anything else. */
 export function guessProtocol(buffer: Buffer, at: number): string | undefined {
   if (buffer[at] === 0x16 && buffer[at + 1] === 0x03) return 'a TLS hello on a listener without TLS'
   if (HTTP_VERBS.includes(buffer.toString('latin1', at, at + 4))) return 'an HTTP request'

@@ -1,22 +1,22 @@
 /**
- * A wheel of deadlines for requests that wait: adding and removing one costs no timer and no
- * object. Deadlines are met up to RESOLUTION_MS late, never early.
+ * A timing wheel for delayed requests (the timeouts of Kafka's purgatory). Adding or removing a
+ * deadline allocates nothing. Deadlines fire up to RESOLUTION_MS late, and never early.
  *
- * Invariant: the timer is set for the first row that has anything in it, or earlier; there is none
+ * Invariant: the timer is set for the first non-empty bucket (row) or earlier, and is not rearmed
  * while the wheel is empty.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 
-/** What waits carries its own links: it can be in one wheel only. */
+/** A node of an intrusive linked list, so it can be in only one wheel at a time. */
 export class Deadline {
   deadlineMs = 0
-  /** -1 while it waits for nothing. */
+  /** The bucket index, or -1 if not scheduled. */
   row = -1
   previous: Deadline | undefined = undefined
   next: Deadline | undefined = undefined
 
-  /** Overridden: the time is up. It is in no wheel any more. */
+  /** Subclasses override this. It is called on expiry, after removal from the wheel. */
   onDeadline(): void {
     assert(false, 'a deadline has somebody who waits for it')
   }
@@ -32,7 +32,7 @@ export class DeadlineWheel {
   #timer: Timer | undefined
   /** The tick that the timer is set for. */
   #armedTick = 0
-  /** All ticks up to this one are done. */
+  /** The last tick that has been processed. */
   #doneTick: number
   #size = 0
 
@@ -73,7 +73,7 @@ export class DeadlineWheel {
     this.#size--
   }
 
-  /** No deadline is met from now on. */
+  /** Stops the timer. Pending deadlines do not fire. */
   close(): void {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -94,12 +94,12 @@ export class DeadlineWheel {
     this.#doneTick = Math.max(this.#doneTick, nowTick)
     for (let tick = first; tick <= nowTick; tick++) this.#expire(tick % ROWS, nowMs)
     if (this.#size === 0) return
-    // One that was added meanwhile may have set the timer, but others may be due before it.
+    // A callback may have armed the timer for a new deadline, but others may be due earlier.
     const next = this.#firstUsedTick()
     if (this.#timer === undefined || next < this.#armedTick) this.#arm(next)
   }
 
-  /** Items of later rounds stay. */
+  /** Fires the due items of a bucket. Items for later rotations stay. */
   #expire(row: number, nowMs: number): void {
     let item = this.#rows[row]
     const due: Deadline[] = []
@@ -108,7 +108,7 @@ export class DeadlineWheel {
       item = item.next
     }
     for (const each of due) {
-      if (each.row !== row) continue // an earlier one took it out
+      if (each.row !== row) continue // removed by an earlier callback
       this.remove(each)
       each.onDeadline()
     }

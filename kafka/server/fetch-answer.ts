@@ -1,10 +1,10 @@
 /**
- * The bytes of a Fetch answer, v4 to v18. Records are read from the log straight to their place in
- * it. What a read can't give (damaged bytes) costs its own partition only.
+ * Encodes Fetch responses, v4 to v18. Records are read from the log directly into their place in
+ * the response. A failed read affects only its own partition.
  *
- * Damage: the partition is told and the client gets KAFKA_STORAGE_ERROR. It then asks for metadata
- * and tries again, elsewhere if the partition has moved; CORRUPT_MESSAGE would end most consumers
- * for good, though another replica can have the records.
+ * On corruption, the partition is notified and the client gets KAFKA_STORAGE_ERROR, so it refreshes
+ * its metadata and retries, possibly at a new leader. CORRUPT_MESSAGE would be fatal to most
+ * consumers even though another replica may have the records.
  */
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { batchSizeAt, RECORDS_AT, recordCountAt } from '../../log/format.ts'
@@ -27,19 +27,19 @@ const DIVERGING_EPOCH_TAG = 0
 const CURRENT_LEADER_TAG = 1
 const DIVERGING_EPOCH_BYTES = 13
 
-/** What one answer is made of. */
+/** The response-level fields and the request's context. */
 export interface AnswerFrame {
   readonly version: number
   readonly correlationId: number
   readonly listener: string
   readonly isolation: Isolation
-  /** The reader may be served by a follower (KIP-392). */
+  /** True if the consumer may fetch from a follower (KIP-392). */
   readonly mayFollow: boolean
-  /** Of the whole answer. */
+  /** The top-level error code. */
   readonly error: number
   readonly sessionId: number
   readonly throttleMs: number
-  /** First error of a partition; set by the encoder. */
+  /** The first partition error. Set by the encoder. */
   partitionError: number
 }
 
@@ -54,7 +54,7 @@ export class FetchEncoder {
     this.#hints = hints
   }
 
-  /** Everything in front of the topics. */
+  /** Writes the fields that precede the topics. */
   begin(frame: AnswerFrame, topicCount: number): void {
     const { writer } = this
     this.#version = frame.version
@@ -69,7 +69,7 @@ export class FetchEncoder {
     writer.length(topicCount, this.#isFlexible)
   }
 
-  /** In front of the first partition of a topic, and of each that follows one of another topic. */
+  /** Writes the topic header for a run of consecutive partitions of one topic. */
   beginTopic(included: IncludedEntries, from: number): void {
     const { writer } = this
     const topicKey = included.entries.keyOf(included.rowAt(from))
@@ -92,7 +92,7 @@ export class FetchEncoder {
     else if (this.#isFlexible) this.writer.int8(0)
   }
 
-  /** Returns the bytes of records. */
+  /** Writes one partition and its records. Returns the number of record bytes. */
   partition(frame: AnswerFrame, entry: FetchEntry): number {
     const lengthAt = this.#openPartition(frame, entry)
     if (lengthAt === -1) return 0
@@ -109,8 +109,8 @@ export class FetchEncoder {
   }
 
   /**
-   * As `partition`, without its `recordBytes`. Returns where they belong, counted from the start of
-   * the answer; -1 when there are none.
+   * Like `partition`, but leaves out the `recordBytes` of records. Returns the offset in the
+   * response at which they belong, or -1 if there are none.
    */
   withoutRecords(frame: AnswerFrame, entry: FetchEntry, recordBytes: number): number {
     if (this.#openPartition(frame, entry) === -1) return -1
@@ -121,7 +121,7 @@ export class FetchEncoder {
     return at
   }
 
-  /** As `partition`, for records that may have to come from the device. */
+  /** Like `partition`, for records that may not be in the page cache. */
   async partitionCold(
     frame: AnswerFrame,
     entry: FetchEntry,
@@ -141,7 +141,7 @@ export class FetchEncoder {
       return stillWanted() ? this.#onUnreadable(frame, entry, error) : 0
     }
     if (!stillWanted()) return 0
-    // The partition may have another leader by now, or be gone.
+    // Leadership may have moved, or the partition may have been deleted, during the read.
     const error = partition!.checkReader(entry.leaderEpoch, frame.mayFollow)
     if (error !== 0) return this.#rewrite(frame, entry, error)
     return this.#closePartition(frame, entry, lengthAt, copied)
@@ -150,8 +150,8 @@ export class FetchEncoder {
   #partitionAt = 0
 
   /**
-   * The fields before the records. Returns where the length of the records goes (counted from the
-   * start of the answer), or -1 when there are none to read and the partition is complete.
+   * Writes the fields before the records. Returns the response offset of the records' length, or -1
+   * if there is nothing to read and the partition is complete.
    */
   #openPartition(frame: AnswerFrame, entry: FetchEntry): number {
     const { writer } = this
@@ -169,7 +169,7 @@ export class FetchEncoder {
     writer.int64(partition.lastStableOffset)
     if (this.#version >= LOG_START_SINCE) writer.int64(entry.toldLogStartOffset)
     this.#abortedAt = writer.offset
-    // Before the records are read it is not known how far they reach: none, or null, for now.
+    // Aborted transactions depend on how far the read gets. Write an empty or null list for now.
     writer.length(frame.isolation === 'committed' ? 0 : -1, this.#isFlexible)
     if (this.#version >= PREFERRED_REPLICA_SINCE) writer.int32(entry.preferredReplica)
     if (entry.wantedBytes > 0) return writer.offset
@@ -194,7 +194,7 @@ export class FetchEncoder {
   #writeError(frame: AnswerFrame, entry: FetchEntry): void {
     const { writer } = this
     if (frame.partitionError === 0) frame.partitionError = entry.error
-    // When the error has gone, the client is to be told of the partition again.
+    // Make the session report the partition again once the error clears.
     entry.toldHighWatermark = -1
     entry.toldLogStartOffset = -1
     writer.int32(entry.index)
@@ -215,7 +215,7 @@ export class FetchEncoder {
     if (isHinted) this.#hints.writeLeader(writer, CURRENT_LEADER_TAG)
   }
 
-  /** The partition's part of the answer becomes an error. */
+  /** Replaces what was written for the partition with an error. */
   #rewrite(frame: AnswerFrame, entry: FetchEntry, error: number): number {
     const { writer } = this
     writer.position -= writer.offset - this.#partitionAt
@@ -233,7 +233,7 @@ export class FetchEncoder {
     return this.#isFlexible ? uvarintBytes(recordBytes + 1) : 4
   }
 
-  /** Makes room for `wantedBytes` of records behind their length; returns where they begin. */
+  /** Reserves space for a length and `wantedBytes` of records. Returns the records' position. */
   #recordsAt(lengthAt: number, wantedBytes: number): number {
     const { writer } = this
     const lengthBytes = this.#lengthBytes(wantedBytes)
@@ -241,9 +241,7 @@ export class FetchEncoder {
     return writer.position - (writer.offset - lengthAt) + lengthBytes
   }
 
-  /**
-   * Puts the length in front of the records, which were read to where that of `wantedBytes` ends.
-   */
+  /** Writes the length before the records, moving them if it is shorter than was reserved. */
   #closePartition(frame: AnswerFrame, entry: FetchEntry, lengthAt: number, copied: number): number {
     const { writer } = this
     const expected = this.#lengthBytes(entry.wantedBytes)
@@ -272,7 +270,7 @@ export class FetchEncoder {
     return copied
   }
 
-  /** The aborted transactions among the records that were read, where there are any. */
+  /** Inserts the aborted transactions that overlap the records that were read. */
   #insertAborted(entry: FetchEntry): void {
     const { nextOffset } = entry.plan!
     const aborted = entry.partition!.abortedTransactions(entry.fetchOffset, nextOffset)
@@ -297,13 +295,13 @@ export class FetchEncoder {
   }
 }
 
-/** Tells the partition what a read has met; throws what is no matter of its storage. */
+/** Reports a corruption or storage error to the partition. Rethrows any other error. */
 export function reportUnreadable(partition: PartitionPort, error: unknown): void {
   if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
   partition.onCorruption(error)
 }
 
-/** Of the batches in buffer[start, end). */
+/** Counts the records in the batches in buffer[start, end). */
 export function countRecords(buffer: Buffer, start: number, end: number): number {
   let records = 0
   let at = start

@@ -1,47 +1,47 @@
 /**
- * The partitions that a fetch asks for, in the order in which they may fill the answer. Each is a
- * row of numbers and a name, not an object: a small frame names thousands, and may cost the heap no
- * more than a few times its size.
+ * The partitions of a fetch, in the order in which they may fill the response. Each is a row in
+ * typed arrays rather than an object, because a small frame can list thousands of partitions and
+ * must not use more than a few times its size on the heap.
  */
 import { assert } from '../../base/assert.ts'
 import type { ReadPlan } from '../../log/partition-log.ts'
 import type { PartitionPort, TopicPort } from '../broker.ts'
 
-/** One partition while its part of an answer is made; used again for the next. */
+/** A reusable view of one partition while its part of a response is built. */
 export class FetchEntry {
-  /** Name, or id where the request uses ids. */
+  /** The topic name, or the topic ID if the request uses IDs. */
   topicKey = ''
   index = 0
   fetchOffset = 0
   maxBytes = 0
-  /** -1: not given. */
+  /** -1 if not provided. */
   leaderEpoch = -1
-  /** -1: not given (KIP-320). */
+  /** -1 if not provided (KIP-320). */
   lastFetchedEpoch = -1
 
-  // What the client was told last, in a session.
+  // The values last sent to the client in a fetch session.
   toldHighWatermark = -1
   toldLogStartOffset = -1
-  /** Of a topic that is asked for by id, once it is known. */
+  /** The name of a topic that was requested by ID, once resolved. */
   topicName = ''
 
-  // Of the answer that is being made.
+  // The remaining fields apply only to the response being built.
   topic: TopicPort | undefined = undefined
   partition: PartitionPort | undefined = undefined
   error = 0
-  /** Bytes that could be read; at least the first batch. */
+  /** Bytes available to read, covering at least the first batch. */
   readableBytes = 0
-  /** Bytes of records to put into the answer. */
+  /** Record bytes to include in the response. */
   wantedBytes = 0
   limitOffset = 0
   divergingEpoch = -1
   divergingEndOffset = -1
-  /** KIP-392: the node to ask instead; -1: this one is right. */
+  /** The preferred read replica (KIP-392), or -1 to keep fetching from this node. */
   preferredReplica = -1
-  /** Made when there is something to read for the first time. */
+  /** Created the first time there is something to read. */
   plan: ReadPlan | undefined = undefined
 
-  /** Lets go of what belongs to an answer. */
+  /** Drops the references that belong to the current response. */
   forget(): void {
     this.topic = undefined
     this.partition = undefined
@@ -51,7 +51,7 @@ export class FetchEntry {
 
 export const NO_ROW = -1
 
-// The columns of a row. Offsets take two.
+// The columns of a row. The fetch offset takes two.
 const INDEX = 0
 const LEADER_EPOCH = 1
 const LAST_FETCHED_EPOCH = 2
@@ -65,16 +65,16 @@ const TWO_32 = 2 ** 32
 export class FetchEntries {
   size = 0
   first = NO_ROW
-  /** Rows that are expected to come: when room runs out, it is made for all of them at once. */
+  /** The expected number of rows, so that the arrays grow only once. */
   expected = 0
   #last = NO_ROW
-  /** Rows that were given out. Those of partitions that went come back with `makeRoom`. */
+  /** Number of allocated rows. `makeRoom` reclaims those of removed partitions. */
   #used = 0
   #numbers = new Int32Array(COLUMNS)
   #keys: string[] = ['']
-  /** High watermark and log start that the client of a session was told; pairs. */
+  /** Pairs of the high watermark and log start offset last sent in a session. */
   #told: Float64Array | undefined
-  /** Topics by their names, where a session has ids. */
+  /** Topic names by row, for sessions that use topic IDs. */
   #names: string[] | undefined
 
   get capacity(): number {
@@ -85,7 +85,7 @@ export class FetchEntries {
     return this.#used === this.capacity
   }
 
-  /** Adds a partition at the end; returns its row, which is good until `makeRoom`. */
+  /** Appends a partition. Returns its row, which is valid until the next `makeRoom`. */
   add(topicKey: string, index: number): number {
     if (this.isFull) this.makeRoom(this.size + Math.max(this.expected, this.size >> 2, 1))
     const row = this.#used++
@@ -97,7 +97,7 @@ export class FetchEntries {
     return row
   }
 
-  /** What the client wants of a partition now. */
+  /** Stores the fetch parameters of a partition. */
   ask(
     row: number,
     leaderEpoch: number,
@@ -123,7 +123,7 @@ export class FetchEntries {
     return this.#numbers[row * COLUMNS + INDEX]!
   }
 
-  /** NO_ROW behind the last. */
+  /** Returns the next row, or NO_ROW after the last. */
   after(row: number): number {
     return this.#numbers[row * COLUMNS + NEXT]!
   }
@@ -138,20 +138,20 @@ export class FetchEntries {
     entry.maxBytes = numbers[at + MAX_BYTES]!
     const high = numbers[at + OFFSET]!
     const low = numbers[at + OFFSET + 1]!
-    // A small integer takes no place on the heap, whatever the code was compiled for.
+    // Keep small offsets as small integers, which V8 never allocates on the heap.
     entry.fetchOffset = high === 0 && low >= 0 ? low : high * TWO_32 + (low >>> 0)
     entry.toldHighWatermark = this.#told?.[2 * row] ?? -1
     entry.toldLogStartOffset = this.#told?.[2 * row + 1] ?? -1
     entry.topicName = this.#names?.[row] ?? ''
   }
 
-  /** From now on these are the partitions of a session, which remembers what it told. */
+  /** Starts tracking what was sent for each partition, as a fetch session requires. */
   beginSession(usesTopicIds: boolean): void {
     this.#told = new Float64Array(2 * this.capacity).fill(-1)
     if (usesTopicIds) this.#names = new Array<string>(this.capacity).fill('')
   }
 
-  /** In a session: what the client is told of a partition. */
+  /** Records the values sent for a partition. Does nothing outside a session. */
   remember(row: number, entry: FetchEntry): void {
     if (this.#told === undefined) return
     this.#told[2 * row] = entry.toldHighWatermark
@@ -171,7 +171,7 @@ export class FetchEntries {
     assert(this.size >= 0)
   }
 
-  /** Those that got records give way to the others in the next answer. */
+  /** Moves a partition that returned records to the end, so that the others go first next time. */
   moveToEnd(row: number): void {
     if (row === this.#last) return
     this.remove(row)
@@ -188,7 +188,7 @@ export class FetchEntries {
     this.size++
   }
 
-  /** Room for `capacity` partitions in all. Rows are numbered anew, in their order. */
+  /** Resizes to `capacity` partitions and renumbers the rows in list order. */
   makeRoom(capacity: number): void {
     assert(capacity >= this.size)
     const [before, keys, told, names] = [this.#numbers, this.#keys, this.#told, this.#names]
@@ -230,21 +230,18 @@ export class FetchEntries {
 const FEW = 8
 const NO_ENTRIES = new FetchEntries()
 
-/** The partitions of a fetch that go into its answer, in order. */
+/** The partitions to include in a Fetch response, in order. */
 export class IncludedEntries {
   entries = NO_ENTRIES
   count = 0
-  /**
-   * Runs of partitions of one topic: the order of the partitions counts for more than their
-   * grouping.
-   */
+  /** Number of runs of the same topic. Partition order takes priority over grouping by topic. */
   topicCount = 0
-  /** Rows; of the first one of a topic all bits are turned. */
+  /** Row numbers. The first row of each topic run is stored bitwise inverted. */
   #rows = new Int32Array(FEW)
   #wantedBytes = new Int32Array(FEW)
   #lastKey = ''
 
-  /** Begins anew, with room for all of `entries`. */
+  /** Resets the list, with capacity for all of `entries`. */
   begin(entries: FetchEntries): void {
     this.entries = entries
     this.count = 0
@@ -254,7 +251,7 @@ export class IncludedEntries {
     this.#wantedBytes = new Int32Array(entries.size)
   }
 
-  /** `wantedBytes` of its records. */
+  /** Includes a partition with `wantedBytes` of its records. */
   add(row: number, topicKey: string, wantedBytes: number): void {
     const isFirst = this.count === 0 || topicKey !== this.#lastKey
     if (isFirst) {
@@ -274,12 +271,12 @@ export class IncludedEntries {
     return this.#wantedBytes[i]!
   }
 
-  /** Does another topic begin at `i`? Behind the end too. */
+  /** Returns true if a new topic run starts at `i`, or if `i` is past the end. */
   startsTopic(i: number): boolean {
     return i >= this.count || this.#rows[i]! < 0
   }
 
-  /** For an answer that takes longer than this turn. */
+  /** Returns a copy for a response that outlives this event loop iteration. */
   copy(): IncludedEntries {
     const copy = new IncludedEntries()
     copy.entries = this.entries

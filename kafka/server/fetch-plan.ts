@@ -1,12 +1,12 @@
 /**
- * Decides what a fetch would be answered now: for each partition an error, how much of its records,
- * another node to ask, or nothing. Reads no records, so that it can be asked again each time
- * something changed.
+ * Plans the response that a fetch would get now. For each partition, the result is an error, a
+ * number of record bytes, a preferred read replica, or nothing. Planning reads no records, so it
+ * can be repeated whenever something changes.
  *
- * Followers serve those readers alone that say where they are (KIP-392): others come here because
- * their metadata is old, and are sent to the leader. An offset outside a follower's log proves
- * nothing, since the leader's may have it, so there the answer is NOT_LEADER_OR_FOLLOWER too: an
- * OFFSET_OUT_OF_RANGE makes many clients start over.
+ * Followers serve only consumers that send a rack (KIP-392). Other consumers reach a follower
+ * through stale metadata and are sent to the leader. An offset outside a follower's log may still
+ * be in the leader's, so it also gets NOT_LEADER_OR_FOLLOWER: OFFSET_OUT_OF_RANGE would make many
+ * clients reset their position.
  */
 import { assert } from '../../base/assert.ts'
 import { CorruptionError } from '../../base/errors.ts'
@@ -26,40 +26,40 @@ import type { DataPort, Isolation, PartitionPort, TopicPort } from '../broker.ts
 import type { ClientRights } from '../rights.ts'
 import { type FetchEntries, FetchEntry, IncludedEntries, NO_ROW } from './fetch-entries.ts'
 
-/** What a partition's part of an answer takes beside its records, at most, without transactions. */
+/** Maximum size of a partition's response fields, excluding records and aborted transactions. */
 const PARTITION_BYTES = 112
-/** Header, fixed fields, and the places of a few nodes. */
+/** Allowance for the header, the fixed fields and a few node endpoints. */
 const ANSWER_BYTES = 256
 
 export interface PlanLimits {
   readonly usesTopicIds: boolean
   readonly isolation: Isolation
-  /** Where the reader is; '' unknown. */
+  /** The consumer's rack, or '' if unknown. */
   readonly rack: string
   readonly listener: string
-  /** Of all records together; the first batch is taken even if it is larger. */
+  /** Limit on all records together. The first batch is returned even if it is larger. */
   maxBytes: number
-  /** Leave out partitions of which the client knows all (KIP-227). */
+  /** Omit partitions that have not changed since the session's last response (KIP-227). */
   readonly isIncremental: boolean
-  /** An error for every partition; 0: none. */
+  /** An error code to return for every partition, or 0. */
   readonly refusal: number
-  /** Of the reader. */
+  /** The consumer's permissions. */
   readonly rights: ClientRights
 }
 
 /**
- * Entries that are kept as they were looked at until they are written; others are looked at again.
+ * Number of entries whose lookup is cached until they are encoded. The rest are looked up again.
  */
 export const KEPT_ENTRIES = 128
 
 export class FetchPlanner {
-  /** What goes into the answer. */
+  /** The partitions to include in the response. */
   readonly included = new IncludedEntries()
-  /** Bytes of records. */
+  /** Total size of the planned records. */
   recordBytes = 0
-  /** An upper bound for the whole answer, transactions left out. */
+  /** An upper bound on the response size, excluding aborted transactions. */
   answerBytes = 0
-  /** Something that should not wait: an error, or a log that parted from the client's. */
+  /** True if the response must not be delayed: an error, a diverging epoch or a redirect. */
   isUrgent = false
   isCold = false
   readonly #data: DataPort
@@ -93,7 +93,7 @@ export class FetchPlanner {
     this.#lastTopic = undefined
   }
 
-  /** The object for what is included at `i`. */
+  /** Returns the entry object for included partition `i`. */
   #entry(i: number): FetchEntry {
     if (i >= KEPT_ENTRIES) return this.#spare
     const kept = this.#kept[i] ?? new FetchEntry()
@@ -101,7 +101,7 @@ export class FetchPlanner {
     return kept
   }
 
-  /** What the plan has at `i`, in the turn in which it was made. */
+  /** Returns planned entry `i`. Valid only in the event loop iteration that made the plan. */
   entryAt(i: number, limits: PlanLimits): FetchEntry {
     assert(i < this.included.count)
     if (i < KEPT_ENTRIES) return this.#kept[i]!
@@ -109,7 +109,7 @@ export class FetchPlanner {
     return this.#spare
   }
 
-  /** Fills `entry` with what a plan has at `i`, as far as it is still true. */
+  /** Fills `entry` with planned partition `i`, revalidated against the current state. */
   lookAgain(included: IncludedEntries, i: number, limits: PlanLimits, entry: FetchEntry): void {
     const wantedBytes = included.wantedBytesAt(i)
     included.entries.load(included.rowAt(i), entry)
@@ -121,7 +121,7 @@ export class FetchPlanner {
     }
   }
 
-  /** The partitions of `entries`, of which each is here: their plan had no error. */
+  /** Resolves the partitions of `entries`. Their plan had no errors, so all are hosted here. */
   partitionsOf(entries: FetchEntries, usesTopicIds: boolean): PartitionPort[] {
     const partitions = new Array<PartitionPort>(entries.size)
     this.#lastKey = ''
@@ -137,7 +137,7 @@ export class FetchPlanner {
     return partitions
   }
 
-  /** Lets go of the partitions that were looked at. */
+  /** Drops the references to the planned partitions. */
   forget(): void {
     const last = Math.min(this.included.count, this.#kept.length - 1)
     for (let i = 0; i <= last; i++) this.#kept[i]!.forget()
@@ -166,11 +166,11 @@ export class FetchPlanner {
     entry.preferredReplica = this.#preferredReplica(entry, limits)
     if (entry.preferredReplica !== -1) return
     if (fetchOffset < entry.limitOffset) locate(entry)
-    // The watermark that this leader knows may be below what the client was told before.
+    // A new leader's high watermark may be below one that the client has already seen.
     else if (!partition.isWatermarkKnown) entry.error = OFFSET_NOT_AVAILABLE
   }
 
-  /** A replica that is nearer to the reader, and that it can reach. */
+  /** Returns a replica that is closer to the consumer and reachable on its listener, or -1. */
   #preferredReplica(entry: FetchEntry, { rack, listener }: PlanLimits): number {
     if (rack === '') return -1
     const nodeId = hosted(entry).preferredReplica(rack, entry.fetchOffset)
@@ -185,7 +185,7 @@ export class FetchPlanner {
     return this.#lastTopic
   }
 
-  /** Finds the partition. Returns an error, also when this node does not host it. */
+  /** Resolves the partition. Returns an error code, including when it is not hosted here. */
   #resolve(entry: FetchEntry, { usesTopicIds, rights }: PlanLimits): number {
     const topic = this.#find(entry.topicKey, usesTopicIds)
     const name = usesTopicIds ? topic?.name : entry.topicKey
@@ -200,7 +200,7 @@ export class FetchPlanner {
     return entry.partition === undefined ? NOT_LEADER_OR_FOLLOWER : NONE
   }
 
-  /** The topic was known in this session: it is gone, or another one has its name now. */
+  /** Picks the error for an unknown topic ID: never seen, deleted, or recreated with its name. */
   #whyNoId(entry: FetchEntry): number {
     if (entry.topicName === '') return UNKNOWN_TOPIC_ID
     return this.#data.topic(entry.topicName) === undefined
@@ -208,7 +208,7 @@ export class FetchPlanner {
       : INCONSISTENT_TOPIC_ID
   }
 
-  /** Gives the entry its share of the answer's bytes. */
+  /** Allocates the entry's part of the response size limit. */
   #want(entry: FetchEntry, maxBytes: number): void {
     if (entry.readableBytes === 0) return
     const { firstBatchBytes, isCold } = entry.plan!
@@ -222,7 +222,7 @@ export class FetchPlanner {
   }
 }
 
-/** Finds what can be read. */
+/** Locates the fetch offset in the log and determines how much can be read. */
 function locate(entry: FetchEntry): void {
   entry.plan ??= new ReadPlan()
   const { plan } = entry
@@ -231,7 +231,7 @@ function locate(entry: FetchEntry): void {
   if (entry.error === 0) entry.readableBytes = Math.max(plan.availableBytes, plan.firstBatchBytes)
 }
 
-/** The error for the reader when there is one in the plan; the partition is told of damage. */
+/** Maps a read plan's error to a client error, and reports corruption to the partition. */
 function locateError(entry: FetchEntry, plan: ReadPlan): number {
   if (plan.error === NONE) return NONE
   if (plan.error === OFFSET_OUT_OF_RANGE) return outOfRange(entry)
@@ -242,8 +242,8 @@ function locateError(entry: FetchEntry, plan: ReadPlan): number {
 }
 
 /**
- * KIP-320: has the log parted from what the client read last? Then the client is told where,
- * instead of records.
+ * Checks whether the log diverges from what the client last read (KIP-320). If it does, the client
+ * gets the diverging epoch instead of records.
  */
 function compareEpochs(entry: FetchEntry): number {
   if (entry.lastFetchedEpoch < 0) return NONE
@@ -259,19 +259,19 @@ function compareEpochs(entry: FetchEntry): number {
   return NONE
 }
 
-/** The leader alone knows what is out of range, and only while it is sure of its end. */
+/** Only a leader that is certain of its log end offset may return OFFSET_OUT_OF_RANGE. */
 function outOfRange(entry: FetchEntry): number {
   const partition = hosted(entry)
   const isLeader = partition.checkReader(-1) !== NOT_LEADER_OR_FOLLOWER
   return isLeader && partition.isSureOfEnd ? OFFSET_OUT_OF_RANGE : NOT_LEADER_OR_FOLLOWER
 }
 
-/** A watermark that is not known yet will be in a moment: better to wait for it. */
+/** OFFSET_NOT_AVAILABLE is worth waiting out, as the high watermark will be known shortly. */
 function isUrgent(error: number): boolean {
   return error !== NONE && error !== OFFSET_NOT_AVAILABLE
 }
 
-/** Is the reader told to look elsewhere than here, or than behind its offset? */
+/** Returns true if the consumer must switch to another replica or truncate its position. */
 function isSentAway(entry: FetchEntry): boolean {
   return entry.divergingEpoch !== -1 || entry.preferredReplica !== -1
 }
@@ -281,7 +281,7 @@ function hosted(entry: FetchEntry): PartitionPort {
   return entry.partition
 }
 
-/** Is there anything that the client of a session was not told yet? */
+/** Returns true if the partition has anything that the session has not been sent yet. */
 function hasNews(entry: FetchEntry): boolean {
   if (entry.error !== 0 || entry.wantedBytes > 0 || isSentAway(entry)) return true
   const partition = hosted(entry)

@@ -1,7 +1,6 @@
 /**
- * The bytes of a Fetch request, v4 to v18. `check` walks the whole of it and keeps its fixed
- * fields; `readPartitions` and `readForgotten` then go over the lists, which are known to be well
- * formed.
+ * Parses Fetch requests, v4 to v18. `check` validates the whole request and keeps its fixed fields.
+ * `readPartitions` and `readForgotten` then iterate over the validated lists.
  */
 import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../wire/reader.ts'
 import { IdTable, TextTable } from './interned.ts'
@@ -17,7 +16,7 @@ const RACK_SINCE = 11
 const UUID_BYTES = 16
 const REPLICA_STATE_TAG = 1
 
-/** Takes the partitions of a request. */
+/** Receives the partitions of a request. */
 export interface PartitionSink {
   addPartition(
     topicKey: string,
@@ -38,7 +37,7 @@ export class FetchRequest {
   isCommitted = false
   sessionId = 0
   sessionEpoch = -1
-  /** Where the reader is (KIP-392); '' when it does not say. */
+  /** The consumer's rack (KIP-392), or '' if not provided. */
   rack = ''
   partitionCount = 0
   #topicsAt = 0
@@ -55,7 +54,7 @@ export class FetchRequest {
     return this.version >= TOPIC_IDS_SINCE
   }
 
-  /** `reader` stands behind the header. Throws WireError. */
+  /** `reader` must be positioned after the header. Throws WireError. */
   check(reader: Reader, version: number): void {
     reader.allowElements(REQUEST_ELEMENTS_MAX)
     this.version = version
@@ -114,7 +113,7 @@ export class FetchRequest {
     else reader.skipText(this.isFlexible ? reader.compactLength() : reader.stringLength())
   }
 
-  /** The last tagged section: since v15 it says whether a replica asks. */
+  /** Checks the request's tagged fields, which carry the replica ID since v15. */
   #checkTags(reader: Reader): void {
     const declared = reader.uvarint()
     let previous = -1
@@ -171,7 +170,7 @@ export class FetchRequest {
         const leaderEpoch = version >= LEADER_EPOCH_SINCE ? reader.int32() : -1
         const fetchOffset = reader.int64Saturated()
         const lastFetchedEpoch = version >= LAST_FETCHED_EPOCH_SINCE ? reader.int32() : -1
-        if (version >= LOG_START_SINCE) reader.take(8) // only replicas have one
+        if (version >= LOG_START_SINCE) reader.take(8) // used only by replicas
         const maxBytes = reader.int32()
         if (isFlexible) reader.skipTags()
         sink.addPartition(topicKey, index, leaderEpoch, fetchOffset, lastFetchedEpoch, maxBytes)

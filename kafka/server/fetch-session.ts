@@ -1,17 +1,17 @@
 /**
- * Incremental fetch sessions (KIP-227): the server remembers which partitions a client reads, the
- * client sends only what changed, and the answer leaves out what did not.
+ * Incremental fetch sessions (KIP-227). The server remembers which partitions a client fetches, so
+ * requests and responses need to contain only what has changed.
  *
- * Invariant: a session's partitions change only with its epoch, so an answer that was begun in one
- * epoch is not sent in another.
+ * Invariant: a session's partitions change only together with its epoch, so a response that was
+ * started in one epoch is never sent in another.
  */
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import { type FetchEntries, NO_ROW } from './fetch-entries.ts'
 
-/** First request of a session; also asks for one. */
+/** The epoch of a request that creates a session. */
 export const INITIAL_EPOCH = 0
-/** The client wants no session (any more). */
+/** The epoch of a request that closes its session or uses none. */
 export const FINAL_EPOCH = -1
 export const NO_SESSION = 0
 
@@ -21,25 +21,25 @@ export function nextEpoch(epoch: number): number {
   return epoch === EPOCH_MAX ? 1 : epoch + 1
 }
 
-/** The request that is being answered in the session. */
+/** The session's in-flight request. */
 export interface SessionUser {
-  /** Another request of the session came: the answer is none any more. */
+  /** Called when a newer request arrives in the session, which makes this one obsolete. */
   onSuperseded(): void
 }
 
 export class FetchSession {
   readonly id: number
   readonly usesTopicIds: boolean
-  /** The epoch that the next request must bring. */
+  /** The epoch that the next request must carry. */
   epoch = nextEpoch(INITIAL_EPOCH)
   readonly createdMs: number
   usedMs: number
   readonly entries: FetchEntries
-  /** The request that waits or is being answered. */
+  /** The request that is currently delayed or being responded to. */
   user: SessionUser | undefined
   readonly #index: RowIndex
 
-  /** Takes over the entries of a full fetch; of two for the same partition the later one counts. */
+  /** Takes ownership of a full fetch's entries. For a repeated partition, the last one wins. */
   constructor(options: {
     id: number
     entries: FetchEntries
@@ -61,7 +61,7 @@ export class FetchSession {
     }
   }
 
-  /** The row of a partition that a request names; a new one at the end when there is none. */
+  /** Returns a partition's row, appending one if it is new to the session. */
   open(topicKey: string, index: number): number {
     const known = this.#index.find(topicKey, index)
     if (known !== NO_ROW) return known
@@ -82,7 +82,7 @@ export class FetchSession {
     this.entries.remove(row)
   }
 
-  /** After a request: a session that has become small takes no more than it needs. */
+  /** Frees unused capacity after the session has shrunk. */
   trim(): void {
     const { entries } = this
     if (entries.capacity <= SMALL || entries.size * 4 > entries.capacity) return
@@ -91,12 +91,12 @@ export class FetchSession {
   }
 }
 
-/** Partitions for which a session always has room. */
+/** Sessions up to this capacity are never trimmed. */
 const SMALL = 64
 
 export class FetchSessionCache {
   evictions = 0
-  /** Partitions in all sessions. */
+  /** Total number of partitions in all sessions. */
   partitionCount = 0
   readonly #sessionsMax: number
   readonly #partitionsMax: number
@@ -134,7 +134,7 @@ export class FetchSessionCache {
     assert(this.partitionCount >= 0)
   }
 
-  /** After a change of the session's partitions: `before` is how many it had. */
+  /** Called after a session's partitions change. `before` is the previous count. */
   onResized(session: FetchSession, before: number): void {
     if (this.#sessions.get(session.id) !== session) return
     this.partitionCount += session.entries.size - before
@@ -142,7 +142,7 @@ export class FetchSessionCache {
   }
 
   /**
-   * Makes a session of a full fetch's entries, which are its own from now on; undefined: no room.
+   * Creates a session that takes ownership of `entries`. Returns undefined if the cache is full.
    */
   create(entries: FetchEntries, usesTopicIds: boolean, nowMs: number): FetchSession | undefined {
     const { size } = entries
@@ -157,9 +157,8 @@ export class FetchSessionCache {
   }
 
   /**
-   * Takes out the session that was used least recently when that is long ago, else the smallest of
-   * the old ones when it is smaller than the new one. So sessions that come and go do not drive out
-   * those that stay.
+   * Evicts the least recently used session if it is idle, or else the smallest old session if it is
+   * smaller than the new one. This keeps short-lived sessions from evicting long-lived ones.
    */
   #makeRoom(size: number, nowMs: number): boolean {
     let stalest: FetchSession | undefined
@@ -189,28 +188,28 @@ export class FetchSessionCache {
 const MIX = 0x85ebca6b
 
 /**
- * Finds the rows of a session by topic and partition: chains of rows in arrays of numbers, since a
- * Map of so many partitions takes several times their bytes on the wire. Clients choose what is
- * hashed: the seed keeps them from choosing what falls into one chain.
+ * A chained hash table in typed arrays that finds a session's rows by topic and partition. A Map
+ * would use several times the partitions' wire size. Clients control the keys, so the hash is
+ * seeded to prevent hash flooding.
  */
 export class RowIndex {
   readonly #entries: FetchEntries
-  /** Odd. */
+  /** Always odd. */
   readonly #seed: number
   #shift = 0
   /** The first row of each chain. */
   #heads = new Int32Array(0)
-  /** The next row in the chain of a row. */
+  /** The next row in each row's chain. */
   #nexts = new Int32Array(0)
 
-  /** Rows of `entries` are to be added one by one. */
+  /** Starts empty. The caller adds the rows of `entries`. */
   constructor(entries: FetchEntries, seed: number) {
     this.#entries = entries
     this.#seed = seed | 1
     this.#makeRoom()
   }
 
-  /** After the rows were numbered anew. */
+  /** Rebuilds the index after the rows have been renumbered. */
   rebuild(): void {
     this.#makeRoom()
     const entries = this.#entries
