@@ -1,9 +1,10 @@
 /**
- * One member of a group as a pure step machine: messages and the passing of time go in, `ready`
- * says what to store, send and apply, and what has been done is told back. No promises, no clock.
+ * One Raft member as a pure state machine. Messages and clock ticks go in, `ready` returns what to
+ * persist and send, and the caller reports back when that is done. The core uses no promises and no
+ * clock.
  *
- * Invariants: one leader a term (election safety); terms and the commit position never fall; what
- * counts for others is durable here first.
+ * Invariants: there is at most one leader per term (election safety); the term and the commit
+ * position never decrease; anything that other members rely on is durable here first.
  */
 import { assert } from '../base/assert.ts'
 import { Election, type Founding } from './election.ts'
@@ -39,7 +40,7 @@ export class RaftCore {
   readonly #endings: ElectionEndings
   #savingVote: Vote | undefined = undefined
   #install: Snapshot | undefined = undefined
-  /** What the last round of questions in advance has brought. */
+  /** Result of the last pre-vote round. */
   #lastFounding: Founding | undefined = undefined
 
   constructor(options: RaftOptions, nowMs: number) {
@@ -64,7 +65,7 @@ export class RaftCore {
   }
 
   /**
-   * Of a voter without records or a leader: the voters that it waits for, as of its last question.
+   * For a voter with an empty log and no leader, the voters that blocked its last pre-vote round.
    */
   get founding(): Founding | undefined {
     const { isVoter, leaderId, log } = this.state
@@ -72,12 +73,12 @@ export class RaftCore {
     return isNew ? this.#lastFounding : undefined
   }
 
-  /** When `tick` has something to do. */
+  /** The time at which `tick` next has work to do. */
   get deadlineMs(): number {
     return this.#leader?.deadlineMs ?? this.#deadlineMs
   }
 
-  /** Time has passed. Called before each step. */
+  /** Advances the clock and handles expired timeouts. Called before each step. */
   tick(nowMs: number): void {
     const { state } = this
     assert(nowMs >= state.nowMs, 'time goes forward')
@@ -85,14 +86,14 @@ export class RaftCore {
     state.nowMs = nowMs
     if (lateMs < 0) return
     if (this.#leader !== undefined) {
-      // The loop stood still for so long that others may lead by now.
+      // If the event loop stalled for this long, another leader may have been elected.
       const { electionTimeoutMinMs, heartbeatMs } = state.timing
       const isStalled = lateMs >= electionTimeoutMinMs - heartbeatMs && !state.isSoleVoter
       if (isStalled || !this.#leader.tick()) this.#follow(state.term, NO_MEMBER_ID)
       return
     }
     if (lateMs > state.timing.heartbeatMs && !state.isSoleVoter) {
-      // This member stood still, not the leader: what it has said is still to be read.
+      // This member stalled, not the leader, whose heartbeats may still be waiting to be read.
       this.#deadlineMs = nowMs + state.timing.heartbeatMs
       return
     }
@@ -108,7 +109,9 @@ export class RaftCore {
     return startPatienceMs + random.below(spreadMs + 1)
   }
 
-  /** A follower's patience with a silent leader. */
+  /**
+   * How long a follower waits for a silent leader: the election timeout, in the case of a voter.
+   */
   #patienceMs(): number {
     const { state } = this
     return state.isVoter ? state.electionTimeoutMs() : 3 * state.timing.heartbeatMs
@@ -167,7 +170,7 @@ export class RaftCore {
     this.#election = new Election(state, { isPreVote, isTransfer })
     this.#follower = new Follower(state)
     if (!isPreVote) this.#lastLeaderId = NO_MEMBER_ID
-    // A vote waits for a disk, which may be slow: to give up early would waste it.
+    // A real vote waits for an fsync, which may be slow. Timing out early would waste it.
     const patienceMs = Math.ceil(state.timing.electionTimeoutMinMs / 3)
     const waitMs = isPreVote ? this.#retryMs() : patienceMs + state.random.below(patienceMs)
     this.#deadlineMs = state.nowMs + waitMs
@@ -191,7 +194,7 @@ export class RaftCore {
       if (election.isPreVote) this.#endings.preVoteDenied++
       else this.#endings.lost++
       this.#noteFounding()
-      // The next leader will send a heartbeat; else it asks again.
+      // Wait for a heartbeat from the next leader, and campaign again if none arrives.
       this.#election = undefined
     }
   }
@@ -217,7 +220,7 @@ export class RaftCore {
     else if (message.type === 'vote-response') this.#voteResponse(message)
     else if (message.type === 'follow' || message.type === 'read') this.#request(message)
     else if (message.type === 'read-response') {
-      // True whenever it comes: it was confirmed after it was asked for.
+      // The read index is valid in any term, because it was confirmed after the read was requested.
       state.reads.push({ context: message.context, offset: message.offset })
     } else if (message.term < state.term) this.#answerOld(message)
     else {
@@ -230,7 +233,7 @@ export class RaftCore {
     if (this.#leader?.mustResign) this.#follow(state.term, NO_MEMBER_ID)
   }
 
-  /** A leader of the past steps down when it hears of the present. */
+  /** Replies to a stale leader with the current term, which makes it step down. */
   #answerOld(message: Message): void {
     if (!isLeaderMessage(message)) return
     const { log, loopProgress, storage } = this.state
@@ -270,7 +273,7 @@ export class RaftCore {
     } else this.#leader?.step(message)
   }
 
-  /** From a member that may know of no term. */
+  /** Handles requests that skip the term check, because their sender may not know the term. */
   #request(message: Extract<Message, { type: 'follow' | 'read' }>): void {
     const { state } = this
     if (this.#leader !== undefined) this.#leader.step(message)
@@ -278,7 +281,7 @@ export class RaftCore {
       const { context } = message
       state.send(message.from, { type: 'read-response', context, offset: -1 })
     } else if (message.nodeId === message.from && state.leaderId !== NO_MEMBER_ID) {
-      // The other one may not know the leader.
+      // Forward the request, because the learner may not know the leader.
       const { nodeId, endOffset } = message
       if (nodeId !== state.leaderId)
         state.send(state.leaderId, { type: 'follow', nodeId, endOffset })
@@ -291,7 +294,7 @@ export class RaftCore {
       enterTerm: (term) => {
         const deadlineMs = this.#deadlineMs
         this.#follow(term, NO_MEMBER_ID)
-        // One that can't win must not keep others from trying.
+        // A candidate that cannot win must not postpone this member's own campaign.
         this.#deadlineMs = Math.min(this.#deadlineMs, deadlineMs)
       },
       standBack: (isPreVote) => {
@@ -319,15 +322,15 @@ export class RaftCore {
     if (message.term !== (isGrantedInAdvance ? state.term + 1 : state.term)) return
     election.answered(message)
     if (message.refusal === 'voted') {
-      // A split vote: no use to wait for the rest.
+      // The vote is split, so retry soon instead of waiting for the remaining responses.
       this.#deadlineMs = Math.min(this.#deadlineMs, state.nowMs + this.#retryMs())
     }
     this.#decide()
   }
 
   /**
-   * A connection with another member stands. Before the first leader all voters have to be there,
-   * and none is disturbed: so the last that comes need not wait.
+   * Called when a connection to another member is established. The first election needs every voter
+   * and has no leader to disrupt, so it can start as soon as the last voter connects.
    */
   peerIsUp(nodeId = NO_MEMBER_ID): void {
     if (nodeId !== NO_MEMBER_ID) this.state.meet(nodeId)
@@ -336,14 +339,14 @@ export class RaftCore {
     this.#deadlineMs = Math.min(this.#deadlineMs, nowMs + this.#turnMs(NO_MEMBER_ID))
   }
 
-  /** Voters ask one after the other, so that they do not take votes from each other. */
+  /** Staggers campaigns by node ID to avoid split votes. */
   #turnMs(absentId: number): number {
     const { log, self, timing } = this.state
     const before = voterIds(log.membership).filter((id) => id < self.nodeId && id !== absentId)
     return before.length * timing.deadLeaderStaggerMs
   }
 
-  /** Proof that the process under this id which led, or followed, is gone. */
+  /** Called with proof that the process of the given leader or follower has exited. */
   peerIsDead(nodeId: number): void {
     const { state } = this
     const { timing, random, nowMs } = state
@@ -365,14 +368,17 @@ export class RaftCore {
     this.#voting.leaderIsDead()
   }
 
-  // What users ask
+  // Client requests
 
-  /** Appends an entry of the state machine at the log's end. Leader only. */
+  /** Appends a state machine entry to the log. Only the leader accepts proposals. */
   propose(count: number, data: Buffer): ProposalFault | 'not-leader' | undefined {
     return this.#leader === undefined ? 'not-leader' : this.#leader.propose(count, data)
   }
 
-  /** The answer comes with a ready; a leader that is asked patiently answers after a heartbeat. */
+  /**
+   * Starts a ReadIndex request, whose result arrives in a `Ready`. With `isPatient`, the leader
+   * waits for its next regular heartbeat instead of sending an extra one.
+   */
   readIndex(context: number, isPatient = false): void {
     const { state } = this
     if (this.#leader !== undefined) this.#leader.read(state.self.nodeId, context, isPatient)
@@ -380,7 +386,10 @@ export class RaftCore {
     else state.send(state.leaderId, { type: 'read', context })
   }
 
-  /** Why not; undefined when it has begun. -1: to the best voter. */
+  /**
+   * Starts a leadership transfer, to the most up-to-date voter if `nodeId` is -1. Returns the
+   * reason if the transfer is rejected.
+   */
   transfer(nodeId: number): string | undefined {
     return this.#leader === undefined ? 'this member does not lead' : this.#leader.transfer(nodeId)
   }
@@ -392,7 +401,7 @@ export class RaftCore {
 
   // Effects
 
-  /** What is to be done now. Nothing is said twice. */
+  /** Returns the pending effects. Each effect is returned only once. */
   ready(): Ready {
     const { state } = this
     const { log } = state
@@ -409,7 +418,8 @@ export class RaftCore {
     state.reads = []
     state.suspects = []
     state.losses = []
-    // What came in the same turn may have committed all of it, and more: that would be thrown away.
+    // Appends in the same turn may have committed past the snapshot. Installing it would discard
+    // them.
     const isOvertaken = this.#install !== undefined && this.#install.endOffset <= log.commit
     const install = isOvertaken ? undefined : this.#install
     this.#install = undefined
@@ -426,7 +436,7 @@ export class RaftCore {
     }
   }
 
-  /** A message may stand for a term or a vote: they have to be durable first. */
+  /** Holds messages back until the term and vote that they imply are durable. */
   #takeMessages(): Message[] {
     const { state } = this
     if (!state.isVoteDurable) return []
@@ -449,7 +459,7 @@ export class RaftCore {
     log.truncation = undefined
   }
 
-  /** The storage took the entries of a ready. */
+  /** Reports that the storage has written the entries of a `Ready`. */
   written(entries: readonly Entry[]): void {
     const { log } = this.state
     const last = entries.at(-1)
@@ -458,28 +468,28 @@ export class RaftCore {
     assert(log.writtenEnd <= log.endOffset, 'only what is there is written')
   }
 
-  /** The storage had no room for what comes behind `writtenEnd`. */
+  /** Reports that the storage is full and did not write the entries after `writtenEnd`. */
   refused(writtenEnd: number): void {
     const { log, term } = this.state
     log.refuse(writtenEnd)
     if (this.#leader === undefined) this.#follower.refused()
     else if (!this.#leader.refused()) {
       this.#follow(term, NO_MEMBER_ID)
-      // Another one, with room, had better lead.
+      // Delay the next campaign, so that a voter with free disk space can win.
       if (!this.state.isSoleVoter) {
         this.#deadlineMs += this.state.timing.electionTimeoutMaxMs
       }
     }
   }
 
-  /** All below is durable. */
+  /** Reports that everything below `endOffset` is durable. */
   synced(endOffset: number): void {
     this.state.log.durableTo(endOffset)
     this.#leader?.advance()
     if (this.#leader?.mustResign) this.#follow(this.state.term, NO_MEMBER_ID)
   }
 
-  /** Committed entries, in order, to be applied -> `applied`. */
+  /** Returns the next committed entries, in order. Call `applied` after applying them. */
   toApply(limitBytes: number): Entry[] {
     return this.state.log.toApply(limitBytes)
   }
@@ -488,7 +498,7 @@ export class RaftCore {
     this.state.log.appliedTo(endOffset)
   }
 
-  /** The storage has so much of the snapshot. */
+  /** Reports that the storage holds the first `position` bytes of the incoming snapshot. */
   received(message: Extract<Message, { type: 'snapshot' }>, position: number): void {
     const { state } = this
     const { snapshot, membership } = message
@@ -499,7 +509,10 @@ export class RaftCore {
       this.#install = { ...snapshot, membership }
   }
 
-  /** False: what was received is damaged, and was thrown away. */
+  /**
+   * Reports the result of an install. If `isWhole` is false, the snapshot was corrupt and
+   * discarded.
+   */
   installed(snapshot: Snapshot, isWhole: boolean): void {
     const { log, leaderId } = this.state
     if (!isWhole) {
@@ -514,14 +527,14 @@ export class RaftCore {
     this.#follower.installed()
   }
 
-  /** A snapshot covers what is below: the log begins here. */
+  /** Advances the log start offset. A snapshot must cover everything below it. */
   dropBefore(startOffset: number): void {
     const { snapshot } = this.state.storage
     assert(snapshot !== undefined && startOffset <= snapshot.endOffset, 'nothing is lost')
     this.state.log.dropBefore(startOffset)
   }
 
-  /** This member votes, as far as it knows. */
+  /** Whether this member is a voter according to its own log. */
   get isVoter(): boolean {
     return isVoter(this.state.log.membership, this.state.self)
   }

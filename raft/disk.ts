@@ -1,8 +1,10 @@
 /**
- * What a core wants of its storage, done beside the loop and told back to it.
+ * Runs the storage operations that the core requests in the background, and reports their results
+ * to the core.
  *
- * Invariants: one storage operation at a time but for the vote; while the log is cut or replaced
- * (`isBlocked`) the core is told of nothing else; after `stop` it is told of nothing at all.
+ * Invariants: only one storage operation runs at a time, except for saving the vote. While the log
+ * is being truncated or replaced (`isBlocked`), the core receives no other events. After `stop` it
+ * receives none at all.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -19,24 +21,24 @@ export interface DiskParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly probe: RaftProbe
-  /** Replaces the state machine by the storage's newest snapshot. */
+  /** Restores the state machine from the latest snapshot in the storage. */
   restore(snapshot: Snapshot): Promise<void>
-  /** The core was told of something: it may have more to do. */
+  /** Called after a result was reported to the core, which may now have more work. */
   onDone(): void
-  /** There was no room for what lies behind `endOffset`: it is gone. */
+  /** Called when the entries after `endOffset` were dropped because the storage is full. */
   onLost(endOffset: number, error: unknown): void
-  /** The state machine is that of a snapshot which ends here. */
+  /** Called when the state machine has been restored from a snapshot that ends at `endOffset`. */
   onRestored(endOffset: number): void
   onFailed(error: unknown): void
 }
 
 export class RaftDisk {
-  /** The log is being cut or replaced. */
+  /** True while the log is being truncated or replaced by a snapshot. */
   isBlocked = false
   readonly #parts: DiskParts
   readonly #underWay = new Set<Promise<void>>()
   #syncing: Promise<void> | undefined = undefined
-  /** The last append found no room. */
+  /** True if the last append failed with `StorageFull`. */
   #isFull = false
   #isStopped = false
 
@@ -44,7 +46,9 @@ export class RaftDisk {
     this.#parts = parts
   }
 
-  /** What `ready` asks of the storage. Throws what is not for lack of room. */
+  /**
+   * Starts the storage operations in `ready`. Throws any storage error other than `StorageFull`.
+   */
   handle(ready: Ready): void {
     assert(!this.isBlocked, 'nothing is asked while the log is cut or replaced')
     if (ready.vote !== undefined) this.#saveVote(ready.vote)
@@ -54,7 +58,7 @@ export class RaftDisk {
     if (ready.install !== undefined) this.#install(ready.install)
   }
 
-  /** One sync covers all that was appended while the one before ran. */
+  /** Group commit: one fsync covers everything that was appended while the previous one ran. */
   sync(): void {
     const { core, storage, clock, probe } = this.#parts
     const { log } = core.state
@@ -75,7 +79,7 @@ export class RaftDisk {
     this.#isStopped = true
   }
 
-  /** Resolves when the storage is at rest. */
+  /** Resolves when no storage operation is in flight. */
   async settled(): Promise<void> {
     while (this.#underWay.size > 0) await Promise.allSettled([...this.#underWay])
   }
@@ -103,7 +107,10 @@ export class RaftDisk {
     core.written(entries)
   }
 
-  /** The disk is full: what it did not take is refused, and the member goes on. */
+  /**
+   * Handles a full disk: the entries that were not written are dropped, and the member keeps
+   * running.
+   */
   #appendedInPart(entries: readonly Entry[], error: StorageFull): void {
     const { core, logger, onLost } = this.#parts
     assert(error.endOffset < endOf(entries.at(-1)!), 'something was not taken')
@@ -167,7 +174,7 @@ export class RaftDisk {
     )
   }
 
-  /** Nothing else happens until it is done, but for the sync before it. */
+  /** Runs an operation exclusively, after the fsync in flight has finished. */
   #block<T>(run: () => Promise<T>, then: (result: T) => void): void {
     assert(!this.isBlocked, 'the log is cut or replaced once at a time')
     this.isBlocked = true

@@ -11,7 +11,7 @@ import type { Snapshot } from './storage.ts'
 import { memberOf } from './testing/group.ts'
 import { MemoryStorage, TEXT_CODEC } from './testing/memory-storage.ts'
 
-/** A memory storage whose operations take a moment, and can fail. */
+/** An in-memory storage whose operations take time and can fail. */
 class SlowStorage extends MemoryStorage {
   readonly scheduler: Scheduler
   syncMs = 1
@@ -65,11 +65,11 @@ class Nodes {
   readonly scheduler = new Scheduler()
   readonly nodes = new Map<number, Node>()
   readonly fatal: unknown[] = []
-  /** True: the message is lost. */
+  /** Returns true for messages that should be dropped. */
   isLost: (message: Message) => boolean = () => false
-  /** What applying an entry takes of the loop's time. */
+  /** The event loop time that applying one entry takes. */
   applyMs = 0
-  /** By `applyMs`. */
+  /** The total time consumed through `applyMs`. */
   #spentMs = 0
   readonly #clock = new SimClock(this.scheduler)
   readonly #random = new SimRandom(1)
@@ -258,12 +258,12 @@ describe('raft/driver', () => {
     const other = [1, 2, 3].find((id) => id !== leaderId)!
     const { endings } = nodes.get(other).driver.probe
     assert.equal(leader.driver.probe.electionsWon, 1)
-    // Nobody hears it: it asks, and asks again.
+    // The member is isolated, so its pre-votes keep timing out.
     nodes.isLost = ({ from, to }) => from === other || to === other
     await nodes.scheduler.runFor(5000)
     assert.ok(endings.timeout > 0)
     assert.equal(endings.preVoteDenied + endings.lost, 0)
-    // The others hear it, and have a leader: they say no.
+    // The others receive the pre-votes, and reject them because they have a leader.
     nodes.isLost = ({ to, type }) => to === other && type !== 'vote-response'
     await nodes.scheduler.runFor(5000)
     assert.ok(endings.preVoteDenied > 0)
@@ -448,7 +448,7 @@ describe('raft/driver', () => {
     assert.equal(roundTrips.size, 2)
     for (const { counts, sum } of roundTrips.values()) {
       const answers = counts.reduce((all, one) => all + one, 0)
-      // A message takes 0.1 ms, there and back.
+      // A message takes 0.1 ms in each direction.
       assert.ok(answers >= 10 && Math.abs(sum / answers - 0.0002) < 1e-6, `${sum} s of ${answers}`)
     }
     assert.equal(nodes.get(other).driver.probe.roundTrips.size, 0)

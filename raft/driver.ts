@@ -1,9 +1,9 @@
 /**
- * The loop around the core: mailbox -> core -> storage -> transport -> state machine. One pass
- * handles all that came in a turn; the disk works beside it.
+ * The event loop around the Raft core: mailbox -> core -> storage -> transport -> state machine.
+ * One pass handles all messages that arrived in a turn, while disk I/O runs in the background.
  *
- * Invariants: while the log is cut or replaced nothing is handled, only kept; promises of proposals
- * are settled in the order of the log, after the state machine has applied them.
+ * Invariants: while the log is being truncated or replaced, messages are queued but not handled.
+ * Proposals resolve in log order, after the state machine has applied them.
  */
 
 import { assert } from '../base/assert.ts'
@@ -40,19 +40,19 @@ export { NotLeading, ProposalRefused } from './proposals.ts'
 export { WaitOver } from './waits.ts'
 
 export interface StateMachine {
-  /** Committed entries in the order of the log, each once. Must not throw. */
+  /** Receives each committed entry once, in log order. Must not throw. */
   apply(entries: readonly Entry[]): void
-  /** Replaces everything by the storage's newest snapshot. */
+  /** Replaces the whole state with the latest snapshot in the storage. */
   restore(snapshot: Snapshot): Promise<void>
 }
 
 export interface DriverOptions {
   readonly member: Member
-  /** Of the settings; they count until the log says otherwise. Directory ids may be ''. */
+  /** The configured voters, used until the log holds a voter set. Directory IDs may be ''. */
   readonly voters: readonly Member[]
-  /** Its log was replaced by an empty one: it votes only once its directory id is in the list. */
+  /** Set if the log was replaced by an empty one. See `RaftOptions.mustBeListed`. */
   readonly mustBeListed?: boolean
-  /** It was part of a group with records, whatever its log has now. */
+  /** Set if this member once belonged to a group with records, even if its log is now empty. */
   readonly hadRecords?: boolean
   readonly clock: Clock
   readonly random: Random
@@ -63,47 +63,55 @@ export interface DriverOptions {
   readonly codec: EntryCodec
   readonly timing?: Partial<RaftTiming>
   readonly probe?: RaftProbe
-  /** `leads` true: everything of earlier terms is applied here, and proposals are taken. */
+  /**
+   * Called when this member gains or loses leadership. When `leads` is true, all entries of earlier
+   * terms have been applied and proposals are accepted.
+   */
   readonly onLeadership: (leads: boolean, term: number) => void
-  /** The leader or the term that this member knows of has changed. -1: none. */
+  /** Called when the known leader or term changes. `leaderId` is -1 if there is no leader. */
   readonly onLeader: (leaderId: number, term: number) => void
-  /** Another member has proof that this node is dead: check it, and report by `peerIsDead`. */
+  /** Called when another member reports a node as dead. Verify that, then call `peerIsDead`. */
   readonly onSuspect: (nodeId: number) => void
-  /** The storage failed, or an invariant is broken: end the node. */
+  /** Called when the storage fails or an invariant is violated. The node must shut down. */
   readonly onFatal: (error: unknown) => void
 }
 
 export interface ReplicaState {
   readonly member: Member
   readonly isVoter: boolean
-  /** Durable end; -1 when nothing is known. */
+  /** The replica's durable log end offset, or -1 if unknown. */
   readonly logEndOffset: number
-  /** Monotonic milliseconds; -1 never. */
+  /** Monotonic time in milliseconds, or -1 for never. */
   readonly lastHeardMs: number
   readonly lastCaughtUpMs: number
 }
 
-/** A precandidate asks what would come of an election, and disturbs no leader. */
+/** A precandidate is in the pre-vote phase, which does not disrupt an existing leader. */
 export type RaftRole = 'leader' | 'candidate' | 'precandidate' | 'follower'
 
 export interface DriverStatus {
   readonly leaderId: number
   readonly term: number
   readonly role: RaftRole
-  /** It leads, and takes proposals. */
+  /** True if this member is the leader and accepts proposals. */
   readonly isEstablished: boolean
   readonly startOffset: number
   readonly endOffset: number
   readonly commit: number
   readonly applied: number
   readonly membership: Membership
-  /** The voters when this member was elected; undefined: it does not lead. */
+  /** The voters at the time this member was elected, or undefined if it is not the leader. */
   readonly electorate: Membership | undefined
-  /** Of a member without records and a cluster: the voters that it waits for. */
+  /**
+   * The voters that a member with an empty log is waiting for before it can bootstrap a cluster.
+   */
   readonly founding: Founding | undefined
 }
 
-/** Entries are applied in portions, and for so long a turn: some change thousands of logs. */
+/**
+ * Limits on the batch size and on the time per turn for applying entries. A single entry can affect
+ * thousands of partition logs.
+ */
 const APPLY_BYTES = 32 * 1024
 const APPLY_MS = 10
 
@@ -178,17 +186,16 @@ export class RaftDriver {
     }
   }
 
-  /** The voters at a position of the log that is still known. */
+  /** Returns the voters as of a position that the log still covers. */
   membershipAt(position: number): Membership {
     return this.#core.state.log.membershipAt(position)
   }
 
-  /** Begins to take part. */
   start(): void {
     this.#run()
   }
 
-  /** Ends without a word to the others. Resolves when the storage is at rest. Idempotent. */
+  /** Stops without notifying the peers, and resolves when the storage is idle. Idempotent. */
   async stop(): Promise<void> {
     this.#halt(new NotLeading('the node stopped'))
     await this.#disk.settled()
@@ -197,7 +204,7 @@ export class RaftDriver {
   receive(message: Message): void {
     if (this.#isStopped) return
     const bytes = sizeOf(message)
-    // Messages may be lost: better than memory without limit.
+    // Raft tolerates message loss, so drop messages instead of letting the mailbox grow unbounded.
     if (this.#mailboxBytes + bytes > RAFT_MAILBOX_BYTES_MAX && this.#mailbox.length > 0) {
       this.probe.messagesDropped++
       return
@@ -207,7 +214,7 @@ export class RaftDriver {
     this.#schedule()
   }
 
-  /** A connection with another member stands. */
+  /** Reports that a connection to another member is established. */
   peerIsUp(nodeId?: number): void {
     if (this.#isStopped) return
     this.#tick()
@@ -215,7 +222,7 @@ export class RaftDriver {
     this.#schedule()
   }
 
-  /** Proof that the process which led under this id is gone: do not wait for its silence. */
+  /** Reports proof that a peer's process has exited, so failover need not wait for a timeout. */
   peerIsDead(nodeId: number): void {
     if (this.#isStopped) return
     this.#tick()
@@ -224,9 +231,9 @@ export class RaftDriver {
   }
 
   /**
-   * Leader only. `encode` is called at once, and gives the entry as it lies on disk. Resolves with
-   * the end of the entry when it is committed and applied here; rejects with NotLeading,
-   * ProposalRefused or the failure of the storage.
+   * Proposes an entry on the leader. `encode` is called synchronously and returns the entry in its
+   * on-disk format. Resolves with the entry's end offset once it is committed and applied locally.
+   * Rejects with `NotLeading`, `ProposalRefused` or a storage error.
    */
   propose(count: number, encode: (baseOffset: number, term: number) => Buffer): Promise<number> {
     this.#tick()
@@ -246,8 +253,9 @@ export class RaftDriver {
   }
 
   /**
-   * A position such that what is applied up to it has all that was committed before the call. A
-   * leader that is asked patiently asks the others with its next heartbeat, and not at once.
+   * ReadIndex: resolves with a position that covers everything committed before the call. With
+   * `isPatient`, the leader confirms its leadership with the next regular heartbeat instead of
+   * sending one immediately.
    */
   readIndex(timeoutMs: number, isPatient = false): Promise<number> {
     if (this.#isStopped) return Promise.reject(new NotLeading('the node stopped'))
@@ -263,7 +271,7 @@ export class RaftDriver {
     return this.#waits.applied(this.#core.state.log.applied, endOffset, timeoutMs)
   }
 
-  /** -1: to the voter that is best prepared. Rejects when it was not done in time. */
+  /** Transfers leadership, to the most up-to-date voter if `nodeId` is -1. Rejects on timeout. */
   transferLeadership(nodeId: number): Promise<void> {
     const fault = this.#isStopped ? 'the node stopped' : this.#core.transfer(nodeId)
     if (fault !== undefined) return Promise.reject(Proposals.refusal('transfer', fault))
@@ -282,7 +290,9 @@ export class RaftDriver {
     return this.#handovers.change(this.#core.state.term)
   }
 
-  /** On the leader: the others as it sees them. */
+  /**
+   * Returns the leader's view of the other replicas, or nothing if this member is not the leader.
+   */
   replicas(): ReplicaState[] {
     const { leader, state } = this.#core
     if (leader === undefined) return []
@@ -299,12 +309,12 @@ export class RaftDriver {
     })
   }
 
-  /** Turns of the event loop that the other has counted, as its last answer says; -1 unknown. */
+  /** Returns the event loop counter from a peer's last heartbeat response, or -1 if unknown. */
   peerProgress(nodeId: number): number {
     return this.#core.leader?.sender.get(nodeId)?.loopProgress ?? -1
   }
 
-  /** The storage has a new snapshot: the log may begin at `startOffset`, at its end or before. */
+  /** Drops the log prefix below `startOffset`, which a new snapshot in the storage must cover. */
   dropBefore(startOffset: number): void {
     this.probe.snapshotsTaken++
     this.probe.snapshotSizeBytes = this.#options.storage.snapshot?.sizeBytes ?? 0
@@ -318,7 +328,7 @@ export class RaftDriver {
     this.#options.storage.dropBefore(boundary)
   }
 
-  // The loop
+  // Event loop
 
   #schedule(): void {
     if (this.#isScheduled || this.#isStopped || this.#disk.isBlocked) return
@@ -402,7 +412,7 @@ export class RaftDriver {
     assert(applied <= this.#core.state.log.commit, 'only what is committed is applied')
     assert(entries[0]!.baseOffset === this.#core.state.log.applied, 'nothing is skipped')
     this.#core.applied(applied)
-    // What was proposed by an earlier leadership is told by `announce`, which knows no more.
+    // Proposals of an earlier term have an unknown outcome, and are rejected by `#announce`.
     this.probe.appliedEntries += entries.length
     if (this.#core.leader !== undefined) {
       const nowMs = this.#options.clock.monotonicMs()
@@ -441,7 +451,7 @@ export class RaftDriver {
   #arm(): void {
     const { clock } = this.#options
     const atMs = this.#core.deadlineMs
-    // One that fires early does no harm.
+    // Keep an existing timer that fires earlier, because an early wakeup is harmless.
     if (this.#timer !== undefined && this.#timerMs <= atMs) return
     this.#timer?.cancel()
     this.#timerMs = atMs

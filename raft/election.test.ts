@@ -3,7 +3,7 @@ import { isAtLeastAsLong } from './election.ts'
 import type { Message, VoteMessage, VoteResponseMessage } from './messages.ts'
 import { directoryOf, Group } from './testing/group.ts'
 
-/** What member 1 answers to a vote asked by member 2. */
+/** Returns the response of member 1 to a vote request from member 2. */
 function answer(group: Group, more: Partial<VoteMessage>): VoteResponseMessage | undefined {
   const message: VoteMessage = {
     type: 'vote',
@@ -27,7 +27,7 @@ function answer(group: Group, more: Partial<VoteMessage>): VoteResponseMessage |
   return found
 }
 
-/** Whoever leads, this member thinks it follows 3. */
+/** Creates a group whose leader is member 3. */
 function underLeader(logs: Record<number, number[]> = {}): Group {
   const group = new Group({ voters: [1, 2, 3], logs })
   group.elect(3)
@@ -203,7 +203,7 @@ describe('raft/election: campaigns', () => {
       group.elapse(4000)
       const leaders = [...group.members.values()].filter(({ core }) => core.role === 'leader')
       assert.equal(leaders.length, isElected ? 1 : 0)
-      // Who can't win does not try in earnest.
+      // A member that cannot win never gets past the pre-vote.
       if (!isElected) assert.equal(group.get(1).core.state.term, 1)
     })
   }
@@ -258,7 +258,7 @@ describe('raft/election: campaigns', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     const { nowMs } = group
-    // Member 2 stood still; heartbeats wait for it.
+    // Member 2 has stalled, and heartbeats are queued for it.
     const late = group.get(2)
     late.core.tick(nowMs + 5000)
     assert.equal(late.core.role, 'follower')

@@ -1,8 +1,9 @@
 /**
- * Asking for votes, and giving them.
+ * Leader election: requesting votes (with pre-vote) and deciding whether to grant them.
  *
- * Invariants: one vote a term, for a member whose log has at least what the own one has (Raft
- * 5.4.1); no leader is deposed that the quorum still hears (thesis 9.6, 6.4).
+ * Invariants: a member casts one vote per term, and only for a candidate whose log is at least as
+ * up to date as its own (Raft 5.4.1). A leader that is still in contact with a quorum is never
+ * deposed (thesis 9.6, 6.4).
  */
 import { assert } from '../base/assert.ts'
 import type { Member, VoteMessage, VoteRefusal, VoteResponseMessage } from './messages.ts'
@@ -16,13 +17,13 @@ import {
 } from './quorum.ts'
 import type { RaftState } from './state.ts'
 
-/** Refusals of members that have records, or hear a leader, which has. */
+/** Rejection reasons which show that the voter, or the leader that it follows, has records. */
 const KNOWS_RECORDS: ReadonlySet<VoteRefusal> = new Set(['log', 'stranger', 'lease'])
 
-/** What a member without records has heard of the other voters. */
+/** What a member with an empty log has learned about the other voters from a pre-vote round. */
 export interface Founding {
   readonly silentIds: readonly number[]
-  /** They have records, so there is a cluster already. */
+  /** Voters that have records, which means that a cluster already exists. */
   readonly informedIds: readonly number[]
 }
 
@@ -37,7 +38,7 @@ export class Election {
   readonly #state: RaftState
   readonly #answers = new Map<number, Answer>()
 
-  /** Begins a term, unless it only asks what would be. */
+  /** Sends the vote requests. Starts a new term unless this is a pre-vote. */
   constructor(state: RaftState, options: { isPreVote: boolean; isTransfer: boolean }) {
     assert(state.isVoter, 'only a voter asks for votes')
     this.#state = state
@@ -77,7 +78,7 @@ export class Election {
     return this.isPreVote && this.#state.log.endOffset === 0 ? this.#firstOutcome : this.#outcome
   }
 
-  /** The voters that keep a member without records from being the first leader. */
+  /** The voters that prevent a member with an empty log from becoming the first leader. */
   get founding(): Founding {
     const answers = this.#answers
     const { log, self } = this.#state
@@ -89,9 +90,9 @@ export class Election {
   }
 
   /**
-   * Without a record this may be the first start of all, or that of a few nodes that lost their
-   * disks: a majority of those would found another cluster. So every voter has to answer, and one
-   * that knows of records refuses.
+   * An empty log means either that the cluster is starting for the first time or that this node
+   * lost its disk. A majority of nodes with lost disks must not bootstrap a second cluster, so
+   * every voter has to respond, and any voter that knows of records vetoes the election.
    */
   get #firstOutcome(): VoteOutcome {
     const { silentIds, informedIds } = this.founding
@@ -114,11 +115,11 @@ export class Election {
   }
 }
 
-/** '' when the vote may be given. Changes nothing. */
+/** Returns the reason to reject a vote request, or '' to grant it. Has no side effects. */
 export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boolean): VoteRefusal {
   if (message.term < state.term || (message.isPreVote && message.term === state.term)) return 'term'
   if (!message.isTransfer && (isLeading || state.isInLease)) return 'lease'
-  // There was a leader before, though this member has lost its records.
+  // The group has had a leader before, even though this member has lost its records.
   if (state.hadRecords && message.endOffset === 0) return 'log'
   // A replaced log must not vote in place of the old one. If the candidate lists its new directory
   // ID, it has been added as a voter, and may need to vote before it can receive that change.
@@ -135,8 +136,9 @@ export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boo
 }
 
 /**
- * The candidate is no voter as far as this member knows. No reason to refuse, since it may know
- * less than the other; but when there is one, the other had better ask to follow.
+ * Returns true if this member does not know the candidate as a voter. That alone is no reason to
+ * reject the vote, because this member's voter set may be stale. If the vote is rejected for
+ * another reason, the candidate is told to join as a learner.
  */
 export function isStranger(state: RaftState, message: VoteMessage): boolean {
   const { log } = state
@@ -144,7 +146,7 @@ export function isStranger(state: RaftState, message: VoteMessage): boolean {
   return !isVoter(log.membership, candidate)
 }
 
-/** Raft 5.4.1. */
+/** The "at least as up to date" comparison of Raft 5.4.1. */
 export function isAtLeastAsLong(
   log: { readonly lastTerm: number; readonly endOffset: number },
   lastTerm: number,

@@ -1,10 +1,10 @@
 /**
- * The log as the core sees it: its end in memory, the rest through the storage; the terms and the
- * memberships of all of it.
+ * The core's view of the Raft log. The tail is cached in memory and older entries are read from the
+ * storage. Term boundaries and voter sets are kept in memory for the whole log.
  *
- * Invariants: start <= applied <= commit <= end; durable <= written <= end; nothing below `commit`
- * is ever cut off; terms never fall along the log. What is evicted from memory is durable and
- * applied.
+ * Invariants: start <= applied <= commit <= end, and durable <= written <= end. Nothing below
+ * `commit` is ever truncated. Terms never decrease along the log. Only entries that are both
+ * durable and applied are evicted from memory.
  */
 import { assert } from '../base/assert.ts'
 import { type Entry, endOf, type Membership } from './messages.ts'
@@ -13,29 +13,29 @@ import type { MembershipAt, RaftStorage, Snapshot, StoredState, TermStart } from
 export interface EntryLogOptions {
   readonly storage: Pick<RaftStorage, 'read'>
   readonly state: StoredState
-  /** Counts while no entry has a list of voters. */
+  /** The voter set that applies until the log contains a membership entry. */
   readonly bootstrap: Membership
   readonly decodeMembership: (data: Buffer) => Membership
-  /** Entries in memory beyond this are read from the storage. */
+  /** Size limit of the entry cache. Evicted entries are read from the storage. */
   readonly cacheBytes: number
 }
 
 export class EntryLog {
   startOffset: number
   endOffset: number
-  /** Handed to the storage, which took it. */
+  /** End of the entries that the storage has written, but not necessarily fsynced. */
   writtenEnd: number
-  /** Survives a loss of power. */
+  /** End of the entries that have been fsynced. */
   durableEnd: number
   commit: number
   applied: number
-  /** The storage has to cut its log here before it takes more. */
+  /** A pending truncation, which the storage must complete before any further append. */
   truncation: number | undefined = undefined
   #startTerm: number
   readonly #options: EntryLogOptions
   readonly #terms: TermStart[]
   readonly #memberships: MembershipAt[]
-  /** Without gaps up to the end. Those before `#head` are gone. */
+  /** The cached entries, contiguous up to the log end. Those before `#head` have been evicted. */
   #tail: Entry[] = []
   #head = 0
   #tailBytes = 0
@@ -56,12 +56,12 @@ export class EntryLog {
     return this.#memberships.at(-1)?.membership ?? this.#options.bootstrap
   }
 
-  /** End of the entry that made the membership; 0 when the settings did. */
+  /** End offset of the latest membership entry, or 0 if the configured voters apply. */
   get membershipEnd(): number {
     return this.#memberships.at(-1)?.endOffset ?? 0
   }
 
-  /** As it was at a position. */
+  /** Returns the voter set that was in effect at `position`. */
   membershipAt(position: number): Membership {
     const found = this.#memberships.findLast(({ endOffset }) => endOffset <= position)
     return found?.membership ?? this.#options.bootstrap
@@ -71,7 +71,7 @@ export class EntryLog {
     return this.#terms.at(-1)?.term ?? this.#startTerm
   }
 
-  /** Term of the entry that ends at, or reaches over, this position; undefined when not known. */
+  /** Returns the term of the entry that ends at or spans `position`, or undefined if unknown. */
   termAt(position: number): number | undefined {
     if (position > this.endOffset || position < this.startOffset) return undefined
     if (position === this.startOffset) return this.#startTerm
@@ -83,8 +83,9 @@ export class EntryLog {
   }
 
   /**
-   * The last position at or below `position` whose term is not above `term`: where this log may
-   * agree with another that has `term` there. Not below the start.
+   * Returns the last position at or below `position` whose term is at most `term`. That is the last
+   * point where this log can match one that has `term` at `position`. The result is never below the
+   * log start offset.
    */
   lastAtOrBelow(position: number, term: number): number {
     let at = Math.min(position, this.endOffset)
@@ -105,7 +106,10 @@ export class EntryLog {
     return this.#options.storage.read(position, this.#tailStart, 1)[0]!.baseOffset
   }
 
-  /** Whole entries from a boundary on and below `upTo`: about `limitBytes`, but at least one. */
+  /**
+   * Returns whole entries from the boundary `from` up to `upTo`, limited to about `limitBytes`. At
+   * least one entry is returned.
+   */
   slice(from: number, upTo: number, limitBytes: number): Entry[] {
     assert(from >= this.startOffset && from < upTo && upTo <= this.endOffset, 'within the log')
     const { storage } = this.#options
@@ -141,8 +145,8 @@ export class EntryLog {
   }
 
   /**
-   * What a leader sent behind a position that agrees. Entries that are here already are left alone;
-   * one that differs replaces itself and all that follows.
+   * Appends entries from the leader that follow a matching position. Entries that are already
+   * present are skipped. A conflicting entry is truncated, along with everything after it.
    */
   accept(entries: readonly Entry[]): void {
     for (const entry of entries) {
@@ -153,7 +157,7 @@ export class EntryLog {
     }
   }
 
-  /** Cuts back to a boundary. */
+  /** Truncates the log to `position`, which must be an entry boundary. */
   truncate(position: number): void {
     assert(position >= this.commit, 'what is committed stays')
     assert(position < this.endOffset, 'there is something to cut')
@@ -162,7 +166,9 @@ export class EntryLog {
     this.#cut(position)
   }
 
-  /** The storage had no room: what it did not take is gone, and never left this member. */
+  /**
+   * Drops the entries that a full storage did not write. They were never sent to another member.
+   */
   refuse(writtenEnd: number): void {
     assert(writtenEnd >= this.writtenEnd && writtenEnd < this.endOffset, 'written stays')
     assert(writtenEnd >= this.commit, 'what is committed stays')
@@ -184,7 +190,7 @@ export class EntryLog {
     this.durableEnd = Math.min(this.durableEnd, position)
   }
 
-  /** Everything is replaced by a snapshot. */
+  /** Replaces the whole log with a snapshot. */
   reset(snapshot: Snapshot): void {
     assert(snapshot.endOffset > this.commit, 'a snapshot brings something')
     this.#clearTail()
@@ -198,7 +204,7 @@ export class EntryLog {
     this.truncation = undefined
   }
 
-  /** A snapshot covers what is below. */
+  /** Advances the log start offset to `position`. A snapshot must cover everything below it. */
   dropBefore(position: number): void {
     if (position <= this.startOffset) return
     assert(position <= this.applied && position <= this.durableEnd, 'a snapshot is of applied')
@@ -213,7 +219,7 @@ export class EntryLog {
     this.evict()
   }
 
-  /** What the storage does not have yet. */
+  /** Returns the entries that the storage has not written yet. */
   unwritten(): Entry[] {
     if (this.writtenEnd === this.endOffset) return []
     return this.#tail.slice(this.#indexOf(this.writtenEnd))
@@ -224,7 +230,7 @@ export class EntryLog {
     this.commit = position
   }
 
-  /** The next committed entries to apply; they are in the storage's hands already. */
+  /** Returns the next entries to apply: those that are both committed and written locally. */
   toApply(limitBytes: number): Entry[] {
     return this.hasToApply ? this.slice(this.applied, this.#applicableEnd, limitBytes) : []
   }
@@ -279,7 +285,7 @@ export class EntryLog {
     return this.#tail[this.#head]?.baseOffset ?? this.endOffset
   }
 
-  /** Of the entry that holds the offset. */
+  /** Returns the index in `#tail` of the entry that contains `offset`. */
   #indexOf(offset: number): number {
     let low = this.#head
     let high = this.#tail.length - 1

@@ -1,8 +1,9 @@
 /**
- * A member while it follows, for one term.
+ * The follower role, for one term.
  *
- * Invariants: what it acknowledges is durable, and is known to be the same as the leader's; it
- * cuts its log only where the leader's differs, and never below what is committed.
+ * Invariants: a follower acknowledges only entries that are durable and known to match the leader's
+ * log. It truncates only where its log diverges from the leader's, and never below the commit
+ * position.
  */
 import { assert } from '../base/assert.ts'
 import type { AppendMessage, HeartbeatMessage, SnapshotMessage } from './messages.ts'
@@ -10,12 +11,12 @@ import type { RaftState } from './state.ts'
 
 export class Follower {
   readonly #state: RaftState
-  /** Below it the log is the same as the leader's. */
+  /** The log is known to match the leader's below this position. */
   #verifiedEnd: number
   #leaderCommit = 0
   #acknowledged: number
   #isAnswerDue = false
-  /** The last part that came; the storage takes it with the next ready. */
+  /** The last snapshot chunk received. The next `Ready` passes it to the storage. */
   incoming: SnapshotMessage | undefined = undefined
 
   constructor(state: RaftState) {
@@ -31,7 +32,7 @@ export class Follower {
     assert(message.from === leaderId, 'appends come from the leader')
     assert(prevTerm <= message.term, 'no term is later than the leader')
     if (prevEnd < log.commit) {
-      // Late, or a leader that knows less of this log than is committed.
+      // The message is stale, or the leader does not know how much is already committed here.
       this.#isAnswerDue = true
       return
     }
@@ -62,7 +63,8 @@ export class Follower {
   heartbeat(message: HeartbeatMessage): void {
     const { log, leaderId, loopProgress, storage } = this.#state
     assert(message.from === leaderId, 'heartbeats come from the leader')
-    // What the leader says here was acknowledged by this very log, so it is the same as his.
+    // A heartbeat's commit position never exceeds what this log acknowledged, so the logs match up
+    // to it.
     this.#verifiedEnd = Math.max(this.#verifiedEnd, Math.min(message.commit, log.endOffset))
     this.#leaderCommit = Math.max(this.#leaderCommit, message.commit)
     this.#state.send(leaderId, {
@@ -74,7 +76,7 @@ export class Follower {
     })
   }
 
-  /** Only what the own storage has taken: it may have no room for the rest. */
+  /** Commits only what the local storage has written, because the rest may not fit on disk. */
   #commit(): void {
     const { log } = this.#state
     const position = Math.min(this.#leaderCommit, this.#verifiedEnd, log.writtenEnd)
@@ -89,19 +91,19 @@ export class Follower {
     else this.incoming = message
   }
 
-  /** The snapshot that was received is in force. */
+  /** Called once the received snapshot has been installed. */
   installed(): void {
     assert(this.incoming === undefined, 'nothing comes meanwhile')
     this.#verifiedEnd = this.#state.log.commit
     this.#isAnswerDue = true
   }
 
-  /** The storage had no room for what is behind the log's end. */
+  /** Called after entries were dropped from the end of the log because the storage is full. */
   refused(): void {
     this.#verifiedEnd = Math.min(this.#verifiedEnd, this.#state.log.endOffset)
   }
 
-  /** Commits what was written meanwhile, acknowledges what has become durable. */
+  /** Commits newly written entries and acknowledges those that have become durable. */
   flush(): void {
     this.#commit()
     const { log, leaderId } = this.#state

@@ -164,7 +164,7 @@ describe('raft/leader: proof that it is dead', () => {
     group.elapse(700)
     group.stop(1)
     for (const id of [2, 3]) group.act(id, ({ core }) => core.peerIsDead(1))
-    // Both ask, both have voted for themselves.
+    // Both members campaign, and each has voted for itself.
     group.elapse(30, false)
     group.deliver()
     group.elapse(400)

@@ -1,4 +1,4 @@
-/** Calls that wait for a change of the voters, or for another leader. */
+/** Tracks callers that are waiting for a membership change or a leadership transfer. */
 import { assert } from '../base/assert.ts'
 import type { RaftCore } from './core.ts'
 import { NO_MEMBER_ID } from './messages.ts'
@@ -19,17 +19,17 @@ export class Handovers {
   #changes: ChangeWait[] = []
   #transfers: Wait[] = []
 
-  /** Resolves when the voters of `term`'s leader are committed. */
+  /** Resolves when the membership change started in `term` is committed. */
   change(term: number): Promise<void> {
     return new Promise((resolve, reject) => this.#changes.push({ term, resolve, reject }))
   }
 
-  /** Resolves when this member does not lead any more. */
+  /** Resolves when this member is no longer the leader. */
   transfer(): Promise<void> {
     return new Promise((resolve, reject) => this.#transfers.push({ resolve, reject }))
   }
 
-  /** After anything that happened to the core. */
+  /** Settles the waits that have completed or failed. Called after every event in the core. */
   settle({ leader, state }: RaftCore): void {
     if (this.#transfers.length > 0) this.#settleTransfers(leader)
     if (this.#changes.length === 0) return
@@ -56,7 +56,7 @@ export class Handovers {
 
   fail(error: unknown): void {
     for (const { reject } of this.#changes.splice(0)) reject(error)
-    // A member that ends does not lead.
+    // A stopped member is no longer the leader, so pending transfers count as complete.
     for (const { resolve } of this.#transfers.splice(0)) resolve()
   }
 }

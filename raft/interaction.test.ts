@@ -1,6 +1,6 @@
 /**
- * Plays the stories of `testdata`. With RAFT_REWRITE=1 the expectations are replaced by what
- * happens: read the difference before you keep it.
+ * Runs the scenarios in `testdata`. With RAFT_REWRITE=1, the expected output is replaced by the
+ * actual output. Review the diff before committing it.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,9 +1,9 @@
 /**
- * A member while it leads one term.
+ * The leader role, for one term.
  *
- * Invariants: it appends and never cuts its log; a position is committed when a quorum has it
- * durably and its entry is of this term (Raft 5.4.2, figure 8); without the word of a quorum within
- * an election timeout it resigns.
+ * Invariants: a leader only appends to its log and never truncates it. A position is committed when
+ * it is durable on a quorum and its entry belongs to the current term (Raft 5.4.2, figure 8). A
+ * leader that does not hear from a quorum within an election timeout steps down (CheckQuorum).
  */
 import { assert } from '../base/assert.ts'
 import {
@@ -27,7 +27,9 @@ import { Reads } from './reads.ts'
 import { Sender } from './sender.ts'
 import type { RaftState } from './state.ts'
 
-/** A leader whose disk is full waits so many of the longest timeouts between offers to others. */
+/**
+ * Election timeouts that a leader with a full disk waits between attempts to transfer leadership.
+ */
 const OFFER_AGAIN_TIMEOUTS = 5
 
 export type ProposalFault = 'too-large' | 'too-many' | 'transfer' | 'not-established'
@@ -39,13 +41,13 @@ interface Uncommitted {
 
 export class Leader {
   readonly sender: Sender
-  /** The voters when it was elected. */
+  /** The voters at the time this leader was elected. */
   readonly electorate: Membership
-  /** Where the leader that is to follow may take over; -1: no transfer is under way. */
+  /** The target of the leadership transfer in progress, or -1 if there is none. */
   transferTo = NO_MEMBER_ID
   readonly #state: RaftState
   readonly #sinceMs: number
-  /** End of the entry that began this term. */
+  /** End offset of the first entry of this term. */
   readonly #termEnd: number
   readonly #reads: Reads
   readonly #uncommitted: Uncommitted[] = []
@@ -53,9 +55,9 @@ export class Leader {
   #transferDeadlineMs = -1
   #nextHeartbeatMs: number
   #round = 0
-  /** When each round left, from the last one that a quorum has answered. */
+  /** Send times of the heartbeat rounds, starting with the last one that a quorum acknowledged. */
   #rounds: { readonly round: number; readonly sentMs: number }[] = []
-  /** Voters that are new but were asked for: progress is kept for them. */
+  /** Set once this leader has been removed from the voters and has to step down. */
   #mustResign = false
 
   constructor(state: RaftState) {
@@ -73,12 +75,12 @@ export class Leader {
     this.#termEnd = log.endOffset
   }
 
-  /** Everything of earlier terms is committed, and so is the first entry of this one. */
+  /** True once the first entry of this term, and therefore every earlier entry, is committed. */
   get isTermCommitted(): boolean {
     return this.#state.log.commit >= this.#termEnd
   }
 
-  /** And it is applied: the state machine is up to date. */
+  /** True once the first entry of this term is applied, so the state machine is up to date. */
   get isEstablished(): boolean {
     return this.#state.log.applied >= this.#termEnd
   }
@@ -87,7 +89,7 @@ export class Leader {
     return this.#nextHeartbeatMs
   }
 
-  /** When a quorum was last heard. */
+  /** The last time that this leader heard from a quorum. */
   get quorumHeardMs(): number {
     return this.#heardMs(this.#state.log.membership)
   }
@@ -108,7 +110,7 @@ export class Leader {
     return nowMs - this.quorumHeardMs < timing.electionTimeoutMinMs
   }
 
-  /** False: it has to resign. */
+  /** Sends heartbeats and runs CheckQuorum. Returns false if the leader must step down. */
   tick(): boolean {
     const { nowMs, timing } = this.#state
     if (this.#mustResign) return false
@@ -142,7 +144,7 @@ export class Leader {
     this.#confirmRounds()
   }
 
-  /** Takes an entry of the state machine. `data` lies at the log's end, in this term. */
+  /** Appends a state machine entry. `data` must be encoded for the log end offset and this term. */
   propose(count: number, data: Buffer): ProposalFault | undefined {
     const { timing } = this.#state
     if (!this.isEstablished) return 'not-established'
@@ -167,7 +169,7 @@ export class Leader {
     this.#uncommittedBytes += data.length
   }
 
-  /** The storage had no room for what is behind the log's end. False: it has to resign. */
+  /** Handles entries dropped by a full storage. Returns false if the leader must step down. */
   refused(): boolean {
     const { log } = this.#state
     while ((this.#uncommitted.at(-1)?.endOffset ?? -1) > log.endOffset) {
@@ -179,8 +181,9 @@ export class Leader {
   }
 
   /**
-   * A voter with room should lead: nothing can be agreed on here. One without would resign at its
-   * first entry, so where all disks are full this member goes on, for the sake of reads and leases.
+   * Transfers leadership to a voter with free disk space, because this leader cannot commit
+   * anything. A voter without space would step down on its first entry, so if all disks are full,
+   * this member remains the leader in order to serve reads and leases.
    */
   #offer(): void {
     const { nowMs, timing } = this.#state
@@ -221,7 +224,7 @@ export class Leader {
     }
   }
 
-  /** Commits what a quorum has. */
+  /** Advances the commit position to what is durable on a quorum. */
   advance(): void {
     const { log, self, term } = this.#state
     const reached = reachedByQuorum(log.membership, (voter) => {
@@ -243,7 +246,7 @@ export class Leader {
 
   // Membership
 
-  /** Goes on with changes of the voters, one at a time. */
+  /** Takes the next step of a membership change, once the previous step is committed. */
   maintain(): void {
     const { log, self, nowMs, timing } = this.#state
     if (!this.isTermCommitted || log.membershipEnd > log.commit) return
@@ -273,7 +276,7 @@ export class Leader {
     return nodeId === self.nodeId ? self.directoryId : (this.sender.get(nodeId)?.directoryId ?? '')
   }
 
-  /** The log that answers under this id, when it is close enough to vote. */
+  /** Returns the member with this node ID if it is reachable and caught up enough to vote. */
   #fitMember(nodeId: number): Member | undefined {
     const { self, nowMs, timing } = this.#state
     if (nodeId === self.nodeId) return self
@@ -289,7 +292,7 @@ export class Leader {
     return log.endOffset - progress.match <= timing.promotionLagMax
   }
 
-  /** Why not; undefined when the change has begun, or there is nothing to change. */
+  /** Starts a membership change, unless nothing changes. Returns the reason if it is rejected. */
   changeVoters(voters: readonly Member[]): string | undefined {
     const { log, nowMs, timing } = this.#state
     if (!this.isTermCommitted || this.transferTo !== NO_MEMBER_ID) return 'the leader is not ready'
@@ -307,7 +310,8 @@ export class Leader {
     }
     const next = enterJoint(log.membership, voters)
     if (next === undefined) return undefined
-    // Else it counts from now on, and can't be taken back before that majority is there.
+    // The new voter set takes effect immediately and cannot be reverted without its majority, so
+    // that majority has to be reachable now.
     if (nowMs - this.#heardMs(next) > 2 * timing.heartbeatMs) {
       return 'too few of the voters answer just now'
     }
@@ -325,7 +329,7 @@ export class Leader {
     for (const id of voterIds(membership)) if (id !== self.nodeId) this.sender.add(id)
   }
 
-  /** It is no voter any more: the best of those that are takes over. */
+  /** Hands over to the most up-to-date voter after this leader was removed from the voters. */
   #leave(): void {
     const best = this.#bestVoter()
     if (best !== undefined) this.#state.send(best.nodeId, { type: 'timeout-now' })
@@ -347,9 +351,12 @@ export class Leader {
     return best
   }
 
-  // Handing over (thesis 3.10)
+  // Leadership transfer (thesis 3.10)
 
-  /** -1: to the best. Why not; undefined when it has begun. */
+  /**
+   * Starts a transfer, to the most up-to-date voter if `nodeId` is -1. Returns the reason if the
+   * transfer is rejected.
+   */
   transfer(nodeId: number): string | undefined {
     const { log, nowMs, timing } = this.#state
     const progress = nodeId === NO_MEMBER_ID ? this.#bestVoter() : this.sender.get(nodeId)
@@ -370,11 +377,11 @@ export class Leader {
       this.#state.send(this.transferTo, { type: 'timeout-now' })
   }
 
-  // Reads
+  // ReadIndex and lease reads (thesis 6.4)
 
   read(from: number, context: number, isPatient = false): void {
     const { log } = this.#state
-    // Before the first entry of the term is committed, others may have committed more.
+    // Until this term's first entry is committed, an earlier leader may have committed more.
     const offset = Math.max(log.commit, this.#termEnd)
     assert(offset <= log.endOffset, 'what is committed is here')
     if (this.#hasLease) this.#answerRead(from, context, log.commit)
@@ -386,7 +393,7 @@ export class Leader {
     const sentMs = this.#rounds[0]?.sentMs
     if (!timing.leaseReads || !this.isTermCommitted || sentMs === undefined) return false
     const isConfirmed = this.#rounds[0]!.round <= this.#quorumRound
-    // A tenth for clocks of a different rate.
+    // Leave a margin of 10% for clock drift.
     return isConfirmed && nowMs - sentMs < timing.electionTimeoutMinMs * 0.9
   }
 
@@ -412,13 +419,13 @@ export class Leader {
     else this.#state.send(from, { type: 'read-response', context, offset })
   }
 
-  /** All that can go out now. */
+  /** Sends all pending heartbeats, entries and snapshot chunks. */
   flush(): void {
     if (this.#reads.needsRound) this.#sendRound()
     this.sender.flush()
   }
 
-  /** The last call: another term has begun, or no quorum answers. */
+  /** Called on stepping down, after a new term has begun or the quorum was lost. */
   end(): void {
     this.#reads.refuse()
   }

@@ -17,7 +17,7 @@ const idsOf = (group: Group, id: number) =>
 const change = (group: Group, id: number, ...voters: number[]) =>
   group.act(id, ({ core }) => core.changeVoters(voters.map(memberOf)))
 
-/** Three voters, of which 1 leads, and learners that have all. */
+/** Creates three voters with member 1 as the leader, and learners that have caught up. */
 function led(...learners: number[]): Group {
   const group = new Group({ voters: [1, 2, 3], learners })
   group.elect(1)
@@ -124,7 +124,7 @@ describe('raft/membership: changes', () => {
   it('goes on when the leader dies between the two steps', () => {
     const group = led(4)
     change(group, 1, 1, 2, 3, 4)
-    // The first step reaches all, and the leader dies before the second.
+    // The joint configuration reaches every member, and the leader dies before the final one.
     for (const message of group.network.splice(0)) group.step(message)
     group.drop()
     group.stop(1)
@@ -138,7 +138,7 @@ describe('raft/membership: changes', () => {
     group.cut(1, 2)
     group.cut(1, 3)
     group.act(1, ({ core }) => {
-      // As after an election whose first entry is still on its way.
+      // The first change cannot commit, so the second one is rejected.
       assert.equal(core.changeVoters([1, 2, 3, 4].map(memberOf)), undefined)
       assert.match(core.changeVoters([memberOf(1)])!, /another change/)
     })
@@ -309,7 +309,8 @@ describe('raft/membership: the first leader', () => {
     group.stop(3, false)
     group.elapse(10_000)
     assert.equal(group.leaderOrNone(), undefined)
-    // Nothing was written down of who votes: by the settings it may lead, and they may not.
+    // The voter set was never persisted, so the configuration lets member 3 lead but not the
+    // others.
     const { storage } = group.start(3)
     group.elapse(10_000)
     assert.ok(group.get(3).core.state.log.endOffset >= storage.endOffset)
@@ -328,7 +329,8 @@ describe('raft/membership: the first leader', () => {
   })
 
   it('is not one without records when another has some', () => {
-    // 1 never heard of anything, 3 has lost its disk: what 2 has was acknowledged.
+    // Member 1 never received anything and 3 has lost its disk, but the entries on 2 were
+    // acknowledged.
     const logs = { 2: [1, 1, 1] }
     const group = new Group({ voters: [1, 2, 3], logs, isBootstrap: true })
     group.elapse(5000)
@@ -347,7 +349,7 @@ describe('raft/membership: the first leader', () => {
     group.elapse(3000)
     group.propose(group.leader().id, 'a')
     group.elapse(1000)
-    // Its directory is written down: it votes again.
+    // Its directory ID is now in the voter set, so it votes again.
     assert.ok(group.get(3).core.state.isVoter)
     assert.deepEqual(group.get(3).applied, ['a'])
   })

@@ -1,13 +1,13 @@
 /**
- * How the list of voters changes. A change is two entries: both lists (joint), then the new one.
- * Each is in force from the moment it is in the log, committed or not (Raft 6), and none begins
- * before the one before it is committed.
+ * Membership changes by joint consensus. A change consists of two entries: the joint configuration
+ * with both voter sets, then the new set alone. Each takes effect as soon as it is in the log,
+ * committed or not (Raft 6), and is appended only after the previous one commits.
  */
 import { assert } from '../base/assert.ts'
 import type { Member, Membership } from './messages.ts'
 import { isJoint, isSameMember } from './quorum.ts'
 
-/** A wrong list of voters; undefined when it is fit. */
+/** Returns the reason why a voter set is invalid, or undefined if it is valid. */
 export function faultOfVoters(voters: readonly Member[]): string | undefined {
   if (voters.length === 0) return 'a group needs a voter'
   const ids = new Set(voters.map(({ nodeId }) => nodeId))
@@ -16,7 +16,7 @@ export function faultOfVoters(voters: readonly Member[]): string | undefined {
   return undefined
 }
 
-/** The first half of a change; undefined when there is nothing to change. */
+/** Returns the joint configuration that starts a change, or undefined if nothing changes. */
 export function enterJoint(
   membership: Membership,
   voters: readonly Member[],
@@ -30,15 +30,15 @@ export function enterJoint(
   return { voters, outgoing: before }
 }
 
-/** The second half. */
+/** Returns the final configuration that completes a change. */
 export function leaveJoint(membership: Membership): Membership {
   assert(isJoint(membership), 'a change is under way')
   return { voters: membership.voters, outgoing: [] }
 }
 
 /**
- * Voters of the settings get the directory ids that they were heard with. The nodes stay the same:
- * one entry is enough. undefined: nothing new is known.
+ * Fills in the directory IDs that the configured voters have reported. The set of nodes does not
+ * change, so no joint configuration is needed. Returns undefined if no new ID is known.
  */
 export function withKnownDirectories(
   membership: Membership,
@@ -55,7 +55,10 @@ export function withKnownDirectories(
   return isNew ? { voters, outgoing: [] } : undefined
 }
 
-/** Voters whose node came back with another log that is fit to vote: with that in their place. */
+/**
+ * Replaces each voter whose node has returned with a new directory and has caught up. Returns
+ * undefined if there is no such voter.
+ */
 export function withReplacements(
   membership: Membership,
   isFit: (nodeId: number) => Member | undefined,

@@ -1,23 +1,23 @@
 /**
- * What members of a group say to each other, and the entries that they agree on.
+ * Raft messages and log entries.
  *
- * Positions are those of Kafka's log: an entry covers `count` offsets from `baseOffset`, and a
- * position in the log is an *end offset* (exclusive). An empty log ends at 0, in term 0. "The term
- * at a position" is the term of the last entry below it.
+ * Positions follow Kafka's log: an entry covers `count` offsets starting at `baseOffset`, and a
+ * position is an exclusive *end offset*. An empty log ends at 0, in term 0. "The term at a
+ * position" is the term of the last entry below it.
  *
- * A message may be lost, doubled, late, or overtaken by another: nothing here relies on delivery.
+ * Messages may be lost, duplicated, delayed or reordered. Nothing relies on their delivery.
  */
 
-/** 'leader' begins a term; 'membership' has the voters; 'normal' is for the state machine. */
+/** A 'leader' entry starts a term, 'membership' sets the voters, and 'normal' holds user data. */
 export type EntryKind = 'normal' | 'leader' | 'membership'
 
 export interface Entry {
   readonly baseOffset: number
-  /** Offsets that it covers; at least 1. */
+  /** The number of offsets that the entry covers, at least 1. */
   readonly count: number
   readonly term: number
   readonly kind: EntryKind
-  /** As it lies on disk. Never changed. */
+  /** The entry in its on-disk format. Never modified. */
   readonly data: Buffer
 }
 
@@ -25,47 +25,47 @@ export const endOf = (entry: Entry): number => entry.baseOffset + entry.count
 
 export const NO_MEMBER_ID = -1
 
-/** A node with one log. The same node with a wiped or renewed log is another member. */
+/** A node together with one log directory. A node whose log was wiped is a different member. */
 export interface Member {
   readonly nodeId: number
-  /** 22 characters; '' in a list of voters: not known yet, any will do. */
+  /** A 22-character ID. In a voter set, '' means not known yet, and matches any directory. */
   readonly directoryId: string
 }
 
 export interface Membership {
   readonly voters: readonly Member[]
-  /** The voters before, while a change is under way (joint consensus); else empty. */
+  /** The old voters during a change (joint consensus). Empty otherwise. */
   readonly outgoing: readonly Member[]
 }
 
-/** Names the content of a snapshot: all below `endOffset`, whose last entry was of `term`. */
+/** Identifies a snapshot of everything below `endOffset`. `term` is that of its last entry. */
 export interface SnapshotId {
   readonly endOffset: number
   readonly term: number
   readonly sizeBytes: number
-  /** CRC-32C of the whole. */
+  /** CRC-32C of the whole snapshot. */
   readonly checksum: number
 }
 
 interface Addressed {
   readonly from: number
-  /** Of the sender's log. */
+  /** The sender's directory ID. */
   readonly directoryId: string
   readonly to: number
-  /** The sender's; of a vote that is only asked for in advance, the one that it would begin. */
+  /** The sender's term or, in a pre-vote, the term that the candidate would start. */
   readonly term: number
 }
 
 export interface VoteMessage extends Addressed {
   readonly type: 'vote'
-  /** Pre-vote (thesis 9.6): would you vote for me? Changes nothing. */
+  /** A pre-vote (thesis 9.6) asks whether a vote would be granted, and changes no state. */
   readonly isPreVote: boolean
-  /** Of the sender's log. */
+  /** The candidate's log end offset. */
   readonly endOffset: number
   readonly lastTerm: number
-  /** The leader asked for it: do not defend its lease. */
+  /** Set during a leadership transfer, so that voters ignore the current leader's lease. */
   readonly isTransfer: boolean
-  /** A leader that the sender has proof is dead; -1 none. The receiver looks for itself. */
+  /** A leader that the sender has proof is dead, or -1. The receiver verifies this itself. */
   readonly deadLeaderId: number
   /**
    * The directory ID under which the candidate lists the receiver (the voter key of KIP-853). It is
@@ -74,7 +74,7 @@ export interface VoteMessage extends Addressed {
   readonly voterDirectoryId: string
 }
 
-/** Why a vote was refused, for people and traces. */
+/** The reason why a vote was rejected, or '' if it was granted. */
 export type VoteRefusal = '' | 'lease' | 'log' | 'voted' | 'term' | 'stranger' | 'mute'
 
 export interface VoteResponseMessage extends Addressed {
@@ -89,7 +89,7 @@ export interface AppendMessage extends Addressed {
   /** The entries follow this position, whose term is `prevTerm`. */
   readonly prevEnd: number
   readonly prevTerm: number
-  /** The leader's. */
+  /** The leader's commit position. */
   readonly commit: number
   readonly entries: readonly Entry[]
 }
@@ -97,9 +97,9 @@ export interface AppendMessage extends Addressed {
 export interface AppendResponseMessage extends Addressed {
   readonly type: 'append-response'
   readonly isRejected: boolean
-  /** Of the request that is rejected; else unused. */
+  /** The `prevEnd` of the rejected request. Unused on success. */
   readonly prevEnd: number
-  /** Durable on the sender, and the same as the leader's. Unused when rejected. */
+  /** The sender's log is durable and matches the leader's up to here. Unused when rejected. */
   readonly match: number
   /** When rejected: the last position of the sender's log that may match, and its term. */
   readonly hintEnd: number
@@ -108,25 +108,25 @@ export interface AppendResponseMessage extends Addressed {
 
 export interface HeartbeatMessage extends Addressed {
   readonly type: 'heartbeat'
-  /** Never beyond what the receiver has acknowledged. */
+  /** The commit position, capped at what the receiver has acknowledged. */
   readonly commit: number
-  /** Confirms leadership for reads: comes back as it is. */
+  /** Echoed in the response, which confirms leadership for ReadIndex. */
   readonly round: number
-  /** Grows while the sender's event loop turns. */
+  /** A counter that increases as long as the sender's event loop is running. */
   readonly progress: number
 }
 
 export interface HeartbeatResponseMessage extends Addressed {
   readonly type: 'heartbeat-response'
   readonly round: number
-  /** End of the sender's log. */
+  /** The sender's log end offset. */
   readonly endOffset: number
   readonly progress: number
-  /** Its log would take an entry. */
+  /** Whether the sender has disk space for another entry. */
   readonly hasRoom: boolean
 }
 
-/** A part of a snapshot. */
+/** One chunk of a snapshot. */
 export interface SnapshotMessage extends Addressed {
   readonly type: 'snapshot'
   readonly snapshot: SnapshotId
@@ -138,24 +138,24 @@ export interface SnapshotMessage extends Addressed {
 export interface SnapshotResponseMessage extends Addressed {
   readonly type: 'snapshot-response'
   readonly snapshot: SnapshotId
-  /** Bytes that the sender has; the next part begins there. */
+  /** The number of bytes received so far, which is where the next chunk starts. */
   readonly position: number
 }
 
-/** Leader to the one that shall follow it: campaign now (thesis 3.10). */
+/** Tells the target of a leadership transfer to start an election immediately (thesis 3.10). */
 export interface TimeoutNowMessage extends Addressed {
   readonly type: 'timeout-now'
 }
 
-/** A learner that the leader may not know of asks for the log. To all voters it knows. */
+/** Asks the leader to replicate to a learner. The learner sends it to every voter it knows. */
 export interface FollowMessage extends Addressed {
   readonly type: 'follow'
-  /** The learner: the sender, or a node that the sender passes on to the leader. */
+  /** The learner, which differs from the sender if the message was forwarded to the leader. */
   readonly nodeId: number
   readonly endOffset: number
 }
 
-/** A follower asks for a position up to which a read is up to date (thesis 6.4). */
+/** A follower's ReadIndex request (thesis 6.4). */
 export interface ReadMessage extends Addressed {
   readonly type: 'read'
   readonly context: number
@@ -164,7 +164,7 @@ export interface ReadMessage extends Addressed {
 export interface ReadResponseMessage extends Addressed {
   readonly type: 'read-response'
   readonly context: number
-  /** -1: the sender can't say. */
+  /** The read index, or -1 if the sender cannot provide one. */
   readonly offset: number
 }
 
@@ -184,7 +184,7 @@ export type Message =
 
 export type MessageType = Message['type']
 
-/** What a message takes in memory and, about, on the wire. */
+/** Estimates the size of a message in bytes, in memory and on the wire. */
 export function sizeOf(message: Message): number {
   let bytes = 64
   if (message.type === 'append') {

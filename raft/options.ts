@@ -1,4 +1,4 @@
-/** What a member is made of, and its numbers with their defaults. */
+/** Options of a Raft member, and the default timeouts and limits. */
 
 import type { Random } from '../base/random.ts'
 import { METADATA_CHANGE_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX } from '../base/size-limits.ts'
@@ -8,35 +8,40 @@ import type { RaftStorage } from './storage.ts'
 
 export interface RaftTiming {
   readonly heartbeatMs: number
-  /** A follower that hears nothing for so long, at random between the two, asks for votes. */
+  /** The election timeout is chosen at random between this minimum and the maximum. */
   readonly electionTimeoutMinMs: number
   readonly electionTimeoutMaxMs: number
-  /** At the start, up to three times this: asking in advance disturbs no leader. */
+  /**
+   * The first campaign starts after one to three times this delay. It can be short, because a
+   * pre-vote does not disrupt an existing leader.
+   */
   readonly startPatienceMs: number
-  /** Instead, with proof that the leader is dead: one voter so much after the other. */
+  /**
+   * The interval between the campaigns of successive voters when the leader is known to be dead.
+   */
   readonly deadLeaderStaggerMs: number
-  /** And again after a third of this to four thirds. */
+  /** With a dead leader, a campaign is retried after 1/3 to 4/3 of this time. */
   readonly deadLeaderRetryMs: number
-  /** A learner that was not heard for so long is forgotten. */
+  /** The leader stops tracking a learner that has been silent for this long. */
   readonly learnerTimeoutMs: number
-  /** Entries of one message together, if there is more than one. */
+  /** Size limit for the entries of one append message. A single entry may exceed it. */
   readonly messageBytes: number
-  /** On the way to one member. */
+  /** Flow control: the limit on unacknowledged data in flight to one member. */
   readonly windowBytes: number
   readonly windowMessages: number
   readonly snapshotPartBytes: number
-  /** Entries in memory that need not be there. */
+  /** Size limit of the cache of entries that are already durable and applied. */
   readonly cacheBytes: number
-  /** One proposal. */
+  /** Size limit of one proposal. */
   readonly entryBytesMax: number
-  /** Proposals that are not committed yet. */
+  /** Backpressure: the limit on uncommitted proposals, beyond which new ones are rejected. */
   readonly uncommittedBytesMax: number
   readonly uncommittedMax: number
-  /** Behind the leader's end by so many offsets at most, a member may become a voter. */
+  /** The maximum lag, in offsets, at which a learner can be promoted to voter. */
   readonly promotionLagMax: number
   /**
-   * A leader answers reads without asking the others while it can't have been replaced. Needs
-   * clocks that run at the same rate: off.
+   * Lets the leader serve reads without a heartbeat round while its lease is valid. Off by default,
+   * because it depends on bounded clock drift.
    */
   readonly leaseReads: boolean
 }
@@ -61,7 +66,7 @@ export const DEFAULT_TIMING: RaftTiming = {
   leaseReads: false,
 }
 
-/** How the entries that the core itself makes lie on disk. Each covers one offset. */
+/** The on-disk format of the control entries that the core creates. Each covers one offset. */
 export interface EntryCodec {
   encodeLeader(baseOffset: number, term: number, leaderId: number, membership: Membership): Buffer
   encodeMembership(baseOffset: number, term: number, membership: Membership): Buffer
@@ -70,14 +75,17 @@ export interface EntryCodec {
 
 export interface RaftOptions {
   readonly member: Member
-  /** Of the settings; they count until the log says otherwise. Directory ids may be ''. */
+  /** The configured voters, used until the log holds a voter set. Directory IDs may be ''. */
   readonly voters: readonly Member[]
   /**
-   * Its log was replaced by an empty one: it votes only once its directory id is in the list, not
-   * where the list says that any will do.
+   * Set if the log was replaced by an empty one. The member then votes only once it is listed under
+   * its new directory ID. A voter entry that matches any directory is not enough.
    */
   readonly mustBeListed: boolean
-  /** Its group had records, whatever its log has now: it gives no vote for founding another. */
+  /**
+   * Set if the group once had records, even if this log is now empty. The member then never votes
+   * for a candidate with an empty log, which would bootstrap a second cluster.
+   */
   readonly hadRecords: boolean
   readonly random: Random
   readonly codec: EntryCodec
@@ -86,6 +94,6 @@ export interface RaftOptions {
     'state' | 'read' | 'readSnapshot' | 'snapshot' | 'receivedBytes' | 'hasRoom'
   >
   readonly timing: RaftTiming
-  /** Where the core counts them. */
+  /** Counters that the core increments for unsuccessful elections. */
   readonly endings?: ElectionEndings
 }

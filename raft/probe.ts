@@ -1,44 +1,44 @@
-/** What a member counts: plain fields, read by the metrics page. */
+/** Raft metrics, kept as plain fields that the metrics endpoint reads. */
 import { Histogram, SECONDS_BUCKETS } from '../base/metrics.ts'
 
-/** How campaigns ended that were not won. The core counts them. */
+/** Counts unsuccessful campaigns by outcome. */
 export class ElectionEndings {
-  /** Real elections: refused, or another member leads. */
+  /** Real elections that were rejected or won by another member. */
   lost = 0
-  /** Too few answered in time. */
+  /** Campaigns in which too few voters responded in time. */
   timeout = 0
-  /** Asked in advance, and refused by a quorum. */
+  /** Pre-votes that a quorum rejected. */
   preVoteDenied = 0
 }
 
 export class RaftProbe {
   readonly endings = new ElectionEndings()
-  /** Campaigns in earnest, and those that were won. */
+  /** Real elections started, not counting pre-votes. */
   elections = 0
   electionsWon = 0
-  /** Changes of the leader that this member knows of, and of its term. */
+  /** Changes of the known leader or term. */
   leaderChanges = 0
   proposals = 0
   proposalsRefused = 0
-  /** From a proposal to its being applied. */
+  /** Time from proposing an entry to applying it. */
   readonly commitSeconds = new Histogram(SECONDS_BUCKETS)
-  /** A sync of the log. */
+  /** Duration of each fsync of the log. */
   readonly syncSeconds = new Histogram(SECONDS_BUCKETS)
-  /** From a heartbeat to its answer, by the node that answers. */
+  /** Heartbeat round-trip time, by peer node ID. */
   readonly roundTrips = new Map<number, Histogram>()
   appendedEntries = 0
   appendedBytes = 0
   appliedEntries = 0
   truncations = 0
   snapshotsInstalled = 0
-  /** Written by this member of what it has applied. */
+  /** Snapshots that this member took of its own state. */
   snapshotsTaken = 0
-  /** To a member that lacks what the log no longer has: with the last part. */
+  /** Snapshots sent to lagging members, counted when the last chunk is sent. */
   snapshotsSent = 0
-  /** Of the newest snapshot that this member has; 0 while it has none. */
+  /** Size of the latest snapshot, or 0 if there is none. */
   snapshotSizeBytes = 0
   messagesSent = 0
   messagesReceived = 0
-  /** Did not fit into the mailbox. */
+  /** Messages dropped because the mailbox was full. */
   messagesDropped = 0
 }

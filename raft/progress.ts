@@ -1,8 +1,8 @@
 /**
- * What the leader knows of another member's log, and how much it has sent ahead.
+ * The leader's view of one follower's log, and flow control for the messages in flight to it.
  *
- * Probing: one message at a time until it is known where the logs agree. Replicating: messages
- * follow each other without waiting, within a window. Snapshot: parts, one at a time.
+ * In the 'probe' state the leader sends one message at a time until it finds where the logs match.
+ * In 'replicate' it pipelines messages up to a window. In 'snapshot' it sends one chunk at a time.
  */
 import { assert } from '../base/assert.ts'
 import type { Member, SnapshotId } from './messages.ts'
@@ -19,25 +19,25 @@ interface Sent {
 
 export class Progress {
   readonly nodeId: number
-  /** Of the log that answers; '' while none has. */
+  /** The follower's directory ID, or '' until it has responded. */
   directoryId = ''
-  /** Durable there, and the same as here. */
+  /** The follower's log is durable and matches the leader's up to this position. */
   match = 0
-  /** Where the next message begins. */
+  /** The position at which the next append starts. */
   next: number
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
-  /** A probe, or a part of a snapshot, is on its way. */
+  /** True while a probe or a snapshot chunk is in flight. */
   isPaused = false
   snapshot: SnapshotId | undefined = undefined
-  /** Bytes of the snapshot that the other has. */
+  /** Bytes of the snapshot that the follower has received. */
   snapshotPosition = 0
   lastHeardMs: number
   lastCaughtUpMs = -1
-  /** Of the heartbeats that came back. */
+  /** The latest heartbeat round that the follower has acknowledged. */
   round = 0
-  /** Its event loop, as it says. */
+  /** The event loop counter that the follower last reported. */
   loopProgress = 0
-  /** Its log would take an entry, as it says. */
+  /** Whether the follower last reported having disk space for another entry. */
   hasRoom = false
   readonly #sent: Sent[] = []
   #sentBytes = 0
@@ -62,7 +62,7 @@ export class Progress {
     return this.#sent.length
   }
 
-  /** Another log answers under this id: nothing is known of it. */
+  /** Resets the progress after the follower's log was replaced or lost entries. */
   restart(directoryId: string, next: number): void {
     this.directoryId = directoryId
     this.match = 0
@@ -80,7 +80,7 @@ export class Progress {
     this.#forget()
   }
 
-  /** It was silent, and is heard again. */
+  /** Resumes sending to a follower that responds again after a silence. */
   wake(): void {
     if (this.state === 'replicate') this.probeAt(this.match)
     else this.isPaused = false
@@ -114,7 +114,7 @@ export class Progress {
     this.#heartbeatsPaused = 0
   }
 
-  /** All below `match` is durable there. True when that is news. */
+  /** Records that the follower is durable up to `match`. Returns true if that is an advance. */
   acknowledge(match: number): boolean {
     assert(Number.isSafeInteger(match) && match >= 0, 'a position')
     const isNews = match > this.match
@@ -137,8 +137,8 @@ export class Progress {
   }
 
   /**
-   * A heartbeat came back. What is on its way for longer than a heartbeat without an answer may be
-   * lost: it is sent again.
+   * Called on each heartbeat response. A message that is still unacknowledged after a full
+   * heartbeat interval may have been lost, and is sent again.
    */
   retry(): void {
     if (this.state !== 'replicate') {

@@ -1,6 +1,7 @@
 /**
- * Random schedules: whatever is lost, doubled, late, stopped, wiped or full, the invariants of the
- * checker hold after each step; and when all is well again, all members agree and go on.
+ * Property tests with random schedules. The checker's invariants must hold after every step,
+ * despite lost, duplicated and delayed messages, crashes, and wiped or full disks. Once the faults
+ * are healed, all members must converge and make progress.
  */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
@@ -74,7 +75,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   },
 )
 
-/** Proposals are numbered, so that each is another. */
+/** One random run. Proposals are numbered to make them unique. */
 class Run {
   readonly group: Group
   #proposed = 0
@@ -96,7 +97,7 @@ class Run {
       this.#message(one.kind, one.at)
     } else if (one.kind === 'restart') group.restart(one.id)
     else if (group.members.has(one.id)) this.#member(one)
-    // The trace is for people.
+    // The trace is only for debugging.
     group.trace.length = 0
   }
 
@@ -155,7 +156,7 @@ class Run {
     }
   }
 
-  /** Of what is durable. */
+  /** Takes a snapshot, provided that everything applied is durable. */
   #snapshot(id: number): void {
     const { core } = this.group.get(id)
     const { log } = core.state
@@ -163,7 +164,7 @@ class Run {
     if (isWorth) this.group.act(id, (member) => member.snapshot(log.applied % 3))
   }
 
-  /** All is well again. */
+  /** Heals all faults. */
   recover(): void {
     const { group } = this
     group.heal()

@@ -1,13 +1,13 @@
-/** Proposals under way on a leader, in the order of the log. */
+/** The leader's pending proposals, in log order. */
 import { assert } from '../base/assert.ts'
 import type { ProposalFault } from './leader.ts'
 
-/** The proposal was not, or not surely, committed: another member leads, or this one stopped. */
+/** Leadership was lost or the member stopped. The proposal may or may not have been committed. */
 export class NotLeading extends Error {
   override readonly name = 'NotLeading'
 }
 
-/** Never tried: too large, or too much is under way. */
+/** The request was rejected before any append, such as a proposal that exceeds a limit. */
 export class ProposalRefused extends Error {
   override readonly name = 'ProposalRefused'
 }
@@ -43,7 +43,7 @@ export class Proposals {
     })
   }
 
-  /** Applied, in a term that this member leads. */
+  /** Resolves the proposals of `term` that have been applied, up to `endOffset`. */
   applied(endOffset: number, term: number, observe: (sinceMs: number) => void): void {
     let count = 0
     for (const proposal of this.#waiting) {
@@ -55,12 +55,14 @@ export class Proposals {
     if (count > 0) this.#waiting = this.#waiting.slice(count)
   }
 
-  /** The log ends here again. */
+  /** Rejects the proposals after `endOffset`, which were dropped from the log. */
   lost(endOffset: number, error: unknown): void {
     while ((this.#waiting.at(-1)?.endOffset ?? -1) > endOffset) this.#waiting.pop()!.reject(error)
   }
 
-  /** Called after every event: no error is made when no proposal waits. */
+  /**
+   * Rejects proposals older than `term`. Runs after every event, so it creates the error lazily.
+   */
   failBefore(term: number, sentence: string): void {
     let count = 0
     while (count < this.#waiting.length && this.#waiting[count]!.term < term) count++

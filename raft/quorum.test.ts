@@ -9,7 +9,7 @@ const joint = (voters: number[], outgoing: number[]): Membership => {
   return { voters: members(...voters), outgoing: members(...outgoing) }
 }
 
-/** All subsets of the voters that have reached a value; the definition of a quorum. */
+/** The reference definition of a quorum: more than half of the voters. */
 const hasMajority = (voters: readonly Member[], has: (id: number) => boolean) =>
   voters.filter(({ nodeId }) => has(nodeId)).length > voters.length / 2
 

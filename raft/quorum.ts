@@ -1,13 +1,13 @@
 /**
- * What a majority is. While a change of voters is under way, both the old and the new voters have
- * to agree (joint consensus, Raft 6): any two quorums share a voter, also over the change.
+ * Quorum arithmetic. During a membership change, a decision needs a majority of both the old and
+ * the new voters (joint consensus, Raft 6), so any two quorums overlap, even across the change.
  */
 import { assert } from '../base/assert.ts'
 import type { Member, Membership } from './messages.ts'
 
 export const majority = (count: number): number => Math.floor(count / 2) + 1
 
-/** A voter whose directory is not known yet is any log of that node. */
+/** A voter whose directory ID is not known yet matches any directory of that node. */
 export function isSameMember(voter: Member, member: Member): boolean {
   if (voter.nodeId !== member.nodeId) return false
   return voter.directoryId === '' || voter.directoryId === member.directoryId
@@ -18,7 +18,7 @@ export function isVoter(membership: Membership, member: Member): boolean {
   return membership.voters.some(same) || membership.outgoing.some(same)
 }
 
-/** With this very directory. */
+/** Returns true if the member is a voter under exactly this directory ID. */
 export function isListed(membership: Membership, { nodeId, directoryId }: Member): boolean {
   const same = (voter: Member) => voter.nodeId === nodeId && voter.directoryId === directoryId
   return membership.voters.some(same) || membership.outgoing.some(same)
@@ -30,7 +30,7 @@ export function listedDirectoryId({ voters, outgoing }: Membership, nodeId: numb
   return listed.some(({ directoryId }) => directoryId === '') ? '' : (listed[0]?.directoryId ?? '')
 }
 
-/** Each voter of either list once, by node. */
+/** Returns the distinct node IDs of the new and the outgoing voters. */
 export function voterIds(membership: Membership): number[] {
   const ids = new Set<number>()
   for (const { nodeId } of membership.voters) ids.add(nodeId)
@@ -40,7 +40,7 @@ export function voterIds(membership: Membership): number[] {
 
 export const isJoint = (membership: Membership): boolean => membership.outgoing.length > 0
 
-/** The largest value that a quorum has reached: a position, or a time. */
+/** Returns the highest value, such as a position or a time, that a quorum has reached. */
 export function reachedByQuorum(
   membership: Membership,
   positionOf: (voter: Member) => number,
@@ -61,7 +61,7 @@ function reachedByMajority(
 
 export type VoteOutcome = 'won' | 'lost' | 'open'
 
-/** `voteOf` is undefined for a voter that has not answered. */
+/** Tallies an election. `voteOf` returns undefined for a voter that has not responded. */
 export function countVotes(
   membership: Membership,
   voteOf: (voter: Member) => boolean | undefined,

@@ -1,6 +1,6 @@
 /**
- * Reads that are up to date without an entry in the log (thesis 6.4): the commit position of the
- * moment, once a round of heartbeats that began later has come back from a quorum.
+ * ReadIndex: linearizable reads without a log entry (thesis 6.4). The leader records its commit
+ * position and returns it once a quorum has acknowledged a heartbeat round that started later.
  */
 import { assert } from '../base/assert.ts'
 
@@ -8,7 +8,7 @@ interface Read {
   readonly from: number
   readonly context: number
   readonly offset: number
-  /** Of heartbeats; -1: not begun. */
+  /** The heartbeat round that confirms this read, or -1 if it has not started. */
   round: number
 }
 
@@ -23,7 +23,10 @@ export class Reads {
     this.#answer = answer
   }
 
-  /** `offset`: all that is committed now. `isPatient`: it waits for a round that comes anyway. */
+  /**
+   * Queues a read at the current commit position, `offset`. With `isPatient`, the read waits for
+   * the next regular heartbeat round instead of triggering one.
+   */
   add(from: number, context: number, offset: number, isPatient: boolean): void {
     assert(offset >= 0, 'a read has an offset')
     if (this.#waiting.length >= READS_MAX) this.#answer(from, context, -1)
@@ -33,7 +36,7 @@ export class Reads {
     }
   }
 
-  /** Some read has no round yet, and does not wait for one. */
+  /** True if a queued read needs a heartbeat round to start immediately. */
   get needsRound(): boolean {
     return this.#isUrgent
   }
@@ -48,7 +51,7 @@ export class Reads {
     }
   }
 
-  /** A quorum has answered this round. */
+  /** Completes the reads up to `round`, which a quorum has acknowledged. */
   confirm(round: number): void {
     let count = 0
     for (const read of this.#waiting) {
@@ -60,7 +63,7 @@ export class Reads {
     if (count > 0) this.#waiting = this.#waiting.slice(count)
   }
 
-  /** This member does not lead any more. */
+  /** Fails all pending reads, because this member is no longer the leader. */
   refuse(): void {
     for (const { from, context } of this.#waiting) this.#answer(from, context, -1)
     this.#waiting = []

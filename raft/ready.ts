@@ -1,25 +1,25 @@
-/** What the core wants done. Each part is told back to the core when it is. */
+/** The effects that the core requests. The caller reports the completion of each to the core. */
 import type { Entry, Message, SnapshotMessage } from './messages.ts'
 import type { ReadAnswer } from './state.ts'
 import type { Snapshot, Vote } from './storage.ts'
 
 export interface Ready {
-  /** To be made durable -> `voteSaved`. */
+  /** The term and vote to persist. Call `voteSaved` when they are durable. */
   readonly vote: Vote | undefined
-  /** First, and before anything else -> `truncated`. */
+  /** A truncation to perform before any other write to the log. Call `truncated` afterwards. */
   readonly truncateTo: number | undefined
-  /** To be appended -> `written` or `refused`; then `synced` when they are durable. */
+  /** Entries to append. Call `written` or `refused`, then `synced` when they are durable. */
   readonly entries: readonly Entry[]
-  /** To be sent; all that they promise is durable. */
+  /** Messages to send. The state that they acknowledge is already durable. */
   readonly messages: readonly Message[]
-  /** A part of a snapshot to be received -> `received`. */
+  /** A snapshot chunk to store. Call `received` afterwards. */
   readonly incoming: SnapshotMessage | undefined
-  /** All parts are there: to be checked and put in force -> `installed`. */
+  /** A fully received snapshot to verify and install. Call `installed` afterwards. */
   readonly install: Snapshot | undefined
   readonly reads: readonly ReadAnswer[]
-  /** Nodes to check: another member has proof that they are dead. */
+  /** Nodes that another member reports as dead, which the caller should verify. */
   readonly suspects: readonly number[]
-  /** Nodes that have lost records which they had acknowledged; they are sent again. */
+  /** Nodes that have lost acknowledged entries. The leader replicates those entries again. */
   readonly losses: readonly number[]
 }
 

@@ -54,7 +54,7 @@ describe('raft/replication: figure 7', () => {
 
 describe('raft/replication: figure 8', () => {
   it('an entry of an earlier term is not committed by counting', () => {
-    // (c) of the figure: the entry of term 2 is on a majority, and the leader of term 4 is new.
+    // Figure 8 (c): the entry of term 2 is on a majority, and the leader of term 4 is new.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1, 2], 4: [1], 5: [1, 3] }
     const group = new Group({ voters: [1, 2, 3, 4, 5], logs })
     group.get(1).storage.vote = { term: 3, voted: undefined }
@@ -69,7 +69,7 @@ describe('raft/replication: figure 8', () => {
         term: core.state.term,
       })
     })
-    // All appends that bring the leader's own entry are lost; it knows that 2 and 3 have the rest.
+    // Drop every append with the leader's own entry. The leader knows that 2 and 3 have the rest.
     for (let count = 0; group.network.length > 0 && count < 100; count++) {
       group.drop(isOfLeader)
       if (group.network.length > 0) group.step(group.network.shift()!)
@@ -98,7 +98,7 @@ describe('raft/replication: figure 8', () => {
     assert.equal(core.state.log.commit, 0, 'all have it, and it may still be replaced')
     group.drop()
     group.stop(1)
-    // (d): the one with term 3 wins, and replaces it.
+    // Figure 8 (d): the member with the entry of term 3 wins and overwrites the entry of term 2.
     group.elect(5)
     group.elapse(1000)
     assert.deepEqual(termsOf(group, 2).slice(0, 2), [1, 3])
@@ -443,7 +443,7 @@ describe('raft/replication: a full disk', () => {
     group.elect(1)
     group.elapse(500)
     group.get(1).setFull(true)
-    // Whoever is asked does not hear of it.
+    // Drop every timeout-now message, so that no transfer succeeds.
     let asked = 0
     for (let i = 0; i < 40; i++) {
       group.propose(1, `a${i}`)

@@ -1,10 +1,10 @@
-/** How long others take to answer a heartbeat, and what else is seen of messages as they leave. */
+/** Measures heartbeat round-trip times and counts the snapshots sent. */
 import { assert } from '../base/assert.ts'
 import { Histogram, SECONDS_BUCKETS } from '../base/metrics.ts'
 import type { Message } from './messages.ts'
 import type { RaftProbe } from './probe.ts'
 
-/** To one node; one that is silent for longer is not measured. */
+/** The number of unacknowledged heartbeats tracked per node. Older ones are not measured. */
 const UNANSWERED_MAX = 64
 
 interface Sent {
@@ -14,7 +14,7 @@ interface Sent {
 
 export class RoundTrips {
   readonly #probe: RaftProbe
-  /** Heartbeats to each node, since the last that it has answered; oldest first. */
+  /** The unacknowledged heartbeats of each node, oldest first. */
   readonly #sent = new Map<number, Sent[]>()
 
   constructor(probe: RaftProbe) {

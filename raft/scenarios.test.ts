@@ -1,4 +1,4 @@
-/** Meetings of two things at once, each of which is tested alone beside its own file. */
+/** Tests of interactions between features that are also tested separately. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../base/sim/random.ts'
 import { RaftCore } from './core.ts'
@@ -68,7 +68,7 @@ describe('raft: elections', () => {
     change(group, 1, 1, 4, 5)
     for (const message of group.network.splice(0)) group.step(message)
     group.drop()
-    // All have the first step; those of the new list alone elect nobody.
+    // Every member has the joint configuration, so the new voters alone cannot elect a leader.
     for (const id of [1, 2, 3]) group.stop(id)
     group.elapse(5000)
     assert.equal(group.leaderOrNone(), undefined)
@@ -326,7 +326,7 @@ describe('raft: reads and limits meet something else', () => {
     for (const text of ['b', 'c', 'd', 'e']) group.propose(1, text)
     group.elapse(500)
     const { core } = group.restart(2)
-    // It learns the commit position of the leader, and gives out an entry at a time.
+    // The follower learns the leader's commit position and applies one entry at a time.
     const append: Message = {
       type: 'heartbeat',
       from: 1,

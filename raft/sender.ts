@@ -1,8 +1,9 @@
 /**
- * The leader's side of replication: what each other member is sent, and what its answers mean.
+ * The leader's side of log replication: sends entries and snapshots, and handles the responses.
  *
- * Invariants: only what the own storage has taken is sent (it need not be durable: it counts only
- * once it is); what is on its way to one member is bounded.
+ * Invariants: only entries that the local storage has written are sent. They need not be durable
+ * yet, because the leader counts itself toward the quorum only after its fsync. The data in flight
+ * to each member is bounded.
  */
 import { assert } from '../base/assert.ts'
 import {
@@ -29,7 +30,7 @@ export function isSameSnapshot(one: SnapshotId | undefined, other: SnapshotId): 
 export class Sender {
   readonly #state: RaftState
   readonly #progress = new Map<number, Progress>()
-  /** What each member was told of the commit position. */
+  /** The highest commit position sent to each member. */
   readonly #commitSent = new Map<number, number>()
 
   constructor(state: RaftState) {
@@ -60,11 +61,11 @@ export class Sender {
     this.#commitSent.delete(nodeId)
   }
 
-  /** A message of this term: its sender follows, whether it is known or not. */
+  /** Records a message of the current term. An unknown sender is added as a follower. */
   heard(message: Message): Progress {
     const { nowMs, log, timing } = this.#state
     const progress = this.add(message.from)
-    // What was sent to it while it was silent did not arrive.
+    // Assume that the messages sent during the silence were lost.
     if (nowMs - progress.lastHeardMs > 2 * timing.heartbeatMs) progress.wake()
     progress.lastHeardMs = nowMs
     if (progress.directoryId !== message.directoryId) {
@@ -74,7 +75,7 @@ export class Sender {
     return progress
   }
 
-  /** True when the member's durable position is news. */
+  /** Handles an append response. Returns true if the follower's match position advanced. */
   appended(progress: Progress, response: AppendResponseMessage): boolean {
     const { log, nowMs } = this.#state
     if (response.isRejected) {
@@ -90,10 +91,10 @@ export class Sender {
   #rejected(progress: Progress, response: AppendResponseMessage): void {
     const { log } = this.#state
     const { hintEnd, hintTerm, prevEnd } = response
-    // An answer to something that was sent before what is known now.
+    // Ignore stale rejections.
     if (progress.state === 'snapshot' || prevEnd <= progress.match) return
     if (progress.state === 'probe' && prevEnd !== progress.next) return
-    // Where the log begins here, the other differs, or has less: it needs the snapshot.
+    // A follower that diverges or ends before the log start offset needs a snapshot.
     const isBelow = hintEnd < log.startOffset || prevEnd <= log.startOffset
     const next = isBelow
       ? Math.min(hintEnd, log.startOffset - 1)
@@ -101,7 +102,7 @@ export class Sender {
     progress.probeAt(Math.max(next, progress.match))
   }
 
-  /** False when the member has lost what it had acknowledged. */
+  /** Handles a heartbeat response. Returns false if the follower has lost acknowledged entries. */
   heartbeatReturned(progress: Progress, response: HeartbeatResponseMessage): boolean {
     const { log, nowMs } = this.#state
     progress.round = Math.max(progress.round, response.round)
@@ -120,10 +121,12 @@ export class Sender {
     if (progress.state !== 'snapshot') return
     if (!isSameSnapshot(progress.snapshot, response.snapshot)) return
     const { position, snapshot } = response
-    // No more than before: it is late, or had no room, or came damaged. Not at once, and again.
+    // No progress means a stale response, a full disk or a corrupt snapshot. In those cases, pause
+    // instead of resending immediately.
     const isNews = position > progress.snapshotPosition
     progress.snapshotPosition = Math.min(position, snapshot.sizeBytes)
-    // All is there: the next word is the answer to an append.
+    // After the last chunk, also pause: the follower sends an append response once it has installed
+    // the snapshot.
     if (isNews && position < snapshot.sizeBytes) progress.isPaused = false
     else progress.pause()
   }
@@ -148,7 +151,7 @@ export class Sender {
     this.#commitSent.set(progress.nodeId, Math.max(before, commit))
   }
 
-  /** Sends what there is, as far as windows allow. */
+  /** Sends pending entries and snapshot chunks, as far as each follower's window allows. */
   flush(): void {
     for (const progress of this.#progress.values()) this.#flush(progress)
   }
@@ -163,7 +166,7 @@ export class Sender {
       }
       if (progress.state === 'replicate' && progress.next >= log.writtenEnd) break
       if (progress.state === 'probe') {
-        // In a moment there is something to send with it.
+        // Wait for the entries that are about to be written, so that the probe can carry them.
         if (progress.next >= log.writtenEnd && log.writtenEnd < log.endOffset) return
         if (progress.next > log.startOffset) {
           const at = log.boundaryAt(Math.min(progress.next, log.writtenEnd))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Group } from './testing/group.ts'
 
-/** 3 is away while the log moves on behind a snapshot. */
+/** Creates a group in which member 3 is down while the log is compacted by a snapshot. */
 function away(options: { timing?: Record<string, number>; keep?: number } = {}): Group {
   const group = new Group({ voters: [1, 2, 3], timing: options.timing ?? {} })
   group.elect(1)

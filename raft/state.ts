@@ -1,9 +1,9 @@
 /**
- * What all roles share: the term and the vote, the log, the clock's hand, and the messages that
- * wait to leave.
+ * State shared by all Raft roles: the term and vote, the log, the current time and the outgoing
+ * messages.
  *
- * Invariants: the term never falls; one vote a term; no message leaves before the term and the
- * vote that it stands for are durable.
+ * Invariants: the term never decreases; a member casts one vote per term; no message is sent before
+ * the term and vote that it implies are durable.
  */
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
@@ -19,7 +19,7 @@ export type MessageBody = WithoutAddress<Message>
 
 export interface ReadAnswer {
   readonly context: number
-  /** -1: not known. */
+  /** The read index, or -1 if it is unavailable. */
   readonly offset: number
 }
 
@@ -33,27 +33,27 @@ export class RaftState {
   nowMs: number
   term: number
   voted: Member | undefined
-  /** What the storage has confirmed. */
+  /** The term and vote that are known to be durable. */
   saved: Vote
   leaderId = NO_MEMBER_ID
-  /** When the leader was last heard. */
+  /** The time of the last message from the leader. */
   leaderHeardMs = Number.NEGATIVE_INFINITY
-  /** The leader of `deadTerm` is dead: what it sent before is not heard until `deadUntilMs`. */
+  /** The dead leader of `deadTerm`. Its delayed messages are ignored until `deadUntilMs`. */
   deadLeaderId = NO_MEMBER_ID
   deadTerm = -1
   deadUntilMs = -1
-  /** This member's disk is full, and leadership was offered to another: not again before. */
+  /** The earliest time at which a leader with a full disk may try another leadership transfer. */
   offerAgainMs = -1
-  /** Grows while the event loop turns; goes out with heartbeats. */
+  /** A counter that increases as long as the event loop is running. Sent with heartbeats. */
   loopProgress = 0
   messages: Message[] = []
   reads: ReadAnswer[] = []
-  /** Nodes that are dead by the proof of another member. */
+  /** Nodes that another member reports as dead. */
   suspects: number[] = []
-  /** Members that have lost what they had acknowledged. */
+  /** Members that have lost acknowledged entries. */
   losses: number[] = []
   readonly #bootstrapIds: readonly number[]
-  /** Of its group, whatever its own log has now. */
+  /** True if the group once had records, even if this member's log is now empty. */
   readonly hadRecords: boolean
   readonly #mustBeListed: boolean
   readonly #metIds = new Set<number>()
@@ -77,7 +77,7 @@ export class RaftState {
     this.#mustBeListed = options.mustBeListed
     this.#bootstrapIds = voters.map(({ nodeId }) => nodeId)
     this.saved = storage.state.vote
-    // A log of a later term than the vote: the term was heard of, and no vote given in it.
+    // If the log has a later term than the saved vote, this member did not vote in that term.
     const isLater = this.log.lastTerm > this.saved.term
     this.term = isLater ? this.log.lastTerm : this.saved.term
     this.voted = isLater ? undefined : this.saved.voted
@@ -86,8 +86,9 @@ export class RaftState {
   }
 
   /**
-   * This member takes part in votes, as far as it knows. One that is to leave still does until that
-   * is committed: it may be the only one that can commit it (thesis 4.2.2).
+   * Whether this member is a voter according to its own log. A voter that is being removed remains
+   * one until the removal commits, because it may be the only member that can commit it (thesis
+   * 4.2.2).
    */
   get isVoter(): boolean {
     const { log } = this
@@ -109,14 +110,14 @@ export class RaftState {
     return ids.length === 1 && ids[0] === this.self.nodeId && this.isVoter
   }
 
-  /** A connection with another node stands. */
+  /** Records that a connection to another node was established. */
   meet(nodeId: number): void {
     this.#metIds.add(nodeId)
   }
 
   /**
-   * All nodes that vote, or did by the settings, but for this one. Without a log it does not know
-   * the voters of now: any node with which it is connected may be one.
+   * Returns the current and the configured voters, except this node. A member with an empty log
+   * does not know the current voters, so it also includes every node that it has connected to.
    */
   possibleLeaderIds(): number[] {
     const { endOffset, membership } = this.log
@@ -155,16 +156,17 @@ export class RaftState {
     const isVote = body.type === 'vote' || body.type === 'vote-response'
     assert(term === this.term || isVote, 'only votes speak of a term to come')
     const { nodeId, directoryId } = this.self
-    // New names behind a spread cost 5 us each time, as V8 makes a class for each such object.
+    // Keep the spread last. Properties after it cost 5 us per call, because V8 then creates a new
+    // hidden class for each object.
     this.messages.push({ from: nodeId, directoryId, to, term, ...body } as Message)
   }
 
-  /** The leader is known to be dead, and no other has been heard. */
+  /** True if the leader is known to be dead and no new leader has been heard from. */
   get isLeaderDead(): boolean {
     return this.deadLeaderId !== NO_MEMBER_ID && this.nowMs < this.deadUntilMs
   }
 
-  /** A leader is there, as far as this follower can tell. */
+  /** True if this follower has heard from its leader within the minimum election timeout. */
   get isInLease(): boolean {
     if (this.leaderId === NO_MEMBER_ID) return false
     return this.nowMs - this.leaderHeardMs < this.timing.electionTimeoutMinMs

@@ -1,13 +1,13 @@
 /**
- * What a member must not forget. The driver calls one operation at a time, but for `saveVote`,
- * which may run beside the others. Whatever rejects or throws is final, unless it is StorageFull.
+ * The persistent state of a Raft member. The driver runs one operation at a time, except for
+ * `saveVote`, which may run concurrently. Every error other than `StorageFull` is fatal.
  */
 import type { Entry, Member, Membership, SnapshotId } from './messages.ts'
 
-/** No room now. May pass. */
+/** The storage has run out of space or file descriptors. The condition may be temporary. */
 export class StorageFull extends Error {
   override readonly name = 'StorageFull'
-  /** Where the log ends: what was to come behind is not in it. */
+  /** The log end offset after the failed write. Later entries were not written. */
   readonly endOffset: number
   constructor(endOffset: number, options?: { cause?: unknown }) {
     super('the device of the log is full', options)
@@ -17,18 +17,18 @@ export class StorageFull extends Error {
 
 export interface Vote {
   readonly term: number
-  /** undefined: none in this term. */
+  /** The member voted for, or undefined if no vote was cast in this term. */
   readonly voted: Member | undefined
 }
 
-/** Entries from `startOffset` on are of `term`, up to the next of these. */
+/** Marks the first offset of a term, which extends to the next `TermStart`. */
 export interface TermStart {
   readonly term: number
   readonly startOffset: number
 }
 
 export interface MembershipAt {
-  /** End of the entry that says so; 0: the settings do. */
+  /** End offset of the membership entry, or 0 for the configured voters. */
   readonly endOffset: number
   readonly membership: Membership
 }
@@ -39,53 +39,56 @@ export interface Snapshot extends SnapshotId {
 
 export interface StoredState {
   readonly vote: Vote
-  /** The log covers [startOffset, endOffset); what is below is in the snapshot. */
+  /** The log covers [startOffset, endOffset). The snapshot covers everything below. */
   readonly startOffset: number
-  /** Term at `startOffset`; 0 for a log from the beginning. */
+  /** The term at `startOffset`, or 0 if the log starts at the beginning. */
   readonly startTerm: number
   readonly endOffset: number
   /** Oldest first. */
   readonly terms: readonly TermStart[]
-  /** Of the snapshot and of the log, oldest first. Empty: the settings decide. */
+  /**
+   * The voter sets in the snapshot and the log, oldest first. If empty, the configured voters
+   * apply.
+   */
   readonly memberships: readonly MembershipAt[]
-  /** Known to be committed; at least the snapshot's end. */
+  /** A position known to be committed. It is at least the snapshot's end offset. */
   readonly commit: number
 }
 
 export interface RaftStorage {
-  /** As it was when the storage was opened. */
+  /** The state at the time the storage was opened. */
   readonly state: StoredState
-  /** Durable when it resolves. */
+  /** Resolves when the term and vote are durable. */
   saveVote(vote: Vote): Promise<void>
-  /**
-   * Appends at the end. At return the entries are written, not yet durable. Throws StorageFull.
-   */
+  /** Appends entries, which are written but not yet durable on return. May throw `StorageFull`. */
   append(entries: readonly Entry[]): void
-  /** Another append is sure to find room: a member without it should not lead. */
+  /** True if there is space for another append. A member without space should not be the leader. */
   readonly hasRoom: boolean
-  /** Resolves with the position below which all is durable. */
+  /** Fsyncs the log, and resolves with the position below which everything is durable. */
   sync(): Promise<number>
-  /** Cuts the log back, durably. */
+  /** Truncates the log, and resolves when the truncation is durable. */
   truncateTo(endOffset: number): Promise<void>
   /**
-   * Whole entries from the one that holds `from` on, and below `upTo`, of up to `limitBytes`
-   * together, but at least one. `from` is in the log, and below `upTo`.
+   * Reads whole entries, starting with the one that contains `from` and ending below `upTo`.
+   * Returns at most `limitBytes`, but at least one entry. `from` must be in the log and below
+   * `upTo`.
    */
   read(from: number, upTo: number, limitBytes: number): Entry[]
 
-  /** The newest whole one. */
+  /** The latest complete snapshot. */
   readonly snapshot: Snapshot | undefined
-  /** A part of the newest snapshot; shorter only at its end. */
+  /** Reads a chunk of the latest snapshot. Only the last chunk may be shorter than requested. */
   readSnapshot(id: SnapshotId, position: number, lengthBytes: number): Buffer
-  /** How much of an incoming snapshot is here; 0 when it is another one than before. */
+  /** Returns the bytes received of an incoming snapshot, or 0 if `id` is a different snapshot. */
   receivedBytes(id: SnapshotId): number
-  /** Takes a part at `receivedBytes`. Throws StorageFull. */
+  /** Stores a chunk, whose `position` must equal `receivedBytes`. May throw `StorageFull`. */
   receive(id: SnapshotId, position: number, data: Buffer): void
   /**
-   * Checks what was received, makes it the newest snapshot, empties the log and lets it go on at
-   * its end. Durable when it resolves. False: the content is damaged, and is gone.
+   * Verifies the received snapshot, makes it the latest one, and restarts the log empty at its end
+   * offset. Resolves with true when that is durable, or with false if the snapshot was corrupt and
+   * has been discarded.
    */
   install(snapshot: Snapshot): Promise<boolean>
-  /** The log may begin at `startOffset` now: a snapshot covers what is below. */
+  /** Allows the log below `startOffset`, which a snapshot covers, to be deleted. */
   dropBefore(startOffset: number): void
 }

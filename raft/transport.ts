@@ -1,13 +1,13 @@
-/** The way to the other members. What arrives goes to `RaftDriver.receive`. */
+/** Sends messages to the other members. Incoming messages go to `RaftDriver.receive`. */
 import type { Message } from './messages.ts'
 
 export interface RaftTransport {
   /**
-   * Sends when it can, and drops when it can't: never blocks, never throws, keeps no more than a
-   * bounded queue. A node that is known only because it connected to this one (a learner) is
-   * answered through its own stream.
+   * Sends a message on a best-effort basis: never blocks, never throws, and drops messages when its
+   * bounded queue is full. A node that is known only from its inbound connection (a learner) is
+   * reached through that connection.
    */
   send(to: number, message: Message): void
-  /** Nothing more comes in this pass of the loop: what was sent to one node may go together. */
+  /** Marks the end of a driver pass, so that the messages for each node can be sent as a batch. */
   flush(): void
 }

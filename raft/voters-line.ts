@@ -1,4 +1,4 @@
-/** Lines of the log about who votes: when the list changes, and when this member is not in it. */
+/** Logs changes to the voter set, and reports a configured voter that is not in it. */
 import type { Logger } from '../base/logger.ts'
 import type { Member, Membership } from './messages.ts'
 import { isJoint, isVoter } from './quorum.ts'
@@ -6,7 +6,7 @@ import { isJoint, isVoter } from './quorum.ts'
 export class VotersLine {
   readonly #logger: Logger
   readonly #self: Member
-  /** In the list of the settings. */
+  /** The node IDs of the configured voters. */
   readonly #namedIds: readonly number[]
   #said: Membership
 
@@ -39,7 +39,7 @@ export class VotersLine {
     const ids = membership.voters.map((voter) => voter.nodeId)
     const others = this.#namedIds.filter((id) => id !== nodeId && !ids.includes(id))
     if (!ids.includes(nodeId)) {
-      // So it is with a node that is to be added, and with one that was removed.
+      // This is normal for a node that is about to be added or has been removed.
       const message =
         'This node is among the voters of its settings, and not of the quorum: ' +
         'it follows without a vote until it is added as a voter.'

@@ -1,23 +1,23 @@
 /**
- * Answers to requests for a vote. A candidate with proof that the leader is dead waits for the
- * answer until this member has checked that itself.
+ * Handles vote requests. If a candidate reports that the leader is dead, the response is deferred
+ * until this member has verified that itself.
  */
 import { assert } from '../base/assert.ts'
 import { isStranger, judgeVote } from './election.ts'
 import type { VoteMessage, VoteRefusal } from './messages.ts'
 import type { RaftState } from './state.ts'
 
-/** How long a vote waits for a proof of the receiver's own. */
+/** How long a vote request is deferred while this member verifies that the leader is dead. */
 const DEFERRED_MS = 300
 const DEFERRED_MAX = 8
 
-/** What a vote does to the role of the member that gives it. */
+/** The callbacks through which a vote request affects the role of this member. */
 export interface Voter {
-  /** It leads, and hears a quorum. */
+  /** Returns true if this member is the leader and is in contact with a quorum. */
   isLeading(): boolean
-  /** Enters a later term, without putting off its own campaign. */
+  /** Moves to a later term without postponing this member's own campaign. */
   enterTerm(term: number): void
-  /** Does not campaign before another has had its chance. */
+  /** Postpones this member's campaign to give the candidate time to win. */
   standBack(isPreVote: boolean): void
 }
 
@@ -66,7 +66,9 @@ export class Voting {
     this.#state.send(from, { type: 'vote-response', isPreVote, isGranted, refusal }, term)
   }
 
-  /** The candidate has proof that the leader is dead, this member has not: it checks. */
+  /**
+   * Holds a request until this member has verified the candidate's claim that the leader is dead.
+   */
   #defer(message: VoteMessage): void {
     const { suspects, nowMs } = this.#state
     suspects.push(message.deadLeaderId)
@@ -77,7 +79,7 @@ export class Voting {
     this.#deferred.push({ message, untilMs: nowMs + DEFERRED_MS })
   }
 
-  /** The leader is dead to this member too: candidates that wait get an answer. */
+  /** Handles the deferred requests, now that this member has confirmed that the leader is dead. */
   leaderIsDead(): void {
     const due = this.#deferred.filter(({ untilMs }) => untilMs > this.#state.nowMs)
     this.#deferred = []

@@ -1,11 +1,9 @@
-/**
- * Calls that wait for a position to be applied, or for a read to be confirmed. Each has a limit.
- */
+/** Tracks callers that wait, with a timeout, for an offset to be applied or for a read index. */
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { NotLeading } from './proposals.ts'
 
-/** It took too long. */
+/** A wait timed out. */
 export class WaitOver extends Error {
   override readonly name = 'WaitOver'
 }

@@ -1,7 +1,6 @@
 /**
- * What must hold of a group at every moment (Raft, figure 3): one leader a term; entries of the
- * same offset and term are the same, and follow the same; a leader has all that is committed;
- * nobody applies another entry at the same place.
+ * Checks the safety properties of Raft (figure 3) after every step: election safety, log matching,
+ * leader completeness and state machine safety.
  */
 import assert from 'node:assert/strict'
 import type { RaftCore } from '../core.ts'
@@ -17,7 +16,7 @@ const textOf = ({ kind, count, data }: Entry) => `${kind} ${count} ${data.toStri
 export class Checker {
   readonly #leaders = new Map<number, number>()
   readonly #entries = new Map<string, Known>()
-  /** Committed on some member. */
+  /** The entries that any member has committed, by offset. */
   readonly #committed = new Map<number, string>()
   #committedEnd = 0
   readonly #applied = new Map<number, string>()
@@ -25,7 +24,7 @@ export class Checker {
   readonly #terms = new Map<RaftCore, number>()
   readonly #checkedEnds = new Map<RaftCore, { term: number; end: number }>()
 
-  /** After anything that happened to a member. */
+  /** Called after every event on a member. */
   check(id: number, core: RaftCore, entries: readonly Entry[]): void {
     const { state } = core
     const { log } = state
@@ -45,7 +44,7 @@ export class Checker {
     const before = this.#checkedEnds.get(core)
     const last = entries.at(-1)
     const end = last === undefined ? 0 : endOf(last)
-    // Nothing was added: all of it has been looked at.
+    // Nothing was appended since the last check.
     if (before !== undefined && before.term === term && before.end === end) return
     this.#checkedEnds.set(core, { term, end })
     for (const entry of entries) {
@@ -78,7 +77,7 @@ export class Checker {
     assert.equal(known, undefined, `one leader in term ${term}`)
     this.#leaders.set(term, id)
     const newest = Math.max(...this.#leaders.keys())
-    // A leader of the past that is late may lack what was committed since.
+    // A stale leader may lack entries that were committed in later terms.
     if (newest !== term) return
     assert.ok(log.endOffset >= this.#committedEnd, `leader ${id} has all that is committed`)
     for (const entry of entries) {

@@ -1,6 +1,6 @@
 /**
- * Members of a group as bare cores, with the network and the disks in the hands of a test. Time
- * passes only when the test says so; what is random is said by the test too.
+ * A Raft group of bare cores for tests. The test controls the network, the disks, the clock and the
+ * random numbers.
  */
 import assert from 'node:assert/strict'
 import type { Random } from '../../base/random.ts'
@@ -13,7 +13,7 @@ import { Checker } from './checker.ts'
 import { MemoryStorage, snapshotContent, TEXT_CODEC } from './memory-storage.ts'
 import { describeMessage } from './text.ts'
 
-/** Gives what the test has chosen, as far as the bound allows. */
+/** Always returns the value that the test chose, capped by the bound. */
 class ChosenRandom implements Random {
   value: number
   constructor(value: number) {
@@ -50,7 +50,7 @@ class TestMember {
   readonly reads: { context: number; offset: number }[] = []
   readonly suspects: number[] = []
   readonly losses: number[] = []
-  /** The disk is slow: nothing becomes durable until `store`. */
+  /** Simulates a slow disk: nothing becomes durable until `store` is called. */
   isHeld = false
   heldVote: Vote | undefined = undefined
   readonly #group: Group
@@ -77,14 +77,14 @@ class TestMember {
     )
   }
 
-  /** What the log has, with what is not written yet. */
+  /** Returns the entries of the log, including unwritten ones. */
   entries(): Entry[] {
     const { log } = this.core.state
     const { startOffset, endOffset } = log
     return startOffset < endOffset ? log.slice(startOffset, endOffset, Number.MAX_SAFE_INTEGER) : []
   }
 
-  /** All entries, also when a part is in memory and a part is not. */
+  /** Returns all entries, even if only some of them are cached in memory. */
   allEntries(): Entry[] {
     const { log } = this.core.state
     const found: Entry[] = []
@@ -130,7 +130,7 @@ class TestMember {
     this.storage.isFull = isFull
   }
 
-  /** The disk has caught up. */
+  /** Completes the pending vote write and fsync. */
   store(): void {
     if (this.heldVote !== undefined) {
       const vote = this.heldVote
@@ -187,7 +187,9 @@ class TestMember {
     this.core.received(message, this.storage.receivedBytes(snapshot))
   }
 
-  /** Covers all that is applied, and drops it from the log. */
+  /**
+   * Takes a snapshot of all applied entries and drops them from the log, except for `keep` offsets.
+   */
   snapshot(keep = 0): void {
     const { log } = this.core.state
     const end = log.applied
@@ -203,7 +205,7 @@ export interface MemberOptions {
   readonly directoryId: string
   readonly voters: readonly Member[]
   readonly mustBeListed: boolean
-  /** What is random: milliseconds of patience beyond the least. */
+  /** The fixed value of the random jitter that is added to timeouts, in milliseconds. */
   readonly patience: number
   readonly timing: Partial<RaftTiming>
 }
@@ -212,16 +214,16 @@ export interface GroupOptions {
   readonly voters: readonly number[]
   readonly learners?: readonly number[]
   readonly timing?: Partial<RaftTiming>
-  /** By member. */
+  /** The initial log of each member, as the terms of its entries. */
   readonly logs?: Readonly<Record<number, readonly number[]>>
-  /** The settings know the directories of the voters: no entry says so. */
+  /** If true, the configured voters have no directory IDs, as at the first start of a cluster. */
   readonly isBootstrap?: boolean
 }
 
 export class Group {
   readonly checker = new Checker()
   readonly members = new Map<number, TestMember>()
-  /** On their way, oldest first. */
+  /** The messages in flight, oldest first. */
   network: Message[] = []
   nowMs = 0
   /** Messages and changes of role, as text. */
@@ -231,7 +233,7 @@ export class Group {
   readonly #storages = new Map<number, MemoryStorage>()
   readonly #lives = new Map<number, number>()
   readonly #seen = new Map<number, string>()
-  /** Know that they have lost their log. */
+  /** The members that know that they have lost their log. */
   readonly #mute = new Set<number>()
 
   constructor(options: GroupOptions) {
@@ -249,7 +251,7 @@ export class Group {
     return member
   }
 
-  /** A new life on what the disk has. */
+  /** Starts a member from the contents of its storage. */
   start(id: number): TestMember {
     const storage = this.#storages.get(id) ?? new MemoryStorage()
     this.#storages.set(id, storage)
@@ -278,7 +280,9 @@ export class Group {
     return this.start(id)
   }
 
-  /** An empty disk, under a new directory id; on `isKnown` the member knows that there was more. */
+  /**
+   * Gives a member an empty disk and a new directory ID. With `isKnown`, it is aware of the loss.
+   */
   wipe(id: number, isKnown = false): void {
     if (isKnown) this.#mute.add(id)
     this.members.delete(id)
@@ -307,7 +311,7 @@ export class Group {
     this.#cut.clear()
   }
 
-  /** Something happens to a member. */
+  /** Runs an action on a member and processes the resulting effects. */
   act<T>(id: number, run: (member: TestMember) => T): T {
     const member = this.get(id)
     member.core.tick(this.nowMs)
@@ -345,7 +349,7 @@ export class Group {
     return `${kind}${leaderId >= 0 && leaderId !== id ? ` of ${leaderId}` : ''}, term ${term}`
   }
 
-  /** Delivers what is on its way, and what follows from it, in order. */
+  /** Delivers messages in order until none is in flight. */
   deliver(limit = 10_000): void {
     for (let count = 0; this.network.length > 0; count++) {
       assert.ok(count < limit, 'messages come to an end')
@@ -353,7 +357,7 @@ export class Group {
     }
   }
 
-  /** Time passes; each member wakes when it wants to. Messages arrive at once. */
+  /** Advances the clock, ticking each member at its deadlines. Messages arrive without delay. */
   elapse(durationMs: number, isDelivering = true): void {
     const untilMs = this.nowMs + durationMs
     if (isDelivering) this.deliver()
@@ -371,7 +375,7 @@ export class Group {
     if (isDelivering) this.deliver()
   }
 
-  /** Loses what is on its way. */
+  /** Drops messages that are in flight. */
   drop(isLost: (message: Message) => boolean = () => true): void {
     this.network = this.network.filter((message) => !isLost(message))
   }
@@ -382,7 +386,7 @@ export class Group {
     return best
   }
 
-  /** Of the highest term. */
+  /** Returns the leader with the highest term, if any. */
   leaderOrNone(): TestMember | undefined {
     let best: TestMember | undefined
     for (const member of this.members.values()) {
@@ -392,7 +396,7 @@ export class Group {
     return best
   }
 
-  /** Makes a member leader by the shortest way: the others are patient. */
+  /** Elects a member immediately by sending it a timeout-now message. */
   elect(id: number): TestMember {
     const { term } = this.get(id).core.state
     const body = { from: 0, directoryId: 'test', to: id, term } as const

@@ -1,4 +1,4 @@
-/** A storage in memory that forgets what was not synced when it crashes. */
+/** An in-memory `RaftStorage` that loses unsynced entries when it crashes. */
 import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { type Entry, endOf, type Membership, type SnapshotId } from '../messages.ts'
@@ -13,7 +13,7 @@ import {
   type Vote,
 } from '../storage.ts'
 
-/** Entries that the core makes, as text. */
+/** Encodes control entries as text. */
 export const TEXT_CODEC: EntryCodec = {
   encodeLeader: (_baseOffset, _term, leaderId) => Buffer.from(`leader ${leaderId}`),
   encodeMembership: (_baseOffset, _term, membership) => Buffer.from(JSON.stringify(membership)),
@@ -39,12 +39,12 @@ export class MemoryStorage implements RaftStorage {
   durableEnd = 0
   snapshot: Snapshot | undefined = undefined
   content: Buffer = Buffer.alloc(0)
-  /** Appends are refused. */
+  /** If true, writes throw `StorageFull`. */
   isFull = false
   syncCount = 0
   #incoming: Incoming | undefined
 
-  /** A log of one-offset entries of these terms. */
+  /** Creates a log with one single-offset entry for each of the given terms. */
   static of(terms: readonly number[]): MemoryStorage {
     const storage = new MemoryStorage()
     storage.entries = terms.map((term, baseOffset) => {
@@ -140,7 +140,7 @@ export class MemoryStorage implements RaftStorage {
     return found
   }
 
-  /** Covers everything below `endOffset`, a boundary. */
+  /** Takes a snapshot of everything below `endOffset`, which must be an entry boundary. */
   takeSnapshot(endOffset: number, membership: Membership, content: Buffer): Snapshot {
     const before = this.entries.findLast((entry) => endOf(entry) <= endOffset)
     const term = before?.term ?? this.startTerm
@@ -192,13 +192,13 @@ export class MemoryStorage implements RaftStorage {
     }
   }
 
-  /** A byte of the snapshot flips; a second time, back. */
+  /** Corrupts the snapshot by inverting one byte. A second call restores it. */
   garble(): void {
     this.content = Buffer.from(this.content)
     this.content[0]! ^= 0xff
   }
 
-  /** The power goes: what was not synced is lost. */
+  /** Simulates a power failure, which loses everything that was not fsynced. */
   crash(): void {
     this.entries = this.entries.filter((entry) => endOf(entry) <= this.durableEnd)
     this.#incoming = undefined

@@ -1,6 +1,6 @@
 /**
- * Stories: commands, and after `----` all that came of them. One command a line; `#` begins a
- * comment; an empty line ends the expectation.
+ * Data-driven test scenarios. Each scene has one command per line, then `----`, then the expected
+ * output up to an empty line. `#` starts a comment.
  */
 import { directoryOf, Group, memberOf } from './group.ts'
 import { describeEntry, describeMembership, describeMessage } from './text.ts'
@@ -79,12 +79,12 @@ export class Story {
         .join('\n'),
   }
 
-  /** The output of one scene. */
+  /** Runs the commands of one scene and returns their output. */
   play(scene: Scene): string {
     const lines: string[] = []
     for (const line of scene.head) {
       if (line === '' || line.startsWith('#')) continue
-      // 'quiet' before a command: its messages are of no interest here.
+      // The prefix 'quiet' omits the messages of a command from the output.
       const isQuiet = line.startsWith('quiet ')
       const [name, ...words] = line.replace(/^quiet /, '').split(' ')
       const command = this.#commands[name!]
@@ -97,7 +97,7 @@ export class Story {
     return lines.length === 0 ? 'ok' : lines.join('\n')
   }
 
-  /** voters 1 2 3 learners 4 heartbeat=100 bootstrap */
+  /** Creates the group. Example: `voters 1 2 3 learners 4 heartbeat=100 bootstrap`. */
   #begin(words: readonly string[]): undefined {
     const timing: Record<string, number | boolean> = {}
     const lists = { voters: [] as number[], learners: [] as number[] }
@@ -124,7 +124,7 @@ export class Story {
     return typeof result === 'string' ? result : undefined
   }
 
-  /** deliver; deliver 1->2; deliver once */
+  /** Handles `deliver`, `deliver 1->2` and `deliver once`. */
   #deliver([what]: readonly string[]): undefined {
     const group = this.#group
     if (what === undefined) group.deliver()

@@ -1,4 +1,4 @@
-/** Messages and members as one line of text. */
+/** Formats entries, voter sets and messages as single lines of text. */
 import type { Entry, Member, Membership, Message } from '../messages.ts'
 
 export const describeEntry = (entry: Entry): string => {
