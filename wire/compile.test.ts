@@ -1,4 +1,4 @@
-/** Codecs: defaults, versions, limits, and arrays that stay on the wire. */
+/** Tests codec defaults, versions, limits and lazy arrays. */
 import assert from 'node:assert/strict'
 import { compile } from './compile.ts'
 import { errorCodes, errorName, errorOf } from './errors.ts'
@@ -87,9 +87,9 @@ describe('codecs', () => {
   })
 
   it('do not compile with a wrong field', () => {
-    // @ts-expect-error a number is no name
+    // @ts-expect-error the name must be a string
     assert.throws(() => plain.encode({ name: 1 }), /string expected, got 1/)
-    // @ts-expect-error a name is needed
+    // @ts-expect-error the name is required
     assert.throws(() => plain.encode({}), /string expected, got undefined/)
     // @ts-expect-error there is no such field
     plain.encode({ name: 'a', surname: 'b' })

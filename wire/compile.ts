@@ -1,10 +1,10 @@
 /**
- * Compiles one version of a schema into a codec. Decoding never fails in another way than with
- * WireError, and puts at most HEAP_FACTOR times the message plus HEAP_FIXED_BYTES on the heap: a
- * message that would need more keeps its arrays on the wire (lazy-array.ts), unless it is trusted.
+ * Compiles one version of a schema into a codec. Decoding throws only `WireError`, and allocates at
+ * most HEAP_FACTOR times the message size plus HEAP_FIXED_BYTES. The arrays of a message that would
+ * need more are decoded lazily (lazy-array.ts).
  *
- * int64 is a `number`, checked to be safe; fields that saturate take the nearest safe number. Only
- * a codec compiled as lossless sees all 64 bits, as bigint.
+ * An int64 is decoded as a `number` and must be a safe integer, except in saturating fields, which
+ * are clamped. Only a lossless codec preserves all 64 bits, as a bigint.
  */
 import { type CompileOptions, Generator } from './generate.ts'
 import { lazyArray } from './lazy-array.ts'
@@ -23,25 +23,21 @@ import { mismatch, Writer } from './writer.ts'
 
 export interface Codec<R, W = R> {
   /**
-   * The message that fills buffer[start, end) exactly. Bytes fields are views: the buffer must not
-   * be written to as long as the message is used, and a part of it that is kept for long has to be
-   * copied.
+   * Decodes a message that fills buffer[start, end) exactly. Bytes fields are zero-copy views, so
+   * do not modify the buffer while the message is in use, and copy any field that is kept for long.
    */
   decode(buffer: Buffer, start?: number, end?: number): R
   /**
-   * The same for requests, which may go on behind what the version has: Kafka does not look there,
-   * and some clients send fields of later versions (librdkafka's Metadata 13). Fewer array elements
-   * are allowed.
+   * Like `decode`, but ignores trailing bytes, as Kafka does, because some clients send fields of
+   * later versions (librdkafka in Metadata v13). The limit on array elements is lower.
    */
   decodeRequest(buffer: Buffer, start?: number, end?: number): R
-  /**
-   * The same with arrays left on the wire, which `decode` does for messages that are too costly.
-   */
+  /** Like `decode`, but always decodes arrays lazily. */
   decodeLazily(buffer: Buffer, start?: number, end?: number): R
   encode(value: W): Buffer
   /** Encodes at the writer's position. */
   write(writer: Writer, value: W): void
-  /** As `decode`, without building anything. */
+  /** Validates a message like `decode`, without building the result. */
   validate(buffer: Buffer, start?: number, end?: number): void
 }
 
@@ -61,7 +57,10 @@ const runtime = {
   },
 }
 
-/** The codec of `schema` in one version, made when it is first used. Compile once, keep it. */
+/**
+ * Returns the codec for one version of `schema`. Code is generated on first use, so reuse the
+ * codec.
+ */
 export function compile<S extends Struct>(
   schema: S & Field,
   options: CompileOptions,

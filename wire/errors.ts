@@ -1,6 +1,6 @@
 /**
- * Kafka's error codes: the closed list, with what clients make of them. `isRetriable`: a client tries
- * again; `refreshesMetadata`: it asks for new metadata first.
+ * The complete list of Kafka error codes and how clients handle them. `isRetriable` means that a
+ * client retries, and `refreshesMetadata` that it refreshes its metadata first.
  */
 
 export interface ErrorCode {
@@ -146,7 +146,7 @@ export const STREAMS_INVALID_TOPOLOGY_EPOCH = 131
 export const STREAMS_TOPOLOGY_FENCED = 132
 export const SHARE_SESSION_LIMIT_REACHED = 133
 
-/** [code, name, flags]: R retriable, M refreshes metadata. */
+/** Rows of [code, name, flags]. Flag R means retriable, and M means that metadata is refreshed. */
 const TABLE: readonly (readonly [code: number, name: string, flags?: string])[] = [
   [UNKNOWN_SERVER_ERROR, 'UNKNOWN_SERVER_ERROR'],
   [NONE, 'NONE'],
@@ -295,12 +295,12 @@ const byCode = new Map<number, ErrorCode>(
 /** All codes, in order. */
 export const errorCodes: readonly ErrorCode[] = [...byCode.values()]
 
-/** A code's entry, undefined for a number that Kafka 4.3 does not know. */
+/** Returns the entry for a code, or undefined if Kafka 4.3 does not define it. */
 export function errorOf(code: number): ErrorCode | undefined {
   return byCode.get(code)
 }
 
-/** For logs and messages: the name, or the number of an unknown code. */
+/** Returns the name of a code for logs and messages, or its number if the code is unknown. */
 export function errorName(code: number): string {
   return byCode.get(code)?.name ?? `error ${code}`
 }

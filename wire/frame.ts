@@ -1,28 +1,28 @@
 /**
- * Frames: int32 size, header, message. Requests are parsed in place, without objects, into fields of
- * one reused object.
+ * Kafka framing: an int32 size, a header and the message. Request headers are parsed in place into
+ * one reused object, to avoid allocations.
  */
 import { isUtf8 } from 'node:buffer'
 import { Reader, WireError } from './reader.ts'
 
 export const SIZE_BYTES = 4
-/** Key, version, correlation id, client id length. */
+/** API key, API version, correlation ID and client ID length. */
 const HEADER_BYTES_MIN = 10
 
-/** What is the same in all request headers; filled by `parse`, meant to be used again. */
+/** The fields common to all request header versions. `parse` overwrites them for each request. */
 export class FrameHeader {
   apiKey = 0
   apiVersion = 0
   correlationId = 0
-  /** The bytes of the client id; -1, -1 when it is null. */
+  /** The byte range of the client ID. Both ends are -1 if the ID is null. */
   clientIdStart = -1
   clientIdEnd = -1
-  /** Where the client id ends: the tagged section follows in header version 2, else the message. */
+  /** The end of the client ID. Tagged fields follow in header version 2, otherwise the message. */
   position = 0
 
   /**
-   * Reads the header's fixed part from the request that fills buffer[start, end), the size not
-   * included. Throws WireError. Call `skipTags` next if the API's header version is 2.
+   * Parses the fixed part of the header from the request in buffer[start, end), which excludes the
+   * size prefix. Throws `WireError`. Call `skipTags` next if the header version is 2.
    */
   parse(buffer: Buffer, start: number, end: number): void {
     if (end - start < HEADER_BYTES_MIN) throw new WireError(`request of ${end - start} bytes`)
@@ -48,7 +48,7 @@ export class FrameHeader {
     this.position = this.clientIdEnd
   }
 
-  /** Steps over the tagged section of header version 2. Throws WireError. */
+  /** Skips the tagged fields of header version 2. Throws `WireError`. */
   skipTags(buffer: Buffer, end: number): void {
     if (this.position < end && buffer[this.position] === 0) {
       this.position++
@@ -59,7 +59,7 @@ export class FrameHeader {
     this.position = reader.position
   }
 
-  /** Throws WireError when it is not UTF-8. */
+  /** Decodes the client ID. Throws `WireError` if it is not valid UTF-8. */
   clientId(buffer: Buffer): string | null {
     if (this.clientIdStart < 0) return null
     const bytes = buffer.subarray(this.clientIdStart, this.clientIdEnd)
@@ -68,10 +68,10 @@ export class FrameHeader {
   }
 }
 
-/** Size and header of a response: bytes that `writeResponseHeader` takes. */
+/** The number of bytes that `writeResponseHeader` writes, including the size prefix. */
 export const responseHeaderBytes = (headerVersion: 0 | 1): number => SIZE_BYTES + 4 + headerVersion
 
-/** Writes size, correlation id and (version 1) an empty tagged section; returns the end. */
+/** Writes the size, the correlation ID and, in version 1, empty tags. Returns the end position. */
 export function writeResponseHeader(
   target: Buffer,
   at: number,

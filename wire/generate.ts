@@ -1,8 +1,9 @@
 /**
- * Turns a schema and a version into the source text of its codec: for each struct and array one
- * function that reads, one that only validates, one that writes. Straight code with object
- * literals: several times quicker and smaller on the heap than walking the schema.
- * Names come from schemas in this repository only, never from the wire.
+ * Generates the source code of a codec from a schema and a version. Each struct and array gets one
+ * function to read it, one to validate it and one to write it. Straight-line code with object
+ * literals is several times faster, and uses less heap, than interpreting the schema.
+ *
+ * Names in the generated code come only from schemas in this repository, never from the network.
  */
 import {
   type Field,
@@ -16,11 +17,13 @@ import {
 
 export interface CompileOptions {
   version: number
-  /** Compact lengths, and a tagged section in each struct (KIP-482). */
+  /** Uses compact lengths, and tagged fields in every struct (KIP-482). */
   isFlexible: boolean
-  /** int64 as bigint, all 64 bits: for tools and golden tests. */
+  /** Represents int64 as a bigint with all 64 bits. Used by tools and golden tests. */
   isLossless?: boolean
-  /** Bytes come from a broker that we chose to ask: decoded at once, whatever it costs. */
+  /**
+   * Lifts the memory limits in `validate`, for responses from a broker that we chose to contact.
+   */
   isTrusted?: boolean
 }
 
@@ -50,7 +53,7 @@ export class Generator {
     this.#options = options
   }
 
-  /** The body of a function that returns { read, skip, write }. */
+  /** Returns the body of a function that returns `{ read, skip, write }`. */
   program(schema: Struct): string {
     const root = this.#struct(schema)
     return [
@@ -61,7 +64,7 @@ export class Generator {
     ].join('\n')
   }
 
-  /** Emits the functions of a struct; returns their number. */
+  /** Emits the functions for a struct and returns the numeric suffix of their names. */
   #struct(schema: Field): number {
     const id = this.#count++
     const { version, isFlexible } = this.#options
@@ -238,7 +241,7 @@ export class Generator {
     return same(`read${id}(r)`, `skip${id}(r)`, (v) => `write${id}(w, ${v})`)
   }
 
-  /** The fewest bytes that a value can take on the wire. */
+  /** Returns the minimum encoded size of a value. */
   #minBytes(field: Field): number {
     const { version, isFlexible } = this.#options
     const fixed = FIXED_SIZES[field.kind]
@@ -253,7 +256,7 @@ export class Generator {
     return Math.max(sum, 1)
   }
 
-  /** Source of the value that a reader gets where the field is absent. */
+  /** Returns the source of the default value, which is used when the field is absent. */
   #default(field: Field): string {
     const given = field.options.default
     if (given === null) return 'null'
@@ -282,7 +285,7 @@ export class Generator {
     }
   }
 
-  /** Source of a test whether a value given to a writer is the default (or left out). */
+  /** Returns the source of a condition that is true if `value` is omitted or equals the default. */
   #isDefault(field: Field, value: string): string {
     if (field.options.default === null) return `${value} == null`
     switch (field.kind) {
@@ -317,7 +320,7 @@ interface Value {
   tagWrite: (value: string) => string
 }
 
-/** Of a field that the version lacks: never used. */
+/** A placeholder for a field that is absent in this version. It is never emitted. */
 const ABSENT: Value = same('undefined', '', () => '')
 
 function same(read: string, skip: string, write: (value: string) => string): Value {

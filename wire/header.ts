@@ -1,6 +1,6 @@
 /**
- * Request and response headers. The client id is never compact, so that a broker can read the
- * header of a version that it does not know; ApiVersions is answered with response header 0 always.
+ * Request and response headers. The client ID is never compact, so that a broker can read the
+ * header of an API version that it does not know. ApiVersions always uses response header 0.
  */
 import { compile } from './compile.ts'
 import { int16, int32, nullableString, struct } from './schema.ts'
@@ -14,7 +14,7 @@ export const requestHeader = struct({
 
 export const responseHeader = struct({ correlationId: int32() })
 
-/** By header version: 1 and 2; the flexible one has a tagged section. */
+/** Codecs by header version. Version 2 is flexible and has tagged fields. */
 export const requestHeaderCodecs = {
   1: compile(requestHeader, { version: 1, isFlexible: false }),
   2: compile(requestHeader, { version: 2, isFlexible: true }),

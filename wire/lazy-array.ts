@@ -1,14 +1,14 @@
 /**
- * An array that stays on the wire: elements are decoded when they are asked for, and not kept. Used
- * for messages whose plain form would take several times the bytes that came in. It behaves as a
- * frozen array; reading in order is quick. The bytes were validated before, so reading never fails.
+ * An array whose elements are decoded on access and not cached. It is used for messages that would
+ * take several times their wire size if decoded eagerly. It behaves like a frozen array, and
+ * sequential access is fast. The bytes are validated up front, so access never fails.
  */
 import { Reader } from './reader.ts'
 
 type Skip = (reader: Reader) => void
 type Read = (reader: Reader) => unknown
 
-/** Every so many elements the position is remembered: random access skips at most this many. */
+/** The position of every STRIDE-th element is indexed, which bounds the cost of random access. */
 const STRIDE = 32
 
 class Elements {
@@ -17,7 +17,7 @@ class Elements {
   readonly #skip: Skip
   readonly #read: Read
   readonly #marks: Uint32Array
-  /** Where the element after the last one read begins. */
+  /** The index and position of the element after the last one read, for sequential access. */
   #nextIndex = -1
   #nextPosition = 0
 
@@ -46,7 +46,9 @@ class Elements {
   }
 }
 
-/** Validates and steps over `count` elements at the reader's position. */
+/**
+ * Validates and skips `count` elements at the reader's position, and returns a lazy view of them.
+ */
 export function lazyArray(
   reader: Reader,
   count: number,

@@ -1,36 +1,41 @@
 /**
- * Reads primitive values from a part of a buffer. Whatever the bytes are, it either returns a value
- * or throws WireError: no length or count is believed before it is compared with the bytes that
- * remain, and everything put on the heap is charged to a budget that follows from the frame's size.
+ * Reads primitive values from a range of a buffer. For any input it either returns a value or
+ * throws `WireError`. Every length and count is checked against the remaining bytes, and every
+ * allocation is charged to a heap budget derived from the frame size.
  */
 import { isUtf8 } from 'node:buffer'
 import { ZERO_UUID } from './schema.ts'
 
-/** Malformed bytes (or, from an encoder, a value that the schema does not allow). */
+/** Thrown for malformed input, and for an attempt to encode a value that the schema forbids. */
 export class WireError extends Error {
   override readonly name = 'WireError'
 }
 
-/** Thrown (without a stack) when eager decoding would put too much on the heap. */
+/**
+ * Thrown when eager decoding exceeds the heap budget. A symbol avoids the cost of a stack trace.
+ */
 export const OVER_BUDGET = Symbol('over budget')
 
-/** Heap bytes allowed to a decoded message: this many times its size, and a fixed part. */
+/** The heap budget of a message is its size times this factor, plus HEAP_FIXED_BYTES. */
 export const HEAP_FACTOR = 1.5
 export const HEAP_FIXED_BYTES = 16 * 1024
-/** In one message, all arrays together (as Kafka 4.4 caps each). */
+/** Limit on the elements of all arrays in one message. Kafka 4.4 applies it to each array. */
 export const ELEMENTS_MAX = 1_000_000
 /**
- * The same for what a client asks: an element costs a handler up to 5 us, and a node that stands
- * still for a second is taken for dead.
+ * The lower limit for client requests. A handler spends up to 5 us per element, and a node that
+ * stalls for a second is considered dead.
  */
 export const REQUEST_ELEMENTS_MAX = 100_000
-/** In one tagged section. */
+/** Limit on unknown tags in one tagged section. */
 export const UNKNOWN_TAGS_MAX = 64
 
 export const EMPTY_BYTES = Buffer.alloc(0)
 export const EMPTY_ARRAY: readonly never[] = Object.freeze([])
 
-/** More than any frame. A small integer: with a fraction or Infinity the field costs an allocation. */
+/**
+ * An effectively unlimited budget. It is a small integer because V8 would box a fraction or
+ * Infinity on the heap.
+ */
 const NO_BUDGET = 0x7fff_ffff
 const STRING_OVERHEAD_BYTES = 24
 const VIEW_BYTES = 112
@@ -43,9 +48,9 @@ export class Reader {
   end: number
   /** Heap bytes that may still be allocated. */
   budget = 0
-  /** Arrays are left on the wire and read element by element (lazy-array.ts). */
+  /** If true, arrays are decoded element by element on access (lazy-array.ts). */
   isLazy = false
-  /** Array elements that may still be declared. */
+  /** The number of array elements that the rest of the message may declare. */
   elements = ELEMENTS_MAX
   #elementsMax = ELEMENTS_MAX
 
@@ -55,7 +60,7 @@ export class Reader {
     this.end = end
   }
 
-  /** Begins again at `position`, with arrays left on the wire. */
+  /** Restarts at `position` in lazy mode. */
   goLazy(position: number): void {
     this.position = position
     this.isLazy = true
@@ -63,13 +68,13 @@ export class Reader {
     this.elements = this.#elementsMax
   }
 
-  /** At the start of a message: how many elements all its arrays may have together. */
+  /** Sets the limit on the total number of array elements. Call it before reading a message. */
   allowElements(count: number): void {
     this.#elementsMax = count
     this.elements = count
   }
 
-  /** Lifts the limits on memory: messages of brokers that a client asked. */
+  /** Lifts the memory limits, for a client that reads responses from its brokers. */
   trust(): void {
     this.budget = NO_BUDGET
     this.elements = NO_BUDGET
@@ -80,7 +85,7 @@ export class Reader {
     if (this.budget < 0) throw OVER_BUDGET
   }
 
-  /** Moves on by `count` bytes and returns where they begin. */
+  /** Advances by `count` bytes and returns their start position. */
   take(count: number): number {
     const start = this.position
     if (count > this.end - start) throw tooShort(count, this.end - start)
@@ -122,7 +127,7 @@ export class Reader {
     if (high >= HIGH_SAFE || high < -HIGH_SAFE || (high === -HIGH_SAFE && low === 0)) {
       throw new WireError('int64 beyond 2^53')
     }
-    // A product would take a place on the heap until this is compiled.
+    // Skip the multiplication if possible, because it allocates until V8 optimizes this method.
     return high === 0 ? low : high * 0x1_0000_0000 + low
   }
 
@@ -131,7 +136,7 @@ export class Reader {
     const low = this.int32() >>> 0
     if (high >= HIGH_SAFE) return Number.MAX_SAFE_INTEGER
     if (high < -HIGH_SAFE || (high === -HIGH_SAFE && low === 0)) return Number.MIN_SAFE_INTEGER
-    // A product would take a place on the heap until this is compiled.
+    // Skip the multiplication if possible, because it allocates until V8 optimizes this method.
     return high === 0 ? low : high * 0x1_0000_0000 + low
   }
 
@@ -153,7 +158,7 @@ export class Reader {
     return buffer.toString('base64url', at, at + 16)
   }
 
-  /** In front of a nullable struct. */
+  /** Reads the marker byte that precedes a nullable struct. */
   isNullStruct(): boolean {
     return this.int8() < 0
   }
@@ -162,7 +167,7 @@ export class Reader {
     return this.uvarint() === 0
   }
 
-  /** Unsigned, of at most 32 bits. */
+  /** Reads an unsigned varint of at most 32 bits. */
   uvarint(): number {
     const { buffer } = this
     let byte = buffer[this.take(1)]!
@@ -178,7 +183,7 @@ export class Reader {
     return value + byte * 2 ** 28
   }
 
-  /** A length or count, -1 for null: `compact` is a uvarint of value + 1, otherwise a fixed int. */
+  /** The next three methods read a length, or -1 for null. A compact length is stored plus one. */
   stringLength(): number {
     return this.int16()
   }
@@ -219,7 +224,7 @@ export class Reader {
     if (length !== 0) this.checkedText(length)
   }
 
-  /** A declared length that may be -1 for null. */
+  /** Returns true if a length denotes null (-1). Throws for any other negative length. */
   nullableLength(length: number): boolean {
     if (length < -1) throw new WireError(`length ${length}`)
     return length === -1
@@ -265,14 +270,14 @@ export class Reader {
     return start
   }
 
-  /** The next tag of a tagged section, which must ascend (KIP-482). */
+  /** Reads the next tag. Tags must be in ascending order (KIP-482). */
   tag(previous: number): number {
     const tag = this.uvarint()
     if (tag <= previous) throw new WireError(`tag ${tag} after tag ${previous}`)
     return tag
   }
 
-  /** The size of the tagged field just met; returns where it ends. */
+  /** Reads the size of the current tagged field and returns its end position. */
   tagEnd(): number {
     const size = this.uvarint()
     if (size > this.end - this.position) throw tooShort(size, this.end - this.position)
@@ -291,7 +296,7 @@ export class Reader {
     return unknownBefore + 1
   }
 
-  /** A section in which no tag is known. */
+  /** Skips a tagged section for which the schema defines no tags. */
   skipTags(): void {
     const declared = this.uvarint()
     let previous = -1

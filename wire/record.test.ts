@@ -1,4 +1,4 @@
-/** Record types against the records that Kafka writes into its own topics. */
+/** Checks the record types against records that Kafka wrote to its internal topics. */
 import assert from 'node:assert/strict'
 import { compile } from './compile.ts'
 import { defineRecord, type RecordPrefix, readPrefix } from './record.ts'

@@ -1,9 +1,10 @@
 /**
- * Records that Kafka keeps in its own topics, and messages inside messages (subscriptions,
- * assignments): a schema with a prefix in front. The prefix depends on who wrote it:
- * `version`: int16 version (values of coordinators, embedded messages, control records);
- * `type`: int16 type id in the place of a version (keys of coordinators);
- * `metadata`: uvarints: frame version 1, type id, version (__cluster_metadata).
+ * Records of Kafka's internal topics, and embedded messages such as subscriptions and assignments.
+ * Each is a schema preceded by one of these prefixes:
+ *
+ * - `version`: an int16 version (coordinator values, embedded messages, control records).
+ * - `type`: an int16 type ID instead of a version (coordinator keys).
+ * - `metadata`: uvarints for frame version 1, the type ID and the version (__cluster_metadata).
  */
 import { assert } from '../base/assert.ts'
 import { type Codec, compile } from './compile.ts'
@@ -18,7 +19,7 @@ const INT16_BYTES = 2
 
 export interface RecordDefinition<S extends Struct> {
   readonly name: string
-  /** Type id. Needed for the prefixes `type` and `metadata`. */
+  /** The type ID. Required for the prefixes `type` and `metadata`. */
   readonly id?: number
   readonly prefix: RecordPrefix
   readonly versions: readonly [first: number, last: number]
@@ -27,18 +28,18 @@ export interface RecordDefinition<S extends Struct> {
 }
 
 export interface RecordType<S extends Struct = Struct> extends RecordDefinition<S> {
-  /** -1: it has none. */
+  /** The type ID, or -1 if the record has none. */
   readonly id: number
   readonly codec: (version: number) => Codec<Infer<S>, Written<S>>
-  /** With its prefix. `version` is the last one unless given. */
+  /** Encodes a record with its prefix. `version` defaults to the latest. */
   encode(value: Written<S>, version?: number): Buffer
-  /** Prefix included. Throws WireError, also for a version that is not known. */
+  /** Decodes a record with its prefix. Throws `WireError`, including for an unknown version. */
   decode(buffer: Buffer): Infer<S>
-  /** Undefined for a version that is not known, or that is cut off. */
+  /** Like `decode`, but returns undefined if the version is unknown or its prefix is truncated. */
   decodeKnown(buffer: Buffer): Infer<S> | undefined
 }
 
-/** Makes a record type of its literal. */
+/** Creates a record type from its definition. */
 export function defineRecord<S extends Struct>(definition: RecordDefinition<S>): RecordType<S> {
   const { name, id = -1, prefix, versions, flexibleSince = Number.POSITIVE_INFINITY } = definition
   const codecs = new Map<number, Codec<Infer<S>, Written<S>>>()
@@ -88,15 +89,15 @@ function writePrefix(writer: Writer, prefix: RecordPrefix, id: number, version: 
 }
 
 export interface ReadPrefix {
-  /** Type id; -1 with prefix `version`, and in a frame that is not known. */
+  /** The type ID. It is -1 for the prefix `version` and for an unknown frame version. */
   readonly id: number
-  /** -1 with prefix `type`. */
+  /** The record version, or -1 for the prefix `type`. */
   readonly version: number
-  /** Where the record begins. */
+  /** The position of the record after the prefix. */
   readonly position: number
 }
 
-/** Reads what stands in front of a record, to choose its type. Throws WireError. */
+/** Reads a record's prefix, so that the caller can select its type. Throws `WireError`. */
 export function readPrefix(buffer: Buffer, prefix: RecordPrefix): ReadPrefix {
   if (prefix !== 'metadata') {
     if (buffer.length < INT16_BYTES) throw new WireError(`a record of ${buffer.length} bytes`)

@@ -1,30 +1,32 @@
 /**
- * The vocabulary of message schemas: one literal per message, from which codecs (compile.ts),
- * layouts (layout.ts), fuzz inputs and TypeScript types follow. A schema describes all versions of
- * a message at once; `compile` takes out one version.
+ * The schema language for messages. Each message is one literal, from which its codecs
+ * (compile.ts), layouts (testing/layout.ts), fuzz inputs and TypeScript types are derived. A schema
+ * describes every version of a message, and `compile` selects one.
  */
 
-/** The zero uuid: "no topic id". */
+/** The zero UUID, which means "no topic ID". */
 export const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
-/** int64's largest value; as a number it is read and written as Number.MAX_SAFE_INTEGER. */
+/** The maximum int64. As a `number` it is represented by Number.MAX_SAFE_INTEGER. */
 export const INT64_MAX = 2n ** 63n - 1n
 
 export interface Options<T> {
-  /** First and last version that has the field; absent: all. */
+  /** The first and last versions that have the field. The default is all versions. */
   readonly since?: number
   readonly until?: number
-  /** May be null, in all versions or since one. */
+  /** Allows null, either in all versions or from `nullableSince` on. */
   readonly nullable?: boolean
   readonly nullableSince?: number
-  /** In the tagged section, under this number. A tagged field at its default is not written. */
+  /**
+   * Makes this a tagged field with the given tag. It is not written if it has its default value.
+   */
   readonly tag?: number
-  /** Put where a reader finds nothing. Makes the field optional for writers. */
+  /** The value decoded when the field is absent. A default makes the field optional for writers. */
   readonly default?: T | null
-  /** A value other than the default may be dropped silently where the version lacks the field. */
+  /** Allows a non-default value to be dropped silently in versions that lack the field. */
   readonly ignorable?: boolean
-  /** False: never compact, whatever the version (client id in request headers). */
+  /** Disables the compact encoding in all versions, as for the client ID in request headers. */
   readonly flexible?: false
-  /** int64: values beyond 2^53 are read as the nearest safe number instead of being refused. */
+  /** For int64, clamps values beyond 2^53 to the nearest safe integer instead of rejecting them. */
   readonly saturates?: boolean
 }
 
@@ -48,13 +50,13 @@ export type Fields = { readonly [name: string]: Field }
 
 declare const types: unique symbol
 
-/** One field, or the elements of an array. `R` is what a reader gets, `W` what a writer gives. */
+/** A field or an array element. `R` is its decoded type and `W` the type accepted for encoding. */
 export interface Field<R = unknown, W = unknown, Optional extends boolean = boolean> {
   readonly kind: Kind
   readonly options: Options<unknown>
-  /** Of an array. */
+  /** The element type, if this is an array. */
   readonly element?: Field
-  /** Of a struct. */
+  /** The member fields, if this is a struct. */
   readonly fields?: Fields
   readonly [types]?: { read: R; written: W; optional: Optional }
 }
@@ -77,13 +79,13 @@ type WrittenFields<F extends Fields> = Flat<
   }
 >
 
-/** What a decoder returns: every field of the latest version, defaults filled in. */
+/** The decoded type: every field of the latest version, with defaults filled in. */
 export type Infer<S extends Field> = ReadOf<S>
-/** What an encoder takes: fields with a default, a tag, or a range of versions may be left out. */
+/** The type accepted for encoding. Fields with a default, a tag or a version range are optional. */
 export type Written<S extends Field> = WrittenOf<S>
 
 type Nullable<T, O> = O extends { nullable: true } | { nullableSince: number } ? T | null : T
-/** Writers may leave out what has a default, and what only some versions have. */
+/** Writers may omit a field that has a default or a tag, or that only some versions have. */
 type HasDefault<O> = O extends
   | { default: unknown }
   | { tag: number }
@@ -106,17 +108,17 @@ export const int16 = simple<number>('int16')
 export const uint16 = simple<number>('uint16')
 export const int32 = simple<number>('int32')
 export const uint32 = simple<number>('uint32')
-/** A safe integer; see `saturates`, and CompileOptions.lossless for all 64 bits as bigint. */
+/** A safe integer. See `saturates`, and `CompileOptions.isLossless` for all 64 bits as a bigint. */
 export const int64 = <const O extends Options<number | bigint>>(
   options?: O,
 ): Simple<number, O> => ({ kind: 'int64', options: options ?? {} })
 export const float64 = simple<number>('float64')
-/** 22 characters of base64url. */
+/** A UUID, represented as 22 characters of base64url. */
 export const uuid = simple<string>('uuid')
 export const string = simple<string>('string')
 /** A view of the decoded buffer, not a copy. */
 export const bytes = simple<Buffer>('bytes')
-/** Record batches; on the wire the same as bytes. */
+/** Record batches, which are encoded like `bytes`. */
 export const records = simple<Buffer>('records')
 
 export function nullableString<const O extends Options<string>>(
@@ -167,19 +169,19 @@ function isField(element: Field | Fields): element is Field {
   return 'kind' in element && typeof element.kind === 'string'
 }
 
-/** May a writer leave the field out? */
+/** Returns true if a writer may omit the field. */
 export function isOptional(field: Field): boolean {
   const { default: given, tag, since, until } = field.options
   return [given, tag, since, until].some((option) => option !== undefined)
 }
 
-/** Is the field on the wire in this version? */
+/** Returns true if the field exists in this version. */
 export function isPresent(field: Field, version: number): boolean {
   const { since = 0, until = Number.POSITIVE_INFINITY } = field.options
   return version >= since && version <= until
 }
 
-/** May the field be null in this version? */
+/** Returns true if the field may be null in this version. */
 export function isNullable(field: Field, version: number): boolean {
   const { nullable, nullableSince } = field.options
   return nullable === true || (nullableSince !== undefined && version >= nullableSince)

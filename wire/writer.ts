@@ -1,6 +1,6 @@
 /**
- * Writes primitive values into a growing buffer. Values are checked: a number that does not fit its
- * field throws instead of being cut.
+ * Writes primitive values into a growing buffer. A number that does not fit its field throws
+ * instead of being truncated.
  */
 import { WireError } from './reader.ts'
 import { ZERO_UUID } from './schema.ts'
@@ -15,7 +15,7 @@ export class Writer {
     this.buffer = Buffer.allocUnsafe(capacityBytes)
   }
 
-  /** Makes room for `count` bytes at the position. */
+  /** Ensures that `count` more bytes fit in the buffer. */
   reserve(count: number): void {
     if (count > this.buffer.length - this.position) this.#grow(count)
   }
@@ -26,7 +26,7 @@ export class Writer {
     this.buffer = grown
   }
 
-  /** What was written, without a copy; the writer is not to be used again. */
+  /** Returns the written bytes without copying them. Do not use the writer afterwards. */
   finish(): Buffer {
     return this.buffer.subarray(0, this.position)
   }
@@ -167,8 +167,8 @@ export class Writer {
   }
 
   /**
-   * Puts the size of what was written since `start` in front of it. Small sections move by a byte
-   * or more; tagged sections are small.
+   * Inserts the size of the data written since `start` before that data. This shifts the data,
+   * which is cheap because tagged fields are small.
    */
   sizeBefore(start: number): void {
     const size = this.position - start
@@ -184,7 +184,7 @@ export class Writer {
 
 function textLength(value: string): number {
   if (typeof value !== 'string') mismatch('string', value)
-  // Short ASCII is the rule, and quicker to see here than in the runtime.
+  // Fast path: most strings are short ASCII, which is cheaper to scan than to pass to Node.
   if (value.length < 24) {
     let i = 0
     while (i < value.length && value.charCodeAt(i) < 0x80) i++
@@ -193,7 +193,7 @@ function textLength(value: string): number {
   return Buffer.byteLength(value, 'utf8')
 }
 
-/** The error of a value that does not fit its field. Never returns. */
+/** Throws the error for a value that does not fit its field. */
 export function mismatch(kind: string, value: unknown): never {
   const shown = typeof value === 'string' ? JSON.stringify(value.slice(0, 40)) : String(value)
   throw new WireError(`${kind} expected, got ${shown}`)

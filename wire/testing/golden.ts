@@ -1,7 +1,7 @@
 /**
- * For tests: reads `kafka/testdata` (definitions and encodings made by Kafka itself), and turns
- * values of a schema into its JSON form and back: int64 as decimal text, bytes as hex, tagged fields
- * at their default left out.
+ * Reads the golden files in `kafka/testdata`, which Kafka itself generated, and converts values to
+ * and from their JSON form: int64 as a decimal string, bytes as hex, and tagged fields omitted when
+ * they have their default value.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import {
@@ -28,7 +28,7 @@ import {
   ZERO_UUID,
 } from '../schema.ts'
 
-// From dist/wire/testing to the sources.
+// The path is relative to dist/wire/testing.
 const TESTDATA = new URL('../../../kafka/testdata/', import.meta.url)
 
 export type Json = null | boolean | number | string | Json[] | { [name: string]: Json }
@@ -127,7 +127,9 @@ function defaultOf(field: FieldDefinition): unknown {
   return BigInt(field.default as string) === INT64_MAX ? INT64_MAX : Number(field.default)
 }
 
-/** `value` as a lossless codec of `version` decodes it, in the form of the golden files. */
+/**
+ * Converts a value decoded by a lossless codec of `version` to the JSON form of the golden files.
+ */
 export function toJson(schema: Field, version: number, value: unknown): Json {
   if (value === null) return null
   switch (schema.kind) {
@@ -187,7 +189,9 @@ function defaultJson(field: Field, version: number): Json {
   }
 }
 
-/** The opposite of `toJson`: what a lossless codec encodes. Left-out tagged fields stay left out. */
+/**
+ * The inverse of `toJson`: returns input for a lossless codec. Omitted tagged fields stay omitted.
+ */
 export function fromJson(schema: Field, json: Json): unknown {
   if (json === null) return null
   switch (schema.kind) {

@@ -1,7 +1,8 @@
 /**
- * Prints the wire layout of one version of a schema on one line, for the protocol's docs and for
- * comparing with Kafka's: `name:type` in wire order; `~` compact, `?` nullable, `[]` array, `{}`
- * struct, `<tag name:type, ...>` the tagged section, there in flexible versions.
+ * Prints the wire layout of one schema version on one line, for the protocol documentation and for
+ * comparison with Kafka. Fields appear as `name:type` in wire order. `~` means compact, `?`
+ * nullable, `[]` array and `{}` struct. `<tag name:type, ...>` lists the tagged fields of a
+ * flexible version.
  */
 import { type Field, isNullable, isPresent } from '../schema.ts'
 
