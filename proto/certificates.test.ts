@@ -63,7 +63,7 @@ function certificateTests(): void {
     assert.equal(certificate.checkIP('10.0.0.1'), '10.0.0.1')
   })
 
-  // One identity for both ends: the suite knows nothing of nodes.
+  // Both ends share one identity, because the suite has no notion of nodes.
   rpcSuite('gRPC with certificates', () => ({
     rpc: new GrpcRpc({ clock: realClock, methods: SUITE_METHODS, certificates: one }),
     host,
@@ -150,7 +150,7 @@ interface Identities {
   readonly two: NodeCertificates
 }
 
-/** Remembers who called, and answers. */
+/** Records the identity of each caller and responds. */
 class Service implements RpcService {
   readonly identities: (RpcIdentity | undefined)[] = []
 
@@ -171,7 +171,7 @@ function connectionTests(identities: () => Identities): void {
   const rpcOf = (certificates?: NodeCertificates, takesPlain = false) =>
     new GrpcRpc({ clock: realClock, takesPlain, ...(certificates && { certificates }) })
 
-  /** How a call of a client with these certificates ends at a server with those. */
+  /** Makes a call with the given client and server certificates, and returns its outcome. */
   async function call(
     client?: NodeCertificates,
     server?: NodeCertificates,

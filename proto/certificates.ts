@@ -1,21 +1,21 @@
 /**
- * Certificates of nodes. A certificate names its node and its cluster as one of its subject
- * alternative names, `odradek://CLUSTER-ID/nodes/NODE-ID`; names and addresses of machines mean
- * nothing between nodes. `deploy/local/certs.sh` makes such certificates.
+ * Loads and validates node certificates. A certificate identifies its cluster and node by the
+ * subject alternative name `odradek://CLUSTER-ID/nodes/NODE-ID`. Host names and IP addresses are
+ * not verified between nodes. `deploy/local/certs.sh` generates such certificates.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { UserError } from '../base/errors.ts'
 import type { RpcIdentity } from '../base/rpc.ts'
 
-/** All in PEM. */
+/** A node's TLS credentials, in PEM format. */
 export interface NodeCertificates {
-  /** The node's certificate, then those between it and an authority. */
+  /** The node's certificate, followed by any intermediate CA certificates. */
   readonly chain: string
-  /** Not encrypted. */
+  /** The unencrypted private key. */
   readonly key: string
-  /** Whose signatures are trusted. */
+  /** The trusted CA certificates. */
   readonly authorities: string
-  /** Of the node's certificate. */
+  /** The identity in the node's certificate. */
   readonly identity: RpcIdentity
   readonly expiresAtMs: number
 }
@@ -23,23 +23,25 @@ export interface NodeCertificates {
 export interface CertificateTexts {
   readonly chain: string
   readonly key: string
-  /** Of the key; undefined: it is not encrypted. */
+  /** The passphrase of the key, or undefined if the key is not encrypted. */
   readonly passphrase?: string | undefined
   readonly authorities: string
 }
 
-/** What clients are shown. */
+/** The certificate that a listener presents to clients. */
 export interface ServerCertificate {
-  /** PEM: the certificate, then those between it and an authority. */
+  /** The certificate followed by any intermediate CA certificates, in PEM format. */
   readonly chain: string
-  /** PEM, not encrypted. */
+  /** The unencrypted private key, in PEM format. */
   readonly key: string
   readonly expiresAtMs: number
 }
 
 const EXAMPLE = 'make certificates with deploy/local/certs.sh'
 
-/** Throws UserError for what a person has to mend. */
+/**
+ * Validates the key, identity, validity period and CA of a node certificate. Throws `UserError`.
+ */
 export function readCertificates(
   texts: CertificateTexts,
   nodeId: number,
@@ -73,7 +75,7 @@ export function readCertificates(
   return { chain, key: pemOf(key), authorities, identity, expiresAtMs }
 }
 
-/** Without what only nodes ask of each other. Throws UserError for what a person has to mend. */
+/** Like `readCertificates`, but without the identity and CA checks. Throws `UserError`. */
 export function readServerCertificate(
   texts: Omit<CertificateTexts, 'authorities'>,
   nowMs: number,
@@ -91,7 +93,7 @@ function keyOf(certificate: X509Certificate, texts: Omit<CertificateTexts, 'auth
   throw new UserError(`the private key does not belong to the certificate of this node: ${EXAMPLE}`)
 }
 
-/** Throws UserError when it is not valid now. */
+/** Returns the expiry time. Throws `UserError` if the certificate is expired or not yet valid. */
 function endOf({ validFrom, validTo }: X509Certificate, nowMs: number): number {
   const expiresAtMs = Date.parse(validTo)
   if (expiresAtMs > nowMs && Date.parse(validFrom) <= nowMs) return expiresAtMs
@@ -100,7 +102,7 @@ function endOf({ validFrom, validTo }: X509Certificate, nowMs: number): number {
 
 const ONE_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
-/** At least one. */
+/** Parses the certificates in a PEM text. Throws `UserError` unless there is at least one. */
 function certificatesIn(pem: string, what: string): readonly X509Certificate[] {
   try {
     return (pem.match(ONE_CERTIFICATE) ?? [pem]).map((one) => new X509Certificate(one))
@@ -109,13 +111,13 @@ function certificatesIn(pem: string, what: string): readonly X509Certificate[] {
   }
 }
 
-/** Whether signatures lead from the first of a chain to an authority. */
+/** Returns true if the first certificate of the chain leads to a trusted CA. */
 function isSigned(
   chain: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
 ): boolean {
   let last = chain[0]!
-  // Each of the chain once at most: it may not lead in a circle.
+  // Limit the steps to the length of the chain, in case it contains a cycle.
   for (let step = 0; step < chain.length; step++) {
     const by = (other: X509Certificate) => last.checkIssued(other) && last.verify(other.publicKey)
     if (authorities.some(by)) return true
@@ -144,14 +146,14 @@ export function identityUri({ nodeId, clusterId }: RpcIdentity): string {
   return `odradek://${clusterId}/nodes/${nodeId}`
 }
 
-/** From subject alternative names as Node prints them: 'DNS:localhost, URI:odradek://...'. */
+/** Parses subject alternative names in Node's format: 'DNS:localhost, URI:odradek://...'. */
 export function identityIn(names: string | undefined): RpcIdentity | undefined {
   const match = /(?:^|, )URI:odradek:\/\/([\w-]{1,64})\/nodes\/(\d{1,9})(?=, |$)/.exec(names ?? '')
   if (match === null) return undefined
   return { clusterId: match[1]!, nodeId: Number(match[2]) }
 }
 
-/** Why a node does not talk to one that has proved to be `other`; undefined when it does. */
+/** Returns the reason to reject a peer authenticated as `other`, or undefined to accept it. */
 export function refusalOf(own: RpcIdentity, other: RpcIdentity | undefined): string | undefined {
   if (other === undefined) return 'its certificate does not say which node it is'
   if (other.clusterId === own.clusterId) return undefined

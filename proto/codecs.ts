@@ -1,4 +1,6 @@
-/** Messages as bytes and back. Bytes fields of what was decoded are views of the message. */
+/**
+ * Protobuf codecs for inter-node messages. Decoded bytes fields are zero-copy views of the input.
+ */
 import { assert } from '../base/assert.ts'
 import type {
   FirstFrame,
@@ -24,15 +26,15 @@ import type {
 } from './generated/messages.ts'
 import { definitions } from './load.ts'
 
-/** The other end sent bytes that are no such message. */
+/** The peer sent bytes that cannot be decoded as the expected message. */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError'
 }
 
 export interface MessageCodec<T> {
-  /** Fields may be left out: they have their defaults then. */
+  /** Encodes a message. Omitted fields take their default values. */
   encode(message: Partial<T>): Buffer
-  /** Every field is there. Throws ProtocolError. */
+  /** Decodes a message, with defaults filled in. Throws `ProtocolError`. */
   decode(bytes: Buffer): T
 }
 

@@ -1,4 +1,4 @@
-/** Writes generated/messages.ts from the .proto files: run from the root of the repository. */
+/** Generates generated/messages.ts from the .proto files. Run it from the repository root. */
 import { writeFileSync } from 'node:fs'
 import { messageTypes } from './types.ts'
 

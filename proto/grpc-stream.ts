@@ -1,20 +1,20 @@
 /**
- * One end of a gRPC stream of opaque messages, held back by the bytes that have not left yet.
+ * One end of a gRPC stream of opaque messages, with backpressure based on the unsent bytes.
  *
- * grpc-js tells a server that its client has ended in the same words whether it said so or was
- * lost. So a client that ends cleanly sends one reserved message first, its farewell, and an end
- * without it is a loss.
+ * grpc-js gives a server the same event whether its client ended the stream or was disconnected. A
+ * client that ends cleanly therefore sends a reserved message (FAREWELL) first, and an end without
+ * that message is treated as a lost connection.
  */
 import type { Clock } from '../base/clock.ts'
 import { spendYoung } from '../base/real/young.ts'
 import { RpcError, type RpcIdentity, type RpcStream, type RpcStreamHandler } from '../base/rpc.ts'
 
-/** A sender that gets ahead by more waits until half of it has left. */
+/** `send` signals backpressure at this many unsent bytes, until half of them have been sent. */
 const WINDOW_BYTES = 1024 * 1024
 
 const FAREWELL = Buffer.from('5b0f7c1de2a94f63b8d4917e3ac06f25', 'hex')
 
-/** What a client's and a server's call have in common. */
+/** The methods that client-side and server-side calls have in common. */
 export interface DuplexCall {
   write(message: Buffer, written: () => void): boolean
   end(): void
@@ -25,7 +25,7 @@ export interface StreamParts {
   readonly owner: Set<GrpcStream>
   readonly remote: string
   readonly side: 'client' | 'server'
-  /** Of the other end, by its certificate. */
+  /** Returns the identity in the peer's certificate. */
   identity(): RpcIdentity | undefined
 }
 
@@ -47,7 +47,7 @@ export class GrpcStream implements RpcStream {
   #hasFarewell = false
   #isClosed = false
 
-  /** `abort` makes both ends hear of an error; `owner` holds the stream while it is open. */
+  /** `abort` signals an error to both ends. The stream stays in `parts.owner` while it is open. */
   constructor(parts: StreamParts, call: DuplexCall, abort: (error: RpcError) => void) {
     this.remote = parts.remote
     this.#clock = parts.clock
@@ -76,7 +76,7 @@ export class GrpcStream implements RpcStream {
     if (this.#isClosed || this.#isEnded) return false
     const { length } = message
     this.#queuedBytes += length
-    spendYoung(length) // grpc-js copies it behind a length
+    spendYoung(length) // grpc-js copies the message to prepend its length
     this.#call.write(asBuffer(message), () => this.#left(length))
     if (this.#queuedBytes < WINDOW_BYTES) return true
     this.#needsDrain = true
@@ -90,7 +90,7 @@ export class GrpcStream implements RpcStream {
     this.#call.end()
   }
 
-  /** For a server: nothing more will come from the client. */
+  /** Called on the server when the client has half-closed the stream. */
   otherEnded(): void {
     if (this.#isEnded) return
     if (this.#hasFarewell) this.end()
@@ -109,12 +109,14 @@ export class GrpcStream implements RpcStream {
 
   received(message: Buffer): void {
     if (this.#isClosed) return
-    spendYoung(2 * message.length) // as it came from the socket, and put together
+    spendYoung(2 * message.length) // allocated once by the socket and once for reassembly
     if (this.#side === 'server' && message.equals(FAREWELL)) this.#hasFarewell = true
     else this.#handler.onMessage(message)
   }
 
-  /** The handler hears of it later; the first reason counts. */
+  /**
+   * Closes the stream and notifies the handler asynchronously. Only the first call has an effect.
+   */
   close(error: RpcError | undefined): void {
     if (this.#isClosed) return
     this.#isClosed = true

@@ -1,6 +1,7 @@
 /**
- * The certificates of this node for its links, as grpc-js asks for them: each connection has the
- * latest. A listener is not ready for them within the call that adds it.
+ * A grpc-js certificate provider, so that each new inter-node connection uses the latest
+ * certificates. Listeners are first notified asynchronously, because they are not ready during the
+ * call that adds them.
  */
 import type { experimental } from '@grpc/grpc-js'
 import type { NodeCertificates } from './certificates.ts'

@@ -1,12 +1,12 @@
 /**
- * The .proto files, loaded when the first message needs them: a node that runs alone never pays for
- * it. The only door to proto-loader.
+ * Loads the .proto files on first use, so that a single-node cluster never pays the cost. This is
+ * the only module that imports proto-loader.
  */
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import type * as protoLoader from '@grpc/proto-loader'
 
-/** Two levels above `dist/proto/load.js`, and above `dist/node/program.cjs`, which has it too. */
+/** The path works from both `dist/proto/load.js` and the bundle `dist/node/program.cjs`. */
 const FOLDER = new URL('../../proto/', import.meta.url)
 
 const PROTO_FILES: readonly string[] = [
@@ -25,13 +25,13 @@ const OPTIONS: protoLoader.Options = {
 
 let loaded: protoLoader.PackageDefinition | undefined
 
-/** All services and messages, by their full names. Takes about 40 ms, once. */
+/** Returns all services and messages by their full names. The first call takes about 40 ms. */
 export function definitions(): protoLoader.PackageDefinition {
   loaded ??= loader().loadSync([...PROTO_FILES], OPTIONS)
   return loaded
 }
 
-/** Modules have no `require`; the program in one file has, and the package is in it. */
+/** ES modules have no `require`. The CommonJS bundle does, and has the package bundled into it. */
 function loader(): typeof protoLoader {
   return typeof require === 'undefined'
     ? createRequire(import.meta.url)('@grpc/proto-loader')

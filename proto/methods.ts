@@ -1,4 +1,4 @@
-/** The rpc methods of a node, and what they are called in gRPC. */
+/** The RPC methods of a node and their gRPC paths. */
 
 export const RAFT_EXCHANGE = 'raft/exchange'
 export const REPLICATION_FETCH = 'replication/fetch'
@@ -16,11 +16,11 @@ export const CLUSTER_TRANSACT = 'cluster/transact'
 export interface RpcMethod {
   readonly name: string
   readonly isStream: boolean
-  /** Default: `grpcPath` of the name. */
+  /** The gRPC path. Defaults to `grpcPath(name)`. */
   readonly path?: string
 }
 
-/** All of the .proto files. */
+/** All methods defined in the .proto files. */
 export const METHODS: readonly RpcMethod[] = [
   { name: RAFT_EXCHANGE, isStream: true },
   { name: REPLICATION_FETCH, isStream: true },
@@ -36,7 +36,7 @@ export const METHODS: readonly RpcMethod[] = [
   { name: CLUSTER_TRANSACT, isStream: false },
 ]
 
-/** 'raft/exchange' is '/odradek.Raft/Exchange'. */
+/** Maps a name such as 'raft/exchange' to '/odradek.Raft/Exchange'. */
 export function grpcPath(name: string): string {
   const [service, method] = name.split('/')
   return `/odradek.${capitalized(service ?? '')}/${capitalized(method ?? '')}`

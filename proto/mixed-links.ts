@@ -1,6 +1,6 @@
 /**
- * Links while a running cluster is being secured node by node: each node that has certificates
- * takes TLS and plain text at one port, and speaks TLS to whoever does.
+ * Supports enabling inter-node TLS by a rolling restart. A node with certificates accepts both TLS
+ * and plaintext on one port, and uses TLS with every peer that supports it.
  */
 
 import {
@@ -12,11 +12,11 @@ import {
 import type { ChannelCredentials, Server, ServerCredentials } from '@grpc/grpc-js'
 import { type Address, listenError } from '../base/address.ts'
 
-/** The first byte of a TLS connection: a record with a handshake. */
+/** The first byte of a TLS connection, which is the content type of a handshake record. */
 const TLS_HANDSHAKE = 0x16
-/** Who connects and says nothing is let go. */
+/** A connection that sends nothing for this long is closed. */
 const SILENCE_MS = 30_000
-/** What a TLS client makes of a server without TLS. */
+/** The errors that a TLS client gets from a plaintext server. */
 const OF_PLAIN = /wrong version number|ECONNRESET|before secure TLS connection/
 
 export interface BothCredentials {
@@ -24,10 +24,12 @@ export interface BothCredentials {
   readonly plain: ServerCredentials
 }
 
-/** Listens, and hands each connection to a server as what it is. */
+/**
+ * Accepts connections and passes each to the gRPC server as TLS or plaintext, by its first byte.
+ */
 export class MixedListener {
   readonly #door: SocketServer
-  /** Who has said nothing yet. */
+  /** Connections that have not sent their first byte yet. */
   readonly #silent = new Set<Socket>()
 
   constructor(server: Server, credentials: BothCredentials) {
@@ -51,7 +53,7 @@ export class MixedListener {
     })
   }
 
-  /** The port. Rejects with a UserError. */
+  /** Resolves with the bound port. Rejects with `UserError`. */
   listen(address: Address): Promise<number> {
     const { host, port } = address
     return new Promise((resolve, reject) => {
@@ -69,7 +71,7 @@ export class MixedListener {
   }
 }
 
-/** The same credentials; where the other end does not speak TLS, plain text follows. */
+/** Modifies the credentials to fall back to plaintext if the peer does not support TLS. */
 export function orPlain(credentials: ChannelCredentials): ChannelCredentials {
   const make = credentials._createSecureConnector.bind(credentials)
   credentials._createSecureConnector = (...options) => {

@@ -1,6 +1,7 @@
 /**
- * How gRPC finds the addresses of a node: as everything else here does, by base/real/names.ts. Its
- * own way would wait for a name server that is silent, each channel anew, and not say the reason.
+ * A gRPC name resolver that uses base/real/names.ts, like every other DNS lookup. The built-in
+ * resolver would wait for an unresponsive DNS server separately for each channel, and would not
+ * report the cause of the failure.
  */
 import { type ChannelOptions, experimental, Metadata, status } from '@grpc/grpc-js'
 import { type Address, hostPort } from '../base/address.ts'
@@ -13,7 +14,7 @@ type Listener = experimental.ResolverListener
 type ResolverConstructor = Parameters<typeof experimental.registerResolver>[1]
 type Target = Parameters<ResolverConstructor['getDefaultAuthority']>[0]
 
-/** Target and options of a channel to this address. */
+/** Returns the target and options for a channel to this address. */
 export function channelTo(address: Address): { target: string; options: ChannelOptions } {
   return { target: `${SCHEME}:${hostPort(address)}`, options: { [ADDRESS_OPTION]: address } }
 }
@@ -21,9 +22,9 @@ export function channelTo(address: Address): { target: string; options: ChannelO
 class NameResolver implements experimental.Resolver {
   readonly #address: Address
   readonly #listener: Listener
-  /** Of the question whose answer is waited for. */
+  /** A token that identifies the lookup in flight. */
   #asked: object | undefined
-  /** What the channel was told last: the same again would make it begin anew. */
+  /** The last result reported. Reporting an unchanged result would make the channel start over. */
   #told: string | undefined
 
   constructor(_target: Target, listener: Listener, options: ChannelOptions) {

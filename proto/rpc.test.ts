@@ -43,7 +43,8 @@ describe('proto/rpc', () => {
     await realDriver.until(() => error !== undefined)
     const tookMs = realClock.monotonicMs() - silentSinceMs
     assert.equal(error?.code, 'unavailable')
-    assert.ok(tookMs < 15_000, `${tookMs} ms`) // 0.8 s, and a busy machine; gRPC's own is 20 s
+    // The keepalive takes 0.8 s and gRPC's default is 20 s. The margin is for busy machines.
+    assert.ok(tookMs < 15_000, `${tookMs} ms`)
     peer.close()
     await proxy.close()
     await server.close()
@@ -113,7 +114,7 @@ describe('proto/rpc', () => {
   })
 
   it('says which name has no address', async () => {
-    const peer = newRpc().peer({ host: 'x'.repeat(300), port: 1 }) // longer than names may be
+    const peer = newRpc().peer({ host: 'x'.repeat(300), port: 1 }) // exceeds the DNS name limit
     await assert.rejects(
       peer.call('test/echo', Buffer.from('x'), 5000),
       ({ code, message }: RpcError) =>
@@ -139,7 +140,7 @@ describe('proto/rpc', () => {
   })
 })
 
-/** Passes bytes on to `port` until it is told to swallow them. */
+/** A proxy to `port` that can be switched to discarding all traffic. */
 async function silentProxy(port: number) {
   const network = new RealNetwork()
   const open = new Set<Connection>()

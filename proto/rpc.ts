@@ -1,9 +1,9 @@
 /**
- * Rpc over gRPC, and the only door to grpc-js. Our methods are those of the .proto files; messages
- * are bytes that no serializer touches here, since who sends them has encoded them. The receiver of
- * much data is the gRPC client, because only a client can widen its flow-control window.
+ * Implements `Rpc` on grpc-js, with the methods of the .proto files. Messages are passed through as
+ * bytes, because callers encode them. The receiver of bulk data should be the gRPC client, because
+ * only a client can enlarge its flow-control window.
  *
- * A server that loses its client sees 'cancelled', whatever the reason was.
+ * A server that loses its client sees the code 'cancelled', whatever the cause.
  */
 
 import * as grpc from '@grpc/grpc-js'
@@ -30,13 +30,13 @@ import { channelTo } from './name-resolver.ts'
 import { ChannelSockets } from './sockets.ts'
 
 const FLOW_CONTROL_WINDOW_BYTES = 4 * 1024 * 1024
-/** Together under a second: how long a peer may be silent. */
+/** The keepalive interval and timeout together detect an unresponsive peer within a second. */
 const KEEP_ALIVE_AFTER_MS = 400
 const KEEP_ALIVE_WITHIN_MS = 400
 const RECONNECT_AFTER_MS = 100
 const RECONNECT_AFTER_MS_MAX = 1000
 const STREAMS_PER_CONNECTION_MAX = 4096
-/** How long streams have to say goodbye when a server closes. */
+/** The grace period for open streams when a server shuts down. */
 const SHUTDOWN_MS = 500
 
 const passThrough = (message: Buffer) => message
@@ -55,20 +55,20 @@ const STATUS_OF_CODE: Readonly<Record<RpcError['code'], grpc.status>> = {
   cancelled: grpc.status.CANCELLED,
 }
 
-// What matters comes back as an error; grpc-js would also print it.
+// Failures are returned as errors, so grpc-js does not need to print them too.
 grpc.setLogVerbosity(grpc.logVerbosity.NONE)
 
 type AuthContext = ReturnType<grpc.ClientUnaryCall['getAuthContext']>
 
 export interface GrpcRpcOptions {
   readonly clock: Clock
-  /** Of what a client sends. */
+  /** The size limit for messages from a client. */
   readonly messageBytesMax?: number
-  /** Default: those of the .proto files. */
+  /** Defaults to the methods of the .proto files. */
   readonly methods?: readonly RpcMethod[]
-  /** Both ends prove who they are; without, everything is in the clear and nothing is proved. */
+  /** Enables mutual TLS. Without certificates, connections are plaintext and unauthenticated. */
   readonly certificates?: NodeCertificates
-  /** With certificates: nodes without them are talked with too, in the clear. */
+  /** Also allows plaintext connections to and from nodes that have no certificates. */
   readonly takesPlain?: boolean
 }
 
@@ -93,7 +93,9 @@ export class GrpcRpc implements Rpc {
     }
   }
 
-  /** For connections from now on, in both directions. Throws when they can't be used. */
+  /**
+   * Replaces the certificates for new connections in both directions. Throws if they are unusable.
+   */
   renew(certificates: NodeCertificates): void {
     assert(this.#certificates !== undefined, 'links have certificates from the start, or none')
     this.#certificates.renew(certificates)
@@ -145,7 +147,7 @@ export class GrpcRpc implements Rpc {
         'grpc.use_local_subchannel_pool': 1,
         'grpc.enable_retries': 0,
         'grpc.enable_http_proxy': 0,
-        // A name that TLS takes; it is not looked at (channelCredentials).
+        // TLS needs a valid server name, but `channelCredentials` does not verify it.
         ...(this.#certificates === undefined ? {} : { 'grpc.ssl_target_name_override': 'odradek' }),
       },
     )
@@ -162,7 +164,7 @@ export class GrpcRpc implements Rpc {
       remote: call.getPeer(),
       identity: () => identityOf(call.getAuthContext()),
     }
-    // An error event is how a stream of grpc-js ends with a status.
+    // A grpc-js server stream is ended with a status by emitting an error event.
     const stream = new GrpcStream({ ...parts, side: 'server' }, call, (error) => {
       call.emit('error', statusOf(error))
     })
@@ -218,7 +220,7 @@ class GrpcServer implements RpcServer {
     await new Promise<void>((resolve) => {
       const timer = this.#clock.after(SHUTDOWN_MS, () => {
         this.#server.forceShutdown()
-        resolve() // a connection that never spoke HTTP/2 is not heard of again
+        resolve() // `tryShutdown` never calls back if a connection has not started HTTP/2
       })
       this.#server.tryShutdown(() => {
         timer.cancel()
@@ -232,10 +234,10 @@ interface PeerParts {
   readonly clock: Clock
   readonly methods: readonly RpcMethod[]
   readonly remote: string
-  /** The same for gRPC. */
+  /** The remote address as a gRPC target. */
   readonly target: string
   readonly credentials: grpc.ChannelCredentials
-  /** Why the certificate of the other end was not accepted. */
+  /** Returns the reason why the peer's certificate was rejected, if it was. */
   refusal(): string | undefined
 }
 
@@ -269,7 +271,7 @@ class GrpcPeer implements RpcPeer {
     const stream = new GrpcStream({ ...parts, side: 'client' }, call, () => call.cancel())
     stream.attach(handler)
     call.on('data', (message: Buffer) => stream.received(message))
-    call.on('error', () => {}) // the status that follows says the same
+    call.on('error', () => {}) // the status event reports the same error
     call.on('status', (status: grpc.StatusObject) => stream.close(this.#errorOf(status)))
     return stream
   }
@@ -290,7 +292,7 @@ class GrpcPeer implements RpcPeer {
         },
       )
       this.#calls.add(call)
-      // A deadline of grpc-js would be in wall-clock time.
+      // Use a monotonic timer, because grpc-js deadlines use the wall clock.
       timer = this.#clock.after(timeoutMs, () => {
         reject(new RpcError('timeout', `${method} of ${this.#remote}: ${timeoutMs} ms`))
         call.cancel()
@@ -384,7 +386,9 @@ function serverCredentials(certificates: LinkCertificates | undefined): grpc.Ser
   return make(certificates, certificates, true)
 }
 
-/** A node is known by its certificate, not by the name or the address under which it is called. */
+/**
+ * Authenticates a peer by the node identity in its certificate, not by its host name or address.
+ */
 function channelCredentials(certificates: LinkCertificates | undefined): {
   credentials: grpc.ChannelCredentials
   refusal: () => string | undefined
@@ -404,7 +408,7 @@ function channelCredentials(certificates: LinkCertificates | undefined): {
   return { credentials, refusal: () => refusal }
 }
 
-/** Undefined on a connection without certificates. */
+/** Returns the peer's identity, or undefined on a plaintext connection. */
 function identityOf(context: AuthContext | null): RpcIdentity | undefined {
   return identityIn(context?.sslPeerCertificate?.subjectaltname)
 }
@@ -423,14 +427,14 @@ interface Status {
   readonly details: string
 }
 
-/** Undefined when the status is OK. */
+/** Converts a gRPC status to an error, or returns undefined if the status is OK. */
 function errorOf(status: Status, remote: string): RpcError | undefined {
   if (status.code === grpc.status.OK) return undefined
   const details = status.details.replace(NOISE, '').trim()
   return new RpcError(codeOf(status), `${remote}: ${sentenceOf(details)}`)
 }
 
-/** What differs at each attempt, or says nothing. */
+/** Parts of grpc-js error messages that are boilerplate or that vary between attempts. */
 const NOISE =
   /No connection established\. Last error: (Error: )?|\.? ?Resolution note: | \(\d{4}-\S+Z\)/g
 
@@ -444,7 +448,7 @@ function sentenceOf(details: string): string {
   return `its certificate or ours is not accepted (${reason?.trim()}): correct the ssl settings`
 }
 
-/** In whichever layer that was noticed. */
+/** Matches a closed connection, whichever layer reported it. */
 const ENDED = /RST_STREAM|ECONNRESET|Connection dropped|socket hang up/
 
 const TLS_REFUSAL = /SSL routines|certificate|SSL alert/

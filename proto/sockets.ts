@@ -1,21 +1,21 @@
 /**
- * The sockets of one gRPC channel. A channel that is closed before the other end has said a word
- * forgets its connection and leaves it open: to a process that stands still there would be one more
- * with each attempt. Of grpc-js only what makes a connection secure sees the socket.
+ * Tracks the sockets of one gRPC channel to prevent a leak. If a channel is closed before the peer
+ * has sent anything, grpc-js leaves the socket open, so each attempt to reach a stalled process
+ * would leak one. The secure connector is the only hook in grpc-js that exposes the socket.
  */
 import type { ChannelCredentials } from '@grpc/grpc-js'
 
 type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>
 type Socket = Parameters<SecureConnector['connect']>[0]
 
-/** How long what was sent last, and the end of a session, may take. */
+/** The grace period for flushing the last data and closing the HTTP/2 session. */
 const GOODBYE_MS = 500
 
 export class ChannelSockets {
   readonly #open = new Set<Socket>()
   #isClosed = false
 
-  /** The same credentials, which show each socket from now on. They are for one channel. */
+  /** Modifies the credentials to track each new socket. Use them for only one channel. */
   watch(credentials: ChannelCredentials): ChannelCredentials {
     const make = credentials._createSecureConnector.bind(credentials)
     credentials._createSecureConnector = (...options) => {
@@ -24,7 +24,7 @@ export class ChannelSockets {
       connector.connect = (socket) => {
         this.#open.add(socket)
         socket.once('close', () => this.#open.delete(socket))
-        if (this.#isClosed) letGo(socket) // it was connected too late
+        if (this.#isClosed) letGo(socket) // the channel closed while connecting
         return connect(socket)
       }
       return connector
@@ -32,14 +32,14 @@ export class ChannelSockets {
     return credentials
   }
 
-  /** The channel is closed. */
+  /** Closes the remaining sockets. Call it after closing the channel. */
   close(): void {
     this.#isClosed = true
     for (const socket of this.#open) letGo(socket)
   }
 }
 
-/** This timer goes with its socket, and keeps no process. */
+/** Destroys an idle socket after the grace period. The timer does not keep the process alive. */
 function letGo(socket: Socket): void {
   socket.setTimeout(GOODBYE_MS, () => socket.destroy())
 }

@@ -1,4 +1,4 @@
-/** TypeScript types of the messages in the .proto files. */
+/** Generates TypeScript types for the messages in the .proto files. */
 import { assert } from '../base/assert.ts'
 import { definitions } from './load.ts'
 
@@ -37,7 +37,7 @@ interface EnumType {
   readonly value: readonly { readonly name: string }[]
 }
 
-/** The source of generated/messages.ts. */
+/** Returns the source of generated/messages.ts. */
 export function messageTypes(): string {
   const parts: string[] = [HEADING]
   for (const [name, definition] of Object.entries(definitions())) {
@@ -61,7 +61,8 @@ function enumOf(name: string, { value }: EnumType): string {
 
 function interfaceOf({ name, field, oneofDecl }: MessageType): string {
   const fields = field.map((one) => {
-    // In a message with a oneof, all its messages are members of it: those not set are absent.
+    // If a message has a oneof, all its message-typed fields belong to it and are absent unless
+    // set.
     const isMember = oneofDecl.length > 0 && one.type === 'TYPE_MESSAGE'
     return `  readonly ${one.name}${isMember ? '?' : ''}: ${typeOf(one)}\n`
   })

@@ -1,4 +1,4 @@
-/** For tests: certificates by the script that people use, where openssl is installed. */
+/** Generates test certificates with the script that users run. Requires openssl. */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,20 +7,20 @@ import { fileURLToPath } from 'node:url'
 import { realClock } from '../../base/real/clock.ts'
 import { type NodeCertificates, readCertificates } from '../certificates.ts'
 
-/** dist/proto/testing/certificates.js is three levels down. */
+/** The path is relative to dist/proto/testing. */
 const SCRIPT = fileURLToPath(new URL('../../../deploy/local/certs.sh', import.meta.url))
 
-/** Why there can be none here; undefined when there can. */
+/** Returns the reason why certificates cannot be generated here, or undefined if they can. */
 export function whyNoCertificates(): string | undefined {
   const { status } = spawnSync('openssl', ['version'])
   return status === 0 ? undefined : 'openssl is not installed'
 }
 
-/** An authority in a directory of its own. */
+/** A CA in its own temporary directory. */
 export class TestAuthority {
   readonly directory = mkdtempSync(join(tmpdir(), 'odradek-certificates-'))
 
-  /** The output of the script; throws what it says when it fails. */
+  /** Runs the script and returns its output. Throws with its stderr if it fails. */
   run(args: readonly string[], environment: Readonly<Record<string, string>> = {}): string {
     const env = { PATH: '/usr/local/bin:/usr/bin:/bin', ...environment }
     const options = { encoding: 'utf8', env } as const
@@ -29,7 +29,7 @@ export class TestAuthority {
     return stdout
   }
 
-  /** Paths of the files for a node: its own, and that of the authority. */
+  /** Issues a node certificate, and returns the paths of the node's and the CA's PEM files. */
   make(clusterId: string, nodeId: number): { own: string; authority: string } {
     this.run([this.directory, clusterId, String(nodeId)])
     return {
