@@ -1,7 +1,7 @@
 /**
- * Kafka's words for rights: an access control list (ACL) allows or denies a principal, from a host,
- * an operation on resources of a kind, by name or by the beginning of a name. Numbers are those of
- * the wire.
+ * Kafka's access control lists. An ACL allows or denies a principal, connecting from a host, an
+ * operation on resources of one type, selected by literal name or by prefix. The numeric codes are
+ * those of the wire protocol.
  */
 
 export const RESOURCES = {
@@ -35,13 +35,13 @@ export type Operation = keyof typeof OPERATIONS
 export const PATTERNS = { literal: 3, prefixed: 4 } as const
 export const PERMISSIONS = { deny: 2, allow: 3 } as const
 
-/** In filters: each kind; names that the pattern of the filter matches. */
+/** Filter codes. ANY matches every value. MATCH selects the ACLs that apply to a resource name. */
 export const ANY = 1
 export const MATCH = 2
 
-/** The one resource of its kind. */
+/** The name of the only cluster resource. */
 export const CLUSTER_NAME = 'kafka-cluster'
-/** As a literal name, and as a host: all of them. */
+/** Matches everything when used as a literal resource name or as a host. */
 export const WILDCARD = '*'
 export const EVERYONE = 'User:*'
 
@@ -49,14 +49,14 @@ export interface Acl {
   readonly resourceType: number
   readonly resourceName: string
   readonly patternType: number
-  /** `TYPE:NAME`. */
+  /** A principal in the form `TYPE:NAME`. */
   readonly principal: string
   readonly host: string
   readonly operation: number
   readonly permissionType: number
 }
 
-/** The same for equal ACLs alone. */
+/** Returns a key that is equal for two ACLs if and only if the ACLs are equal. */
 export function aclKey(acl: Acl): string {
   const { resourceType, patternType, operation, permissionType } = acl
   const { resourceName, principal, host } = acl
@@ -67,7 +67,7 @@ export function aclKey(acl: Acl): string {
 const wordFor = (codes: Readonly<Record<string, number>>, code: number): string =>
   Object.entries(codes).find(([, one]) => one === code)?.[0] ?? (code === ANY ? 'any' : `${code}`)
 
-/** For people. */
+/** Returns the fields of an ACL or filter as human-readable names. */
 export function aclWords(acl: Acl | AclFilter) {
   return {
     principal: acl.principal ?? 'any',
@@ -80,7 +80,7 @@ export function aclWords(acl: Acl | AclFilter) {
   }
 }
 
-/** What to look for; null and ANY: whatever there is. */
+/** Selects ACLs. A field that is null or ANY matches every value. */
 export interface AclFilter {
   readonly resourceType: number
   readonly resourceName: string | null

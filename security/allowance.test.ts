@@ -26,7 +26,7 @@ describe('security/allowance', () => {
             nowMs += waitMs
             if (waitMs > 0) assert.equal(allowance.tryToUse(amount, nowMs), 0)
             used += amount
-            // More than a burst is owed once it is through.
+            // An amount larger than the burst leaves a debt once it is admitted.
             nowMs += allowance.waitMs(nowMs)
           } else {
             used += amount

@@ -1,13 +1,13 @@
 /**
- * What may be used of something in a second, on average: bytes, time, connections. So much as
- * `burstMs` brings may be used at once; who uses more waits until time has paid for it.
+ * A token-bucket rate limiter for quotas on bytes, request time and connections. Up to `burstMs`
+ * worth of the rate may be used immediately, and usage beyond that is throttled.
  *
- * One number is all its state: when time will have paid for everything that was used. It is in the
- * unit of time, so that another limit needs no conversion.
+ * The only state is the time at which all past usage will be paid off, as in the generic cell rate
+ * algorithm. Because it is a time, it needs no conversion when the rate changes.
  */
 import { assert } from '../base/assert.ts'
 
-/** Allowances are looked for that are like new ones when there are so many. */
+/** The number of allowances at which idle ones are first purged. */
 const ALLOWANCES_FIRST = 1000
 
 const ROUNDING_MS = 0.001
@@ -23,25 +23,26 @@ export class Allowance {
     this.#burstMs = burstMs
   }
 
-  /** The most that can ever be used at once. */
+  /** The capacity of the bucket, which is the most that can be used without throttling. */
   get burst(): number {
     return (this.perSecond * this.#burstMs) / 1000
   }
 
-  /** Uses it. Returns for how long nothing more should be used; 0: go on. */
+  /** Records usage and returns the throttle time in milliseconds, or 0 if within the quota. */
   use(amount: number, nowMs: number): number {
     this.#paidAtMs = this.#after(amount, nowMs)
     return this.waitMs(nowMs)
   }
 
-  /** How long to wait, with what was used until now. */
+  /** Returns the throttle time for the usage so far. */
   waitMs(nowMs: number): number {
     return this.#until(this.#paidAtMs, nowMs)
   }
 
   /**
-   * Uses it unless that would be too much now. Returns for how long it is; 0: it is used. More than
-   * can ever be used at once is let through when nothing is owed, and owed then.
+   * Records usage and returns 0 if it is within the quota. Otherwise records nothing and returns
+   * the time to wait. An amount larger than the burst is admitted when the bucket is full, and
+   * leaves a debt.
    */
   tryToUse(amount: number, nowMs: number): number {
     const waitMs = this.#until(this.#after(Math.min(amount, this.burst), nowMs), nowMs)
@@ -50,12 +51,12 @@ export class Allowance {
     return 0
   }
 
-  /** It is as if nothing had been used. */
+  /** Returns true if the bucket is full, as if nothing had been used. */
   isWhole(nowMs: number): boolean {
     return this.#paidAtMs <= nowMs
   }
 
-  /** In whole milliseconds, so that who has waited does not have to wait for a rounding error. */
+  /** Rounds up to whole milliseconds, so that a rounding error cannot cause a second wait. */
   #until(paidAtMs: number, nowMs: number): number {
     return Math.max(0, Math.ceil(paidAtMs - nowMs - this.#burstMs - ROUNDING_MS))
   }
@@ -65,7 +66,7 @@ export class Allowance {
   }
 }
 
-/** One allowance for each of many, by name. */
+/** A set of allowances, one per key. */
 export class Allowances {
   readonly #burstMs: number
   readonly #byKey = new Map<string, Allowance>()
@@ -75,7 +76,7 @@ export class Allowances {
     this.#burstMs = burstMs
   }
 
-  /** The limit may have changed; what was used stays used. */
+  /** Returns the allowance for a key and updates its rate. Past usage still applies. */
   get(key: string, perSecond: number): Allowance {
     let allowance = this.#byKey.get(key)
     if (allowance === undefined) {
@@ -87,8 +88,8 @@ export class Allowances {
   }
 
   /**
-   * Now and then drops those that are like new ones, and returns true then: who remembers one has
-   * to ask for it again.
+   * Drops allowances with a full bucket once the map has grown large enough. Returns true if it
+   * ran, in which case callers must look up any cached allowance again.
    */
   purge(nowMs: number): boolean {
     if (this.#byKey.size < this.#purgeAt) return false

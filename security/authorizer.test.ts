@@ -41,7 +41,7 @@ describe('security/authorizer', () => {
       authorizer.add(own)
       for (const other of [...strange, 'alice']) {
         const subject = { principal: `User:${other}`, host: '10.0.0.1' }
-        // An ACL of User:* is for everybody.
+        // An ACL for User:* applies to every user.
         const expected = other === name || name === '*'
         assert.equal(
           authorizer.allows(subject, read, topic, 'orders'),
@@ -79,7 +79,7 @@ describe('security/authorizer', () => {
     const membership = { ...role, operation: OPERATIONS.all }
     const reads = () => authorizer.allows(alice, read, topic, 'orders')
     authorizer.add(acl({ principal: 'Role:readers' }))
-    // To make tokens for the role is less than to be a member.
+    // Permission to create tokens for a role does not imply membership.
     authorizer.add(acl({ ...role, operation: OPERATIONS.createTokens }))
     authorizer.add(acl({ ...membership, resourceName: '*' }))
     assert.ok(!reads())

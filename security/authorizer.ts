@@ -1,10 +1,11 @@
 /**
- * Who may do what, as Kafka's StandardAuthorizer decides it: a denial wins over whatever allows;
- * where no ACL names a resource its default counts; super users may do all. Ours besides: roles.
- * `Role:NAME` is a principal with ACLs like any other, and has as members those who are allowed all
- * operations on the user resource of that name; what is said of the role is said of them.
+ * ACL authorization with the semantics of Kafka's StandardAuthorizer: a deny overrides any allow, a
+ * resource without ACLs gets the configured default, and super users may do everything.
  *
- * ACLs are found by principal, so that a check costs the same with ten as with a hundred thousand.
+ * Roles are an extension. `Role:NAME` is a principal with its own ACLs, which also apply to its
+ * members. A member is any user who is allowed all operations on the user resource of that name.
+ *
+ * ACLs are indexed by principal, so the cost of a check does not depend on their total number.
  */
 import { assert } from '../base/assert.ts'
 import {
@@ -19,37 +20,37 @@ import {
 
 export const ROLE = 'Role:'
 
-/** Who asks, and from where. */
+/** The principal that makes a request, and its client address. */
 export interface Subject {
   readonly principal: string
   readonly host: string
 }
 
 export interface AuthorizerOptions {
-  /** Principals. */
+  /** Principals that bypass all ACLs. */
   readonly superUsers: ReadonlySet<string>
-  /** For resources that no ACL names. */
+  /** Whether to allow access to a resource that no ACL matches. */
   readonly allowsWithoutAcl: boolean
 }
 
 type Lists = Map<string, Acl[]>
 
-/** The ACLs of one principal for one kind of resource, by name. */
+/** The ACLs of one principal for one resource type, by resource name. */
 class OfPrincipal {
   readonly literal: Lists = new Map()
   readonly prefixed: Lists = new Map()
 }
 
-/** For one kind of resource. */
+/** The ACL index for one resource type. */
 class OfKind {
   readonly principals = new Map<string, OfPrincipal>()
-  /** How many ACLs have a name, whoever they are for. */
+  /** The number of ACLs for each resource name, across all principals. */
   readonly literal = new Map<string, number>()
   readonly prefixed = new Map<string, number>()
-  /** Lengths of prefixes: clients choose names, and long ones are not to cost more. */
+  /** The prefix lengths in use, so that a client cannot slow a check down with a long name. */
   readonly lengths = new Map<number, number>()
 
-  /** Beginnings of `name` that some ACL has. */
+  /** Returns the prefixes of `name` that appear in a prefixed ACL. */
   prefixesOf(name: string): string[] {
     const prefixes: string[] = []
     for (const length of this.lengths.keys()) {
@@ -61,7 +62,9 @@ class OfKind {
   }
 }
 
-/** An ACL for one of these allows the operation too. A denial means its operation alone. */
+/**
+ * Maps an operation to those that imply it. Implication applies to allow ACLs, not to deny ACLs.
+ */
 const IMPLIED: ReadonlyMap<number, readonly number[]> = new Map([
   [OPERATIONS.describe, [OPERATIONS.read, OPERATIONS.write, OPERATIONS.delete, OPERATIONS.alter]],
   [OPERATIONS.describeConfigs, [OPERATIONS.alterConfigs]],
@@ -88,7 +91,7 @@ export class Authorizer {
     if (place === 'prefixed') count(kind.lengths, acl.resourceName.length, 1)
   }
 
-  /** The object that was added. */
+  /** Removes an ACL, which must be the same object that was added. */
   remove(acl: Acl): void {
     const kind = this.#kinds.get(acl.resourceType)
     const own = kind?.principals.get(acl.principal)
@@ -122,9 +125,9 @@ export class Authorizer {
     return prefixes.length === 0 && !kind.literal.has(name) && !kind.literal.has(WILDCARD)
   }
 
-  /** Is there any resource of the kind, whether it exists or not, for which this is allowed? */
+  /** Returns true if the operation is allowed on any resource of the type, existing or not. */
   allowsAny(subject: Subject, operation: number, resourceType: number): boolean {
-    // As Kafka does: a name like any other shows what counts for all.
+    // As in Kafka, check an arbitrary name first, which covers super users and wildcards.
     if (this.allows(subject, operation, resourceType, 'hardcode')) return true
     const kind = this.#kinds.get(resourceType)
     if (kind === undefined) return false
@@ -153,7 +156,7 @@ export class Authorizer {
     )
   }
 
-  /** The roles of a subject, sorted. */
+  /** Returns the roles of a subject, sorted. */
   rolesOf(subject: Subject): string[] {
     const users = this.#kinds.get(RESOURCES.user)
     if (users === undefined) return []
@@ -222,7 +225,7 @@ function isFrom({ host }: Acl, from: string): boolean {
   return host === WILDCARD || host === from || (host.includes(':') && plainAddress(host) === from)
 }
 
-/** IPv6 as Node writes it. Java writes all eight groups, and so do ACLs that were made for it. */
+/** Normalizes an IPv6 address to Node's form. ACLs written for Kafka spell out all eight groups. */
 function plainAddress(address: string): string {
   try {
     return new URL(`http://[${address}]`).hostname.slice(1, -1)

@@ -1,34 +1,34 @@
 /**
- * Makes certificates (X.509, RFC 5280): an authority, and what it signs. Keys are on the curve
- * P-256. For clusters on one machine; whoever has an authority of their own does not need this.
+ * Generates a CA and X.509 certificates (RFC 5280) with P-256 keys. It is intended for local
+ * clusters that have no CA of their own.
  */
 import { createHash, createPublicKey, generateKeyPairSync, sign } from 'node:crypto'
 
-/** Both in PEM. */
+/** A certificate and its private key, in PEM format. */
 export interface MadeCertificate {
   readonly certificate: string
   readonly key: string
 }
 
 export interface CertificateOptions {
-  /** For people: whose it is. */
+  /** The subject's common name. */
   readonly name: string
   readonly nowMs: number
   readonly days: number
-  /** A serial number that the authority has not used. */
+  /** A serial number that is unique for the CA. */
   readonly serial: Buffer
 }
 
-/** What may be asked of a certificate's owner. */
+/** The subject alternative names. */
 export interface SubjectNames {
   readonly hosts: readonly string[]
-  /** IPv4, or IPv6 as 16 bytes. */
+  /** IP addresses as bytes: 4 for IPv4 and 16 for IPv6. */
   readonly addresses: readonly Buffer[]
   readonly uris: readonly string[]
 }
 
 const DAY_MS = 86_400_000
-/** Clocks of clients may be behind. */
+/** Certificates are backdated by this much, because client clocks may be behind. */
 const EARLIER_MS = DAY_MS
 
 const OID = {
@@ -49,14 +49,14 @@ export function makeAuthority(options: CertificateOptions): MadeCertificate {
   const { publicDer, key } = newKey()
   const extensions = [
     extension(OID.basicConstraints, sequence(boolean(true)), 'critical'),
-    extension(OID.keyUsage, tlv(0x03, Buffer.of(1, 0x06)), 'critical'), // signs certificates, CRLs
+    extension(OID.keyUsage, tlv(0x03, Buffer.of(1, 0x06)), 'critical'), // keyCertSign, cRLSign
     extension(OID.subjectKey, tlv(0x04, keyId(publicDer))),
   ]
   const issuer = { name: options.name, key }
   return { certificate: signed(options, publicDer, issuer, extensions), key }
 }
 
-/** For a server, which may be a client too. `issuerName` is the authority's `name`. */
+/** Issues a certificate for both server and client authentication, signed by `authority`. */
 export function makeCertificate(
   options: CertificateOptions & { readonly names: SubjectNames },
   authority: { readonly name: string; readonly key: string },
@@ -71,7 +71,7 @@ export function makeCertificate(
   const authorityDer = createPublicKey(authority.key).export({ type: 'spki', format: 'der' })
   const extensions = [
     extension(OID.basicConstraints, sequence(), 'critical'),
-    extension(OID.keyUsage, tlv(0x03, Buffer.of(7, 0x80)), 'critical'), // digital signatures
+    extension(OID.keyUsage, tlv(0x03, Buffer.of(7, 0x80)), 'critical'), // digitalSignature
     extension(OID.extendedKeyUsage, sequence(oid(OID.serverAuth), oid(OID.clientAuth))),
     extension(OID.subjectNames, names),
     extension(OID.subjectKey, tlv(0x04, keyId(publicDer))),
@@ -111,7 +111,7 @@ function signed(
   return `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`
 }
 
-// DER: tag, length, content.
+// DER encoding (tag, length, value)
 
 function tlv(tag: number, ...contents: readonly Buffer[]): Buffer {
   const content = Buffer.concat(contents)
@@ -124,7 +124,7 @@ function tlv(tag: number, ...contents: readonly Buffer[]): Buffer {
 const sequence = (...items: readonly Buffer[]) => tlv(0x30, ...items)
 const boolean = (value: boolean) => tlv(0x01, Buffer.of(value ? 0xff : 0))
 
-/** Positive, in as few bytes as it takes. */
+/** Encodes a positive integer in the minimum number of bytes. */
 function integer(bytes: Buffer): Buffer {
   let at = 0
   while (at < bytes.length - 1 && bytes[at] === 0) at++
@@ -153,15 +153,15 @@ function distinguishedName(name: string): Buffer {
   return sequence(part(OID.organization, 'Odradek'), part(OID.commonName, name))
 }
 
-/** Two digits of the year until 2049, then four. */
+/** Encodes a UTCTime through 2049, and a GeneralizedTime from 2050 on. */
 function time(ms: number): Buffer {
   const digits = `${new Date(ms).toISOString().replace(/\.\d+/, '').replace(/[-:T]/g, '')}`
   const isShort = digits < '2050'
   return tlv(isShort ? 0x17 : 0x18, Buffer.from(isShort ? digits.slice(2) : digits, 'latin1'))
 }
 
-/** SHA-1 of the key's bits (RFC 5280, 4.2.1.2): a name, not a protection. */
+/** The SHA-1 key identifier of RFC 5280, 4.2.1.2. It does not need to be collision resistant. */
 function keyId(publicDer: Buffer): Buffer {
-  // On P-256 the last 65 bytes are the point.
+  // The last 65 bytes of a P-256 public key are the curve point.
   return createHash('sha1').update(publicDer.subarray(-65)).digest()
 }

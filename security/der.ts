@@ -1,9 +1,9 @@
-/** Reads DER (X.690): what certificates and key stores are written in. */
+/** A minimal parser for DER (X.690), the encoding of certificates and key stores. */
 
-/** One value: its tag, and where it lies. */
+/** One DER value. */
 export interface DerItem {
   readonly tag: number
-  /** With tag and length. */
+  /** The complete encoding, including the tag and length. */
   readonly whole: Buffer
   readonly content: Buffer
 }
@@ -14,7 +14,7 @@ export class DerError extends Error {
 
 const LENGTH_BYTES_MAX = 4
 
-/** The values that follow each other in `bytes`. Throws DerError. */
+/** Parses the consecutive values in `bytes`. Throws `DerError`. */
 export function itemsOf(bytes: Buffer): DerItem[] {
   const items: DerItem[] = []
   for (let at = 0; at < bytes.length; ) {
@@ -34,7 +34,7 @@ export function itemsOf(bytes: Buffer): DerItem[] {
   return items
 }
 
-/** Of an object identifier: '2.5.4.3'. */
+/** Decodes an object identifier to dotted form, such as '2.5.4.3'. */
 export function identifierOf(content: Buffer): string {
   const parts: number[] = []
   let part = 0

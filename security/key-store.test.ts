@@ -3,7 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { KeyStoreError, readKeyStore } from './key-store.ts'
 
-/** Made by keytool of Java 17 and by OpenSSL 3, each with the password `changeit`. */
+/** Stores created by Java 17's keytool and by OpenSSL 3, all with the password `changeit`. */
 const STORES = JSON.parse(
   readFileSync(new URL('../../security/testdata/key-stores.json', import.meta.url), 'utf8'),
 ) as Record<string, string>

@@ -1,27 +1,27 @@
 /**
- * Key stores and trust stores in the forms that Kafka's settings name, made PEM: JKS and PKCS12,
- * which Java's keytool writes, and PEM itself. The bytes say which of them a file is.
+ * Converts the key store and trust store formats that Kafka supports (JKS, PKCS12 and PEM) to PEM.
+ * The format is detected from the file's contents.
  */
 import { createHash, createPrivateKey, timingSafeEqual, X509Certificate } from 'node:crypto'
 import { createRequire } from 'node:module'
 import { DerError, itemsOf } from './der.ts'
 
 export interface KeyStore {
-  /** PEM: the certificate of the key, then those that lead to an authority. Empty without a key. */
+  /** The key's certificate and its issuers, in PEM format. Empty if the store has no key. */
   readonly chain: string
-  /** PEM, not encrypted, but in a store that is PEM itself. Empty: there is none. */
+  /** The private key in PEM format, or empty. It can be encrypted only if the store is PEM. */
   readonly key: string
-  /** PEM: all that is there without a key. */
+  /** The certificates that have no private key, in PEM format. */
   readonly authorities: string
 }
 
 export interface StorePasswords {
   readonly store: string | undefined
-  /** Of the key; not given: that of the store. */
+  /** The password of the private key. Defaults to the store's password. */
   readonly key: string | undefined
 }
 
-/** What a person can mend. */
+/** A problem with a key store that the operator can fix. */
 export class KeyStoreError extends Error {
   override readonly name = 'KeyStoreError'
 }
@@ -39,7 +39,7 @@ const JKS_MAGIC = 0xfeedfeed
 const DER_SEQUENCE = 0x30
 const WRONG = 'its password is wrong, or the file is damaged'
 
-/** Throws KeyStoreError. */
+/** Reads a store in any supported format. Throws `KeyStoreError`. */
 export function readKeyStore(bytes: Buffer, passwords: StorePasswords): KeyStore {
   const isJks = bytes.length >= 4 && bytes.readUInt32BE(0) === JKS_MAGIC
   if (!isJks && bytes[0] !== DER_SEQUENCE) {
@@ -50,7 +50,7 @@ export function readKeyStore(bytes: Buffer, passwords: StorePasswords): KeyStore
     return asPem(isJks ? readJks(bytes, passwords) : readPkcs12(bytes, passwords))
   } catch (error) {
     if (error instanceof KeyStoreError) throw error
-    // Of libraries, and of reading beyond the end.
+    // Library errors and out-of-range reads mean a wrong password or a corrupt file.
     throw new KeyStoreError(WRONG, { cause: error })
   }
 }
@@ -66,7 +66,7 @@ function asPem({ keys, others }: Entries): KeyStore {
   return { chain: chainOf(own.chain, others).map(pemOf).join(''), key: own.key, authorities }
 }
 
-/** PKCS12 does not say which certificates stand above that of the key. */
+/** Builds the certificate chain from issuer names, because PKCS12 does not record it. */
 function chainOf(own: readonly Buffer[], others: readonly Buffer[]): Buffer[] {
   const chain = [...own]
   if (chain.length !== 1) return chain
@@ -80,7 +80,7 @@ function chainOf(own: readonly Buffer[], others: readonly Buffer[]): Buffer[] {
   return chain
 }
 
-/** The one that a key belongs to. */
+/** Returns the certificate that matches a private key. */
 function ownerOf(key: Buffer, certificates: readonly Buffer[]): Buffer | undefined {
   const own = createPrivateKey({ key, format: 'der', type: 'pkcs8' })
   return certificates.find((one) => new X509Certificate(one).checkPrivateKey(own))
@@ -96,7 +96,7 @@ function asText(what: string, der: Buffer): string {
   return `-----BEGIN ${what}-----\n${lines}\n-----END ${what}-----\n`
 }
 
-// JKS: Java's own form until version 8, which does not change any more.
+// JKS was Java's default format through Java 8, and no longer changes.
 
 const JKS_KEY = 1
 const JKS_CERTIFICATE = 2
@@ -105,7 +105,7 @@ const SHA1_BYTES = 20
 
 function readJks(bytes: Buffer, { store, key: keyPassword = store }: StorePasswords): Entries {
   const end = bytes.length - SHA1_BYTES
-  // Without a password Java reads certificates too, and checks nothing.
+  // Like Java, read the certificates without an integrity check if no password is given.
   if (store !== undefined) {
     const digest = sha1(asUtf16(store), Buffer.from(JKS_SALT), bytes.subarray(0, end))
     if (!timingSafeEqual(digest, bytes.subarray(end))) throw new KeyStoreError(WRONG)
@@ -121,13 +121,13 @@ function readJks(bytes: Buffer, { store, key: keyPassword = store }: StorePasswo
   }
   const text = () => take(take(2).readUInt16BE()).toString('utf8')
   const certificate = () => {
-    if (version > 1) text() // always X.509
+    if (version > 1) text() // the certificate type, always X.509
     return take(take(4).readUInt32BE())
   }
   for (let left = bytes.readUInt32BE(8); left > 0; left--) {
     const kind = take(4).readUInt32BE()
     const name = text()
-    take(8) // when it was made
+    take(8) // the creation time
     if (kind === JKS_KEY) {
       const key = recoverKey(take(take(4).readUInt32BE()), keyPassword ?? '')
       const chain: Buffer[] = []
@@ -139,7 +139,9 @@ function readJks(bytes: Buffer, { store, key: keyPassword = store }: StorePasswo
   return { keys, others }
 }
 
-/** The key is hidden by SHA-1 of the password and what came before, 20 bytes at a time. */
+/**
+ * Decrypts a JKS key. Each 20 bytes of keystream are the SHA-1 of the password and the previous 20.
+ */
 function recoverKey(encrypted: Buffer, password: string): string {
   const [whole] = itemsOf(encrypted)
   const hidden = whole === undefined ? undefined : itemsOf(whole.content)[1]?.content
@@ -165,7 +167,7 @@ function sha1(...parts: readonly Buffer[]): Buffer {
   return hash.digest()
 }
 
-// PKCS12, by a library: it has had many ciphers.
+// PKCS12 is parsed by node-forge, because the format allows many ciphers.
 
 interface Asn1 {
   readonly forge: unique symbol
@@ -174,13 +176,13 @@ interface Asn1 {
 interface Bag {
   readonly type: string
   readonly attributes: { readonly friendlyName?: readonly string[]; readonly localKeyId?: unknown }
-  /** Of a key or certificate that it does not know, such as those of elliptic curves. */
+  /** The raw ASN.1 of a key or certificate that node-forge cannot parse, such as an EC one. */
   readonly asn1?: Asn1
   readonly cert?: object | null
   readonly key?: object | null
 }
 
-/** What is used of node-forge. Bytes are strings of one character each. */
+/** The subset of node-forge that is used here. It represents bytes as latin1 strings. */
 interface Forge {
   readonly asn1: { fromDer(bytes: string): Asn1; toDer(value: Asn1): { getBytes(): string } }
   readonly pkcs12: {
@@ -197,7 +199,7 @@ interface Forge {
   }
 }
 
-/** Loaded for the few who have such stores. */
+/** Loaded on first use, because few deployments have PKCS12 stores. */
 let forge: Forge | undefined
 
 function readPkcs12(bytes: Buffer, { store = '' }: StorePasswords): Entries {

@@ -1,7 +1,7 @@
-/** The ways to log in (SASL mechanisms), by the names that `sasl.enabled.mechanisms` has. */
+/** The SASL mechanisms, named as in `sasl.enabled.mechanisms`. */
 
 export type ScramMechanism = 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
-/** With a user and a password. */
+/** The mechanisms that authenticate with a username and password. */
 export type PasswordMechanism = ScramMechanism | 'PLAIN'
 export type Mechanism = PasswordMechanism | 'OAUTHBEARER'
 
@@ -18,9 +18,9 @@ export const isMechanism = (name: string): name is Mechanism =>
 export const isPasswordMechanism = (name: string): name is PasswordMechanism =>
   (PASSWORD_MECHANISMS as readonly string[]).includes(name)
 
-/** One attempt to log in, message by message. */
+/** The server side of one SASL authentication exchange. */
 export interface Exchange {
-  /** Takes a message of the client. Not called again once the answer is no 'next'. */
+  /** Handles a client message. It is called again only if the result is 'next'. */
   step(message: Buffer): Step | Promise<Step>
 }
 
@@ -30,10 +30,10 @@ export type Step =
       readonly kind: 'done'
       readonly answer: Buffer
       readonly user: string
-      /** Until then, by the wall clock, what was shown is good; not given: for ever. */
+      /** The wall-clock time at which the credential expires. Undefined if it never does. */
       readonly endsAtMs?: number
-      /** By a delegation token, not by the user's own password. */
+      /** True if the client authenticated with a delegation token. */
       readonly isByToken?: boolean
     }
-  /** `reason` is for the log of the node alone: a client learns only that it was refused. */
+  /** `reason` is only logged. The client learns only that authentication failed. */
   | { readonly kind: 'refused'; readonly reason: string }

@@ -1,9 +1,9 @@
 /**
- * PLAIN (RFC 4616): the client sends its password, which is checked against what is kept for SCRAM.
- * So there is one list of users, and no password in it.
+ * SASL/PLAIN (RFC 4616). The client's password is verified against the stored SCRAM credentials, so
+ * both mechanisms share one list of users and no password is stored.
  *
- * Invariant: an unknown user costs the same work as a wrong password, and few are checked at once:
- * the threads that do it also write records.
+ * Invariants: an unknown user takes as much work as a wrong password. Only a few passwords are
+ * verified concurrently, because the same thread pool also writes records.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { assert } from '../base/assert.ts'
@@ -20,14 +20,14 @@ const CHECKS_AT_ONCE = 2
 const SECRET_BYTES = 32
 const CHECKS_WAITING_MAX = 1000
 const WRONG: Step = { kind: 'refused', reason: 'there is no such user, or the password is wrong' }
-/** The strongest first. */
+/** The SCRAM credentials to verify against, strongest first. */
 const KEPT: readonly ScramMechanism[] = ['SCRAM-SHA-512', 'SCRAM-SHA-256']
 
-/** Lets few checks of passwords run at a time, in the order in which they came. */
+/** Limits concurrent password checks with a FIFO queue, and caches successful ones. */
 export class PasswordChecks {
   /**
-   * Passwords that were right, as a digest that only this process can make: a client that comes
-   * again costs no derivation. By what is kept of a user, another object after each change.
+   * Verified passwords, as HMACs under a per-process secret, so that a reconnecting client skips
+   * the key derivation. The key is the credential object, which a password change replaces.
    */
   readonly #right = new WeakMap<ScramCredential, Buffer>()
   #secret: Buffer | undefined
@@ -49,7 +49,7 @@ export class PasswordChecks {
     return createHmac('sha512', this.#secret).update(password).digest()
   }
 
-  /** Undefined: too many wait. */
+  /** Runs a check when a slot is free. Resolves with undefined if the queue is full. */
   async run<T>(check: () => Promise<T>): Promise<T | undefined> {
     if (this.#running >= CHECKS_AT_ONCE) {
       if (this.#waiting.length >= CHECKS_WAITING_MAX) return undefined

@@ -1,20 +1,20 @@
 /**
- * `ssl.principal.mapping.rules` (KIP-371): what the owner of a certificate is called.
- * `RULE:pattern/name/` with an optional L or U behind it for small or capital letters, and DEFAULT
- * for the whole name; the first that fits counts.
+ * Implements `ssl.principal.mapping.rules` (KIP-371), which maps a certificate's subject to a
+ * principal name. A rule is `RULE:pattern/name/`, optionally followed by L or U for lower or upper
+ * case, or DEFAULT for the whole distinguished name. The first matching rule applies.
  */
 import { UserError } from '../base/errors.ts'
 import { DerError } from './der.ts'
 import { subjectOf } from './subject.ts'
 
-/** Undefined: no rule fits, and the client is refused. */
+/** Returns the principal name, or undefined if no rule matches and the client must be rejected. */
 export type NameOf = (subject: string) => string | undefined
 
 const SETTING = 'ssl.principal.mapping.rules'
-/** As Kafka cuts them: a comma within a pattern is no end. */
+/** Splits rules as Kafka does: a comma inside a pattern does not end the rule. */
 const RULE = /\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))\s*(?:,|\n|$)/y
 
-/** Throws UserError. */
+/** Parses the mapping rules. Throws `UserError`. */
 export function principalRules(text: string): NameOf {
   const rules: NameOf[] = []
   const rule = new RegExp(RULE)
@@ -35,7 +35,10 @@ export function principalRules(text: string): NameOf {
   }
 }
 
-/** What the owner of a certificate (DER) is called; undefined: nobody who may come in. */
+/**
+ * Returns a function that maps a DER certificate to its principal name, or to undefined to reject
+ * it.
+ */
 export function ownersBy(rules: string): (certificate: Buffer) => string | undefined {
   const nameOf = principalRules(rules)
   return (certificate) => {
@@ -60,7 +63,7 @@ function ruleOf(pattern: string, name: string, letters: string): NameOf {
     if (groups === null) return undefined
     const made = name.replace(/\\(.)|\$(\d)/g, (all, literal?: string, group?: string) => {
       if (literal !== undefined) return literal
-      // As in Kafka, a group that the pattern does not have is text.
+      // As in Kafka, a reference to a group that does not exist is kept as literal text.
       return Number(group) < groups.length ? (groups[Number(group)] ?? '') : all
     })
     if (letters === 'L') return made.toLowerCase()

@@ -14,7 +14,9 @@ const RATE = 'producer_byte_rate'
 
 type Rule = QuotaEntity & { readonly perSecond: number }
 
-/** Kafka's page on quotas, "Quota configuration", in its order: the first that fits counts. */
+/**
+ * The precedence order from "Quota configuration" in Kafka's documentation. The first match wins.
+ */
 function reference(rules: readonly Rule[], user: string, clientId: string): Match | undefined {
   const kinds = [
     ['name', 'name'],
@@ -34,7 +36,7 @@ function reference(rules: readonly Rule[], user: string, clientId: string): Matc
       if (kindOf(rule.user) !== ofUser || kindOf(clientRule) !== ofClient) continue
       if (ofUser === 'name' && rule.user !== user) continue
       if (ofClient === 'name' && clientRule !== clientId) continue
-      // Clients without an id have quotas of users alone.
+      // Only user quotas apply to a client without a client ID.
       if (ofClient !== 'none' && clientId === '') continue
       const sharedBy = {
         ...(ofUser !== 'none' && { user }),

@@ -1,6 +1,6 @@
 /**
- * Quotas: whom one is of, and which counts for a client. Kafka's rules: of eight kinds of quotas
- * the most particular one counts, for each limit by itself; its kind says who shares it.
+ * Quota entities and lookup. As in Kafka, each quota is resolved separately to the most specific of
+ * eight entity levels, and that level determines which clients share it.
  */
 import { isIP, SocketAddress } from 'node:net'
 
@@ -11,31 +11,31 @@ export type QuotaName =
   | 'controller_mutation_rate'
   | 'connection_creation_rate'
 
-/** Null: whoever has no quota of its own. Not given: whoever it is. */
+/** A null field is the default entity of that type. An absent field is not part of the entity. */
 export interface QuotaEntity {
   readonly user?: string | null
   readonly 'client-id'?: string | null
   readonly ip?: string | null
 }
 
-/** What one entity may use, by name of the limit, a second. */
+/** The per-second limits of one entity, by quota name. */
 export type Limits = ReadonlyMap<string, number>
 
 export const isEntityType = (type: string): type is keyof QuotaEntity =>
   type === 'user' || type === 'client-id' || type === 'ip'
 
-/** The same for equal entities, whatever characters are in their names. */
+/** Returns a canonical key for an entity, whatever characters its names contain. */
 export const quotaKey = (entity: QuotaEntity): string =>
   JSON.stringify(Object.entries(entity).sort(([one], [other]) => (one < other ? -1 : 1)))
 
-/** What `quotaKey` made. */
+/** The inverse of `quotaKey`. */
 export const parseQuotaKey = (key: string): QuotaEntity =>
   Object.fromEntries(JSON.parse(key) as [string, string | null][])
 
 /** The name of a principal such as `User:alice`. */
 export const userOf = (principal: string): string => principal.slice(principal.indexOf(':') + 1)
 
-/** The one form of an address; undefined: it is none. */
+/** Returns the canonical form of an IP address, or undefined if the text is not one. */
 export function normalAddress(text: string): string | undefined {
   const family = isIP(text)
   if (family === 4) return text
@@ -44,18 +44,18 @@ export function normalAddress(text: string): string | undefined {
   return address.replace(/^::ffff:(?=\d+\.)/, '')
 }
 
-/** The limit that counts, and who shares it. */
+/** The limit that applies, and the key of the entity whose clients share it. */
 export interface Match {
   readonly perSecond: number
   readonly sharedBy: string
 }
 
-/** All quotas of the cluster, for looking up whose counts. */
+/** A lookup table of all quotas in the cluster. */
 export class QuotaTable {
   readonly #limits: ReadonlyMap<string, Limits>
   readonly #names = new Set<string>()
 
-  /** By `quotaKey`. */
+  /** Takes the limits of each entity, keyed by `quotaKey`. */
   constructor(quotas: Iterable<readonly [key: string, limits: Limits]>) {
     const limits = new Map<string, Limits>()
     for (const [key, one] of quotas) {
@@ -67,12 +67,12 @@ export class QuotaTable {
     this.#limits = limits
   }
 
-  /** False: nobody has such a limit. */
+  /** Returns true if any entity has this quota. */
   has(name: QuotaName): boolean {
     return this.#names.has(name)
   }
 
-  /** '' for a client without an id: only quotas of users are for it. */
+  /** Resolves a client's quota. If `clientId` is '', only user quotas apply. */
   ofClient(name: QuotaName, user: string, clientId: string): Match | undefined {
     if (!this.has(name)) return undefined
     const both = { user, 'client-id': clientId }
@@ -94,7 +94,7 @@ export class QuotaTable {
     return undefined
   }
 
-  /** Connections that one address may open in a second. */
+  /** Resolves the connection creation rate quota of an IP address. */
   ofAddress(ip: string): Match | undefined {
     const name = 'connection_creation_rate'
     if (!this.has(name)) return undefined

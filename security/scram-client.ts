@@ -1,4 +1,6 @@
-/** The client's side of a SCRAM login, in which both sides prove that they know the password. */
+/**
+ * The client side of SCRAM authentication, in which both sides prove that they hold the credential.
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { ScramMechanism } from './mechanisms.ts'
 import { credentialOf, ITERATIONS_MIN, SCRAM, saltPassword } from './scram.ts'
@@ -7,12 +9,12 @@ export interface Login {
   readonly mechanism: ScramMechanism
   readonly user: string
   readonly password: string
-  /** `user` is the id of a delegation token, and `password` its HMAC in base64. */
+  /** If true, `user` is a delegation token ID and `password` is the token's HMAC in base64. */
   readonly isToken?: boolean
 }
 
 const NONCE_BYTES = 24
-/** More would only keep this process busy. */
+/** Limits the CPU time that a server can demand through its iteration count. */
 const ITERATIONS_TAKEN_MAX = 1_000_000
 
 interface Keys {
@@ -22,8 +24,8 @@ interface Keys {
 }
 
 /**
- * What is made of a password, which is most of the work of a login: once for all connections, as
- * long as the server's salt stays (RFC 5802, 5.1).
+ * Caches the keys derived from a password, which is the most expensive part of authentication. All
+ * connections share them while the server's salt stays the same (RFC 5802, 5.1).
  */
 export class ScramKeys {
   #madeOf = ''
@@ -62,7 +64,7 @@ export class ScramClient {
     return Buffer.from(`n,,${this.#bare()}`)
   }
 
-  /** Throws for an answer that is none. */
+  /** Returns the client-final message. Throws if the server-first message is malformed. */
   async last(serverFirst: Buffer): Promise<Buffer> {
     const text = serverFirst.toString()
     const match = /^r=([^,]+),s=([A-Za-z0-9+/=]+),i=(\d{1,9})$/.exec(text)
@@ -83,7 +85,7 @@ export class ScramClient {
     return Buffer.from(`${withoutProof},p=${proof.toString('base64')}`)
   }
 
-  /** Whether the server knows the password, or what is kept of it. */
+  /** Verifies the server's signature, which proves that the server holds the credential. */
   isProof(serverLast: Buffer): boolean {
     const proof = Buffer.from(/^v=([^,]+)/.exec(serverLast.toString())?.[1] ?? '', 'base64')
     const signature = this.#signature

@@ -32,7 +32,7 @@ function answerOf(step: Step): Buffer {
   return step.answer
 }
 
-/** Of a user, not of a token: it answers at once. */
+/** An exchange for user credentials, which, unlike one for tokens, responds synchronously. */
 class UserExchange extends ScramExchange {
   override step(message: Buffer): Step {
     const step = super.step(message)
@@ -90,7 +90,7 @@ describe('security/scram', () => {
       ['', 'biws', true],
       ['abcabc', 'biws', false],
       ['ab', 'biws', false],
-      ['', 'eSws', false], // another first message than there was
+      ['', 'eSws', false], // the channel binding does not match the first message
     ] as const) {
       const exchange = new UserExchange(parts)
       const offer = answerOf(exchange.step(Buffer.from('n,,n=alice,r=abc'))).toString()
@@ -182,7 +182,7 @@ describe('security/scram', () => {
   })
 })
 
-/** As a client makes it of its salted password. */
+/** Computes the client proof from the salted password. */
 function proofOf(salted: Buffer, storedKey: Buffer, signed: string): string {
   const proof = createHmac('sha256', salted).update('Client Key').digest()
   const signature = createHmac('sha256', storedKey).update(signed).digest()

@@ -1,13 +1,13 @@
 /**
- * SCRAM (RFC 5802, RFC 7677): what is kept of a password, and the server's side of a login.
+ * SCRAM (RFC 5802, RFC 7677): stored credentials and the server side of authentication.
  *
- * Invariant: what an unknown user sees, and the work that is done for one, is what a wrong password
- * gives. Only the last message decides.
+ * Invariant: an unknown user gets the same responses, and causes the same work, as a wrong
+ * password. Either is rejected only at the final message.
  */
 import { createHash, createHmac, pbkdf2, timingSafeEqual } from 'node:crypto'
 import type { Exchange, ScramMechanism, Step } from './mechanisms.ts'
 
-/** What is kept: a login can be checked with it, and it does not give the password. */
+/** A stored credential. It can verify a password but does not reveal it. */
 export interface ScramCredential {
   readonly salt: Buffer
   readonly storedKey: Buffer
@@ -16,7 +16,7 @@ export interface ScramCredential {
 }
 
 interface Variant {
-  /** Kafka's number in requests and records. */
+  /** Kafka's code for the mechanism in requests and records. */
   readonly code: number
   readonly hash: 'sha256' | 'sha512'
   readonly keyBytes: number
@@ -27,20 +27,20 @@ export const SCRAM: Readonly<Record<ScramMechanism, Variant>> = {
   'SCRAM-SHA-512': { code: 2, hash: 'sha512', keyBytes: 64 },
 }
 
-/** Kafka's limits; the least is what its tools take when nothing is said. */
+/** Kafka's limits on the iteration count. The minimum is also the default of its tools. */
 export const ITERATIONS_MIN = 4096
 export const ITERATIONS_MAX = 16_384
 
 const NONCE_BYTES = 24
 export const SALT_BYTES = 24
 
-/** Undefined: no mechanism has this number. */
+/** Returns the mechanism with this code, or undefined if there is none. */
 export function scramOfCode(code: number): ScramMechanism | undefined {
   const names = Object.keys(SCRAM) as ScramMechanism[]
   return names.find((name) => SCRAM[name].code === code)
 }
 
-/** What a client makes of its password, off the event loop. */
+/** Derives the salted password with PBKDF2, off the event loop. */
 export function saltPassword(
   mechanism: ScramMechanism,
   password: string,
@@ -65,27 +65,27 @@ export function credentialOf(
   return { salt, iterations, storedKey, serverKey: hmac(hash, saltedPassword, 'Server Key') }
 }
 
-/** What a delegation token lets in, and until when. */
+/** The credential, owner and expiry time of a delegation token. */
 export interface TokenLogin {
   readonly credential: ScramCredential
-  /** The user that the client is from then on. */
+  /** The user as whom the client is authenticated. */
   readonly owner: string
   readonly endsAtMs: number
 }
 
-/** Of a delegation token: in base64 it is the password that its client logs in with. */
+/** Returns the HMAC of a delegation token. Its base64 form is the client's SCRAM password. */
 export const hmacOfToken = (secret: string, id: string): Buffer =>
   createHmac('sha512', secret).update(id).digest()
 
 export interface ScramParts {
   readonly mechanism: ScramMechanism
-  /** Of a user; undefined: there is none of this name. */
+  /** Returns a user's credential, or undefined if the user does not exist. */
   find(user: string): ScramCredential | undefined
-  /** Of a delegation token (KIP-48), which a client names in place of a user. */
+  /** Looks up a delegation token (KIP-48), whose ID a client sends in place of a username. */
   findToken?(id: string): Promise<TokenLogin | undefined>
   /**
-   * The same on every node, and known to no client: the salt that an unknown user is told is made
-   * of it. Undefined: there is none, and no users.
+   * A cluster-wide secret, never sent to clients, from which the fake salts of unknown users are
+   * derived. It is undefined only if there are no users.
    */
   readonly secret: Buffer | undefined
   randomBytes(count: number): Buffer
@@ -94,7 +94,7 @@ export interface ScramParts {
 const FIRST = /^([ny]),(?:a=([^,]*))?,(n=([^,]+),r=([\x21-\x2b\x2d-\x7e]+)(,tokenauth=true)?)$/
 const LAST = /^(c=([^,]+),r=([\x21-\x2b\x2d-\x7e]+)),p=([A-Za-z0-9+/]+={0,2})$/
 
-/** The server's side of one login. */
+/** The server side of one SCRAM exchange. */
 export class ScramExchange implements Exchange {
   readonly #parts: ScramParts
   #offer: Offer | undefined
@@ -149,7 +149,7 @@ export class ScramExchange implements Exchange {
     const match = LAST.exec(text)
     if (match === null) return refused('its last SCRAM message is malformed')
     const [, withoutProof, binding, nonce, proofText] = match
-    // librdkafka before 2.6.1 writes its own nonce once more in front.
+    // librdkafka before 2.6.1 prepends its own nonce a second time.
     if (nonce !== offer.nonce && nonce !== offer.clientNonce + offer.nonce) {
       return refused('its last SCRAM message belongs to another login')
     }
@@ -180,20 +180,23 @@ interface FirstMessage {
 
 interface Offer {
   readonly user: string
-  /** Undefined: it is a user who logs in. */
+  /** The delegation token, or undefined if the client authenticates as a user. */
   readonly token: TokenLogin | undefined
   readonly credential: ScramCredential
   readonly isKnown: boolean
   readonly clientNonce: string
   readonly nonce: string
-  /** What the client has to repeat of its first message. */
+  /** The GS2 header of the client's first message, which its final message must repeat. */
   readonly binding: string
   readonly signed: string
 }
 
 const refused = (reason: string): Step => ({ kind: 'refused', reason })
 
-/** Nobody's: the salt is the same at each attempt and on each node; the keys fit no password. */
+/**
+ * Returns a fake credential for an unknown user. The salt is the same on every attempt and every
+ * node, which prevents user enumeration, and the keys match no password.
+ */
 export function unknownCredential(
   { mechanism, secret, randomBytes }: Omit<ScramParts, 'find'>,
   user: string,
@@ -208,7 +211,7 @@ export function unknownCredential(
   }
 }
 
-/** `=2C` is a comma and `=3D` an equals sign; undefined for any other use of `=`. */
+/** Unescapes `=2C` (comma) and `=3D` (equals sign). Returns undefined for any other use of `=`. */
 export function unescapeName(name: string): string | undefined {
   if (/=(?!2C|3D)/.test(name)) return undefined
   return name.replaceAll('=2C', ',').replaceAll('=3D', '=')

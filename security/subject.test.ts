@@ -4,7 +4,9 @@ import { DerError } from './der.ts'
 import { principalRules } from './principal-rules.ts'
 import { subjectOf } from './subject.ts'
 
-/** Certificates by OpenSSL, with what `getSubjectX500Principal().getName()` of Java 17 says. */
+/**
+ * OpenSSL certificates, each with the result of Java 17's `getSubjectX500Principal().getName()`.
+ */
 const SUBJECTS = JSON.parse(
   readFileSync(new URL('../../security/testdata/subjects.json', import.meta.url), 'utf8'),
 ) as { subject: string; certificate: string }[]

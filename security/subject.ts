@@ -1,6 +1,6 @@
 /**
- * Whose a certificate is, as one text: the distinguished name by RFC 2253, in the very form that
- * Java gives Kafka, so that rules and ACLs written for Kafka's brokers fit.
+ * Formats a certificate's subject as an RFC 2253 distinguished name, exactly as Java does, so that
+ * mapping rules and ACLs written for Kafka brokers still match.
  */
 import { DerError, type DerItem, identifierOf, itemsOf } from './der.ts'
 
@@ -20,12 +20,12 @@ const KEYWORDS: Readonly<Record<string, string>> = {
 const TEXTS: ReadonlySet<number> = new Set([0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1c, 0x1e])
 const VERSION = 0xa0
 
-/** Of a certificate in DER. Throws DerError. */
+/** Returns the subject of a DER certificate. Throws `DerError`. */
 export function subjectOf(certificate: Buffer): string {
   const [whole] = itemsOf(certificate)
   const [body] = whole === undefined ? [] : itemsOf(whole.content)
   const fields = body === undefined ? [] : itemsOf(body.content)
-  // Serial number, algorithm, issuer, validity, and then the subject.
+  // The subject follows the serial number, algorithm, issuer and validity.
   const subject = fields[fields[0]?.tag === VERSION ? 5 : 4]
   if (subject === undefined) throw new DerError('the certificate has no subject')
   const names = itemsOf(subject.content).map(({ content }) =>

@@ -25,7 +25,7 @@ function authorityOf(name: string) {
 
 const authority = authorityOf('ours')
 
-/** Encrypted on both sides, whoever asks. */
+/** A network that uses TLS for both listeners and outgoing connections. */
 class TlsNetwork implements Network {
   readonly refused: string[] = []
   readonly tls = new TlsListeners({
@@ -69,7 +69,7 @@ describe('security/tls', () => {
     return { network, listener, port: listener.port }
   }
 
-  /** The certificate that a new connection is shown. */
+  /** Returns the serial number of the certificate that a new connection receives. */
   const shown = (port: number) =>
     new Promise<string>((resolve, reject) => {
       const options = { port, host: '127.0.0.1', ca: authority.certificate }

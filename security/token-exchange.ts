@@ -1,13 +1,17 @@
-/** OAUTHBEARER (RFC 7628, KIP-255): the client shows a token that somebody else has signed. */
+/**
+ * SASL/OAUTHBEARER (RFC 7628, KIP-255): the client presents a token signed by an identity provider.
+ */
 import type { Exchange, Step } from './mechanisms.ts'
 import { unescapeName } from './scram.ts'
 import { TokenRefused, type TokenVerifier } from './tokens.ts'
 
 const HEADER = /^n,(?:a=([^,]*))?,$/
 const BEARER = /^auth=Bearer +([\w-]+\.[\w-]+\.[\w-]*)$/i
-/** Behind the header, each pair, and the whole. */
+/** Terminates the header, each key-value pair and the whole message. */
 const END = '\x01'
-/** By the RFC a refusal is a message that the client answers; then the login ends. */
+/**
+ * RFC 7628 sends a failure as a challenge. The exchange ends once the client has acknowledged it.
+ */
 const INVALID = Buffer.from('{"status":"invalid_token"}')
 
 export class TokenExchange implements Exchange {
@@ -30,7 +34,7 @@ export class TokenExchange implements Exchange {
     const actsAs = names[1] ?? ''
     try {
       const { user, endsAtMs } = await this.#tokens.verify(token)
-      // The name is escaped as in SCRAM, but not by every client.
+      // Some clients escape the name as in SCRAM, and others do not.
       if (actsAs === '' || actsAs === user || unescapeName(actsAs) === user) {
         return { kind: 'done', answer: Buffer.alloc(0), user, endsAtMs }
       }

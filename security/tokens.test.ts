@@ -25,7 +25,7 @@ const OPTIONS: TokenOptions = {
   refreshMs: HOUR * 1000,
 }
 
-/** An identity provider: its keys, and whether it answers. */
+/** A fake identity provider whose keys and availability the test controls. */
 class Provider {
   readonly asked: string[] = []
   readonly answers = new Map<string, unknown>()
@@ -39,7 +39,7 @@ class Provider {
     return new Response(JSON.stringify(answer ?? {}), { status: answer === undefined ? 404 : 200 })
   }) as unknown as typeof fetch
 
-  /** From now on it signs with another key; the old ones count as long as they are listed. */
+  /** Replaces the published key with a new one, and returns its private key. */
   async rotate(kid: string): Promise<CryptoKey> {
     const { publicKey, privateKey } = await generateKeyPair('ES256')
     this.keys = [{ ...(await exportJWK(publicKey)), kid, alg: 'ES256' }]

@@ -1,29 +1,29 @@
 /**
- * Tokens of an identity provider (JWT): signed by one of its keys, for this cluster, and not too
- * old. The keys are fetched when they are first needed, and kept.
+ * Verifies JWTs from an identity provider: the signature, issuer, audience and expiry. The
+ * provider's keys (JWKS) are fetched on first use and cached.
  *
- * Invariant: what can't be checked is refused.
+ * Invariant: a token that cannot be verified is rejected.
  */
 import type { JWTPayload, RemoteJWKSet } from 'jose'
 import type { Clock } from '../base/clock.ts'
 
 export interface TokenOptions {
   readonly issuer: string
-  /** One of them has to be in the token. */
+  /** The token's `aud` claim must contain one of these. */
   readonly audiences: readonly string[]
-  /** Of the provider's keys; undefined: the provider says where (OpenID Connect Discovery). */
+  /** The JWKS URL. If undefined, it is found through OpenID Connect Discovery. */
   readonly keysUrl: string | undefined
-  /** The claim with the name of the user. */
+  /** The claim that holds the username. */
   readonly userClaim: string
-  /** How far clocks may differ. */
+  /** The maximum clock skew allowed between the token issuer and this broker. */
   readonly skewSeconds: number
-  /** Keys older than this are fetched anew. */
+  /** The age at which the cached keys are refreshed. */
   readonly refreshMs: number
 }
 
 export interface TokenParts {
   readonly clock: Clock
-  /** Of the real world. */
+  /** The HTTP client, which tests replace. */
   readonly fetch: typeof fetch
 }
 
@@ -32,24 +32,30 @@ export interface VerifiedToken {
   readonly endsAtMs: number
 }
 
-/** `message` is for the log. */
+/** A token was rejected. The message is for the log, not for the client. */
 export class TokenRefused extends Error {
   override readonly name = 'TokenRefused'
 }
 
-/** With a pair of keys each: nobody who can check a token can make one. */
+/** Only asymmetric algorithms are accepted, so that a verifier cannot forge tokens. */
 const ALGORITHMS = [
   ...['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'],
   ...['ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519'],
 ]
 const FETCH_MS = 5000
-/** A token with an unknown key asks for the keys again, no more often than this. */
+/** The minimum interval between JWKS fetches triggered by a token with an unknown key. */
 const COOLDOWN_MS = 30_000
-/** So long keys count on while the provider does not answer: clients repeat no failed login. */
+/**
+ * How long stale keys remain usable while the provider is unreachable. Clients do not retry a
+ * failed authentication.
+ */
 const KEPT_MS = 86_400_000
 const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/
 
-/** Undefined: keys may come from there. Whoever can change them on the way could make tokens. */
+/**
+ * Returns the reason why a URL is unsafe for fetching keys, or undefined if it is safe. Anyone who
+ * can modify the keys in transit can forge tokens.
+ */
 export function faultOfUrl(text: string): string | undefined {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url === undefined) return 'is no URL'
@@ -69,7 +75,7 @@ export class TokenVerifier {
     this.#parts = parts
   }
 
-  /** Throws TokenRefused. */
+  /** Verifies a token and returns its user and expiry time. Throws `TokenRefused`. */
   async verify(token: string): Promise<VerifiedToken> {
     const { issuer, audiences, userClaim, skewSeconds } = this.#options
     const nowMs = this.#parts.clock.nowMs()
@@ -104,7 +110,7 @@ export class TokenVerifier {
       const keys = await found
       const ageMs = this.#parts.clock.monotonicMs() - this.#fetchedAtMs
       if (ageMs > this.#options.refreshMs) {
-        // All who ask meanwhile share one fetch. An answer without keys makes none younger.
+        // Concurrent callers share one fetch. A failed fetch does not reset the age of the keys.
         const reload = keys.reload().then(() => {
           this.#fetchedAtMs = this.#parts.clock.monotonicMs()
         })

@@ -1,9 +1,9 @@
 /**
- * Seals secrets, so that who reads a disk or a backup has none of them. A key file has a key a
- * line: the first one seals, all of them open. So a key is changed by adding the new one, putting
- * it first once every node has it, and taking the old one out.
+ * Encrypts secrets at rest, so that a disk or a backup does not reveal them. The key file has one
+ * key per line. The first key encrypts, and any key can decrypt. To rotate a key, add the new one,
+ * move it to the top once every node has it, and then remove the old one.
  *
- * Invariant: what is sealed for one purpose does not open for another.
+ * Invariant: a secret encrypted for one purpose cannot be decrypted for another.
  */
 import { createCipheriv, createDecipheriv, createHash, createHmac } from 'node:crypto'
 import { UserError } from '../base/errors.ts'
@@ -17,7 +17,7 @@ const TAG_BYTES = 16
 const HEAD_BYTES = MARK.length + ID_BYTES + NONCE_BYTES
 
 interface Key {
-  /** Tells which of several keys it was. */
+  /** Stored with each ciphertext to identify its key. */
   readonly id: Buffer
   readonly bytes: Buffer
 }
@@ -25,7 +25,7 @@ interface Key {
 export class Vault {
   readonly #keys: readonly Key[]
 
-  /** `text` of a key file. Throws UserError, which has no key. */
+  /** Parses the text of a key file. Throws `UserError`, whose message never contains a key. */
   constructor(text: string) {
     const lines = text.split(/\r?\n/).map((line) => line.trim())
     this.#keys = lines
@@ -43,7 +43,7 @@ export class Vault {
 
   seal(secret: Buffer, purpose: string): Buffer {
     const { id, bytes } = this.#keys[0]!
-    // Of the secret itself: never the same for two secrets, and no randomness is needed.
+    // The nonce is derived from the secret, so it differs between secrets and needs no randomness.
     const nonce = createHmac('sha256', bytes)
       .update(`${purpose.length}:${purpose}`)
       .update(secret)
@@ -54,7 +54,7 @@ export class Vault {
     return Buffer.concat([MARK, id, nonce, sealed, cipher.getAuthTag()])
   }
 
-  /** Undefined: no key of the file opens it, or it was sealed for something else. */
+  /** Decrypts a secret. Returns undefined if no key matches or the purpose is different. */
   open(sealed: Buffer, purpose: string): Buffer | undefined {
     if (!isSealed(sealed) || sealed.length < HEAD_BYTES + TAG_BYTES) return undefined
     const id = sealed.subarray(MARK.length, MARK.length + ID_BYTES)
@@ -66,13 +66,13 @@ export class Vault {
       try {
         return Buffer.concat([cipher.update(sealed.subarray(HEAD_BYTES, end)), cipher.final()])
       } catch {
-        // Changed, or of another purpose.
+        // The ciphertext was modified or has a different purpose. Try the next key.
       }
     }
     return undefined
   }
 
-  /** Sealed, with the first key of the file. */
+  /** Returns true if the secret is encrypted with the current (first) key. */
   isFresh(secret: Buffer): boolean {
     const id = secret.subarray(MARK.length, MARK.length + ID_BYTES)
     return isSealed(secret) && id.equals(this.#keys[0]!.id)

@@ -1,6 +1,6 @@
 /**
- * For tests: rights decided by a reading of all ACLs, and random cases in which the authorizer has
- * to agree with that.
+ * A reference authorizer that scans all ACLs, and a randomized comparison of the real authorizer
+ * against it.
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
@@ -10,7 +10,7 @@ import { Authorizer, type AuthorizerOptions, type Subject } from '../authorizer.
 const ACLS_MAX = 30
 const CHECKS_PER_SET = 50
 
-/** All that is said of rights, read from the list of all ACLs each time. */
+/** Makes each decision by a linear scan of all ACLs. */
 class Reference {
   readonly acls: Acl[] = []
   readonly #options: AuthorizerOptions
@@ -74,7 +74,7 @@ class Reference {
     )
   }
 
-  /** Kafka's rule for producers without a transactional id. */
+  /** Kafka's rule for producers without a transactional ID. */
   allowsAny(subject: Subject, operation: number, resourceType: number): boolean {
     if (this.allows(subject, operation, resourceType, 'hardcode')) return true
     const principals = [subject.principal, 'User:*', ...this.rolesOf(subject)]
@@ -102,7 +102,7 @@ class Reference {
 const PRINCIPALS = ['User:a', 'User:b', 'User:*', 'Role:x', 'Role:xy']
 const NAMES = ['a', 'ab', 'abc', 'b', 'ba', '*', '*a', 'Role:x', 'Role:xy', 'Role:']
 const HOSTS = ['*', '*', '10.0.0.1', '10.0.0.2']
-/** Those that bring others with them, and some that do not: few, so that ACLs meet. */
+/** Operations with and without implications. The list is short so that random ACLs overlap. */
 const USED = [
   OPERATIONS.all,
   OPERATIONS.read,
@@ -113,7 +113,7 @@ const USED = [
 ]
 const TYPES = [RESOURCES.topic, RESOURCES.group, RESOURCES.user]
 
-/** Fails with the case in which they differ. */
+/** Compares the two authorizers on random cases, and fails with the first that differs. */
 export function compareRandomCases(seed: number, cases: number): void {
   const random = new SimRandom(seed)
   const one = <T>(of: readonly T[]): T => of[random.below(of.length)]!
