@@ -100,7 +100,9 @@ export class RaftDisk {
       this.#appendedInPart(entries, error)
       return
     }
-    if (this.#isFull) logger.info('The disk of the metadata has room again.')
+    if (this.#isFull) {
+      logger.info('Metadata log accepts appends again', { event: 'raft.append_resumed' })
+    }
     this.#isFull = false
     probe.appendedEntries += entries.length
     for (const { data } of entries) probe.appendedBytes += data.length
@@ -131,7 +133,10 @@ export class RaftDisk {
     const { core, storage, logger, probe } = this.#parts
     assert(endOffset >= core.state.log.commit, 'what is committed stays')
     probe.truncations++
-    logger.info('The end of the metadata log differs from the leader: it is cut.', { endOffset })
+    logger.info('Truncating the metadata log where it diverges from the leader', {
+      event: 'raft.log_truncated',
+      endOffset,
+    })
     this.#block(
       () => storage.truncateTo(endOffset),
       () => core.truncated(endOffset),
@@ -167,9 +172,17 @@ export class RaftDisk {
         if (isWhole) {
           probe.snapshotsInstalled++
           probe.snapshotSizeBytes = snapshot.sizeBytes
-          logger.info('A snapshot of the metadata came from the leader.', { endOffset })
+          logger.info('Installed a metadata snapshot from the leader', {
+            event: 'raft.snapshot_installed',
+            endOffset,
+          })
           onRestored(endOffset)
-        } else logger.warn('A snapshot came damaged: it is fetched again.', { endOffset })
+        } else {
+          logger.warn('Received a corrupt metadata snapshot; fetching it again', {
+            event: 'raft.snapshot_corrupt',
+            endOffset,
+          })
+        }
       },
     )
   }

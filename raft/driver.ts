@@ -399,7 +399,8 @@ export class RaftDriver {
     for (const { context, offset } of ready.reads) this.#waits.readAnswered(context, offset)
     for (const nodeId of ready.suspects) onSuspect(nodeId)
     for (const nodeId of ready.losses) {
-      logger.error('A node has lost metadata that it had acknowledged: it is sent again.', {
+      logger.error('Follower lost acknowledged metadata records; replicating them again', {
+        event: 'raft.follower_lost_records',
         peer: nodeId,
       })
     }
@@ -464,8 +465,11 @@ export class RaftDriver {
   #fail(error: unknown): void {
     if (this.#isStopped) return
     const { logger, onFatal } = this.#options
-    const why = error instanceof StorageError ? 'its storage failed' : 'it met what can not be'
-    logger.error(`The quorum ends on this node: ${why}.`, { error: String(error) })
+    const cause = error instanceof StorageError ? 'a storage failure' : 'an internal error'
+    logger.error(`Stopping Raft on this node after ${cause}`, {
+      event: 'raft.failed',
+      error: String(error),
+    })
     this.#halt(error)
     onFatal(error)
   }

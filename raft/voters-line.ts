@@ -27,7 +27,10 @@ export class VotersLine {
     this.#said = membership
     const voters = namesOf(membership)
     if (namesOf(before).join() !== voters.join()) {
-      this.#logger.info('The voters of the metadata quorum are these from now on.', { voters })
+      this.#logger.info('Voters of the metadata quorum changed', {
+        event: 'raft.voters_changed',
+        voters,
+      })
     }
     if (isVoter(before, this.#self) !== isVoter(membership, this.#self)) this.#sayOwn(membership)
   }
@@ -41,16 +44,17 @@ export class VotersLine {
     if (!ids.includes(nodeId)) {
       // This is normal for a node that is about to be added or has been removed.
       const message =
-        'This node is among the voters of its settings, and not of the quorum: ' +
-        'it follows without a vote until it is added as a voter.'
-      if (others.length === 0) this.#logger.info(message)
-      else this.#logger.warn(message, { voters: ids, settings: this.#namedIds })
+        'This node is in controller.quorum.voters but is not a voter of the quorum; ' +
+        'it runs as an observer until it is added'
+      const event = 'raft.not_a_voter'
+      if (others.length === 0) this.#logger.info(message, { event })
+      else this.#logger.warn(message, { event, voters: ids, settings: this.#namedIds })
       return
     }
     this.#logger.warn(
-      'This node is among the voters of its settings, and its directory not among those of the ' +
-        'quorum: it follows without a vote.',
-      { directory },
+      'The quorum lists this voter under a different directory ID; ' +
+        'it runs as an observer until it has caught up',
+      { event: 'raft.voter_directory_changed', directory },
     )
   }
 }

@@ -115,9 +115,9 @@ describe('chaos-tests/sim: bad days of identity', () => {
     await leavesAndReturns(day, node, () => day.cluster.start(node))
     const controller = day.cluster.controller()!
     await day.says(controller, /^warn A broker came back without directories that it had/)
-    await day.says(node, /^warn This node is among the voters.*it follows without a vote/)
+    await day.says(node, /^warn .*raft\.voter_directory_changed/)
     await day.until('it votes again', () => {
-      return /voters of the metadata.*these from now on/.test(day.lines(node).join())
+      return /raft\.voters_changed/.test(day.lines(node).join())
     })
   })
 
@@ -201,10 +201,10 @@ describe('chaos-tests/sim: bad days of identity', () => {
       const gone = { clusterId: null, voterId: 4, voterDirectoryId: directoryId }
       const answer = await day.ask(day.client.request(undefined, removeRaftVoter, gone))
       assert.equal(answer.errorCode, 0, answer.errorMessage ?? '')
-      await day.says(day.cluster.controller()!, /^info The voters of the metadata quorum are these/)
+      await day.says(day.cluster.controller()!, /^info .*raft\.voters_changed/)
       const term = quorum().leaderEpoch
       day.cluster.start(fourth)
-      await day.says(fourth, /^info This node is among the voters.*it follows without a vote/)
+      await day.says(fourth, /^info .*raft\.not_a_voter/)
       await day.runFor(10_000)
       assert.equal(quorum().leaderEpoch, term)
       assert.deepEqual(
@@ -389,7 +389,7 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
       for (let at = 100; at < disk.sizeOf(path); at += 100) disk.flip(path, at)
       day.cluster.start(node)
       await day.says(node, /^error .*metadata/)
-      await day.says(node, /^warn This node is among the voters.*it follows without a vote/)
+      await day.says(node, /^warn .*raft\.voter_directory_changed/)
     },
   )
 })
