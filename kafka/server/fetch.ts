@@ -1,8 +1,9 @@
 /**
- * Fetch, v4 to v18: with or without a session, answered at once or when there is enough to read.
+ * Handles Fetch, v4 to v18, with or without a session. A fetch is served immediately or delayed
+ * until there is enough data, as in Kafka's fetch purgatory.
  *
- * Invariants: a fetch that waits has a waiter on each of its partitions and a deadline; it is
- * looked at again at most once a turn; whatever ends it takes both away again.
+ * Invariants: a delayed fetch has a deadline and a waiter on each of its partitions, and both are
+ * removed however it ends. It is re-evaluated at most once per event loop iteration.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -47,31 +48,31 @@ import type { ClientAccount } from './quotas.ts'
 import type { SharedReads } from './shared-reads.ts'
 import { Ticket, type TicketOwner } from './ticket.ts'
 
-/** Entries that a ticket keeps for its next request. */
+/** A recycled ticket keeps its entry arrays up to this capacity. */
 const KEPT_ENTRIES_MAX = 64
 
-/** The handler, as the ticket of a fetch needs it. */
+/** The callbacks from a fetch ticket to its handler. */
 export interface FetchLooker {
-  /** Something changed for a fetch that waits. */
+  /** Schedules a delayed fetch for re-evaluation. */
   lookAgain(ticket: FetchTicket): void
   onSuperseded(ticket: FetchTicket): void
-  /** The connection went. */
+  /** Called when the connection has closed. */
   onAbandoned(ticket: FetchTicket): void
   onRecycled(ticket: FetchTicket): void
 }
 
-/** A fetch between its request and its answer: what it asks for and what it waits for. */
+/** The state of an in-flight fetch: its parameters and what it is waiting for. */
 export class FetchTicket
   extends Ticket
   implements DataWaiter, MemoryWaiter, SessionUser, PartitionSink
 {
   readonly #handler: FetchLooker
-  /** Own entries, when there is no session. */
+  /** The request's entries when it has no session. */
   own = new FetchEntries()
-  /** Where it waits for data. */
+  /** The partitions on which the fetch is waiting for data. */
   waitsOn: readonly PartitionPort[] = EMPTY_ARRAY
   session: FetchSession | undefined
-  /** The session's epoch while this request is its latest. */
+  /** The session epoch for which this is the latest request. */
   sessionEpoch = 0
   isFull = true
   usesTopicIds = false
@@ -83,18 +84,18 @@ export class FetchTicket
   minBytes = 0
   waitsUntilMs = 0
   isWaiting = false
-  /** For room for its answer. */
+  /** True while waiting for memory for the response. */
   waitsForMemory = false
-  /** In the handler's list of those to look at again. */
+  /** True while queued for re-evaluation. */
   isListed = false
-  /** Being answered by reads that take time. */
+  /** True while asynchronous reads for the response are in progress. */
   isReading = false
-  /** While its answer leaves in parts. */
+  /** Set while the response is streamed in parts. */
   parted: PartedAnswer | undefined = undefined
-  /** No more waiting for data: answer with what there is. */
+  /** True once the fetch must stop waiting and return whatever is available. */
   isDue = false
   partitionError = 0
-  /** What the client may read; undefined: no client has a quota. */
+  /** The client's quota account, or undefined if no quotas are configured. */
   account: ClientAccount | undefined = undefined
 
   constructor(handler: FetchLooker) {
@@ -122,7 +123,7 @@ export class FetchTicket
     this.entries.ask(row, leaderEpoch, fetchOffset, lastFetchedEpoch, maxBytes)
   }
 
-  /** The own entries belong to a session from now on. */
+  /** Joins a new session, which has taken ownership of this ticket's entries. */
   join(session: FetchSession): void {
     this.session = session
     this.own = new FetchEntries()
@@ -168,22 +169,22 @@ export class FetchTicket
 }
 
 const FETCH = 1
-/** Smaller answers share a chunk with others. */
+/** Responses up to this size share a chunk. */
 const SMALL_BYTES = 4096
-/** When memory is short, answers shrink down to this before they wait. */
+/** Under memory pressure, a response shrinks to this size before it waits for memory. */
 const SHORT_BYTES = 64 * 1024
-/** So long after a partition has torn an answer, those with its records are made at once. */
+/** After a read fails mid-response, the partition's records are not streamed for this long. */
 const TORN_MS = 60_000
 const FREE_TICKETS_MAX = 1024
-/** What a partition of a request takes on the heap until it is answered. */
+/** Estimated heap use per partition of an in-flight request. */
 const ENTRY_BYTES = 96
 
 export interface FetchOwner extends TicketOwner, PartedOwner {
   readonly rights: ClientRights
   accept(ticket: Ticket): void
-  /** The client was told to wait: nothing is read from it for so long. */
+  /** Mutes the connection for the throttle time. */
   throttle(waitMs: number): void
-  /** The rest of an answer that has begun to leave can't be had. */
+  /** Called when a partly sent response cannot be completed. */
   onTorn(): void
 }
 
@@ -197,7 +198,7 @@ export interface FetchParts {
   readonly probe: ServerProbe
   readonly wheel: DeadlineWheel
   readonly sessions: FetchSessionCache
-  /** For small answers. */
+  /** The shared writer for small responses. */
   readonly writer: AnswerWriter
   readonly answerBytesMax: number
   readonly fetchBytesMax: number
@@ -212,7 +213,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   readonly #tornAtMs = new WeakMap<PartitionPort, number>()
   readonly #free: FetchTicket[] = []
   #listed: FetchTicket[] = []
-  /** Fetches that wait for memory. */
+  /** Number of fetches waiting for memory. */
   #hungry = 0
 
   constructor(parts: FetchParts) {
@@ -221,7 +222,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     this.#encoder = new FetchEncoder(parts.writer, new LeaderHints(parts.data))
   }
 
-  /** `reader` stands behind the request's header. Throws WireError before anything is changed. */
+  /** `reader` must be positioned after the header. Throws WireError before changing any state. */
   accept(owner: FetchOwner, hot: HotRequest, reader: Reader): void {
     const request = this.#request
     request.check(reader, hot.apiVersion)
@@ -244,8 +245,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     ticket.waitsUntilMs = hot.receivedMs + Math.max(0, request.maxWaitMs)
     ticket.isDue = request.maxWaitMs <= 0
     ticket.partitionError = 0
-    // Replicas use the nodes' own network: on a client's connection they are strangers
-    // (CVE-2018-1288).
+    // Followers use the inter-node network, so reject replica fetches here (CVE-2018-1288).
     ticket.refusal = request.replicaId >= 0 ? TOPIC_AUTHORIZATION_FAILED : 0
     owner.accept(ticket)
     const error =
@@ -261,9 +261,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     return 0
   }
 
-  /**
-   * KIP-227: finds the session of the request, or prepares for one. Returns an error for the whole.
-   */
+  /** Finds the request's session or prepares a new one (KIP-227). Returns a top-level error. */
   #openSession(ticket: FetchTicket, reader: Reader): number {
     const request = this.#request
     const { sessions } = this.#parts
@@ -278,8 +276,8 @@ export class FetchHandler implements Flushable, FetchLooker {
     if (session.epoch !== sessionEpoch) return INVALID_FETCH_SESSION_EPOCH
     if (session.usesTopicIds !== request.usesTopicIds) return FETCH_SESSION_TOPIC_ID_ERROR
     if (session.user !== undefined) {
-      // A client sends the next request of a session when it has the answer to the last one. This
-      // one does not, and the entries are in use: neither request gets anything from the session.
+      // A client must wait for a response before sending the next request of a session. This one
+      // did not, and the entries are still in use, so end the session for both requests.
       this.#endSession(sessionId)
       return INVALID_FETCH_SESSION_EPOCH
     }
@@ -290,7 +288,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     request.readForgotten(reader, (topicKey, index) => session.forget(topicKey, index))
     sessions.onResized(session, before)
     if (session.entries.size === 0) {
-      // Nothing is left to remember.
+      // Close the session, since it has no partitions left.
       sessions.remove(sessionId)
       ticket.session = undefined
       return 0
@@ -309,7 +307,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     session.user?.onSuperseded()
   }
 
-  /** Something changed for a fetch that waits. */
+  /** Schedules a delayed fetch for re-evaluation at the end of this event loop iteration. */
   lookAgain(ticket: FetchTicket): void {
     if (ticket.isListed || ticket.isDone || ticket.isReading) return
     ticket.isListed = true
@@ -332,11 +330,11 @@ export class FetchHandler implements Flushable, FetchLooker {
     if (!ticket.isDone && !ticket.isReading) this.#answerError(ticket, INVALID_FETCH_SESSION_EPOCH)
   }
 
-  /** The connection went. */
+  /** Called when the connection has closed. */
   onAbandoned(ticket: FetchTicket): void {
     if (ticket.isReading) {
       ticket.parted?.proceed()
-      return // it is done when the read is
+      return // the ticket completes when the read does
     }
     this.#stopWaiting(ticket)
     this.#finish(ticket)
@@ -344,7 +342,7 @@ export class FetchHandler implements Flushable, FetchLooker {
 
   onRecycled(ticket: FetchTicket): void {
     assert(!ticket.isWaiting, 'waits no more')
-    if (ticket.isListed) return // still named in the list: not to be used again
+    if (ticket.isListed) return // still queued for re-evaluation, so it cannot be reused
     if (this.#free.length < FREE_TICKETS_MAX) this.#free.push(ticket)
   }
 
@@ -353,7 +351,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     this.#planner.forget()
   }
 
-  /** Answers when there is enough to read, or a reason not to wait; else waits. */
+  /** Responds if there is enough data or a reason not to wait. Otherwise delays the fetch. */
   #decide(ticket: FetchTicket): void {
     const planner = this.#planner
     const limits = {
@@ -373,7 +371,7 @@ export class FetchHandler implements Flushable, FetchLooker {
       return
     }
     const { memory } = this.#parts.pool
-    // While others wait for memory each answer is small.
+    // Keep responses small while other fetches are waiting for memory.
     const isCrowded = this.#hungry > (ticket.waitsForMemory ? 1 : 0)
     const isTooMuch = () => isCrowded || !memory.hasRoomForWholeAnswer(planner.answerBytes)
     while (limits.maxBytes > SHORT_BYTES && isTooMuch()) {
@@ -388,17 +386,14 @@ export class FetchHandler implements Flushable, FetchLooker {
       return
     }
     if (ticket.account !== undefined && this.#isThrottled(ticket, ticket.account)) return
-    // In a session each partition is there once, whatever the request said.
+    // Plan again if creating the session removed duplicate partitions.
     if (this.#beginSession(ticket)) planner.plan(ticket.entries, limits)
     if (this.#answerInParts(ticket, limits)) return
     if (planner.isCold) this.#answerCold(ticket, limits)
     else this.#answer(ticket, limits)
   }
 
-  /**
-   * The answer would be more than the client may read now: it gets an empty one, which says when to
-   * ask again (KIP-219).
-   */
+  /** Sends an empty response with a throttle time if the fetch exceeds the quota (KIP-219). */
   #isThrottled(ticket: FetchTicket, account: ClientAccount): boolean {
     const waitMs = account.fetch(this.#planner.answerBytes)
     if (waitMs === 0) return false
@@ -407,7 +402,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     return true
   }
 
-  /** A full fetch gets its session with its answer. Returns whether it has fewer partitions now. */
+  /** Creates the session for a full fetch. Returns true if that removed duplicate partitions. */
   #beginSession(ticket: FetchTicket): boolean {
     if (!ticket.isFull || ticket.session !== undefined) return false
     const { sessions, clock } = this.#parts
@@ -423,7 +418,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     ticket.isWaiting = true
     this.#parts.probe.waitingFetches++
     const partitions = this.#planner.partitionsOf(ticket.entries, ticket.usesTopicIds)
-    // An iterator would make an object for each.
+    // An indexed loop avoids an iterator allocation per element.
     for (let i = 0; i < partitions.length; i++) partitions[i]!.addDataWaiter(ticket)
     ticket.waitsOn = partitions
     this.#parts.wheel.add(ticket, ticket.waitsUntilMs)
@@ -442,7 +437,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     this.#parts.wheel.remove(ticket)
   }
 
-  /** `error` of the whole answer. */
+  /** `error` is the top-level error code. */
   #frame(ticket: FetchTicket, error = 0): AnswerFrame {
     return {
       version: ticket.apiVersion,
@@ -480,7 +475,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     this.#finish(ticket)
   }
 
-  /** False: the answer is made at once. */
+  /** Starts a streamed response. Returns false if the response must be built in one piece. */
   #answerInParts(ticket: FetchTicket, limits: PlanLimits): boolean {
     const planner = this.#planner
     const { included } = planner
@@ -514,7 +509,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     return true
   }
 
-  /** Gives the ticket all other fields of its answer. */
+  /** Encodes everything except the records into the ticket. */
   #encodeWithoutRecords(
     ticket: FetchTicket,
     limits: PlanLimits,
@@ -543,7 +538,7 @@ export class FetchHandler implements Flushable, FetchLooker {
       included.entries.remember(row, entry)
       if (at !== -1) {
         records.push({ ...range, wantedBytes, ahead, at })
-        entry.plan = undefined // it is read later, and the entry used again
+        entry.plan = undefined // the later read owns the plan, and the entry is reused
         ticket.session?.entries.moveToEnd(row)
       }
       if (included.startsTopic(i + 1)) encoder.endTopic()
@@ -554,7 +549,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     return records
   }
 
-  /** Bytes of records for each that is included; undefined where that is not known before a read. */
+  /** Returns each partition's exact record size, or undefined if a size requires reading first. */
   #promises(ticket: FetchTicket, limits: PlanLimits): number[] | undefined {
     const promised: number[] = []
     for (let i = 0; i < this.#planner.included.count; i++) {
@@ -567,7 +562,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     return promised
   }
 
-  /** 0: not known before they are read. */
+  /** Returns the size of the whole batches to send, or 0 if it is unknown before reading. */
   #wholeBytes({ partition, plan, limitOffset, wantedBytes }: FetchEntry): number {
     const tornAtMs = this.#tornAtMs.get(partition!)
     if (tornAtMs !== undefined && this.#parts.clock.monotonicMs() - tornAtMs < TORN_MS) return 0
@@ -578,7 +573,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     ticket.isReading = false
     ticket.parted = undefined
     ticket.dropChunk()
-    // A connection that ends gives up its tickets, and then this one is done.
+    // A torn response closes the connection, which abandons this ticket and so completes it.
     if (isWhole || ticket.isAbandoned) this.#finish(ticket)
     else (ticket.owner as FetchOwner).onTorn()
   }
@@ -591,12 +586,12 @@ export class FetchHandler implements Flushable, FetchLooker {
     )
   }
 
-  /** Some of the records have to come from the device. */
+  /** Builds a response asynchronously, because some records are not in the page cache. */
   #answerCold(ticket: FetchTicket, limits: PlanLimits): void {
     ticket.isReading = true
     ticket.plannedBytes = this.#planner.answerBytes
     ticket.owner!.onPlanned(ticket)
-    // What it throws is a fault of ours: the unhandled rejection ends the process.
+    // A rejection here is a bug, and is left unhandled so that it terminates the process.
     void this.#read(ticket, limits)
   }
 
@@ -612,7 +607,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     const entry = new FetchEntry()
     for (let i = 0; i < included.count && isWanted(); i++) {
       if (included.startsTopic(i)) encoder.beginTopic(included, i)
-      // Time has passed since the plan was made, so that it may be good no more.
+      // The plan may be out of date after the previous read.
       this.#planner.lookAgain(included, i, limits, entry)
       const bytes = await encoder.partitionCold(frame, entry, isWanted)
       if (!isWanted()) break
@@ -636,7 +631,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     else this.#answerError(ticket, INVALID_FETCH_SESSION_EPOCH)
   }
 
-  /** The answer to the whole request is an error: no topics. */
+  /** Responds with a top-level error and no topics. */
   #answerError(ticket: FetchTicket, error: number): void {
     this.#answerEmpty(ticket, this.#frame(ticket, error))
   }

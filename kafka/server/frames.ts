@@ -1,33 +1,33 @@
 /**
- * Cuts the stream of one connection into frames. A frame that lies whole in what was received is
- * handed on where it lies. Only an incomplete one (or one that has to wait) is gathered in a lent
- * buffer, which grows with the bytes that have arrived, whatever the frame declares.
+ * Splits a connection's byte stream into frames. A frame that arrives in one piece is delivered in
+ * place (zero-copy). An incomplete or blocked frame is copied into a pooled buffer, which grows
+ * with the bytes actually received rather than with the declared size.
  *
- * Invariant: a connection between frames owns no buffer.
+ * Invariant: a connection holds no buffer between frames.
  */
 import { assert } from '../../base/assert.ts'
 import { readInt32 } from '../../log/format.ts'
 import type { BufferPool } from './memory.ts'
 
 export interface FrameOwner {
-  /** False: what comes next has to wait until `proceed`. */
+  /** Returns false to hold back further frames until `proceed` is called. */
   isAccepting(): boolean
-  /** buffer[start, end) is the frame without its size. Lent until the call returns. */
+  /** buffer[start, end) is the frame without its size prefix. Valid only during the call. */
   onFrame(buffer: Buffer, start: number, end: number): void
-  /** A size that can't be one: closes the cutter. `maxBytes` is the limit that it broke. */
+  /** Reports an invalid frame size, which closes the cutter. `maxBytes` is the size limit. */
   onBadSize(sizeBytes: number, maxBytes: number, buffer: Buffer, at: number): void
 }
 
 export interface FrameLimits {
   readonly produceBytesMax: number
-  /** Records alone come in large frames; the rest is objects, which cost several times its bytes. */
+  /** Lower than the Produce limit, as other requests decode to objects several times their size. */
   readonly otherBytesMax: number
 }
 
 const SIZE_BYTES = 4
 const KEY_BYTES = 2
 const PRODUCE = 0
-/** A gathering buffer is at most this many times as large as what it holds. */
+/** A reassembly buffer is at most this many times larger than its contents. */
 const GROWTH = 4
 
 export class FrameCutter {
@@ -35,7 +35,7 @@ export class FrameCutter {
   readonly #pool: BufferPool
   readonly #limits: FrameLimits
   #isClosed = false
-  /** A frame is being handed on: its buffer stays. */
+  /** True while a frame is being delivered, during which its buffer must not be released. */
   #isHanding = false
   #gathered: Buffer | undefined
   #head = 0
@@ -47,7 +47,7 @@ export class FrameCutter {
     this.#limits = limits
   }
 
-  /** Bytes that were received and not handed on. */
+  /** Bytes received but not yet delivered. */
   get gatheredBytes(): number {
     return this.#tail - this.#head
   }
@@ -64,17 +64,17 @@ export class FrameCutter {
     if (at < end && !this.#isClosed) this.#keep(slab, at, end, this.#frameEnd(slab, at, end))
   }
 
-  /** Hands on what was gathered, as far as the owner accepts it. */
+  /** Delivers buffered frames for as long as the owner accepts them. */
   proceed(): void {
     if (this.#gathered === undefined || this.#isClosed || this.#isHanding) return
     this.#head = this.#cut(this.#gathered, this.#head, this.#tail)
     if (this.#head === this.#tail || this.#isClosed) this.#drop()
   }
 
-  /** Gives the buffer back; nothing is handed on from now on. */
+  /** Releases the buffer and stops delivering frames. */
   close(): void {
     this.#isClosed = true
-    // A frame in the buffer may be what led here, and is still being read.
+    // The caller may be handling a frame that is still in the buffer.
     if (!this.#isHanding) this.#drop()
   }
 
@@ -86,7 +86,7 @@ export class FrameCutter {
     this.#tail = 0
   }
 
-  /** Hands on all whole frames; returns where the rest begins. */
+  /** Delivers all complete frames. Returns the position of the remaining bytes. */
   #cut(buffer: Buffer, start: number, end: number): number {
     let at = start
     while (!this.#isClosed && end - at >= SIZE_BYTES && this.#owner.isAccepting()) {
@@ -107,7 +107,7 @@ export class FrameCutter {
     this.#isHanding = false
   }
 
-  /** buffer[at, end) is what has arrived of the frame: its size at least. */
+  /** Validates the frame size. buffer[at, end) holds at least the size prefix. */
   #isGood(sizeBytes: number, buffer: Buffer, at: number, end: number): boolean {
     const { produceBytesMax, otherBytesMax } = this.#limits
     if (sizeBytes > 0 && sizeBytes <= otherBytesMax && sizeBytes <= produceBytesMax) return true
@@ -120,7 +120,7 @@ export class FrameCutter {
     return false
   }
 
-  /** Adds what the gathered frame lacks and hands it on. Returns how far `slab` was used. */
+  /** Completes the buffered frame from `slab` and delivers it. Returns the position reached. */
   #complete(slab: Buffer, start: number, end: number): number {
     let at = start
     for (;;) {
@@ -150,7 +150,7 @@ export class FrameCutter {
     return end
   }
 
-  /** How large the frame at `at` will be with its size, as far as it is known. */
+  /** Returns the length of the frame at `at` including its prefix, as far as it is known. */
   #frameEnd(buffer: Buffer, at: number, end: number): number {
     return end - at >= SIZE_BYTES ? SIZE_BYTES + readInt32(buffer, at) : end - at
   }

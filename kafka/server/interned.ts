@@ -1,21 +1,21 @@
 /**
- * Strings that come again and again on the wire, found by their bytes, so that a known topic name
- * costs no string. A table of fixed size: a newer string takes the place of an older one.
+ * Interns strings that recur on the wire, looking them up by their bytes so that a known topic name
+ * needs no allocation. The tables have a fixed size, and a collision replaces the older string.
  */
 import { WireError } from '../../wire/reader.ts'
 
 const ROWS = 1024
 const FNV_START = 0x811c9dc5
 const FNV_PRIME = 0x01000193
-/** Names that can't be a topic's are not worth a place. */
+/** Strings that are too long to be topic names are not cached. */
 const TEXT_BYTES_MAX = 255
 const UUID_BYTES = 16
 
-/** Names of topics and racks, in UTF-8 that has been checked. */
+/** Interns topic names and racks. The input must be valid UTF-8. */
 export class TextTable {
   readonly #rows: (string | undefined)[] = new Array(ROWS).fill(undefined)
 
-  /** The string that source[start, end) stands for. */
+  /** Returns the string for source[start, end). */
   get(source: Buffer, start: number, end: number): string {
     const row = rowOf(source, start, end)
     const known = this.#rows[row]
@@ -26,7 +26,7 @@ export class TextTable {
   }
 }
 
-/** Ids of topics, as 22 characters of base64url. */
+/** Interns topic IDs as 22 characters of base64url. */
 export class IdTable {
   readonly #rows: string[] = new Array<string>(ROWS).fill('')
   readonly #bytes = Buffer.alloc(ROWS * UUID_BYTES)
@@ -52,7 +52,7 @@ function rowOf(source: Buffer, start: number, end: number): number {
   return (hash ^ (hash >>> 16)) & (ROWS - 1)
 }
 
-/** Only ASCII is recognised: there one character is one byte. */
+/** Matches only ASCII, where each character is one byte. */
 function isText(text: string, source: Buffer, start: number, end: number): boolean {
   if (text.length !== end - start) return false
   for (let i = 0; i < text.length; i++) {

@@ -1,11 +1,11 @@
 /**
- * KIP-951: the leaders of partitions that a client asked for at the wrong node, with their
- * addresses, so that it can go there without asking for metadata first.
+ * Adds the current leader and its endpoint to a response when a client has contacted the wrong
+ * broker, so that it can switch without a Metadata request (KIP-951).
  */
 import type { DataPort, NodeEndpoint, TopicPort } from '../broker.ts'
 import { type AnswerWriter, uvarintBytes } from './answer-writer.ts'
 
-/** int32, int32 and an empty tagged section. */
+/** Leader ID (int32), leader epoch (int32) and an empty tagged field section. */
 const LEADER_BYTES = 9
 
 export class LeaderHints {
@@ -18,14 +18,12 @@ export class LeaderHints {
     this.#data = data
   }
 
-  /** Starts an answer. */
+  /** Resets the hints for a new response. */
   clear(): void {
     this.#nodes.length = 0
   }
 
-  /**
-   * The leader of this partition goes into the answer. Returns whether there is anything to say.
-   */
+  /** Adds a partition's leader. Returns false if neither the leader nor its epoch is known. */
   add(topic: TopicPort, index: number): boolean {
     const hint = this.#data.leader(topic, index)
     this.#leaderId = hint.leaderId
@@ -34,7 +32,7 @@ export class LeaderHints {
     return hint.leaderId !== -1 || hint.leaderEpoch !== -1
   }
 
-  /** The leader of the last `add`, as the tagged field `tag`. */
+  /** Writes the leader from the last `add` as tagged field `tag`. */
   writeLeader(writer: AnswerWriter, tag: number): void {
     writer.uvarint(tag)
     writer.uvarint(LEADER_BYTES)
@@ -43,10 +41,7 @@ export class LeaderHints {
     writer.int8(0)
   }
 
-  /**
-   * The last tagged section of an answer: the endpoints of all leaders, as tag 0, when there are
-   * any.
-   */
+  /** Writes the response's final tagged fields, with the leaders' endpoints, if any, as tag 0. */
   writeEndpoints(writer: AnswerWriter, listener: string): void {
     const endpoints: NodeEndpoint[] = []
     for (const nodeId of this.#nodes) {

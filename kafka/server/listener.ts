@@ -1,7 +1,9 @@
 /**
- * The server: listens for clients, keeps count of their connections, and owns what they share.
+ * The Kafka server. Accepts client connections, enforces connection limits, and owns the resources
+ * that connections share.
  *
- * Invariant: after `close` no request is taken, no timer is left and every connection has ended.
+ * Invariant: after `close`, no request is accepted, no timer remains and all connections are
+ * closed.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -48,7 +50,7 @@ import { SlowRequests } from './slow-requests.ts'
 const SESSION_PARTITIONS_MAX = 500_000
 const SWEEP_MS_MIN = 50
 const SWEEP_MS_MAX = 2000
-/** An answer may be larger than the records in it by the fields of many partitions. */
+/** Allowance for the per-partition fields of a Fetch response, on top of its records. */
 const ANSWER_BYTES_MARGIN = 64 * 1024 * 1024
 
 export interface KafkaServerParts {
@@ -57,30 +59,30 @@ export interface KafkaServerParts {
   readonly turn: Turn
   readonly logger: Logger
   readonly random: Random
-  /** Where clients may log in by OAUTHBEARER. */
+  /** Verifies OAUTHBEARER tokens, if that mechanism is enabled. */
   readonly tokens?: TokenVerifier | undefined
 }
 
-/** What a listener asks of clients before it serves them. */
+/** The encryption and authentication that a listener requires. */
 export interface ListenerSecurity {
-  /** TLS. */
+  /** True for TLS. */
   readonly isEncrypted: boolean
-  /** Empty: nobody logs in. */
+  /** The enabled SASL mechanisms. Empty if the listener does not use SASL. */
   readonly mechanisms: readonly Mechanism[]
-  /** By TLS and without a login: clients are known by their certificates. */
+  /** Mutual TLS: on a listener without SASL, clients are identified by their certificates. */
   readonly certificates?: {
     readonly demand: CertificateDemand
-    /** Undefined: the owner is refused. */
+    /** Maps a certificate to a user name. Returns undefined to reject the client. */
     nameOf(certificate: Buffer): string | undefined
   }
 }
 
-/** Makes what serves a connection. */
+/** Creates the handler for a new connection. */
 type Open = (options: {
   readonly connectionId: number
   readonly listener: string
   readonly connection: Connection
-  /** Whose certificate was shown. */
+  /** The principal from the client's certificate. */
   readonly principal?: string
   onGone(connection: Served): void
 }) => Served & ConnectionHandler
@@ -107,7 +109,9 @@ export class KafkaServer {
   readonly #writer: AnswerWriter
   readonly #listeners: Listener[] = []
   readonly #connections = new Set<Served>()
-  /** Of connections that logged in. Made with the first listener that asks for it. */
+  /**
+   * Dependencies for authenticated connections. Created with the first listener that needs them.
+   */
   #loginParts: ServerParts | undefined
   readonly #broker: Broker
   readonly #checks = new PasswordChecks()
@@ -118,7 +122,7 @@ export class KafkaServer {
   #isClosing = false
   #onEmpty: (() => void) | undefined
 
-  /** `apis`: those that are served, when not all (for tests). */
+  /** `apis` restricts the served APIs, for tests. */
   constructor(
     parts: KafkaServerParts,
     broker: Broker,
@@ -186,7 +190,7 @@ export class KafkaServer {
     return this.#connections.size
   }
 
-  /** Rejects with a UserError when the address can't be had. Port 0: a free one, see the result. */
+  /** Rejects with UserError if the address cannot be bound. Port 0 picks a free port. */
   async listen(
     listenerName: string,
     host: string,
@@ -216,7 +220,7 @@ export class KafkaServer {
     return listener
   }
 
-  /** `areKnown`: each client has shown who it is. */
+  /** `areKnown` is true if every client on the listener is authenticated. */
   #openWith(areKnown: boolean): Open {
     const parts = areKnown ? this.#partsOfKnown() : this.#parts
     return (options) => new KafkaConnection({ ...options, parts })
@@ -234,7 +238,7 @@ export class KafkaServer {
     return (options) => new LoginConnection({ ...options, parts, logins })
   }
 
-  /** As the others, and with the APIs of logins and users. */
+  /** Returns the shared dependencies, extended with the APIs for authenticated clients. */
   #partsOfKnown(): ServerParts {
     this.#loginParts ??= this.#makeLoginParts()
     return this.#loginParts
@@ -333,7 +337,7 @@ export class KafkaServer {
     this.#onEmpty?.()
   }
 
-  /** One coarse timer for the idle times of all connections, and of free buffers. */
+  /** One coarse timer checks all connections for idleness and trims the buffer pool. */
   #startSweep(): Timer {
     const { idleMs, stallMs } = this.options
     const periodMs = Math.max(SWEEP_MS_MIN, Math.min(SWEEP_MS_MAX, Math.min(idleMs, stallMs) / 4))
@@ -346,9 +350,7 @@ export class KafkaServer {
     })
   }
 
-  /**
-   * Stops accepting, lets answers leave for a while, ends what is left. Resolves when all is ended.
-   */
+  /** Stops accepting, drains connections for up to `drainMs`, then closes the remaining ones. */
   async close(): Promise<void> {
     if (this.#isClosing) return
     this.#isClosing = true

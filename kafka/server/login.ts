@@ -1,9 +1,9 @@
 /**
- * A connection whose client has to log in first (SASL). Until then it answers ApiVersions and the
- * messages of the login, holds little, and ends at a deadline; then a `KafkaConnection` goes on with
- * it. Listeners without a login know nothing of this.
+ * A connection during SASL authentication. It serves only ApiVersions and the SASL requests,
+ * buffers little data, and is closed after a deadline. Once the client has authenticated, a
+ * `KafkaConnection` takes over. Listeners without SASL do not use this module.
  *
- * Invariant: no other request is looked at before the login, whatever the bytes are.
+ * Invariant: no other request is processed before authentication, whatever the client sends.
  */
 import type { Timer } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
@@ -23,9 +23,9 @@ import type { CloseReason } from './probe.ts'
 import { API_VERSIONS, encode, type Peer } from './slow-requests.ts'
 import { Ticket } from './ticket.ts'
 
-/** What the server does with each of its connections. */
+/** The operations that the server performs on each connection. */
 export interface Served {
-  /** Nothing is read from it for so long. */
+  /** Stops reading from the connection for `waitMs`. */
   throttle(waitMs: number): void
   sweep(nowMs: number): void
   drain(): void
@@ -41,13 +41,13 @@ export interface LoginOptions {
   onGone(connection: Served): void
 }
 
-/** Of all that a client sends before it has logged in and that was not answered. */
+/** Limit on unprocessed bytes from an unauthenticated client. */
 const HELD_BYTES_MAX = 64 * 1024
 const HELD_BYTES_FIRST = 1024
-/** A login takes four. */
+/** Authentication normally takes four requests. */
 const REQUESTS_MAX = 16
 const LOGIN_MS = 30_000
-/** kafka-python drops what it reads together with the end, and would never say why it failed. */
+/** Delays the close: kafka-python drops an error response that arrives together with it. */
 const LINGER_MS = 1000
 
 export class LoginConnection implements ConnectionHandler, Served, Peer {
@@ -60,18 +60,18 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   readonly #deadline: Timer
   #throttle: Timer | undefined
   #linger: Timer | undefined
-  /** Who goes on after the login. */
+  /** Takes over after authentication. */
   #client: KafkaConnection | undefined
   #held = Buffer.alloc(0)
   #heldBytes = 0
   #requests = 0
-  /** A message is being looked at, or a refusal waits to be sent. */
+  /** True while a SASL message is being verified or a delayed failure is pending. */
   #isBusy = false
   #closeReason: CloseReason | undefined
   #mechanism: Mechanism | undefined
   #exchange: Exchange | undefined
   #lifetimeMs = 0
-  /** After SaslHandshake 0 messages have no header. */
+  /** True after SaslHandshake v0, when SASL messages have no request header. */
   #isBare = false
   #software: readonly [name: string, version: string] | undefined
 
@@ -85,7 +85,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     })
   }
 
-  // What the network tells.
+  // Socket events
 
   onBytes(slab: Buffer, start: number, end: number): void {
     if (this.#client !== undefined) {
@@ -123,7 +123,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     this.#software = [name, version]
   }
 
-  // Frames.
+  // Frames
 
   #hold(slab: Buffer, start: number, end: number): void {
     const neededBytes = this.#heldBytes + end - start
@@ -202,7 +202,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     }
   }
 
-  // The login.
+  // Authentication
 
   #begin(ticket: Ticket, name: string): void {
     const { logins } = this.#options
@@ -243,7 +243,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     if (step.kind === 'refused') {
       this.#sayRefused(step.reason)
       this.#isBusy = true
-      // Who tries passwords waits for each.
+      // Delay each failure to slow down password guessing.
       this.#options.parts.clock.after(this.#options.parts.options.failedLoginDelayMs, () => {
         if (this.#closeReason !== undefined) return
         answer(step)
@@ -274,7 +274,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     this.#send(ticket)
   }
 
-  /** A refusal has no form there: the connection ends. */
+  /** Sends a headerless SASL reply. That format has no errors, so a failure just closes. */
   #answerBare(step: Step): void {
     if (step.kind === 'refused') return
     const size = Buffer.alloc(SIZE_BYTES)
@@ -311,7 +311,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     connection.write([buffer.subarray(ticket.start, ticket.end)])
   }
 
-  // The end.
+  // Closing
 
   #sayRefused(reason: string): void {
     this.#options.parts.logger.warn('A client could not log in.', {
@@ -323,7 +323,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     })
   }
 
-  /** What was written leaves first. The deadline stays, for a client that does not go. */
+  /** Closes gracefully after flushing. The deadline still applies if the client does not leave. */
   #end(): void {
     this.#closeReason = 'denied'
     const { connection, parts } = this.#options

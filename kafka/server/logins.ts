@@ -1,6 +1,6 @@
 /**
- * What all logins of a listener share, and a connection's login as it goes on: it may have an end, and is
- * renewed on the same connection (KIP-368).
+ * The SASL state shared by a listener, and the session of an authenticated connection. A session
+ * can expire, and is renewed by re-authenticating on the same connection (KIP-368).
  */
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -40,9 +40,9 @@ export interface LoginsParts {
   readonly users: UsersPort
   readonly checks: PasswordChecks
   readonly mechanisms: readonly Mechanism[]
-  /** Undefined: OAUTHBEARER is not among the mechanisms. */
+  /** Undefined if OAUTHBEARER is not enabled. */
   readonly tokens: TokenVerifier | undefined
-  /** `connections.max.reauth.ms`; 0: a login lasts as long as its connection. */
+  /** `connections.max.reauth.ms`. With 0, a session lasts as long as its connection. */
   readonly sessionMsMax: number
   readonly failedLoginDelayMs: number
 }
@@ -74,7 +74,7 @@ export class Logins {
     return new ScramExchange({ mechanism, find, findToken, secret, randomBytes })
   }
 
-  /** What is kept of a delegation token is its owner; its password is made of the cluster's secret. */
+  /** Derives a SCRAM credential for a delegation token, whose password is its HMAC. */
   async #tokenLogin(mechanism: ScramMechanism, id: string): Promise<TokenLogin | undefined> {
     const { users, clock, random } = this.parts
     const token = users.token(id, clock.nowMs())
@@ -84,7 +84,7 @@ export class Logins {
     return { ...token, credential: credentialOf(mechanism, key, salted) }
   }
 
-  /** How long from now a login counts; 0: it has no end. */
+  /** Returns the session lifetime from now, or 0 if it does not expire. */
   lifetimeMs({ endsAtMs }: LoggedIn): number {
     const { clock, sessionMsMax } = this.parts
     const mostMs = sessionMsMax > 0 ? sessionMsMax : Number.POSITIVE_INFINITY
@@ -98,15 +98,15 @@ const NO_TOKENS: Pick<TokenVerifier, 'verify'> = {
   verify: () => Promise.reject(new Error('no tokens are taken')),
 }
 
-/** Of a connection whose client has logged in. */
+/** The SASL session of an authenticated connection. */
 export class LoginSession implements Relogin {
   readonly user: string
   readonly isByToken: boolean
   readonly #mechanism: Mechanism
   readonly #logins: Logins
-  /** As the client was told last; 0: it has no end. */
+  /** The lifetime last sent to the client, or 0 if the session does not expire. */
   lifetimeMs = 0
-  /** By the monotonic clock. */
+  /** Expiry time on the monotonic clock. */
   #endsAtMs = Number.POSITIVE_INFINITY
   #exchange: Exchange | undefined
 
@@ -118,7 +118,7 @@ export class LoginSession implements Relogin {
     this.#last(login)
   }
 
-  /** After its end only a new login is served. */
+  /** After the session expires, only requests for re-authentication are allowed. */
   allows(apiKey: number, nowMs: number): boolean {
     if (nowMs < this.#endsAtMs) return true
     return apiKey === SASL_HANDSHAKE || apiKey === SASL_AUTHENTICATE || apiKey === API_VERSIONS
@@ -130,7 +130,7 @@ export class LoginSession implements Relogin {
     if (!isMechanism(name) || !mechanisms.includes(name)) {
       return { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms }
     }
-    // Kafka takes no other mechanism than that of the first login either.
+    // As in Kafka, re-authentication must use the original mechanism.
     if (name !== this.#mechanism) return { errorCode: ILLEGAL_SASL_STATE, mechanisms }
     this.#exchange = this.#logins.exchangeOf(name)
     return { errorCode: NONE, mechanisms }
@@ -152,7 +152,7 @@ export class LoginSession implements Relogin {
     return this.#refuse(reason)
   }
 
-  /** Who was somebody is nobody from now on. */
+  /** Fails a re-authentication, which also ends the current session. */
   async #refuse(reason: string): Promise<ReloginAnswer> {
     const { clock, logger, failedLoginDelayMs } = this.#logins.parts
     this.#endsAtMs = Number.NEGATIVE_INFINITY
@@ -171,7 +171,7 @@ export class LoginSession implements Relogin {
   }
 }
 
-/** Who came by a token may do less than its owner. */
+/** A delegation token grants less than its owner has, so the kind of credential must match too. */
 const isSame = (login: LoggedIn, { user, isByToken }: LoginSession) =>
   login.user === user && (login.isByToken === true) === isByToken
 

@@ -1,25 +1,25 @@
 /**
- * The memory that connections use: frames that are being gathered and answers that have not left.
- * One accountant for all of them, and one pool of buffers that go round.
+ * Accounts for the memory used by partly received frames and unsent responses, and applies
+ * backpressure when it runs out. All connections share one budget and one buffer pool.
  *
- * Invariants: `usedBytes` is the sum of all buffers lent and not given back; a buffer that was
- * given back is free; at most one waiter at a time may go over the budget, so that one always gets
- * on.
+ * Invariants: `usedBytes` includes every buffer that is lent and not yet returned, and a returned
+ * buffer is no longer in use. At most one waiter at a time may exceed the budget, so that one
+ * always makes progress.
  */
 import { assert } from '../../base/assert.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
 
-/** Waits for memory to be given back. */
+/** Waits for memory to be released. */
 export interface MemoryWaiter {
-  /** There may be room now: try again. Called at the end of a turn. */
+  /** Called at the end of an event loop iteration in which memory may have become available. */
   onMemory(): void
 }
 
-/** Answers may use this much of the budget, so that requests can always be received. */
+/** The fraction of the budget that responses may use, so that requests can always be received. */
 const ANSWER_SHARE = 0.75
-/** Beyond this, answers are made as small as can be: a few clients that do not read leave room. */
+/** Above this fraction, responses are minimal, so a few slow readers cannot take all the memory. */
 const WHOLE_ANSWER_SHARE = 0.5
-/** Beyond this, an answer leaves room for `READERS` of its size: else the first take all of it. */
+/** Above this fraction, a response must leave space for `READERS` of its size, for fairness. */
 const SHARED_FROM_SHARE = 0.125
 const READERS = 32
 
@@ -41,31 +41,30 @@ export class MemoryAccountant implements Flushable {
     return this.#waiters.size
   }
 
-  /** More than half is used: buffers should not grow ahead of what they hold. */
+  /** True if more than half is used, in which case buffers should not grow in advance. */
   get isTight(): boolean {
     return this.usedBytes * 2 > this.budgetBytes
   }
 
-  /** Is there room for an answer of this size? One is always let through when nothing is used. */
+  /** Returns true if a response of this size fits. Any size fits when nothing is in use. */
   hasRoomForAnswer(sizeBytes: number): boolean {
     return this.usedBytes === 0 || this.usedBytes + sizeBytes <= this.budgetBytes * ANSWER_SHARE
   }
 
-  /** The same for one that could be smaller. */
+  /** A stricter check for a response that could be made smaller. */
   hasRoomForWholeAnswer(sizeBytes: number): boolean {
     const limitBytes = this.budgetBytes * WHOLE_ANSWER_SHARE
     const count = this.usedBytes > this.budgetBytes * SHARED_FROM_SHARE ? READERS : 1
     return this.usedBytes === 0 || this.usedBytes + count * sizeBytes <= limitBytes
   }
 
-  /** For what may not be needed: no answer gets smaller by it. */
+  /** The check for speculative reads, which must never force a response to shrink. */
   hasRoomToSpare(sizeBytes: number): boolean {
     return this.usedBytes + roundUp(sizeBytes) <= this.budgetBytes * SHARED_FROM_SHARE
   }
 
   /**
-   * May `who` go on receiving? Within the budget yes; beyond it one at a time, until
-   * `settle(who)`.
+   * Returns true if `who` may keep receiving. Over budget, only one may, until it calls `settle`.
    */
   mayReceive(who: MemoryWaiter): boolean {
     if (this.usedBytes <= this.budgetBytes) return true
@@ -73,7 +72,7 @@ export class MemoryAccountant implements Flushable {
     return this.#overdrawn === who
   }
 
-  /** `who` holds nothing any more that it took over the budget. */
+  /** Called when `who` no longer holds memory beyond the budget. */
   settle(who: MemoryWaiter): void {
     if (this.#overdrawn !== who) return
     this.#overdrawn = undefined
@@ -104,7 +103,7 @@ export class MemoryAccountant implements Flushable {
   }
 
   flush(): void {
-    // One that finds no room adds itself again: only those of this round are called.
+    // Iterate over a copy, because a waiter that still finds no memory adds itself again.
     const waiters = [...this.#waiters]
     this.#waiters.clear()
     for (const waiter of waiters) waiter.onMemory()
@@ -112,35 +111,38 @@ export class MemoryAccountant implements Flushable {
 }
 
 const SMALLEST_BYTES = 4096
-/** Buffers above this are made to measure, and not kept. Answers of the usual limits are below. */
+/**
+ * Larger buffers are sized to fit and not pooled. Responses within the usual limits are smaller.
+ */
 const LARGEST_KEPT_BYTES = 64 * 1024 * 1024
 const MEASURE_BYTES = 1024 * 1024
-/** Powers of two and the sizes half-way between: an answer is often a little over one. */
+/** Size classes are powers of two and their midpoints, as responses often just exceed a power. */
 const CLASSES = 2 * Math.log2(LARGEST_KEPT_BYTES / SMALLEST_BYTES) + 1
 const POISON = 0xdb
 
 /**
- * Buffers that go round, large ones too: each fresh one has a page fault for every 4 KB, and V8
- * marks its whole heap whenever memory outside of it has grown by some 20 MB.
+ * A buffer pool that also keeps large buffers. A fresh buffer takes a page fault for every 4 KB,
+ * and V8 runs a full mark phase whenever external memory has grown by about 20 MB.
  *
- * Invariant: what is lent and what is kept are within the budget, unless what is lent alone is not.
+ * Invariant: lent and free buffers together stay within the budget, unless the lent ones alone
+ * exceed it.
  */
 export class BufferPool {
   readonly memory: MemoryAccountant
-  /** Free buffers, kept for the next one. Not counted as used. */
+  /** Size of the pooled free buffers, which is not included in `usedBytes`. */
   freeBytes = 0
   readonly #poisons: boolean
   readonly #free: Buffer[][] = Array.from({ length: CLASSES }, () => [])
-  /** The fewest that were free in each class since `trim`: nobody needed those. */
+  /** Minimum free count per size class since the last `trim`. That many buffers went unused. */
   readonly #idle = new Uint32Array(CLASSES)
 
-  /** `poisons`: overwrite what comes back, so that tests see a use after it. */
+  /** `poisons` overwrites returned buffers, so that tests detect a use after free. */
   constructor(memory: MemoryAccountant, options: { poisons: boolean }) {
     this.memory = memory
     this.#poisons = options.poisons
   }
 
-  /** A buffer of at least `sizeBytes`, with anything in it. */
+  /** Returns an uninitialized buffer of at least `sizeBytes`. */
   lend(sizeBytes: number): Buffer {
     const lentBytes = roundUp(sizeBytes)
     this.memory.take(lentBytes)
@@ -165,7 +167,7 @@ export class BufferPool {
     this.#fitBudget()
   }
 
-  /** Called now and then: lets go of what nobody needed since the last time. */
+  /** Called periodically to free the buffers that went unused since the last call. */
   trim(): void {
     for (let i = 0; i < CLASSES; i++) {
       this.#drop(i, this.#idle[i]!)
@@ -173,7 +175,7 @@ export class BufferPool {
     }
   }
 
-  /** Lets go of all that is free. */
+  /** Frees all pooled buffers. */
   empty(): void {
     for (let i = 0; i < CLASSES; i++) this.#drop(i, this.#free[i]!.length)
   }
@@ -187,7 +189,7 @@ export class BufferPool {
     return buffer
   }
 
-  /** The largest go first. */
+  /** Frees pooled buffers, largest first, until the pool fits the budget. */
   #fitBudget(): void {
     const { memory } = this
     for (let i = CLASSES - 1; i >= 0 && this.freeBytes > 0; ) {
@@ -203,15 +205,15 @@ export class BufferPool {
 }
 
 /**
- * The buffer is empty from now on. Its memory belongs to a young object, which the next small
- * collection frees: for an old one V8 has to mark its whole heap, and a node at rest does not.
+ * Detaches the buffer and transfers its memory to a young object, which the next minor GC frees.
+ * Freeing an old object would take a major GC, which an idle node never runs.
  */
 function free(buffer: Buffer): void {
   const bytes = buffer.buffer as ArrayBuffer
   structuredClone(bytes, { transfer: [bytes] })
 }
 
-/** The size of the buffer that is lent for `sizeBytes`. */
+/** Returns the size of the buffer that `lend` provides for `sizeBytes`. */
 export function roundUp(sizeBytes: number): number {
   if (sizeBytes <= SMALLEST_BYTES) return SMALLEST_BYTES
   if (sizeBytes > LARGEST_KEPT_BYTES) return Math.ceil(sizeBytes / MEASURE_BYTES) * MEASURE_BYTES

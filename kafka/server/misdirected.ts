@@ -1,7 +1,7 @@
 /**
- * The line about clients that asked the wrong node, or with another leader epoch than the present
- * one. It is no fault (they look for the leader and ask there), but a client that does so for ever
- * is one whose metadata does not change: the line names it.
+ * Logs, with a rate limit, clients that contact a non-leader or use the wrong leader epoch. That is
+ * normal while they look for the leader, but a client that keeps doing it has stale metadata, and
+ * the log line identifies it.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -23,7 +23,7 @@ export class Misdirected {
     this.#logger = logger
   }
 
-  /** For each answer with an error. */
+  /** Called for each response that contains an error. */
   look(error: number, apiKey: number, remote: string): void {
     const isMisdirected =
       error === NOT_LEADER_OR_FOLLOWER ||

@@ -1,4 +1,4 @@
-/** The settings of the server, under Kafka's names where Kafka has them. */
+/** Server options, with the corresponding Kafka setting where there is one. */
 import { FORWARD_BYTES_MAX } from '../../base/size-limits.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import { DEFAULT_QUOTA_OPTIONS, type QuotaOptions } from './quotas.ts'
@@ -6,39 +6,36 @@ import { DEFAULT_QUOTA_OPTIONS, type QuotaOptions } from './quotas.ts'
 export interface ServerOptions extends ConnectionLimits {
   /** `socket.request.max.bytes` */
   readonly requestBytesMax: number
-  /** The same for what is not Produce: no more than what may be passed on to the controller. */
+  /** Size limit for requests other than Produce, which may be forwarded to the controller. */
   readonly otherRequestBytesMax: number
   /** `connections.max.idle.ms` */
   readonly idleMs: number
   /** `quota.window.num`, `quota.window.size.seconds` */
   readonly quotas: QuotaOptions
-  /** Requests of one connection that may wait for their answer; then it is not read. */
+  /** Backpressure: a connection is not read while it has this many in-flight requests. */
   readonly unansweredMax: number
   /**
-   * Bytes of answers of one connection that may wait, with what its fetches of many partitions take
-   * on the heap; then it is not read.
+   * Backpressure: a connection is not read while its pending responses, plus the heap used by its
+   * in-flight fetches, exceed this size.
    */
   readonly waitingAnswerBytesMax: number
-  /**
-   * A client that takes none of the bytes it was sent, or stops inside a request, is closed after
-   * this.
-   */
+  /** A client that stops reading, or stops mid-request, is disconnected after this time. */
   readonly stallMs: number
   /** `connection.failed.authentication.delay.ms` */
   readonly failedLoginDelayMs: number
-  /** `connections.max.reauth.ms`; 0: a login lasts as long as its connection. */
+  /** `connections.max.reauth.ms`. With 0, a session lasts as long as its connection. */
   readonly sessionMsMax: number
-  /** For frames and answers of all connections together. */
+  /** Memory budget for the frames and responses of all connections. */
   readonly memoryBytes: number
   /** `max.incremental.fetch.session.cache.slots` */
   readonly fetchSessionsMax: number
-  /** A fetch session that was not used for so long makes room for another. */
+  /** A fetch session that has been idle for this long may be evicted. */
   readonly fetchSessionIdleMs: number
   /** `fetch.max.bytes` */
   readonly fetchBytesMax: number
-  /** At a stop: how long answers have to leave. */
+  /** Time allowed for pending responses to be sent during shutdown. */
   readonly drainMs: number
-  /** Overwrite buffers that were given back: tests see a use after that. */
+  /** Overwrites returned buffers, so that tests detect a use after free. */
   readonly poisonsBuffers: boolean
 }
 

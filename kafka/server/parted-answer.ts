@@ -1,11 +1,11 @@
 /**
- * A large answer that leaves in parts: each is read when the socket has taken the one before, so it
- * is checked and sent while it is in the processor's cache, and the next uses the same memory. All
- * sizes are in front of what they are of, so they are known before anything is read: each partition
- * gives what its index says are whole batches.
+ * Streams a large Fetch response in parts. Each part is read once the socket has accepted the
+ * previous one, so it is verified and sent while in the CPU cache, and the next reuses its memory.
+ * Kafka's wire format puts each length before its data, so all lengths must be known before any
+ * record is read. They come from each partition's index, in whole batches.
  *
- * Invariants: every batch is checked before a byte of it leaves; when one can't be served, the
- * connection ends. Memory for all that is not read yet is counted as used.
+ * Invariants: every batch is verified before any of it is sent, and if one cannot be served, the
+ * connection is closed. Memory for the unread remainder is counted as used.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -18,32 +18,32 @@ import type { BufferPool } from './memory.ts'
 import { placeOf, type SharedReads } from './shared-reads.ts'
 import type { AnswerPart, Ticket } from './ticket.ts'
 
-/** Smaller answers are made at once. */
+/** Smaller responses are built in one piece. */
 export const PARTED_FROM_BYTES = 256 * 1024
-/** Each part costs a write, and a turn of the loop. */
+/** Each part costs one write and one event loop iteration. */
 const PART_BYTES_MAX = 512 * 1024
 const PART_BYTES_MIN = 128 * 1024
-/** The client receives one while the next is read. */
+/** Several parts let the client receive one while the next is read. */
 const PARTS_MIN = 3
-/** Of one answer, under way at once: the device works while earlier records are checked and sent. */
+/** Concurrent disk reads per response, which keep the disk busy while earlier parts are sent. */
 const COLD_PARTS_AHEAD = 3
-/** Then the rest is read without waiting for the client: retention or compaction may take it. */
+/** After this wait for a slow client, read the rest before retention or compaction removes it. */
 const PATIENCE_MS = 1000
 
-/** Records of one partition, and where they go. */
+/** One partition's records and their position in the response. */
 export interface PartedRecords extends RecordRange {
-  /** What the client would have taken, and is likely to ask for again. */
+  /** The client's size limit, used to size the read-ahead for its next fetch. */
   readonly wantedBytes: number
-  /** Begun before the request came. */
+  /** A read-ahead that started before the request arrived. */
   readonly ahead: ColdRead | undefined
-  /** In the answer without records. */
+  /** Offset in the response as encoded without records. */
   readonly at: number
 }
 
 export interface PartedOwner {
-  /** The client has not taken what it was sent; `ticket.onRoom` is called when it has. */
+  /** True while the socket is congested. `ticket.onRoom` is called when it drains. */
   readonly isCongested: boolean
-  /** There is another one in `ticket.parts`. */
+  /** Called when a part has been added to `ticket.parts`. */
   onPart(): void
 }
 
@@ -53,15 +53,15 @@ export interface PartedOptions {
   readonly coldReads: ColdReads
   readonly sharedReads: SharedReads
   readonly owner: PartedOwner
-  /** Has the answer without its records. */
+  /** Holds the response as encoded without records. */
   readonly ticket: Ticket
   readonly records: readonly PartedRecords[]
   onUnreadable(partition: PartitionPort): void
-  /** The last call. */
+  /** The final callback. `isWhole` is false if the response was not completed. */
   onEnd(isWhole: boolean): void
 }
 
-/** Whole batches of one partition in a part. */
+/** Whole batches of one partition within a part. */
 interface Slice {
   readonly records: PartedRecords
   readonly sizeBytes: number
@@ -70,7 +70,7 @@ interface Slice {
 
 interface Part {
   readonly pieces: readonly AnswerPart[]
-  /** Records that follow the pieces, once they are read. */
+  /** A disk read whose records follow `pieces`. */
   readonly cold: { readonly read: ColdRead; readonly records: PartedRecords } | undefined
 }
 
@@ -78,17 +78,17 @@ export class PartedAnswer {
   readonly sizeBytes: number
   readonly #options: PartedOptions
   readonly #partBytes: number
-  /** The answer without its records. */
+  /** The response as encoded without records. */
   readonly #fields: Buffer
-  /** Not handed to the ticket yet. */
+  /** Parts not yet passed to the ticket. */
   readonly #parts: Part[] = []
-  /** Where the next part begins: in which records, how far in them, and among the other fields. */
+  /** Start of the next part: the index in `records`, the position there, and that in `#fields`. */
   #index = 0
   #doneBytes = 0
   #fieldsAt = 0
-  /** In no part yet. */
+  /** Bytes not yet assigned to a part. */
   #leftBytes: number
-  /** Have left, and the client is likely to ask for what follows. */
+  /** Disk reads that have been sent, and whose continuation the client is likely to fetch. */
   readonly #continued: NonNullable<Part['cold']>[] = []
   #patience: Timer | undefined
   #waitsForClient = true
@@ -108,7 +108,7 @@ export class PartedAnswer {
     pool.memory.take(this.sizeBytes)
   }
 
-  /** Reads the first part, or begins to. False: it can't be had, and this answer is over. */
+  /** Starts reading the first part. Returns false, and releases everything, if that fails. */
   prepare(): boolean {
     this.#parts.push(this.#nextPart())
     this.#readOn()
@@ -116,7 +116,7 @@ export class PartedAnswer {
     return !this.#isTorn
   }
 
-  /** Hands on what is read. Again whenever more is, and when the client has gone. */
+  /** Sends the parts that are ready. Called after each read and when the client disconnects. */
   proceed(): void {
     if (this.#isOver) return
     const { ticket, clock } = this.#options
@@ -152,7 +152,7 @@ export class PartedAnswer {
     if (ticket.parts.length > before) owner.onPart()
   }
 
-  /** The client has taken what it was sent. */
+  /** Called when the socket is no longer congested. */
   onRoom(): void {
     if (this.#mayRead) this.#schedule()
   }
@@ -160,7 +160,7 @@ export class PartedAnswer {
   get #mayRead(): boolean {
     const { ticket, owner } = this.#options
     if (this.#isOver || this.#isTorn || this.#leftBytes === 0 || ticket.isAbandoned) return false
-    // What is not cold is read when it can leave at once.
+    // Cached records are read only when they can be sent immediately.
     const isCold = this.#isAtCold || this.#index === this.#options.records.length
     if (this.#parts.length >= (isCold ? COLD_PARTS_AHEAD : 1)) return false
     return !this.#waitsForClient || (ticket.parts.length === 0 && !owner.isCongested)
@@ -171,7 +171,7 @@ export class PartedAnswer {
     return records !== undefined && (records.plan.isCold || records.ahead !== undefined)
   }
 
-  /** Others have a turn of the loop between two parts. */
+  /** Yields to the event loop between parts. */
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -190,7 +190,7 @@ export class PartedAnswer {
     return this.#sharedPart() ?? (this.#isAtCold ? this.#coldPart() : this.#warmPart())
   }
 
-  /** What was just read for another client; undefined when the next records were not. */
+  /** Builds a part from records just read for another client, or returns undefined. */
   #sharedPart(): Part | undefined {
     const { records: all, sharedReads } = this.#options
     const pieces: AnswerPart[] = []
@@ -210,7 +210,7 @@ export class PartedAnswer {
     return pieces.length === 0 ? undefined : { pieces, cold: undefined }
   }
 
-  /** The rest of one partition's records: where a read ends is not known before it has. */
+  /** Reads the rest of one partition from disk, since a partial read's end is not known ahead. */
   #coldPart(): Part {
     const { records: all, coldReads } = this.#options
     const records = all[this.#index]!
@@ -223,7 +223,7 @@ export class PartedAnswer {
     return { pieces, cold: { read, records } }
   }
 
-  /** None or one. */
+  /** Returns the unsent non-record bytes before `at`, as zero or one pieces. */
   #fieldsUpTo(at: number): AnswerPart[] {
     if (at === this.#fieldsAt) return []
     const { chunk, start } = this.#options.ticket
@@ -241,7 +241,7 @@ export class PartedAnswer {
     this.#index++
   }
 
-  /** As many records as fit, with the other fields between them. */
+  /** Builds a part from as many cached records as fit, with the other fields between them. */
   #warmPart(): Part {
     const { records: all, pool } = this.#options
     const fields = this.#fields
@@ -279,7 +279,7 @@ export class PartedAnswer {
     this.#options.pool.memory.release(sizeBytes)
   }
 
-  /** The first slice of a part is never empty, however large its batch is. */
+  /** The first slice of a part is never empty, even if its batch exceeds the part size. */
   #sliceBytes(records: PartedRecords, roomBytes: number, isFirst: boolean): number {
     const { partition, plan, limitOffset, sizeBytes } = records
     const leftBytes = sizeBytes - this.#doneBytes
@@ -299,7 +299,7 @@ export class PartedAnswer {
     const place = placeOf(plan)
     let done = 0
     try {
-      // A copy ends before damage; the next one throws.
+      // A copy stops short of corrupt data, and the next one throws.
       while (done < sizeBytes) {
         const copied = partition.copy(plan, limitOffset, buffer, at + done, sizeBytes - done)
         if (copied === 0) break
@@ -328,7 +328,7 @@ export class PartedAnswer {
     this.#options.onEnd(isWhole)
     if (!isWhole) return
     for (const { read, records } of this.#continued) {
-      // Each of several readers would read it ahead for itself.
+      // Skip read-ahead on shared partitions, where each consumer would duplicate it.
       if (!sharedReads.isShared(records.partition)) coldReads.readAhead(read, records.wantedBytes)
     }
   }

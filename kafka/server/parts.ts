@@ -1,4 +1,4 @@
-/** What all connections of one server share. */
+/** The dependencies shared by all connections of a server. */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Turn } from '../../base/turn.ts'
@@ -29,7 +29,7 @@ export interface ServerParts {
   readonly slow: SlowRequests
   readonly quotas: ClientQuotas
   rightsOf(client: Subject): ClientRights
-  /** Reused for each request: a callee is done with them when it returns. */
+  /** The following objects are reused for each request and must not be retained. */
   readonly header: FrameHeader
   readonly reader: Reader
   readonly hot: HotRequest

@@ -1,33 +1,32 @@
-/** What the server counts: plain fields, read by the metrics page. */
+/** Server metrics, kept as plain fields that the metrics endpoint reads. */
 import { BYTES_BUCKETS, Histogram, SECONDS_BUCKETS } from '../../base/metrics.ts'
 import type { Ticket } from './ticket.ts'
 
 export type CloseReason =
-  | 'client' // the other end closed
-  | 'broken' // the stream broke
-  | 'malformed' // bytes that are no request
-  | 'unsupported' // an API or version that is not served
+  | 'client' // the client closed the connection
+  | 'broken' // a socket error
+  | 'malformed' // an invalid request
+  | 'unsupported' // an unsupported API or version
   | 'idle'
-  | 'stalled' // sends and never reads, or stops inside a frame
+  | 'stalled' // the client stopped reading, or stopped mid-frame
   | 'late_request' // a transactional producer may have abandoned the connection
-  | 'produce_error' // acks=0 has no other way to hear of it
+  | 'produce_error' // the only way to report an error with acks=0
   | 'failed' // a handler failed
-  | 'denied' // did not log in
+  | 'denied' // authentication failed
   | 'limit' // too many connections
   | 'stopping'
 
-/** One API's counters. */
 export class ApiCounters {
   readonly name: string
   succeeded = 0
   failed = 0
-  /** Accepted, and never answered because the connection went. */
+  /** Requests that got no response because the connection closed. */
   dropped = 0
   /** Count by error code. */
   readonly errors = new Map<number, number>()
-  /** Seconds from the receipt of the whole request until its answer is handed to the socket. */
+  /** Time from receiving the whole request to writing its response to the socket. */
   readonly seconds = new Histogram(SECONDS_BUCKETS)
-  /** Of one request in 17: until the node's own part was done, and from then on to the answer. */
+  /** Local processing time and the wait that follows it, sampled for one request in 17. */
   readonly localSeconds = new Histogram(SECONDS_BUCKETS)
   readonly waitSeconds = new Histogram(SECONDS_BUCKETS)
   readonly requestBytes = new Histogram(BYTES_BUCKETS)
@@ -39,7 +38,7 @@ export class ApiCounters {
 }
 
 const SOFTWARE_NAMES_MAX = 20
-/** Odd, so that requests that alternate are both seen. */
+/** Odd, so that two alternating kinds of request are both sampled. */
 const PHASES_EVERY = 17
 const OTHER = 'other'
 
@@ -52,21 +51,21 @@ export class ServerProbe {
   readonly openedConnections = new Map<string, number>()
   /** By listener, then by reason. */
   readonly closedConnections = new Map<string, Map<CloseReason, number>>()
-  /** Open connections by 'name version' (KIP-511): the first 20 kinds, the rest as 'other'. */
+  /** Open connections by client software (KIP-511). After 20 kinds, the rest are 'other'. */
   readonly softwareConnections = new Map<string, number>()
-  /** Fetches that wait for data. */
+  /** Number of delayed fetches (the fetch purgatory size). */
   waitingFetches = 0
   readonly apis: (ApiCounters | undefined)[] = []
 
   #untimed = 0
 
-  /** True for one request in 17: a look at the clock is not free. */
+  /** Returns true for one request in 17, because reading the clock has a cost. */
   timesPhases(): boolean {
     this.#untimed = (this.#untimed + 1) % PHASES_EVERY
     return this.#untimed === 0
   }
 
-  /** Makes an API's counters; `name` as in the protocol. */
+  /** Creates an API's counters. `name` is the API's name in the protocol. */
   register(key: number, name: string): void {
     this.apis[key] = new ApiCounters(name)
   }
@@ -106,7 +105,7 @@ export class ServerProbe {
     this.onRefused(listener, reason)
   }
 
-  /** A connection that was never counted as open. */
+  /** Counts a closed connection without changing the number of open ones. */
   onRefused(listener: string, reason: CloseReason): void {
     let reasons = this.closedConnections.get(listener)
     if (reasons === undefined) {
@@ -116,14 +115,14 @@ export class ServerProbe {
     increment(reasons, reason)
   }
 
-  /** Connections that ended for this reason, on all listeners. */
+  /** Returns the number of connections closed for this reason on all listeners. */
   closedBy(reason: CloseReason): number {
     let count = 0
     for (const reasons of this.closedConnections.values()) count += reasons.get(reason) ?? 0
     return count
   }
 
-  /** Returns the row that the connection is counted in, for `onSoftwareGone`. */
+  /** Returns the key under which the connection is counted, to pass to `onSoftwareGone`. */
   onSoftware(name: string, version: string): string {
     const kind = `${name} ${version}`
     const isKnown = this.softwareConnections.has(kind)

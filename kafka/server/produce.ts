@@ -1,13 +1,13 @@
 /**
- * Produce, v3 to v13, from the bytes of the request to the bytes of the answer. The request is
- * walked twice: once to see that it is well formed, so that a cut request appends nothing, and once
- * to append each batch where it lies and write its part of the answer at the same time. No object
- * is made per request, apart from a ticket that goes round.
+ * Handles Produce, v3 to v13, directly from request bytes to response bytes. The first pass
+ * validates the request, so that a truncated one appends nothing. The second appends each batch
+ * from where it is and writes its part of the response. The only per-request object is a pooled
+ * ticket.
  *
- * Invariant: an answer to acks=1 is complete when the records are in the page cache, one to acks=-1
- * when they are replicated; until then each appended partition holds a slot in it. All that can't
- * be known later is written at once; a late failure only changes the error code in its slot, as in
- * Kafka.
+ * Invariant: a response completes when the records are in the page cache (acks=1) or replicated
+ * (acks=-1). Until then it is delayed, as in Kafka's produce purgatory, and each appended partition
+ * has a slot in it. All fields are written up front; a late failure changes only the error code in
+ * its slot, as in Kafka.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -47,7 +47,7 @@ const TOPIC_IDS_SINCE = 13
 const LEADER_HINTS_SINCE = 10
 const RECORD_ERRORS_SINCE = 8
 const ZSTD_SINCE = 7
-/** Producers leave it to Produce to add partitions to their transaction (KIP-890). */
+/** From this version, Produce implicitly adds partitions to the transaction (KIP-890). */
 const ADDS_PARTITIONS_SINCE = 12
 const KNOWS_ABORTABLE_SINCE = 11
 const LOG_START_SINCE = 5
@@ -57,19 +57,19 @@ const ERROR_MESSAGE_CHARACTERS_MAX = 1000
 export interface ProduceOwner extends TicketOwner {
   readonly rights: ClientRights
   accept(ticket: Ticket): void
-  /** acks=0 met an error: the client hears of it by the end of the connection. */
+  /** Closes the connection, which is the only way to report an error with acks=0. */
   closeAfterProduceError(): void
 }
 
-/** What the connection read of the request's header. */
+/** The header fields and context of a Produce or Fetch request. */
 export interface HotRequest {
   apiVersion: number
   correlationId: number
   receivedMs: number
   requestBytes: number
-  /** What the client may use; undefined: no client has a quota. */
+  /** The client's quota account, or undefined if no quotas are configured. */
   account: ClientAccount | undefined
-  /** How long the client is told to wait. */
+  /** The throttle time for the response. */
   throttleMs: number
 }
 
@@ -91,7 +91,7 @@ class ProduceTicket extends Ticket implements AckWaiter {
     if (--this.pending === 0) this.done()
   }
 
-  /** What was held is in the log now: its slot is told where. */
+  /** Fills in the offsets of a held transactional batch once it has been appended. */
   onAppended(slot: number, outcome: AppendOutcome): void {
     assert(this.pending > 0, 'the slot waits')
     if (this.chunk === undefined) return
@@ -108,7 +108,7 @@ class ProduceTicket extends Ticket implements AckWaiter {
 }
 
 const FREE_TICKETS_MAX = 4096
-/** Of a batch that is not in the log yet. */
+/** Placeholder outcome for a batch that has not been appended yet. */
 const NOWHERE = new AppendOutcome()
 
 export class ProduceHandler {
@@ -123,16 +123,16 @@ export class ProduceHandler {
   readonly #free: ProduceTicket[] = []
   readonly #outcome = new AppendOutcome()
   readonly #options: ProduceOptions = { acks: -1, allowsZstd: true, nowMs: 0 }
-  // Of the request at hand:
+  // State of the current request
   #version = 0
   #isFlexible = false
   #deadlineMs = 0
-  /** Refuses every partition; 0: none. */
+  /** An error code to return for every partition, or 0. */
   #refusal = 0
-  /** The client lacks a right: for the whole request, or for the topic at hand. 0: it does not. */
+  /** The authorization error for the whole request or the current topic, or 0. */
   #denial = 0
   #hasTransactional = false
-  /** Where the transactional id lies in the request; `#idStart` -1: there is none. */
+  /** Position of the transactional ID in the request. `#idStart` is -1 if there is none. */
   #idStart = -1
   #idEnd = -1
   #ticket: ProduceTicket | undefined
@@ -152,7 +152,7 @@ export class ProduceHandler {
     this.#transactional = new TransactionalAppends(parts.transactions)
   }
 
-  /** `reader` stands behind the request's header. Throws WireError before anything is appended. */
+  /** `reader` must be positioned after the header. Throws WireError before appending anything. */
   accept(owner: ProduceOwner, request: HotRequest, reader: Reader): void {
     this.#version = request.apiVersion
     this.#isFlexible = request.apiVersion >= FLEXIBLE_SINCE
@@ -190,7 +190,7 @@ export class ProduceHandler {
     if (!needsAnswer && error !== 0) owner.closeAfterProduceError()
   }
 
-  /** Walks the request and checks every length. */
+  /** Validates every length in the request. */
   #check(reader: Reader): void {
     const isFlexible = this.#isFlexible
     const hasId = skipNullableText(reader, isFlexible) !== -1
@@ -216,7 +216,7 @@ export class ProduceHandler {
       if (isFlexible) reader.skipTags()
     }
     if (isFlexible) reader.skipTags()
-    // Kafka ignores them, but they may be records that a wrong count leaves out.
+    // Kafka ignores trailing bytes, but they may be records that a wrong count left out.
     if (reader.position !== reader.end) {
       throw new WireError(`${reader.end - reader.position} bytes after the message`)
     }
@@ -296,7 +296,7 @@ export class ProduceHandler {
     }
   }
 
-  /** `start` -1: no records at all. */
+  /** `start` is -1 if the records field is null. */
   #partition(
     topic: TopicPort | undefined,
     index: number,
@@ -328,7 +328,7 @@ export class ProduceHandler {
     else this.#writeAppended(partition, index)
   }
 
-  /** The partition is known to take part in the transaction. */
+  /** Returns true if the partition is already known to be in the producer's transaction. */
   #isOpen(partition: PartitionPort, source: Buffer, start: number): boolean {
     const producerEpoch = producerEpochAt(source, start)
     return (
@@ -337,7 +337,7 @@ export class ProduceHandler {
     )
   }
 
-  /** The batch waits for the coordinator of its transaction; its slot in the answer is left open. */
+  /** Holds a batch, and its response slot, until the transaction coordinator has verified it. */
   #hold(partition: PartitionPort, index: number, source: Buffer, start: number, end: number): void {
     const ticket = this.#ticket!
     const slot = this.#writeSlot(index, NOWHERE)
@@ -379,7 +379,7 @@ export class ProduceHandler {
     })
   }
 
-  /** Why records for this partition are not even looked at; 0: they are. */
+  /** Returns the error that rejects the partition before its records are examined, or 0. */
   #refusalOf(topic: TopicPort | undefined, index: number): number {
     if (this.#denial !== 0) return this.#denial
     if (topic === undefined) {
@@ -387,7 +387,7 @@ export class ProduceHandler {
     }
     if (index < 0 || index >= topic.partitionCount) return UNKNOWN_TOPIC_OR_PARTITION
     if (this.#refusal !== 0) return this.#refusal
-    // Coordinators alone write to their topics.
+    // Only coordinators may write to internal topics.
     if (topic.isInternal) return INVALID_TOPIC_EXCEPTION
     return topic.partitions[index] === undefined ? NOT_LEADER_OR_FOLLOWER : 0
   }
@@ -406,7 +406,7 @@ export class ProduceHandler {
     }
   }
 
-  /** Returns where the error code lies, which may change. */
+  /** Writes a successful result. Returns the offset of its error code, for later patching. */
   #writeSlot(index: number, outcome: AppendOutcome): number {
     const writer = this.#writer
     writer.int32(index)
@@ -470,7 +470,7 @@ function shorten(message: string | null | undefined): string | null | undefined 
   return message?.slice(0, ERROR_MESSAGE_CHARACTERS_MAX)
 }
 
-/** Returns its length; -1: it is null. */
+/** Returns the string's length, or -1 if it is null. */
 function skipNullableText(reader: Reader, isFlexible: boolean): number {
   const length = isFlexible ? reader.compactLength() : reader.stringLength()
   if (length !== -1) reader.skipText(length)

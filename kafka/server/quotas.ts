@@ -1,8 +1,9 @@
 /**
- * What clients may use of this node: each request of a client with a quota is counted, and an answer
- * says for how long the client should wait; its connection is not read for so long (KIP-219).
+ * Enforces client quotas on this node. Each request is charged to the client's quotas. When one is
+ * exceeded, the response carries a throttle time and the connection is muted for that long
+ * (KIP-219).
  *
- * Invariant: clients that share a quota share one allowance, whatever their connections remember.
+ * Invariant: clients that share a quota share one allowance, whatever their connections cache.
  */
 import type { Clock } from '../../base/clock.ts'
 import { type Allowance, Allowances } from '../../security/allowance.ts'
@@ -10,24 +11,24 @@ import { type QuotaName, QuotaTable, userOf } from '../../security/quotas.ts'
 import type { FrameHeader } from '../../wire/frame.ts'
 import { TextTable } from './interned.ts'
 
-/** An answer has 32 bits for it. */
+/** The throttle time is an int32 in responses. */
 const WAIT_MS_MAX = 0x7fffffff
 
-/** All of the time is 100 percent. */
+/** One percent of a second. */
 const MS_PER_PERCENT = 10
 
 export type ThrottleKind = 'produce' | 'fetch' | 'request' | 'connection'
 
 export interface QuotaOptions {
-  /** `quota.window.num` - 1 windows of `quota.window.size.seconds`: so much may be used at once. */
+  /** The allowed burst: `quota.window.num` - 1 windows of `quota.window.size.seconds`. */
   readonly burstMs: number
-  /** Nobody waits longer for time that was used, or to connect: one window. */
+  /** Maximum throttle time for request and connection quotas: one window. */
   readonly waitMsMax: number
 }
 
 export const DEFAULT_QUOTA_OPTIONS: QuotaOptions = { burstMs: 10_000, waitMsMax: 1000 }
 
-/** What one client may use: one user, who says one client id. */
+/** The quotas that apply to one combination of user and client ID. */
 export class ClientAccount {
   readonly clientId: string
   readonly generation: number
@@ -35,7 +36,7 @@ export class ClientAccount {
   readonly #clock: Clock
   readonly #produce: Allowance | undefined
   readonly #fetch: Allowance | undefined
-  /** Of the time of this process, in percent. */
+  /** The `request_percentage` quota, in percent of this process's time. */
   readonly #request: Allowance | undefined
 
   constructor(
@@ -53,7 +54,7 @@ export class ClientAccount {
     this.#request = find('request_percentage')
   }
 
-  /** Does some work for the client, and counts how long it takes. */
+  /** Runs `work` and charges its duration to the request quota. */
   timed<T>(work: () => T): T {
     if (this.#request === undefined) return work()
     const startedMs = this.#clock.monotonicMs()
@@ -63,20 +64,20 @@ export class ClientAccount {
     return result
   }
 
-  /** How long the client has to wait for what was done for it until now. */
+  /** Returns the throttle time for the request quota used so far. */
   request(): number {
     return this.#said('request', this.#requestWaitMs())
   }
 
-  /** How long it has to wait once it has sent so much more. */
+  /** Charges produced bytes and returns the throttle time. */
   produce(bytes: number): number {
     const waitMs = this.#produce?.use(bytes, this.#clock.monotonicMs()) ?? 0
     return this.#said('produce', waitMs)
   }
 
-  /** How long it has to wait until it may get so much; 0: it gets it. */
+  /** Charges fetched bytes and returns 0 if they fit. Otherwise returns the throttle time. */
   fetch(bytes: number): number {
-    // What is not sent does not count.
+    // A throttled fetch returns no records, so do not charge its bytes.
     if (this.#requestWaitMs() > 0) return this.request()
     return this.#said('fetch', this.#fetch?.tryToUse(bytes, this.#clock.monotonicMs()) ?? 0)
   }
@@ -85,7 +86,7 @@ export class ClientAccount {
     return this.#request?.waitMs(this.#clock.monotonicMs()) ?? 0
   }
 
-  /** The longer of two waits is told, as in Kafka. */
+  /** Reports the longer of the byte-rate and request throttle times, as Kafka does. */
   #said(kind: 'produce' | 'fetch' | 'request', ownMs: number): number {
     const requestMs = Math.min(this.#requestWaitMs(), this.#quotas.options.waitMsMax)
     return kind === 'request' || requestMs > ownMs
@@ -93,19 +94,19 @@ export class ClientAccount {
       : this.#quotas.said(kind, ownMs)
   }
 
-  /** The largest answer that can leave without a wait. */
+  /** The largest Fetch response that can be sent without throttling. */
   get fetchBytesMax(): number {
     return this.#fetch?.burst ?? Number.MAX_SAFE_INTEGER
   }
 }
 
 export class ClientQuotas {
-  /** False: no client has a quota, and none is looked for. */
+  /** False if no client has a quota, in which case lookups are skipped. */
   isOn = false
-  /** Changes whenever the accounts that connections remember are good no more. */
+  /** Incremented to invalidate the accounts that connections have cached. */
   generation = 0
   table = new QuotaTable([])
-  /** Seconds that clients were told to wait. */
+  /** Total throttle time imposed on clients, in seconds. */
   readonly throttledSeconds: Record<ThrottleKind, number> = {
     produce: 0,
     fetch: 0,
@@ -123,7 +124,7 @@ export class ClientQuotas {
     this.#allowances = new Allowances(options.burstMs)
   }
 
-  /** These count from now on. What was used stays used. */
+  /** Replaces the quotas. Recorded usage is kept. */
   set(table: QuotaTable): void {
     this.table = table
     this.generation++
@@ -133,7 +134,7 @@ export class ClientQuotas {
       table.has('request_percentage')
   }
 
-  /** Of the client that sent the request. `known`: that of an earlier request. */
+  /** Returns the account for a request. `known` is the connection's cached account. */
   accountOf(
     principal: string,
     header: Pick<FrameHeader, 'clientIdStart' | 'clientIdEnd'>,
@@ -157,7 +158,7 @@ export class ClientQuotas {
     })
   }
 
-  /** Returns it as it is told to a client. */
+  /** Records a throttle time in the metrics and returns it, capped to fit a response. */
   said(kind: ThrottleKind, waitMs: number): number {
     if (waitMs === 0) return 0
     this.throttledSeconds[kind] += waitMs / 1000

@@ -1,9 +1,10 @@
 /**
- * Records that were just read and checked for one client, for others who ask for the same: they are
- * sent the very bytes, without a read or a copy. Only partitions with readers close behind each other
- * are kept so: else the next read had better use the same memory again, which is in the cache.
+ * Caches records that were just read and verified for one consumer, so that others get the same
+ * bytes without another read or copy. Records are kept only for partitions whose consumers are
+ * close together. Otherwise it is faster to reuse the buffer, which is still in the CPU cache.
  *
- * Invariant: what is found was read at this place of this segment, which was not cut since.
+ * Invariant: a cache hit was read from the same position of the same segment, and the segment has
+ * not been truncated since.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import { baseOffsetAt, batchSizeAt, lastOffsetDeltaAt } from '../../log/format.ts'
@@ -12,14 +13,16 @@ import type { PartitionPort } from '../broker.ts'
 import type { AnswerPart } from './ticket.ts'
 
 const KEPT_BYTES_MAX = 16 * 1024 * 1024
-/** Reads that are remembered, with their bytes or without. */
+/** Maximum number of remembered reads, with or without their bytes. */
 const READS_MAX = 512
-/** A smaller one costs less than its share of a buffer. */
+/** Smaller reads are cheaper to repeat than to keep a buffer for. */
 const SMALLEST_BYTES = 32 * 1024
-/** All is forgotten so often: it is for readers that are close together. */
+/**
+ * The cache is cleared at this interval, since it only serves consumers that are close together.
+ */
 const FORGET_MS = 1000
 
-/** Where a read begins. */
+/** The log position at which a read starts. */
 export type Place = Pick<ReadPlan, 'segment' | 'cuts' | 'position'>
 
 export function placeOf({ segment, cuts, position }: Place): Place {
@@ -34,10 +37,10 @@ interface Read {
   readonly kept: AnswerPart | undefined
 }
 
-/** Of one partition, the oldest first. */
+/** The recent reads of one partition, oldest first. */
 interface Reads {
   readonly list: Read[]
-  /** Two clients have read the same. */
+  /** True once two clients have read the same range. */
   isShared: boolean
 }
 
@@ -45,12 +48,12 @@ export class SharedReads {
   readonly #clock: Clock
   readonly #keptBytesMax: number
   readonly #byPartition = new Map<PartitionPort, Reads>()
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #reads: Read[] = []
   #keptBytes = 0
   #timer: Timer | undefined
 
-  /** `budgetBytes`: of all connections. */
+  /** `budgetBytes` is the memory budget of all connections. */
   constructor(clock: Clock, budgetBytes: number) {
     this.#clock = clock
     this.#keptBytesMax = Math.min(KEPT_BYTES_MAX, budgetBytes / 16)
@@ -60,7 +63,7 @@ export class SharedReads {
     return this.#byPartition.get(partition)?.isShared === true
   }
 
-  /** `records` are whole batches from `place` on, and were checked. */
+  /** Records a read. `records` must be whole, verified batches starting at `place`. */
   note(partition: PartitionPort, place: Place, records: AnswerPart, reader: object): void {
     const sizeBytes = records.end - records.start
     if (sizeBytes < SMALLEST_BYTES || sizeBytes > this.#keptBytesMax) return
@@ -80,8 +83,8 @@ export class SharedReads {
   }
 
   /**
-   * Up to `mostBytes`, which end with a batch, from where `plan` stands; it is moved behind them.
-   * The caller releases the chunk.
+   * Returns cached batches at the position of `plan`, and advances `plan` past them. `mostBytes`
+   * must end on a batch boundary. The caller must release the chunk.
    */
   take(partition: PartitionPort, plan: ReadPlan, mostBytes: number): AnswerPart | undefined {
     const of = this.#byPartition.get(partition)
@@ -120,7 +123,7 @@ function holds({ place, sizeBytes }: Read, { segment, cuts, position }: Place): 
   return isWithin && segment === place.segment && cuts === place.cuts
 }
 
-/** Undefined unless batches of `records` begin at `start` and end at `end`: an index may be wrong. */
+/** Returns the next offset, or undefined if a bad index put `start` or `end` inside a batch. */
 function offsetBehind(records: AnswerPart, start: number, end: number): number | undefined {
   const { buffer } = records.chunk
   let at = records.start

@@ -1,6 +1,7 @@
 /**
- * All APIs but Produce and Fetch: decoded to objects, handled by ordinary async code, encoded. The
- * cost of a promise and a few objects a request is what keeps those handlers readable.
+ * Dispatches all APIs except Produce and Fetch. Requests are decoded to objects and handled by
+ * ordinary async code. That costs a promise and a few objects per request, but keeps the handlers
+ * readable.
  */
 import type { Clock } from '../../base/clock.ts'
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
@@ -20,7 +21,7 @@ export const PRODUCE = 0
 export const FETCH = 1
 export const API_VERSIONS = 18
 
-/** What a handler is told of the connection. */
+/** The connection details available to a handler. */
 export interface Peer {
   readonly connectionId: number
   /** Absent before authentication. */
@@ -29,9 +30,9 @@ export interface Peer {
   readonly clientHost: string
   readonly principal: string
   readonly rights: ClientRights
-  /** Undefined: it has no login that could be renewed. */
+  /** Undefined if the connection has no SASL session to re-authenticate. */
   readonly relogin?: Relogin | undefined
-  /** KIP-511. */
+  /** Reports the client's software name and version (KIP-511). */
   onSoftware(name: string, version: string): void
 }
 
@@ -60,9 +61,10 @@ export class SlowRequests {
   }
 
   /**
-   * Reads the request in `frame` (header included; it is the handler's for good). Throws WireError
-   * for a malformed one. What is returned handles it and fills the ticket with the answer: at once,
-   * or when its promise resolves; what it throws is a fault of ours.
+   * Decodes the request in `frame`, which includes the header and now belongs to the handler.
+   * Throws WireError if it is malformed. Returns a function that handles the request and stores the
+   * response in the ticket, synchronously or when its promise resolves. Anything that function
+   * throws is a bug.
    */
   prepare(api: Api, ticket: Ticket, frame: Buffer, peer: Peer): () => Promise<void> | undefined {
     const version = ticket.apiVersion
@@ -107,9 +109,7 @@ export class SlowRequests {
     }
   }
 
-  /**
-   * To a version of ApiVersions that is not known: version 0 with the versions that are (KIP-511).
-   */
+  /** Responds to an unsupported ApiVersions version in v0, with the supported range (KIP-511). */
   refuseApiVersions(ticket: Ticket): void {
     const api = this.find(API_VERSIONS)!
     ticket.apiVersion = 0
@@ -131,9 +131,7 @@ function noteSoftware(request: unknown, peer: Peer): void {
   if (isName(name) && isName(version)) peer.onSoftware(name, version)
 }
 
-/**
- * Gives `ticket` the answer `value`. The longer wait of two is told: its own, or the controller's.
- */
+/** Encodes `value` into the ticket, with the longer of the local and controller throttle times. */
 export function encode(api: Api, ticket: Ticket, value: unknown): void {
   const { apiVersion, correlationId } = ticket
   const headerVersion = api.responseHeaderVersion(apiVersion)

@@ -1,56 +1,54 @@
 /**
- * A place in the order of a connection's answers. Requests may complete in any order; answers leave
- * in the order in which the requests came.
+ * A ticket is a request's place in its connection's response queue. Requests may complete in any
+ * order, but responses are sent in request order.
  */
 import { assert } from '../../base/assert.ts'
 import type { Chunk } from './answer-writer.ts'
 import { Deadline } from './deadlines.ts'
 
-/** The connection, as its tickets see it. */
+/** The callbacks from a ticket to its connection. */
 export interface TicketOwner {
   readonly listener: string
-  /** An answer of `ticket.plannedBytes` is being read, and takes that much memory already. */
+  /** Called when a response of `ticket.plannedBytes` is being read and already uses memory. */
   onPlanned(ticket: Ticket): void
-  /** The answer is there: it leaves at the end of the turn, if those before it do. */
+  /** Called when the response is complete. It is sent in order, at the end of the iteration. */
   onDone(ticket: Ticket): void
 }
 
-/** Bytes of a chunk, and one use of it. */
+/** A byte range of a chunk that holds one reference to it. */
 export interface AnswerPart {
   readonly chunk: Chunk
   readonly start: number
   readonly end: number
 }
 
-/**
- * Reused through a free list. Extends Deadline so that a waiting request needs no second object.
- */
+/** Pooled. Extends Deadline so that a delayed request needs no second object. */
 export class Ticket extends Deadline {
   owner: TicketOwner | undefined = undefined
   apiKey = -1
   apiVersion = 0
   correlationId = 0
   receivedMs = 0
-  /** When this node's own part was done, for the few requests whose phases are timed; else 0. */
+  /** When local processing finished, if the request is sampled for timing. Otherwise 0. */
   localMs = 0
   requestBytes = 0
-  /** What the request takes on the heap until its answer has left, when that is much. */
+  /** Estimated heap use until the response is sent. Set only where it can be large. */
   heapBytes = 0
-  /** The size of an answer that takes time to be made, until it is done. */
+  /** The expected size of a response that is being built asynchronously. */
   plannedBytes = 0
-  /** How long the client is told to wait. */
+  /** The throttle time for the response. */
   throttleMs = 0
-  /** First error in the answer, for the counters. */
+  /** The first error in the response, for metrics. */
   error = 0
-  /** The answer, complete with its size, when it is done; undefined: there is none to send. */
+  /** The complete response including its size prefix, or undefined if there is none to send. */
   chunk: Chunk | undefined = undefined
   start = 0
   end = 0
-  /** Of an answer that leaves in parts, instead of `chunk`: its size, and those that may leave. */
+  /** For a streamed response, which does not use `chunk`: its size and the parts ready to send. */
   partedBytes = 0
   readonly parts: AnswerPart[] = []
   isDone = false
-  /** The connection went while work for it was still under way. */
+  /** True if the connection closed while the request was in progress. */
   isAbandoned = false
   nextInLine: Ticket | undefined = undefined
 
@@ -78,22 +76,20 @@ export class Ticket extends Deadline {
     else this.owner!.onDone(this)
   }
 
-  /** The connection went. Whatever the ticket waits for, it is not for an answer any more. */
+  /** Called when the connection has closed and the response is no longer needed. */
   abandon(): void {
     this.isAbandoned = true
     if (this.isDone) this.recycle()
     else this.onAbandon()
   }
 
-  /**
-   * Ends waiting early where that is possible; must call `done` when (or once) all work has ended.
-   */
+  /** Overrides should stop waiting if they can. They must call `done` once all work has ended. */
   onAbandon(): void {}
 
-  /** The node stops: an answer that only waits for more should leave now. */
+  /** Asks a delayed request to respond now, for example during shutdown. */
   hurry(): void {}
 
-  /** It is the next to be answered, and the client has taken what it was sent. */
+  /** Called when this ticket is first in the queue and the socket is not congested. */
   onRoom(): void {}
 
   dropChunk(): void {
@@ -101,7 +97,7 @@ export class Ticket extends Deadline {
     this.chunk = undefined
   }
 
-  /** The answer has left, or never will. */
+  /** Releases the ticket once its response has been sent or discarded. */
   recycle(): void {
     while (this.parts.length > 0) this.parts.pop()!.chunk.release()
     this.dropChunk()
@@ -110,6 +106,6 @@ export class Ticket extends Deadline {
     this.onRecycled()
   }
 
-  /** Back to the free list. */
+  /** Subclasses return the ticket to their free list here. */
   onRecycled(): void {}
 }

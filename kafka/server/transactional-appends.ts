@@ -1,10 +1,11 @@
 /**
- * The first records of a transaction in a partition wait until the coordinator of the transactional
- * id has said that the partition takes part: else nobody would tell it how the transaction ended, and
- * readers would wait for ever (KIP-890). Once they are in the log, more of them are appended at once.
+ * Holds the first records of a transaction in a partition until the transaction coordinator
+ * confirms that the partition is part of it (KIP-890). Otherwise the partition might never get a
+ * marker, and the hanging transaction would block read_committed consumers forever. Later records
+ * of the transaction are appended immediately.
  *
- * Invariant: the batches of one producer are appended in the order in which they came; when one is
- * refused, those behind it are too, until it has come again.
+ * Invariant, for idempotence: a producer's batches are appended in arrival order. If one is
+ * rejected, so are those after it, until it is retried.
  */
 import {
   CONCURRENT_TRANSACTIONS,
@@ -15,11 +16,11 @@ import {
 import type { PartitionPort } from '../broker.ts'
 import type { Admission, TransactionsPort } from '../control.ts'
 
-/** One batch that waits. */
+/** A batch that is waiting for verification. */
 export interface HeldAppend {
   readonly claim: Admission
   readonly baseSequence: number
-  /** 0: append it now. Returns the error of the answer, as far as it is known. */
+  /** Appends the batch if `error` is 0, or else fails it. Returns the error known so far. */
   proceed(error: number): number
 }
 
@@ -35,26 +36,26 @@ interface Refused {
   readonly error: number
 }
 
-/** The batch comes again: those behind it have to wait for that, and are told so. */
+/** Errors that the producer retries. Later batches get OUT_OF_ORDER_SEQUENCE_NUMBER. */
 const PASSING: ReadonlySet<number> = new Set([CONCURRENT_TRANSACTIONS, NOT_ENOUGH_REPLICAS])
 
-/** The transaction may end, and the next begin, while its coordinator is asked. */
+/** Verification is retried if the transaction ends while the coordinator is being asked. */
 const TRIES_MAX = 5
-/** Producers that never came again are forgotten, the oldest first. */
+/** Limit on remembered rejections. The oldest are evicted first. */
 const REFUSED_MAX = 10_000
 
 export class TransactionalAppends {
   readonly #transactions: Pick<TransactionsPort, 'admit'>
-  /** By partition and producer id. */
+  /** Keyed by partition and producer ID. */
   readonly #held = new Map<PartitionPort, Map<number, HeldAppend[]>>()
-  /** By topic id, partition and producer id. */
+  /** Keyed by topic ID, partition and producer ID. */
   readonly #refused = new Map<string, Refused>()
 
   constructor(transactions: Pick<TransactionsPort, 'admit'>) {
     this.#transactions = transactions
   }
 
-  /** May a batch of the producer be appended without a question? */
+  /** Returns true if the producer's batch can be appended without asking the coordinator. */
   isOpen(partition: PartitionPort, producerId: number, producerEpoch: number): boolean {
     if (this.#held.size > 0 && this.#held.get(partition)?.has(producerId) === true) return false
     return partition.isInTransaction(producerId, producerEpoch)
@@ -78,19 +79,19 @@ export class TransactionalAppends {
     for (let next = queue[0]; next !== undefined; next = queue[0]) {
       const isOpen = partition.isInTransaction(producerId, next.claim.producerEpoch)
       const before = isOpen ? undefined : this.#refusedBefore(partition, next)
-      // Never in the step in which it came: its answer is not begun yet.
+      // A new batch must not proceed synchronously, because its response is still being written.
       const error = isOpen ? NONE : await (before ?? this.#ask(partition, next.claim))
       queue.shift()
       const outcome = next.proceed(error)
       if (!isOpen && before === undefined) this.#note(partition, next, outcome)
     }
-    // In the same step: nobody would serve what comes into an empty queue.
+    // Remove the empty queue synchronously, or a batch added to it would never be served.
     const ofPartition = this.#held.get(partition)!
     ofPartition.delete(producerId)
     if (ofPartition.size === 0) this.#held.delete(partition)
   }
 
-  /** The error of a batch that is behind one that was refused. */
+  /** Returns the error for a batch that follows a rejected one, if it does. */
   #refusedBefore(
     partition: PartitionPort,
     { claim, baseSequence }: HeldAppend,
