@@ -13,9 +13,9 @@ const START_MS = 30_000
 const ASK_MS = 10_000
 /** Dashboard and panel: while all is well there is nothing to show. Any other panel has something. */
 const EMPTY_PANELS = [
-  'Odradek / Topic: Records refused: ',
-  'Odradek / Groups: Time to catch up: ',
-  'Odradek / Quorum: Failed calls between nodes: ', // when none has failed yet
+  'Odradek / Topic: Rejected records: ',
+  'Odradek / Groups: Estimated time to catch up: ',
+  'Odradek / Quorum: RPC errors: ', // when none has failed yet
   'Odradek / Streams: ', // no application runs here
 ]
 

@@ -4,7 +4,7 @@ import { type DashboardPlan, query } from './panels.ts'
 export const CLUSTER: DashboardPlan = {
   uid: 'odradek-cluster',
   title: 'Odradek / Cluster',
-  description: 'Is the cluster well, and how much flows through it.',
+  description: 'Health and throughput of the cluster.',
   variables: [],
   panels: [
     {
@@ -12,16 +12,16 @@ export const CLUSTER: DashboardPlan = {
       kind: 'stat',
       unit: 'none',
       width: 4,
-      description: 'Nodes that answer.',
+      description: 'Number of nodes that respond to Prometheus scrapes.',
       queries: [query('count(odradek_node_info)')],
     },
     {
-      title: 'Controllers',
+      title: 'Active controllers',
       kind: 'stat',
       unit: 'none',
       width: 4,
       redAt: 2,
-      description: 'Exactly one.',
+      description: 'A healthy cluster has exactly one active controller.',
       queries: [query('sum(odradek_controller_active)')],
     },
     {
@@ -30,7 +30,7 @@ export const CLUSTER: DashboardPlan = {
       unit: 'none',
       width: 4,
       redAt: 1,
-      description: 'Partitions without a leader: neither written nor read.',
+      description: 'Partitions without a leader. Clients cannot produce to or consume from them.',
       queries: [query('sum(odradek_controller_offline_partitions)')],
     },
     {
@@ -39,7 +39,7 @@ export const CLUSTER: DashboardPlan = {
       unit: 'none',
       width: 4,
       redAt: 1,
-      description: 'Partitions that lack a replica in sync.',
+      description: 'Partitions with fewer in-sync replicas than assigned replicas.',
       queries: [query('sum(odradek_partitions_under_replicated)')],
     },
     {
@@ -48,7 +48,7 @@ export const CLUSTER: DashboardPlan = {
       unit: 'none',
       width: 4,
       redAt: 1,
-      description: 'Partitions that refuse acks=all.',
+      description: 'Partitions that reject writes with acks=all because their ISR is too small.',
       queries: [query('sum(odradek_partitions_under_min_isr)')],
     },
     {
@@ -56,7 +56,7 @@ export const CLUSTER: DashboardPlan = {
       kind: 'stat',
       unit: 'none',
       width: 4,
-      description: 'Open connections of clients.',
+      description: 'Open client connections.',
       queries: [query('sum(odradek_connections)')],
     },
     {
@@ -65,7 +65,7 @@ export const CLUSTER: DashboardPlan = {
       unit: 'ops',
       width: 12,
       isStacked: true,
-      description: 'The throughput of the cluster: the sum of its topics.',
+      description: 'Topics are stacked, so the top line is the throughput of the cluster.',
       queries: [query('sum by (topic) (rate(odradek_topic_records_in_total[1m]))', '{{topic}}')],
     },
     {
@@ -73,17 +73,17 @@ export const CLUSTER: DashboardPlan = {
       kind: 'timeseries',
       unit: 'Bps',
       width: 12,
-      description: 'What producers send and consumers get.',
+      description: 'Bytes produced and consumed per second.',
       queries: [
         query('sum(rate(odradek_topic_bytes_in_total[1m]))', 'in'),
         query('sum(rate(odradek_topic_bytes_out_total[1m]))', 'out'),
       ],
     },
     {
-      title: 'Bytes replicated for each byte in',
+      title: 'Replication bytes per byte produced',
       kind: 'timeseries',
       unit: 'none',
-      description: 'About the replication factor less one.',
+      description: 'This is normally close to the replication factor minus one.',
       queries: [
         query(
           'sum(rate(odradek_replication_bytes_total{direction="sent"}[1m])) / ' +
@@ -93,38 +93,38 @@ export const CLUSTER: DashboardPlan = {
       ],
     },
     {
-      title: 'Disk used',
+      title: 'Disk usage',
       kind: 'timeseries',
       unit: 'percentunit',
       redAt: 0.85,
-      description: 'When a disk is full, producers are refused there.',
+      description: 'Usage of the file system of each log directory. A full disk rejects writes.',
       queries: [
         query('1 - odradek_disk_free_bytes / odradek_disk_size_bytes', '{{instance}} {{dir}}'),
       ],
     },
     {
-      title: 'Errors',
+      title: 'Request errors',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'Requests that ended with an error, by its name in the protocol.',
+      description: 'Error responses per second, by API and Kafka error name.',
       queries: [
         query('sum by (api, error) (rate(odradek_request_errors_total[5m]))', '{{api}} {{error}}'),
       ],
     },
     {
-      title: 'Produce: p50 and p99',
+      title: 'Produce latency (p50 and p99)',
       kind: 'timeseries',
       unit: 's',
       width: 12,
-      description: 'From the receipt of a request to its answer.',
+      description: 'Time from receiving a Produce request until its response is sent.',
       queries: quantiles('Produce'),
     },
     {
-      title: 'Fetch: p50 and p99',
+      title: 'Fetch latency (p50 and p99)',
       kind: 'timeseries',
       unit: 's',
       width: 12,
-      description: 'The wait for data is part of it.',
+      description: 'Time to respond to a Fetch request, including the wait for new records.',
       queries: quantiles('Fetch'),
     },
   ],

@@ -6,7 +6,7 @@ const GROUP: Variable = { name: 'group', metric: 'odradek_group_members', label:
 export const GROUPS: DashboardPlan = {
   uid: 'odradek-groups',
   title: 'Odradek / Groups',
-  description: 'Who reads, and how far behind they are.',
+  description: 'Lag, membership and rebalances of consumer groups.',
   variables: [GROUP],
   panels: [
     {
@@ -14,7 +14,7 @@ export const GROUPS: DashboardPlan = {
       kind: 'timeseries',
       unit: 'short',
       width: 12,
-      description: 'Committed offset against what can be read.',
+      description: 'Records between the committed offset and the last stable offset.',
       queries: [
         query(
           'sum by (group, topic) (odradek_group_lag_records{group=~"$group"})',
@@ -27,7 +27,7 @@ export const GROUPS: DashboardPlan = {
       kind: 'timeseries',
       unit: 's',
       width: 12,
-      description: 'Age of the oldest record that is not committed.',
+      description: 'Age of the oldest record that the group has not committed.',
       queries: [
         query(
           'max by (group, topic) (odradek_group_lag_seconds{group=~"$group"})',
@@ -36,10 +36,10 @@ export const GROUPS: DashboardPlan = {
       ],
     },
     {
-      title: 'Time to catch up',
+      title: 'Estimated time to catch up',
       kind: 'timeseries',
       unit: 's',
-      description: 'At the speed of the last ten minutes; nothing where the lag does not shrink.',
+      description: 'Estimated from the last ten minutes. Empty if the lag is not shrinking.',
       queries: [
         query(
           'sum by (group) (odradek_group_lag_records{group=~"$group"}) / ' +
@@ -52,35 +52,35 @@ export const GROUPS: DashboardPlan = {
       title: 'Members',
       kind: 'timeseries',
       unit: 'none',
-      description: 'By group.',
+      description: 'Number of members in each group.',
       queries: [query('sum by (group) (odradek_group_members{group=~"$group"})', '{{group}}')],
     },
     {
       title: 'Rebalances',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'By what made them necessary.',
+      description: 'Rebalances per second, by reason.',
       queries: [query('sum by (reason) (rate(odradek_group_rebalances_total[5m]))', '{{reason}}')],
     },
     {
       title: 'Groups by state',
       kind: 'table',
       unit: 'none',
-      description: 'Of all coordinators.',
+      description: 'Number of groups across all coordinators, by state and protocol.',
       queries: [query('sum by (state, protocol) (odradek_groups)')],
     },
     {
       title: 'Offset commits',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'Partitions per second, by result.',
+      description: 'Partition offset commits per second, by result.',
       queries: [query('sum by (result) (rate(odradek_offset_commits_total[1m]))', '{{result}}')],
     },
     {
-      title: 'Rebalance p99',
+      title: 'Rebalance duration (p99)',
       kind: 'timeseries',
       unit: 's',
-      description: 'From the first member that asked to the assignment.',
+      description: 'Time from the start of a rebalance until the assignment is complete.',
       queries: [
         query(
           'histogram_quantile(0.99, sum by (le) ' +

@@ -6,31 +6,31 @@ const NODE: Variable = { name: 'instance', metric: 'odradek_node_info', label: '
 export const NODE_DASHBOARD: DashboardPlan = {
   uid: 'odradek-node',
   title: 'Odradek / Node',
-  description: 'What one process does and what it costs.',
+  description: 'Resource usage, requests and connections of each node.',
   variables: [NODE],
   panels: [
     {
       title: 'CPU',
       kind: 'timeseries',
       unit: 'percentunit',
-      description: 'Of one core; the thread pool counts too.',
+      description: 'CPU usage of all threads of the process, where 100% is one core.',
       queries: [
         query('rate(process_cpu_seconds_total{instance=~"$instance"}[1m])', '{{instance}}'),
       ],
     },
     {
-      title: 'Event-loop lag p99',
+      title: 'Event loop lag (p99)',
       kind: 'timeseries',
       unit: 's',
       redAt: 0.2,
-      description: 'Everything on a node waits so long.',
+      description: 'Any request to the node can be delayed by this long.',
       queries: [query('nodejs_eventloop_lag_p99_seconds{instance=~"$instance"}', '{{instance}}')],
     },
     {
       title: 'Memory',
       kind: 'timeseries',
       unit: 'bytes',
-      description: 'Resident, and the part of it that is the heap of JavaScript.',
+      description: 'Resident set size and V8 heap usage.',
       queries: [
         query('process_resident_memory_bytes{instance=~"$instance"}', '{{instance}} resident'),
         query('nodejs_heap_size_used_bytes{instance=~"$instance"}', '{{instance}} heap'),
@@ -40,7 +40,7 @@ export const NODE_DASHBOARD: DashboardPlan = {
       title: 'Garbage collection',
       kind: 'timeseries',
       unit: 'percentunit',
-      description: 'Share of time.',
+      description: 'Fraction of time spent in garbage collection.',
       queries: [
         query(
           'sum by (instance) (rate(nodejs_gc_duration_seconds_sum{instance=~"$instance"}[1m]))',
@@ -49,17 +49,17 @@ export const NODE_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Open files',
+      title: 'Open file descriptors',
       kind: 'timeseries',
       unit: 'none',
-      description: 'Sockets and segments.',
+      description: 'File descriptors in use, including sockets and segment files.',
       queries: [query('process_open_fds{instance=~"$instance"}', '{{instance}}')],
     },
     {
-      title: 'Sync p99',
+      title: 'Log fsync latency (p99)',
       kind: 'timeseries',
       unit: 's',
-      description: 'How long the device takes to make records durable.',
+      description: 'Time that the disk takes to make records durable.',
       queries: [
         query(
           'histogram_quantile(0.99, sum by (instance, le) ' +
@@ -72,17 +72,17 @@ export const NODE_DASHBOARD: DashboardPlan = {
       title: 'Leaders and replicas',
       kind: 'timeseries',
       unit: 'none',
-      description: 'What this node leads and what it holds.',
+      description: 'Number of partition leaders and replicas on the node.',
       queries: [
-        query('odradek_leaders{instance=~"$instance"}', '{{instance}} leads'),
-        query('odradek_replicas{instance=~"$instance"}', '{{instance}} holds'),
+        query('odradek_leaders{instance=~"$instance"}', '{{instance}} leaders'),
+        query('odradek_replicas{instance=~"$instance"}', '{{instance}} replicas'),
       ],
     },
     {
-      title: 'Requests that wait',
+      title: 'Delayed requests (purgatory)',
       kind: 'timeseries',
       unit: 'none',
-      description: 'For replicas, for data, for the members of a group.',
+      description: 'Requests waiting for replication, new records or other group members.',
       queries: [
         query('odradek_purgatory_size{instance=~"$instance"}', '{{instance}} {{operation}}'),
       ],
@@ -91,7 +91,7 @@ export const NODE_DASHBOARD: DashboardPlan = {
       title: 'Requests by API',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'Per second.',
+      description: 'Requests per second.',
       queries: [
         query(
           'sum by (api) (rate(odradek_requests_total{instance=~"$instance"}[1m])) > 0',
@@ -100,10 +100,10 @@ export const NODE_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Clients held back',
+      title: 'Throttle time',
       kind: 'timeseries',
       unit: 's',
-      description: 'By quota: seconds that clients were told to wait, in each second.',
+      description: 'Seconds of throttling imposed on clients per second, by quota type.',
       queries: [
         query(
           'sum by (quota) (rate(odradek_throttled_seconds_total{instance=~"$instance"}[5m]))',
@@ -112,10 +112,10 @@ export const NODE_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Connections that ended',
+      title: 'Closed connections',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'By reason.',
+      description: 'Client connections closed or rejected per second, by reason.',
       queries: [
         query(
           'sum by (reason) (rate(odradek_connections_closed_total{instance=~"$instance"}[5m]))',
@@ -124,10 +124,10 @@ export const NODE_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Clients',
+      title: 'Client software',
       kind: 'table',
       unit: 'none',
-      description: 'What they say they are (KIP-511).',
+      description: 'Open connections by client software name and version (KIP-511).',
       queries: [
         query(
           'sum by (name, version) (odradek_client_software_connections{instance=~"$instance"})',
@@ -135,12 +135,13 @@ export const NODE_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Damage found',
+      title: 'Log corruption',
       kind: 'timeseries',
       unit: 'none',
       redAt: 1,
       description:
-        'refused: records that are not served. truncated: an unfinished write, harmless.',
+        'Corruptions by action. refused: corrupt records were not served. truncated: an ' +
+        'incomplete write was removed, which is harmless.',
       queries: [
         query(
           'sum by (instance, action) (odradek_log_corruptions_total{instance=~"$instance"})',

@@ -6,15 +6,15 @@ const APP: Variable = { name: 'app', metric: 'odradek_streams_rebalances_total',
 export const STREAMS: DashboardPlan = {
   uid: 'odradek-streams',
   title: 'Odradek / Streams',
-  description: 'Programs that process records: what they read and write, and how far behind.',
+  description: 'Throughput, lag and commits of stream processing applications.',
   variables: [APP],
   panels: [
     {
-      title: 'Records read',
+      title: 'Records consumed',
       kind: 'timeseries',
       unit: 'ops',
       width: 12,
-      description: 'By topic.',
+      description: 'Records consumed per second, by topic.',
       queries: [
         query(
           'sum by (app, topic) (rate(odradek_streams_records_in_total{app=~"$app"}[1m]))',
@@ -23,11 +23,11 @@ export const STREAMS: DashboardPlan = {
       ],
     },
     {
-      title: 'Records written',
+      title: 'Records produced',
       kind: 'timeseries',
       unit: 'ops',
       width: 12,
-      description: 'By topic, changelogs too.',
+      description: 'Records produced per second, by topic, including changelog topics.',
       queries: [
         query(
           'sum by (app, topic) (rate(odradek_streams_records_out_total{app=~"$app"}[1m]))',
@@ -40,7 +40,7 @@ export const STREAMS: DashboardPlan = {
       kind: 'timeseries',
       unit: 'short',
       width: 12,
-      description: 'What there was to read when a process last asked.',
+      description: 'Input records not yet consumed, as of the last fetch.',
       queries: [
         query(
           'sum by (app, topic) (odradek_streams_input_lag_records{app=~"$app"})',
@@ -49,11 +49,11 @@ export const STREAMS: DashboardPlan = {
       ],
     },
     {
-      title: 'Time of a commit',
+      title: 'Commit latency (p99)',
       kind: 'timeseries',
       unit: 's',
       width: 12,
-      description: 'So long results wait at least before others see them. 99 of 100 are faster.',
+      description: 'Duration of a commit, which adds to the delay before results are visible.',
       queries: [
         query(
           'histogram_quantile(0.99, ' +
@@ -63,10 +63,10 @@ export const STREAMS: DashboardPlan = {
       ],
     },
     {
-      title: 'Records left out',
+      title: 'Dropped records',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'Late for their window, or without a value.',
+      description: 'Records dropped per second because they were late or had a null value.',
       queries: [
         query(
           'sum by (app, operator, reason) ' +
@@ -76,17 +76,19 @@ export const STREAMS: DashboardPlan = {
       ],
     },
     {
-      title: 'Functions that hang',
+      title: 'Stuck functions',
       kind: 'table',
       unit: 's',
-      description: 'For how long, and at which record: nothing behind it is written.',
+      description:
+        'User functions that have spent over 30 seconds on one record. Later records of that ' +
+        'partition produce no output until the function returns.',
       queries: [query('odradek_streams_stuck_seconds{app=~"$app"}')],
     },
     {
-      title: 'Shares given anew',
+      title: 'Rebalances',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'Each time a process joins or leaves.',
+      description: 'Rebalances per second. One occurs whenever a process joins or leaves.',
       queries: [
         query('sum by (app) (rate(odradek_streams_rebalances_total{app=~"$app"}[5m]))', '{{app}}'),
       ],

@@ -6,7 +6,7 @@ const TOPIC: Variable = { name: 'topic', metric: 'odradek_topic_records_in_total
 export const TOPIC_DASHBOARD: DashboardPlan = {
   uid: 'odradek-topic',
   title: 'Odradek / Topic',
-  description: 'How a topic is used, and how evenly.',
+  description: 'Throughput, size and partition balance of each topic.',
   variables: [TOPIC],
   panels: [
     {
@@ -15,7 +15,7 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
       unit: 'ops',
       width: 12,
       isStacked: true,
-      description: 'Each partition, as its leader counts.',
+      description: 'Throughput of each partition, as reported by its leader.',
       queries: [
         query(
           'sum by (topic, partition) ' +
@@ -25,11 +25,11 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Skew',
+      title: 'Partition skew',
       kind: 'timeseries',
       unit: 'none',
       width: 12,
-      description: 'The busiest partition against the mean: 1 is even.',
+      description: 'Throughput of the busiest partition divided by the mean. 1 means an even load.',
       queries: [
         query(
           'max by (topic) (rate(odradek_partition_records_in_total{topic=~"$topic"}[5m])) / ' +
@@ -39,18 +39,18 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Size on all nodes',
+      title: 'Log size',
       kind: 'timeseries',
       unit: 'bytes',
       isStacked: true,
-      description: 'All replicas together.',
+      description: 'Total size of all replicas of the topic.',
       queries: [query('sum by (topic) (odradek_log_size_bytes{topic=~"$topic"})', '{{topic}}')],
     },
     {
-      title: 'Records that can be read',
+      title: 'Retained offsets',
       kind: 'timeseries',
       unit: 'short',
-      description: 'From the start of the logs to the high watermarks.',
+      description: 'High watermark minus log start offset, summed over the partitions.',
       queries: [
         query(
           'sum by (topic) (odradek_partition_high_watermark{topic=~"$topic"} - ' +
@@ -60,17 +60,17 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Replicas in sync',
+      title: 'Minimum ISR size',
       kind: 'timeseries',
       unit: 'none',
-      description: 'The fewest of all partitions.',
+      description: 'Smallest number of in-sync replicas of any partition of the topic.',
       queries: [query('min by (topic) (odradek_partition_isr_size{topic=~"$topic"})', '{{topic}}')],
     },
     {
-      title: 'Codecs',
+      title: 'Compression codecs',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'Batches per second, by compression.',
+      description: 'Batches produced per second, by compression codec.',
       queries: [
         query(
           'sum by (codec) (rate(odradek_topic_batches_in_total{topic=~"$topic"}[5m]))',
@@ -79,10 +79,10 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Records refused',
+      title: 'Rejected records',
       kind: 'timeseries',
       unit: 'ops',
-      description: 'By reason.',
+      description: 'Records rejected per second, by reason.',
       queries: [
         query(
           'sum by (topic, reason) ' +
@@ -95,7 +95,7 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
       title: 'Bytes in and out',
       kind: 'timeseries',
       unit: 'Bps',
-      description: 'By topic.',
+      description: 'Bytes produced and consumed per second, by topic.',
       queries: [
         query(
           'sum by (topic) (rate(odradek_topic_bytes_in_total{topic=~"$topic"}[1m]))',
@@ -108,10 +108,10 @@ export const TOPIC_DASHBOARD: DashboardPlan = {
       ],
     },
     {
-      title: 'Segments',
+      title: 'Log segments',
       kind: 'timeseries',
       unit: 'none',
-      description: 'On all nodes.',
+      description: 'Number of log segments across all replicas of the topic.',
       queries: [query('sum by (topic) (odradek_log_segments{topic=~"$topic"})', '{{topic}}')],
     },
   ],

@@ -1,8 +1,8 @@
-# A Prometheus may have several clusters: the label `cluster`, which its scrape configuration gives,
-# tells them apart, and each expression that adds up nodes keeps it. With one cluster it may be missing.
+# One Prometheus can monitor several clusters. The scrape configuration gives each its own `cluster`
+# label, and every aggregation keeps that label. With a single cluster, the label is optional.
 #
-# Each alert says in one sentence what is so, and in one what users lose. Rates and derivatives
-# instead of thresholds over short windows, which page at every deploy.
+# The summary of an alert states the condition, and its description states the impact on users.
+# Alerts prefer rates and trends to thresholds over short windows, which fire on every deployment.
 groups:
   - name: odradek-cluster
     rules:
@@ -11,32 +11,32 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'Node {{ $labels.instance }} does not answer.'
-          description: 'With one node gone nothing is lost; with a second one, partitions stop taking records.'
+          summary: 'Node {{ $labels.instance }} is not responding to Prometheus scrapes.'
+          description: 'A three-node cluster tolerates one node being down. If a second one fails, partitions stop accepting writes.'
           runbook_url: docs/operating.md#nodedown
       - alert: NoController
         expr: 'sum by (cluster) (odradek_controller_active) == 0'
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: 'No node is the controller.'
-          description: 'Topics can not be made or changed, and nobody takes over from a node that fails.'
+          summary: 'The cluster has no active controller.'
+          description: 'Topics cannot be created or changed, and the partitions of a failed node get no new leader.'
           runbook_url: docs/operating.md#nocontroller
       - alert: ManyControllers
         expr: 'sum by (cluster) (odradek_controller_active) > 1'
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} nodes say that they are the controller.'
-          description: 'Changes of topics may be refused until one of them sees that it is not.'
+          summary: '{{ $value }} nodes report that they are the active controller.'
+          description: 'Metadata changes may be rejected until the stale controller steps down.'
           runbook_url: docs/operating.md#manycontrollers
       - alert: QuorumAtRisk
         expr: 'count by (cluster) (odradek_raft_state{state!="observer"} == 1) <= floor(max by (cluster) (odradek_raft_voters) / 2) + 1 and max by (cluster) (odradek_raft_voters) > 2'
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'One more voter lost, and the cluster has no majority: {{ $value }} are left.'
-          description: 'After that no topic can be changed and no leader elected until a node is back.'
+          summary: 'Only {{ $value }} voters of the metadata quorum are up; one more failure loses the majority.'
+          description: 'Without a majority, topics cannot be changed and no partition leaders can be elected.'
           runbook_url: docs/operating.md#quorumatrisk
       - alert: OfflinePartitions
         expr: 'sum by (cluster) (odradek_controller_offline_partitions) > 0'
@@ -44,39 +44,39 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $value }} partitions have no leader.'
-          description: 'Their records can be neither written nor read.'
+          description: 'Clients cannot produce to or consume from these partitions.'
           runbook_url: docs/operating.md#offlinepartitions
       - alert: MetadataStale
         expr: 'odradek_metadata_lag_entries > 100'
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Node {{ $labels.instance }} is {{ $value }} changes behind.'
-          description: 'Its clients see old leaders and old topics.'
+          summary: 'Node {{ $labels.instance }} has not applied {{ $value }} committed metadata log entries.'
+          description: 'Its clients receive stale metadata about leaders and topics.'
           runbook_url: docs/operating.md#metadatastale
       - alert: RaftPeerBehind
         expr: 'odradek_raft_peer_lag_entries > 1000'
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Node {{ $labels.peer }} lacks {{ $value }} entries of the metadata log.'
-          description: 'Should another node fail, this one may have to catch up before the cluster can change anything.'
+          summary: 'Voter {{ $labels.peer }} is {{ $value }} entries behind the leader of the metadata quorum.'
+          description: 'If another voter fails, metadata changes may stall until this one has caught up.'
           runbook_url: docs/operating.md#raftpeerbehind
       - alert: UncleanElection
         expr: 'sum by (cluster, instance) (increase(odradek_leader_elections_total{type="unclean"}[5m])) > 0'
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: 'The controller {{ $labels.instance }} elected {{ $value }} leaders that may lack records.'
-          description: 'Records that were acknowledged may be gone from these partitions.'
+          summary: 'Controller {{ $labels.instance }} performed {{ $value }} unclean leader elections in the last 5 minutes.'
+          description: 'The affected partitions may have lost acknowledged records.'
           runbook_url: docs/operating.md#uncleanelection
       - alert: RaftLeaderChanges
         expr: 'changes((max by (cluster) (odradek_raft_term))[15m:10s]) > 3'
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'The controller changed {{ $value }} times in 15 minutes.'
-          description: 'Each change holds up the making of topics and the takeover from failed nodes for a moment.'
+          summary: 'The leader epoch of the metadata quorum changed {{ $value }} times in the last 15 minutes.'
+          description: 'Each controller election briefly delays topic changes and partition failover.'
           runbook_url: docs/operating.md#raftleaderchanges
 
   # One alert for each kind of finding that `odradek cluster health` reports.
@@ -154,32 +154,32 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} partitions have fewer replicas in sync than min.insync.replicas.'
-          description: 'Producers with acks=all are refused there.'
+          summary: '{{ $value }} partitions have fewer in-sync replicas than min.insync.replicas.'
+          description: 'These partitions reject writes with acks=all.'
           runbook_url: docs/operating.md#underminisr
       - alert: UnderReplicated
         expr: 'sum by (cluster) (odradek_partitions_under_replicated) > 0'
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} partitions lack a replica in sync.'
-          description: 'One failure less is survived than planned.'
+          summary: '{{ $value }} partitions are under-replicated.'
+          description: 'These partitions tolerate fewer failures than their replication factor allows for.'
           runbook_url: docs/operating.md#underreplicated
       - alert: IsrFlapping
         expr: 'sum by (cluster, instance) (increase(odradek_isr_changes_total{change="shrink"}[10m])) > 5'
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Leaders on {{ $labels.instance }} took replicas out of the ISR {{ $value }} times.'
-          description: 'Latency of acks=all jumps, and a failure in the wrong moment refuses writes.'
+          summary: 'Leaders on {{ $labels.instance }} shrank an ISR {{ $value }} times in the last 10 minutes.'
+          description: 'Writes with acks=all see latency spikes, and are rejected if an ISR falls below min.insync.replicas.'
           runbook_url: docs/operating.md#isrflapping
       - alert: ReplicaBehind
         expr: 'odradek_replica_lag_seconds > 30'
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Node {{ $labels.follower }} has not kept up for {{ $value }} s.'
-          description: 'It can not take over without a wait, and does not count for acks=all.'
+          summary: 'Follower {{ $labels.follower }} has been lagging behind its leader for {{ $value }} seconds.'
+          description: 'While it is out of sync, it cannot take over as leader and does not count towards min.insync.replicas.'
           runbook_url: docs/operating.md#replicabehind
 
       - alert: LeaderLacksRecords
@@ -187,24 +187,24 @@ groups:
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Followers on {{ $labels.instance }} found {{ $value }} leaders that lack committed records.'
-          description: 'Another replica leads where one has them; the disk of the old leader has lost records, or was put back from an older time.'
+          summary: 'Followers on {{ $labels.instance }} reported {{ $value }} times that their leader is missing committed records.'
+          description: 'The disk of the leader lost data or was restored from an older copy. Leadership moves to a replica that has the records, if there is one.'
           runbook_url: docs/operating.md#leaderlacksrecords
       - alert: RecordsSetAside
         expr: 'increase(odradek_replica_copies_aside_total[10m]) > 0'
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: 'Committed records of {{ $value }} partitions were cut on {{ $labels.instance }}; copies are set aside there.'
-          description: 'Consumers do not find these records any more.'
+          summary: 'Replicas on {{ $labels.instance }} truncated committed records {{ $value }} times and quarantined a copy.'
+          description: 'Consumers can no longer read these records. Use `odradek topic restore` to produce them again.'
           runbook_url: docs/operating.md#recordssetaside
       - alert: ReplicaWithoutRoom
         expr: 'odradek_replicas_without_room > 0'
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} replicas on {{ $labels.instance }} wait for room to set records aside.'
-          description: 'Their partitions have a replica less until there is room.'
+          summary: '{{ $value }} replicas on {{ $labels.instance }} need disk space to quarantine records before truncating.'
+          description: 'Their partitions are under-replicated until disk space is freed.'
           runbook_url: docs/operating.md#replicawithoutroom
 
   - name: odradek-storage
@@ -214,56 +214,56 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.dir }} on {{ $labels.instance }} has little room left.'
-          description: 'When it is full, producers are refused there.'
+          summary: '{{ $labels.dir }} on {{ $labels.instance }} has less than 15% of its disk space free.'
+          description: 'When the disk is full, writes to its partitions are rejected.'
           runbook_url: docs/operating.md#disklow
       - alert: DiskFullIn4h
         expr: 'predict_linear(odradek_disk_free_bytes[1h], 4 * 3600) < 0'
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.dir }} on {{ $labels.instance }} is full within four hours.'
-          description: 'Producers will be refused; reads go on.'
+          summary: '{{ $labels.dir }} on {{ $labels.instance }} is predicted to be full within four hours.'
+          description: 'When the disk is full, writes to its partitions are rejected. Reads continue to work.'
           runbook_url: docs/operating.md#diskfullin4h
       - alert: DirReadonly
         expr: 'odradek_disk_readonly > 0'
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.dir }} on {{ $labels.instance }} takes no writes.'
-          description: 'Its replicas are out of service.'
+          summary: 'Log directory {{ $labels.dir }} on {{ $labels.instance }} has had a storage failure.'
+          description: 'The affected replicas are offline.'
           runbook_url: docs/operating.md#dirreadonly
       - alert: LogCorruption
         expr: 'increase(odradek_log_corruptions_total{action="refused"}[10m]) > 0'
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: 'Damaged records were found on {{ $labels.instance }}.'
-          description: 'They are not served from there; with replicas they are fetched again, without they are lost.'
+          summary: 'Corrupt records were detected on {{ $labels.instance }}.'
+          description: 'This node does not serve them. They are repaired from another replica if one has an intact copy, and are lost otherwise.'
           runbook_url: docs/operating.md#logcorruption
       - alert: LogFailed
         expr: 'odradek_log_failed > 0'
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} logs on {{ $labels.instance }} are out of service.'
-          description: 'Their partitions have a replica less.'
+          summary: '{{ $value }} logs on {{ $labels.instance }} are offline after a storage failure.'
+          description: 'Each affected partition has one replica fewer.'
           runbook_url: docs/operating.md#logfailed
       - alert: ClockOff
         expr: 'abs(odradek_clock_ahead_seconds) > 60'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The clock of {{ $labels.instance }} is {{ $value }} s from the others.'
-          description: 'Records that it stamps are kept too long or too short.'
+          summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by {{ $value }} seconds.'
+          description: 'Records that get their timestamp from this node may be retained for too long or deleted too early.'
           runbook_url: docs/operating.md#clockoff
       - alert: CertificateEnds
         expr: 'odradek_certificate_expiry_timestamp_seconds - time() < 14 * 86400'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.'
-          description: 'After that neither clients nor other nodes connect to this one.'
+          summary: 'The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          description: 'After it expires, clients and other nodes cannot connect to this node.'
           runbook_url: docs/operating.md#certificateends
 
   - name: odradek-service
@@ -273,48 +273,48 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'One produce request in a hundred takes {{ $value }} s.'
-          description: 'Producers fill their buffers and begin to block.'
+          summary: 'The p99 latency of Produce requests is {{ $value }} seconds.'
+          description: 'Producers may fill their buffers and block.'
           runbook_url: docs/operating.md#produceslow
       - alert: FetchSlow
         expr: 'api:odradek_request_duration_seconds:p99_5m{api="Fetch"} > 1'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'One fetch in a hundred takes {{ $value }} s, waiting for data included.'
-          description: 'Consumers read later than they could.'
+          summary: 'The p99 latency of Fetch requests is {{ $value }} seconds, including the wait for new records.'
+          description: 'Consumers may receive records late.'
           runbook_url: docs/operating.md#fetchslow
       - alert: RequestErrors
         expr: 'sum by (cluster, api) (rate(odradek_requests_total{result="error"}[5m])) / (sum by (cluster, api) (rate(odradek_requests_total[5m])) > 1) > 0.01'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of {{ $labels.api }} requests end with an error.'
-          description: 'Clients retry, or give up.'
+          summary: '{{ $value | humanizePercentage }} of {{ $labels.api }} requests are failing.'
+          description: 'Clients have to retry these requests or report errors to their applications.'
           runbook_url: docs/operating.md#requesterrors
       - alert: EventLoopBlocked
         expr: 'nodejs_eventloop_lag_p99_seconds{job="odradek"} > 0.2'
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'The event loop of {{ $labels.instance }} is held up for {{ $value }} s.'
-          description: 'Everything on that node waits so long.'
+          summary: 'The p99 event loop lag on {{ $labels.instance }} is {{ $value }} seconds.'
+          description: 'Any request to this node can be delayed by that long.'
           runbook_url: docs/operating.md#eventloopblocked
       - alert: HeapNearLimit
         expr: 'nodejs_heap_size_used_bytes{job="odradek"} / odradek_heap_limit_bytes > 0.9'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The heap of {{ $labels.instance }} is nearly full.'
-          description: 'The process may end for lack of memory; its replicas are elsewhere.'
+          summary: 'The V8 heap of {{ $labels.instance }} is above 90% of its limit.'
+          description: 'The process may run out of memory and crash. Its partitions then fail over to other replicas.'
           runbook_url: docs/operating.md#heapnearlimit
       - alert: FdNearLimit
         expr: 'process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has nearly as many files open as it may.'
-          description: 'New clients and new segments will be refused.'
+          summary: '{{ $labels.instance }} is using more than 90% of its file descriptor limit.'
+          description: 'At the limit, the node cannot accept connections or open new segments.'
           runbook_url: docs/operating.md#fdnearlimit
 
   - name: odradek-groups
@@ -324,32 +324,32 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'Group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}, and more each minute.'
-          description: 'What it feeds gets older and older.'
+          summary: 'The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is {{ $value }} records and growing.'
+          description: 'The group is consuming more slowly than records are produced, so its results are increasingly delayed.'
           runbook_url: docs/operating.md#consumerlaggrowing
       - alert: ConsumerStale
         expr: 'odradek_group_lag_seconds > 300'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'Group {{ $labels.group }} has records of {{ $labels.topic }} before it that are {{ $value }} s old.'
-          description: 'What it feeds is that old.'
+          summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is {{ $value }} seconds old.'
+          description: 'The results of this group are delayed by that long.'
           runbook_url: docs/operating.md#consumerstale
       - alert: GroupEmptyWithLag
         expr: '(sum by (cluster, group) (odradek_group_members) == 0) and on (cluster, group) (sum by (cluster, group) (odradek_group_lag_records) > 0)'
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'Group {{ $labels.group }} has no members, and records wait for it.'
-          description: 'Nobody processes them; retention may delete them unread.'
+          summary: 'Group {{ $labels.group }} has lag but no members.'
+          description: 'No consumer is processing its records, and retention may delete them before they are read.'
           runbook_url: docs/operating.md#groupemptywithlag
       - alert: TransactionOpenForLong
         expr: 'odradek_transaction_oldest_open_seconds > 900'
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'A transaction has been open for {{ $value }} s.'
-          description: 'Readers of committed records wait for it in each of its partitions.'
+          summary: 'A transaction has been open for {{ $value }} seconds.'
+          description: 'Consumers with read_committed cannot read past it in any of its partitions.'
           runbook_url: docs/operating.md#transactionopenforlong
 
   - name: odradek-optional
@@ -359,6 +359,6 @@ groups:
         for: 10m
         labels: {severity: info}
         annotations:
-          summary: 'Nothing is produced, and an hour ago there was.'
-          description: 'Perhaps the producers are down.'
+          summary: 'No records are being produced, although there was traffic an hour ago.'
+          description: 'The producers may be down or unable to reach the cluster.'
           runbook_url: docs/operating.md#notraffic
