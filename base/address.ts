@@ -1,4 +1,4 @@
-/** Addresses of sockets as people write them, and what to say when one can't be listened on. */
+/** Formats socket addresses, and turns listen failures into actionable error messages. */
 import { UserError } from './errors.ts'
 
 export interface Address {
@@ -10,7 +10,7 @@ export function hostPort({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Somebody listens there already. */
+/** The port is already in use. */
 export class TakenPortError extends UserError {
   readonly port: number
 
@@ -26,7 +26,9 @@ const SENTENCES: Readonly<Record<string, string>> = {
   ENOTFOUND: 'because that name has no address: use one of this machine, or 0.0.0.0',
 }
 
-/** Below 1024 a system asks for more rights. What Windows keeps for Hyper-V may lie anywhere. */
+/**
+ * Explains EACCES: ports below 1024 are privileged, and Windows may reserve any port for Hyper-V.
+ */
 function whyDenied(port: number): string {
   if (port < 1024) return 'without more rights: choose a port above 1023'
   return (
@@ -35,7 +37,9 @@ function whyDenied(port: number): string {
   )
 }
 
-/** `error` as Node gives it, or one that has the code of Node's in its text alone. */
+/**
+ * Converts a listen failure to a `UserError`. The code is taken from the message if it is not set.
+ */
 export function listenError(error: NodeJS.ErrnoException, address: Address): UserError {
   const code = error.code ?? /\b(E[A-Z]{4,})\b/.exec(error.message)?.[1]
   const known = code === 'EACCES' ? whyDenied(address.port) : SENTENCES[code ?? '']

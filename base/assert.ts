@@ -1,4 +1,6 @@
-/** Assertions stay on in production: a broken invariant ends the process before it can do harm. */
+/**
+ * Assertions stay on in production, so that a violated invariant crashes before it corrupts data.
+ */
 
 export class AssertionFailed extends Error {
   override readonly name = 'AssertionFailed'
@@ -9,7 +11,7 @@ export function assert(condition: boolean, message = 'invariant'): asserts condi
   if (!condition) throw new AssertionFailed(`assertion failed: ${message}`)
 }
 
-/** For the branch that the types say can't be reached. */
+/** Marks a branch that is unreachable according to the types. */
 export function unreachable(value: never): never {
   throw new AssertionFailed(`unreachable: ${String(value)}`)
 }

@@ -1,4 +1,4 @@
-/** Delays between tries of what fails: each twice as long as the one before, up to a limit. */
+/** Exponential backoff: each retry delay is twice the previous one, up to a limit. */
 import { assert } from './assert.ts'
 
 export class Backoff {
@@ -13,14 +13,14 @@ export class Backoff {
     this.#nextMs = firstMs
   }
 
-  /** How long to wait now. */
+  /** Returns the delay before the next retry. */
   next(): number {
     const delayMs = this.#nextMs
     this.#nextMs = Math.min(2 * delayMs, this.#longestMs)
     return delayMs
   }
 
-  /** It went well: the next failure waits as long as the first. */
+  /** Returns to the initial delay. Call it after a success. */
   reset(): void {
     this.#nextMs = this.#firstMs
   }

@@ -1,8 +1,8 @@
 /**
- * Numbers, ids and order in bytes, at (buffer, position) and without objects.
+ * Reads and writes integers, varints and UUIDs at a position in a buffer.
  *
- * Invariant: a 64-bit integer becomes a number only when it is a safe one; two 32-bit halves are
- * three times faster than a bigint.
+ * Invariant: a 64-bit integer is converted to a number only if it is a safe integer. Reading two
+ * 32-bit halves is three times faster than reading a bigint.
  */
 
 const TWO_32 = 2 ** 32
@@ -14,7 +14,7 @@ const HIGH_SAFE = 0x1fffff
 /** The uuid of 16 zero bytes. */
 export const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 
-/** Where the next byte is read; kept by the caller and moved by each read. */
+/** A read position that the caller owns and that each read advances. */
 export class Cursor {
   at = 0
 }
@@ -37,7 +37,8 @@ export function writeInt64(target: Buffer, value: number, at: number): void {
 }
 
 /**
- * Unsigned LEB128 in source[cursor.at, end). Throws RangeError when it is cut, too long or unsafe.
+ * Reads an unsigned LEB128 varint from source[cursor.at, end). Throws `RangeError` if it is
+ * truncated, too long or not a safe integer.
  */
 export function readUnsignedVarint(source: Uint8Array, cursor: Cursor, end: number): number {
   const first = nextByte(source, cursor, end)
@@ -45,7 +46,7 @@ export function readUnsignedVarint(source: Uint8Array, cursor: Cursor, end: numb
   return readTail(source, cursor, end, first & 0x7f, 0x80)
 }
 
-/** Zigzag: 0, -1, 1, -2, ... Throws RangeError as `readUnsignedVarint` does. */
+/** Reads a zigzag varint (0, -1, 1, -2, ...). Throws like `readUnsignedVarint`. */
 export function readVarint(source: Uint8Array, cursor: Cursor, end: number): number {
   const first = nextByte(source, cursor, end)
   const low = (first & 0x7f) >>> 1
@@ -53,7 +54,7 @@ export function readVarint(source: Uint8Array, cursor: Cursor, end: number): num
   return (first & 1) === 1 ? -magnitude - 1 : magnitude
 }
 
-/** Returns the position after it. */
+/** Writes an unsigned varint and returns its end position. */
 export function writeUnsignedVarint(target: Uint8Array, value: number, at: number): number {
   let rest = value
   let position = at
@@ -65,7 +66,7 @@ export function writeUnsignedVarint(target: Uint8Array, value: number, at: numbe
   return position
 }
 
-/** Returns the position after it. */
+/** Writes a zigzag varint and returns its end position. */
 export function writeVarint(target: Uint8Array, value: number, at: number): number {
   const sign = value < 0 ? 1 : 0
   const magnitude = value < 0 ? -(value + 1) : value
@@ -89,12 +90,12 @@ export function varintBytes(value: number): number {
   return magnitude < 0x40 ? 1 : 1 + unsignedVarintBytes(Math.floor(magnitude / 0x40))
 }
 
-/** 16 bytes as 22 characters of base64url, as Kafka writes its ids. */
+/** Reads 16 bytes as 22 characters of base64url, which is how Kafka prints UUIDs. */
 export function readUuid(source: Buffer, at: number): string {
   return source.toString('base64url', at, at + UUID_BYTES)
 }
 
-/** Throws RangeError when `uuid` is not what `readUuid` gives. */
+/** Throws `RangeError` if `uuid` is not in the format that `readUuid` returns. */
 export function writeUuid(target: Buffer, uuid: string, at: number): void {
   const bytes = Buffer.from(uuid, 'base64url')
   if (uuid.length !== UUID_TEXT_LENGTH || bytes.length !== UUID_BYTES) {
@@ -115,7 +116,7 @@ export function equalBytes(
   return true
 }
 
-/** Order by bytes, then by length: negative, 0 or positive. */
+/** Compares lexicographically, and returns a negative number, 0 or a positive number. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b)
 }

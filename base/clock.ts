@@ -1,25 +1,27 @@
-/** Time as the rest of the code sees it. */
+/** The clock and timer interfaces, which have real and simulated implementations. */
 
 export interface Timer {
-  /** Idempotent. After it, `run` is not called. */
+  /** Cancels the timer, so that its callback never runs. Idempotent. */
   cancel(): void
 }
 
 export interface Clock {
-  /** Wall clock, whole milliseconds since 1970; may jump. Never subtract two of these. */
+  /**
+   * Wall-clock time in whole milliseconds since 1970. It may jump, so never use it for durations.
+   */
   nowMs(): number
-  /** For durations: milliseconds with a fraction, never goes back. */
+  /** Monotonic time in fractional milliseconds, for measuring durations. */
   monotonicMs(): number
   /** Runs once, not before `delayMs` of monotonic time. Never runs synchronously. */
   after(delayMs: number, run: () => void): Timer
   /**
-   * Runs once when the events at hand have been handled (the end of this turn of the loop), in the
-   * order of the calls. No time passes in between.
+   * Runs a callback at the end of this event loop turn, after the pending events. Callbacks run in
+   * the order in which they were scheduled, without any delay.
    */
   soon(run: () => void): void
 }
 
-/** A promise that resolves after `delayMs`. For the edge only: the heart has no promises. */
+/** Resolves after `delayMs`. For I/O code only, because the synchronous core uses no promises. */
 export function delay(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     clock.after(delayMs, resolve)

@@ -1,10 +1,11 @@
 /**
- * Shortens a long input to a few kilobytes with the same CRC-32C, by XOR alone: in WebAssembly, 16
- * bytes at a time, that is twice as fast as the native module (docs/decisions/0015-reading.md).
+ * Folds a long input into a few kilobytes with the same CRC-32C, using only XOR. With 16-byte
+ * WebAssembly SIMD, this is twice as fast as the native module (docs/decisions/0015-reading.md).
  *
- * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of CRC-32C's polynomial, and so is its 128th
- * power, in which each x stands for a lane of 16 bytes. Adding a multiple changes no CRC. So a lane
- * may be dropped once it is added to five later ones, and only the last 209 lanes remain.
+ * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of the CRC-32C polynomial, and so is its
+ * 128th power, in which each x stands for a 16-byte lane. Adding a multiple of the polynomial does
+ * not change the CRC. A lane can therefore be dropped once it has been XORed into five later ones,
+ * and only the last 209 lanes remain.
  */
 import { assert } from './assert.ts'
 
@@ -13,16 +14,17 @@ const DEGREE = 209
 const LOWER_EXPONENTS = [0, 14, 39, 54, 144]
 const LANES_A_STEP = 4
 const STEP_BYTES = LANES_A_STEP * LANE_BYTES
-/** How far ahead a lane is added. */
+/** The greatest distance between a lane and the lanes that it is XORed into. */
 const REACH_BYTES = DEGREE * LANE_BYTES
 
-// The module's memory: the rest that remains, the lanes before a piece, the piece, zeros behind it.
+// Memory layout: the remainder, the lanes preceding the current piece, the piece, then zero
+// padding.
 const REST_AT = 0
 const PIECE_AT = 8192
 const PIECE_BYTES = 65_536
 const PAGES = 2
 
-/** To each lane of [at, end) adds five lanes of those from `earlier` on, which move along. */
+/** XORs five earlier lanes into each lane of [at, end). `earlier` advances in step with `at`. */
 type AddLanes = (at: number, end: number, earlier: number) => void
 
 export class Folder {
@@ -30,7 +32,7 @@ export class Folder {
   readonly #memory: Uint8Array
   readonly #words: DataView
 
-  /** Throws where there is no WebAssembly with SIMD, or no address space for its memory. */
+  /** Throws if WebAssembly SIMD is unavailable or there is no address space for its memory. */
   constructor() {
     const { exports } = new WebAssembly.Instance(new WebAssembly.Module(moduleBytes()))
     this.#add = exports.add
@@ -39,8 +41,8 @@ export class Folder {
   }
 
   /**
-   * Bytes that give, summed from a register of zeros, what buffer[start, end) gives after
-   * `previous`. They are lent until the next call.
+   * Returns bytes whose CRC, starting from a zero register, equals the CRC of buffer[start, end)
+   * continued from `previous`. The result is valid only until the next call.
    */
   fold(buffer: Uint8Array, start: number, end: number, previous: number): Uint8Array {
     assert(end - start >= REACH_BYTES + STEP_BYTES, 'there is something to drop')
@@ -57,7 +59,7 @@ export class Folder {
       pieceEnd = PIECE_AT + pieceBytes
       this.#add(PIECE_AT, pieceEnd, earlier)
     }
-    // The lanes of the rest stay, so they are added to no others.
+    // The lanes of the remainder are kept, so they must not be XORed into later ones.
     memory.fill(0, pieceEnd, pieceEnd + REACH_BYTES + STEP_BYTES)
     this.#load(buffer, restStart, end - restStart, REST_AT)
     this.#add(REST_AT, REST_AT + REACH_BYTES, pieceEnd - REACH_BYTES)
@@ -68,13 +70,15 @@ export class Folder {
     this.#memory.set(new Uint8Array(buffer.buffer, buffer.byteOffset + start, sizeBytes), at)
   }
 
-  /** What the register holds at the start counts as if it were added to the first four bytes. */
+  /** An initial register value is equivalent to XORing it into the first four bytes. */
   #addRegister(register: number): void {
     this.#words.setInt32(PIECE_AT, this.#words.getInt32(PIECE_AT, true) ^ register, true)
   }
 }
 
-/** As much of it as is used here: TypeScript has its types among those of browsers. */
+/**
+ * The subset of the WebAssembly API that is used here. TypeScript declares it only for browsers.
+ */
 declare const WebAssembly: {
   Module: new (bytes: Uint8Array) => object
   Instance: new (module: object) => { exports: { add: AddLanes; memory: { buffer: ArrayBuffer } } }
@@ -98,7 +102,7 @@ const constant = (value: number): number[] => [0x41, ...number(value)]
 const loadLane = (offset: number): number[] => [0xfd, 0x00, 0, ...number(offset)]
 const storeLane = (offset: number): number[] => [0xfd, 0x0b, 0, ...number(offset)]
 
-/** The instructions of `AddLanes`. It ends at a whole step, so it may go beyond `end`. */
+/** Returns the code of `AddLanes`. It processes whole steps, so it may run past `end`. */
 function addLanes(): number[] {
   const [at, end, earlier] = [0, 1, 2]
   const code = [LOOP]
@@ -139,7 +143,7 @@ function sized(bytes: readonly number[]): number[] {
   return [...number(bytes.length), ...bytes]
 }
 
-/** LEB128 in two bytes, which reads the same with and without a sign. */
+/** Encodes a two-byte LEB128, which has the same value whether it is read as signed or unsigned. */
 function number(value: number): number[] {
   assert(value >= 0 && value < 8192, 'a small number')
   return [0x80 | (value & 0x7f), value >> 7]

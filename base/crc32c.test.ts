@@ -51,7 +51,7 @@ describe('base/crc32c', () => {
   })
 })
 
-/** By the definition. */
+/** A bit-by-bit reference implementation. */
 function bitwise(bytes: Uint8Array): number {
   let crc = 0xffffffff
   for (const byte of bytes) {

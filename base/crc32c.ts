@@ -1,8 +1,7 @@
 /**
- * CRC-32C (Castagnoli), the checksum of record batches and of everything that we keep. Slice-by-8
- * in JavaScript below the length at which a call of the native module pays; all of it in JavaScript
- * where that module can't be loaded. Long inputs are shortened first (`crc32c-fold.ts`). The only
- * door to @node-rs/crc32.
+ * CRC-32C (Castagnoli), the checksum of record batches and of all our on-disk formats. Short inputs
+ * use slice-by-8 in JavaScript, as do all inputs if the native module cannot be loaded. Long inputs
+ * are folded first (`crc32c-fold.ts`). Only this module imports @node-rs/crc32.
  */
 import { createRequire } from 'node:module'
 import { assert } from './assert.ts'
@@ -10,9 +9,9 @@ import { Folder } from './crc32c-fold.ts'
 
 /** A native call costs about as much as this many bytes in JavaScript. */
 const NATIVE_FROM_BYTES = 200
-/** Below this the native module is as fast. */
+/** Below this length, folding is no faster than the native module. */
 const FOLDED_FROM_BYTES = 10_000
-/** The `previous` that stands for a register of zeros. */
+/** The value of `previous` that corresponds to a zero CRC register. */
 const ZERO_REGISTER = 0xffffffff
 const POLYNOMIAL = 0x82f63b78
 const SLICES = 8
@@ -22,15 +21,15 @@ type NativeCrc32c = (input: Uint8Array, initial: number) => number
 const native = loadNative()
 const tables = makeTables()
 const [table0, table1, table2, table3, table4, table5, table6, table7] = tables
-/** Made for the first long input; null where it can't be. */
+/** Created for the first long input. Null if WebAssembly is unavailable. */
 let folder: Folder | null | undefined
 
-/** True when the native module does the long ones. */
+/** True if the native module was loaded. */
 export const isCrc32cNative = native !== undefined
 
 /**
- * CRC-32C of buffer[start, end), from 0 to 2^32 - 1. `previous` is the result for the bytes that
- * come before, so that pieces can be summed one after the other.
+ * Returns the unsigned CRC-32C of buffer[start, end). To checksum data in pieces, pass the result
+ * for the preceding bytes as `previous`.
  */
 export function crc32c(
   buffer: Uint8Array,
@@ -54,7 +53,7 @@ function sum(buffer: Uint8Array, start: number, end: number, previous: number): 
   return native(isWhole ? buffer : buffer.subarray(start, end), previous)
 }
 
-/** The same without the native module. */
+/** The pure JavaScript implementation of `crc32c`. */
 export function crc32cPortable(
   buffer: Uint8Array,
   start: number,
@@ -98,7 +97,7 @@ function makeTables(): Tables {
   return made as unknown as Tables
 }
 
-/** A platform without a prebuilt module is slower, not broken. */
+/** Returns undefined on a platform without a prebuilt module, which then uses JavaScript. */
 function loadNative(): NativeCrc32c | undefined {
   try {
     const loaded = createRequire(import.meta.url)('@node-rs/crc32') as { crc32c: NativeCrc32c }
@@ -108,7 +107,7 @@ function loadNative(): NativeCrc32c | undefined {
   }
 }
 
-/** Nor is one without WebAssembly (`--jitless`), or with a limit on its address space. */
+/** Returns null without WebAssembly (`--jitless`) or if the address space is limited. */
 function makeFolder(): Folder | null {
   try {
     return new Folder()

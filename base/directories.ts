@@ -1,4 +1,4 @@
-/** Names of directories, and how they are made so that a power loss leaves them there. */
+/** Helpers for directory paths, and for creating directories that survive a power failure. */
 import type { Disk } from './disk.ts'
 
 export function parentOf(path: string): string {
@@ -7,11 +7,14 @@ export function parentOf(path: string): string {
   return slash < 0 ? '.' : path.slice(0, slash)
 }
 
-/** With its parents. The name of one that is there may not be durable yet. */
+/**
+ * Creates a directory and its parents, and fsyncs their entries. The parent is fsynced even if the
+ * directory exists, because its entry may not be durable yet.
+ */
 export async function makeDurably(disk: Disk, directory: string): Promise<void> {
   let parent = parentOf(directory)
   const changed = [parent]
-  // Not every disk shows its root.
+  // Stop at the root, because not every `Disk` reports that it exists.
   while (parent !== '/' && parent !== '.' && !disk.exists(parent)) {
     parent = parentOf(parent)
     changed.push(parent)

@@ -1,40 +1,40 @@
 /**
- * Files as the rest of the code sees them. Paths are absolute or relative to the process, with '/'.
+ * The file system interface. Paths use '/' and are absolute or relative to the working directory.
  *
- * Promised: after `sync` of a file resolves, the bytes written before the call survive a power
- * loss; after `syncDirectory`, so do the names made, renamed or removed in it before the call. Not
- * promised: anything else. Unsynced bytes may be lost, kept or torn, in any order; a new file
- * whose directory was not synced may be gone.
+ * Once `sync` resolves, the bytes written to the file before the call survive a power failure. Once
+ * `syncDirectory` resolves, so do the earlier creations, renames and removals in that directory.
+ * Nothing else is guaranteed: unsynced bytes may be lost, kept or torn in any order, and a new file
+ * may disappear if its directory was not fsynced.
  *
- * The synchronous calls touch the page cache and are short; what may block for long returns a
- * promise and runs on the thread pool, behind a bounded queue. All failures are StorageError.
+ * Synchronous calls touch only the page cache and are fast. Calls that may block return a promise
+ * and run on the thread pool, through a bounded queue. Every failure is a `StorageError`.
  */
 
 export interface DiskFile {
   readonly path: string
-  /** Bytes. Kept in memory by the implementation: free of charge. */
+  /** Returns the size in bytes. It is cached, so this makes no system call. */
   size(): number
   /**
-   * Reads up to `length` bytes into `target`; returns how many, less only at the end of the file.
+   * Reads up to `length` bytes and returns the count, which is smaller only at the end of the file.
    */
   read(target: Uint8Array, targetStart: number, length: number, position: number): number
-  /** The same on the thread pool, for reads that are likely cold. */
+  /** Like `read`, but on the thread pool, for data that is probably not in the page cache. */
   readAsync(
     target: Uint8Array,
     targetStart: number,
     length: number,
     position: number,
   ): Promise<number>
-  /** Writes all of `source[start, end)` at `position`, or throws; short writes are repeated. */
+  /** Writes all of `source[start, end)` at `position`, or throws. Short writes are continued. */
   write(source: Uint8Array, start: number, end: number, position: number): void
   /**
-   * fdatasync on the thread pool. A failure is final: never retry on this file, its dirty data may
-   * be gone.
+   * Runs fdatasync on the thread pool. Never retry after a failure, because the kernel may have
+   * dropped the dirty pages.
    */
   sync(): Promise<void>
-  /** Cuts or extends with zeros, on the thread pool. */
+  /** Truncates the file, or extends it with zeros, on the thread pool. */
   truncate(size: number): Promise<void>
-  /** Idempotent. No other call may be under way or follow. */
+  /** Closes the file. Idempotent. No other call may be in flight or follow. */
   close(): void
 }
 
@@ -52,46 +52,47 @@ export interface DiskSpace {
 
 export interface RemovalOptions {
   /**
-   * Its space is given back in steps, which holds up the device less. Who has the file open sees it
-   * shrink; another name of it keeps all.
+   * Frees the space in steps, which delays other I/O less. A process that has the file open sees it
+   * shrink. A file that has another hard link is left intact.
    */
   readonly isGradual: boolean
 }
 
-/** A directory lock that ends with the process at the latest. */
+/** A directory lock, which is held until it is released or the process exits. */
 export interface DiskLock {
   release(): void
 }
 
 export interface Disk {
   /**
-   * 'read': must exist. 'write': opens for reading and writing, makes the file when missing. 'new':
-   * must not exist.
+   * Opens a file. With 'read' it must exist. With 'write' it is opened for reading and writing, and
+   * created if it is missing. With 'new' it must not exist.
    */
   open(path: string, mode: 'read' | 'write' | 'new'): DiskFile
   exists(path: string): boolean
-  /** Bytes; throws ENOENT. */
+  /** Returns the size in bytes. Throws ENOENT if the file is missing. */
   sizeOf(path: string): number
-  /** Milliseconds since 1970 of the last change. */
+  /** Returns the modification time in milliseconds since 1970. */
   modifiedMs(path: string): number
-  /** Sorted by name, so that runs are reproducible. */
+  /** Lists the entries sorted by name, so that runs are reproducible. */
   list(directory: string): DiskEntry[]
-  /** Makes missing parents too; no error if it exists. */
+  /** Creates a directory and any missing parents. Succeeds if it already exists. */
   makeDirectory(path: string): void
   /** Replaces `to` atomically when it is a file. */
   rename(from: string, to: string): void
   /** Unlinks a file on the thread pool (a large one blocks for tens of ms). */
   remove(path: string, options?: RemovalOptions): Promise<void>
-  /** Removes a directory and all that is in it, on the thread pool. No error when missing. */
+  /** Removes a directory recursively, on the thread pool. Succeeds if it does not exist. */
   removeDirectory(path: string): Promise<void>
   syncDirectory(path: string): Promise<void>
   space(path: string): Promise<DiskSpace>
-  /**
-   * Takes `path` (a `.lock` file) for this process; undefined when another living process has it.
-   */
+  /** Acquires the lock file at `path`. Returns undefined if another live process holds it. */
   lock(path: string): DiskLock | undefined
-  /** A whole small file; throws ENOENT. */
+  /** Reads a small file completely. Throws ENOENT if it is missing. */
   readFile(path: string): Buffer
-  /** Small files: writes `path.tmp`, syncs it, renames it over `path`, syncs the directory. */
+  /**
+   * Atomically replaces a small file: writes and fsyncs `path.tmp`, renames it to `path`, and
+   * fsyncs the directory.
+   */
   replaceFile(path: string, content: Uint8Array): Promise<void>
 }

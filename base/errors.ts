@@ -1,6 +1,6 @@
 /**
- * Errors that the edge reports. Expected outcomes are values; these are for I/O and for people.
- * `StorageError` means the file it names can no longer be trusted to take writes.
+ * Error classes for I/O failures and user mistakes. Expected outcomes are returned as values
+ * instead. After a `StorageError`, writes to the file that it names can no longer be trusted.
  */
 
 export type StorageCode =
@@ -22,7 +22,7 @@ export class StorageError extends Error {
   readonly code: StorageCode
   readonly path: string
   readonly action: string
-  /** `reason`: for people, who can do more with it than with the code. */
+  /** `options.reason` is a human-readable description that replaces the code in the message. */
   constructor(
     code: StorageCode,
     path: string,
@@ -53,7 +53,7 @@ export function shortageOf(error: StorageError): 'disk space' | 'file descriptor
   return error.code === 'EMFILE' ? 'file descriptors' : 'disk space'
 }
 
-/** Bytes on disk that fail their checksum or their format. Never served; always said. */
+/** Data on disk has a bad checksum or format. Such data is always reported and never served. */
 export class CorruptionError extends Error {
   override readonly name = 'CorruptionError'
   readonly path: string
@@ -63,7 +63,7 @@ export class CorruptionError extends Error {
   }
 }
 
-/** A mistake of the person at the keyboard: the message says what to change. Exit code 1 or 2. */
+/** A mistake by the user, with a message that says what to change. The exit code is 1 or 2. */
 export class UserError extends Error {
   override readonly name = 'UserError'
   readonly exitCode: number

@@ -1,7 +1,6 @@
 /**
- * Root hooks of the tests: a run in which something that was started was not stopped fails. What
- * counts: timers, sockets, servers and requests that keep the loop alive, and files still open.
- * An unhandled rejection fails the test that runs then.
+ * Mocha root hooks that fail a run if it leaks resources: timers, sockets, servers or requests that
+ * keep the event loop alive, or open files. An unhandled rejection fails the current test.
  */
 import { readdirSync, readlinkSync } from 'node:fs'
 
@@ -10,7 +9,7 @@ const LOOK_AGAIN_MS = 20
 
 let before = new Map<string, number>()
 
-// Mocha itself passes over them in silence; what is thrown here it takes for the test's own.
+// Mocha ignores unhandled rejections, but attributes an exception thrown here to the current test.
 process.on('unhandledRejection', (reason) => {
   throw reason
 })
@@ -32,7 +31,7 @@ export const mochaHooks = {
   },
 }
 
-/** Mocha's own timer is there after it, both times, and the timer that woke us is gone. */
+/** Waits one turn, so that both counts include mocha's own timer and exclude our polling timer. */
 function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
@@ -49,13 +48,13 @@ function leaked(): string[] {
 function resources(): Map<string, number> {
   const counts = new Map<string, number>()
   for (const kind of [...process.getActiveResourcesInfo(), ...openFiles()]) {
-    // Immediates end by themselves; the loop that looks is one.
+    // Immediates finish by themselves, and this check runs in one.
     if (kind !== 'Immediate') counts.set(kind, (counts.get(kind) ?? 0) + 1)
   }
   return counts
 }
 
-/** Paths of the regular files that this process has open, where the system tells. */
+/** Returns the paths of the regular files that this process has open. Linux only. */
 function openFiles(): string[] {
   if (process.platform !== 'linux') return []
   const paths: string[] = []
@@ -64,7 +63,7 @@ function openFiles(): string[] {
       const path = readlinkSync(`/proc/self/fd/${name}`)
       if (isRegular(path)) paths.push(`open file ${path}`)
     } catch {
-      // The descriptor of the listing itself.
+      // This was the descriptor used to list the directory, which is now closed.
     }
   }
   return paths

@@ -1,4 +1,4 @@
-/** What comes first by its order, from many. */
+/** A binary heap (priority queue), ordered by the `before` function. */
 
 export class Heap<T> {
   readonly #before: (a: T, b: T) => boolean

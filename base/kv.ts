@@ -1,8 +1,8 @@
 /**
- * A store of things that can be rebuilt: it may lose or damage what it holds, and says so where it
- * can. Each value carries a CRC-32C that is checked at every read; a mismatch throws
- * CorruptionError, and the owner rebuilds the store from its log. Keys are ordered by bytes. All
- * other failures are StorageError, also of calls that the end of the store met under way.
+ * An ordered key-value store for data that can be rebuilt, because the store may lose or corrupt
+ * it. Each value has a CRC-32C that is verified on every read. A mismatch throws `CorruptionError`,
+ * and the owner then rebuilds the store from its log. Keys are ordered bytewise. Every other
+ * failure is a `StorageError`, including calls interrupted by `close`.
  */
 
 export type KvWrite =
@@ -15,38 +15,39 @@ export interface KvRange {
   /** Exclusive. */
   readonly to?: Uint8Array
   readonly limit?: number
-  /** The highest key first. */
+  /** Iterates in descending key order. */
   readonly isReversed?: boolean
 }
 
 export interface Kv {
   get(key: Uint8Array): Promise<Buffer | undefined>
-  /** At once, for a few keys that are read often: a cold one holds up the process for its read. */
+  /** Reads synchronously. Use it only for hot keys, because a cache miss blocks the event loop. */
   getSync(key: Uint8Array): Buffer | undefined
-  /** Of each key, in their order; one trip for all. */
+  /** Reads several keys in a batch and returns the values in the same order. */
   getMany(keys: readonly Uint8Array[]): Promise<(Buffer | undefined)[]>
-  /** All or nothing; durable when `sync` is true and the promise has resolved. */
+  /** Applies the writes atomically. With `sync`, they are durable when the promise resolves. */
   batch(writes: readonly KvWrite[], options?: { sync?: boolean }): Promise<void>
-  /** A consistent view in key order. */
+  /** Iterates over a consistent snapshot in key order. */
   entries(range?: KvRange): AsyncIterable<readonly [key: Buffer, value: Buffer]>
-  /** Deletes what is in the range, in many steps: a crash may leave some of it. */
+  /** Deletes a range of keys. This is not atomic, so a crash may leave some of them. */
   clear(range: Pick<KvRange, 'from' | 'to'>): Promise<void>
   close(): Promise<void>
 }
 
 export interface KvOptions {
   /**
-   * Looks at each byte first, and throws CorruptionError too when keys are gone that no checksum of
-   * a value would miss. What was written last may still be missing. Always given, or never.
+   * Verifies all files of the store before opening it, which also detects lost keys that value
+   * checksums cannot. The latest writes may still be missing. A store must be opened either always
+   * or never with this option.
    */
   readonly isChecked?: boolean
 }
 
 export interface KvStores {
-  /** Why there can be none on this machine; undefined: there can. */
+  /** Returns the reason why stores are unavailable on this machine, or undefined if they work. */
   missing(): string | undefined
-  /** Opens or makes the store in `directory`; throws CorruptionError when it can't be read. */
+  /** Opens or creates the store in `directory`. Throws `CorruptionError` if it is unreadable. */
   open(directory: string, options?: KvOptions): Promise<Kv>
-  /** Removes a store that is closed. No error when missing. */
+  /** Deletes a closed store. Succeeds if it does not exist. */
   destroy(directory: string): Promise<void>
 }

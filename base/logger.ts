@@ -1,10 +1,10 @@
 /**
- * Structured lines for people who run nodes. `fields` hold values, `message` is one sentence
- * without them.
+ * Structured logging for operators. `message` is a short sentence without values. `fields` holds
+ * the values, and a stable `event` name for tests and runbooks to match.
  */
 
 export type LogFields = Readonly<Record<string, unknown>> & {
-  /** In words: the number of an error says nothing to people. */
+  /** An error or its name. Numeric error codes are not allowed, because they are unreadable. */
   readonly error?: string | Error | undefined
 }
 

@@ -1,6 +1,6 @@
 /**
- * Counting costs a field increment: components own plain counters and histograms, and register a
- * family that reads them at a scrape; `http/metrics/exposition.ts` writes the page.
+ * Metrics that cost only a field increment to update. Components own plain counters and histograms,
+ * and register a family that reads them on each scrape. `base/real/exposition.ts` renders them.
  */
 
 export type MetricType = 'counter' | 'gauge' | 'histogram'
@@ -14,10 +14,12 @@ export const SECONDS_BUCKETS: readonly number[] = Array.from(
 /** Sizes: powers of 4 from 64 B. */
 export const BYTES_BUCKETS: readonly number[] = Array.from({ length: 12 }, (_, n) => 64 * 4 ** n)
 
-/** Cumulative counts are made when read; `observe` touches one slot. */
+/**
+ * A histogram whose `observe` updates one bucket. Cumulative counts are computed on each scrape.
+ */
 export class Histogram {
   readonly bounds: readonly number[]
-  /** One per bound, and one beyond the last. Not cumulative. */
+  /** One count per bound, plus an overflow bucket. Not cumulative. */
   readonly counts: Float64Array
   sum = 0
   constructor(bounds: readonly number[]) {
@@ -41,9 +43,9 @@ export interface MetricFamily {
 }
 
 export interface Metrics {
-  /** A name can be registered once. Returns the way to take it out again. */
+  /** Registers a family under a unique name, and returns a function that unregisters it. */
   register(family: MetricFamily): () => void
 }
 
-/** For parts that run without a scraper: simulation, tools. */
+/** A no-op registry for code that is never scraped, such as simulations and tools. */
 export const UNSCRAPED: Metrics = { register: () => () => {} }

@@ -1,11 +1,11 @@
 /**
- * The reporter of the tests: one line per top-level suite while all is well, everything about what
- * failed, and one line at the end that a script can read: `N passed, N failed, N skipped`.
+ * The mocha reporter. It prints one line per top-level suite, the details of every failure, and a
+ * final machine-readable line: `N passed, N failed, N skipped`.
  */
 
 /**
- * A test or hook may take so long at least, whatever it says itself: a limit is there to end what
- * hangs, and a busy machine takes many times longer than a quiet one.
+ * The minimum timeout for every test and hook, which overrides shorter ones. Timeouts are only
+ * meant to catch hangs, and a busy machine is many times slower than an idle one.
  */
 const LIMIT_MS = 300_000
 const SLOW_TESTS_SHOWN = 3
@@ -18,7 +18,7 @@ interface SuiteTally {
   startedMs: number
 }
 
-/** What came of a run, as plain data. */
+/** The result of a run, as serializable data. */
 export interface Summary {
   readonly passed: number
   readonly failures: readonly { readonly path: string; readonly error: string }[]
@@ -30,7 +30,7 @@ export const NOTHING: Summary = { passed: 0, failures: [], skipped: [], slow: []
 
 interface Options {
   readonly reporterOptions?: {
-    /** Is told what came of the run, which is not printed then. */
+    /** If set, receives the summary, which is then not printed. */
     readonly told?: (summary: Summary) => void
   }
 }
@@ -91,7 +91,7 @@ class MochaReporter {
   }
 }
 
-/** Everything about what failed, and at last the line that a script can read. */
+/** Prints slow, skipped and failed tests, followed by the machine-readable totals. */
 export function printSummary({ passed, failures, skipped, slow }: Summary, note?: string): void {
   const slowest = [...slow].sort((a, b) => b.tookMs - a.tookMs)
   for (const one of slowest.slice(0, SLOW_TESTS_SHOWN)) print(`slow: ${one.tookMs} ms  ${one.path}`)
@@ -105,7 +105,7 @@ export function printSummary({ passed, failures, skipped, slow }: Summary, note?
 
 const skipReasons = new WeakMap<object, string>()
 
-/** Skips the running test, or in `before` the whole suite, and says why in the report. */
+/** Skips the current test, or the whole suite if called in `before`, and reports the reason. */
 export function skip(context: Mocha.Context, reason: string): never {
   const test: (Mocha.Runnable & { readonly type?: string }) | undefined = context.test
   if (test?.type === 'hook' && test.parent !== undefined) skipReasons.set(test.parent, reason)
@@ -113,7 +113,7 @@ export function skip(context: Mocha.Context, reason: string): never {
   return context.skip()
 }
 
-/** Its own, or that of a suite around it. */
+/** Returns the skip reason of a test or of an enclosing suite. */
 function reasonOf(test: Mocha.Test): string | undefined {
   let reason = skipReasons.get(test)
   for (let suite = test.parent; reason === undefined && suite !== undefined; suite = suite.parent) {

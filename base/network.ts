@@ -1,49 +1,50 @@
 /**
- * Byte streams between clients and nodes. Chunks may be cut anywhere. Bytes handed to `onBytes` are
- * lent: they are the receiver's until it returns, then the slab is used again.
+ * The network interface: byte streams between clients and nodes. A stream may be split into chunks
+ * at any point. The bytes passed to `onBytes` are valid only during that call, because the buffer
+ * (slab) is reused.
  */
 
 export interface ConnectionHandler {
   /** `slab[start, end)` has arrived. Copy what must outlive the call. Must not throw. */
   onBytes(slab: Buffer, start: number, end: number): void
-  /** Bytes that were queued have left, and `connection.queuedBytes()` is below its limit again. */
+  /** Called when the write queue has drained below its limit, which ends backpressure. */
   onDrain(): void
-  /** The last call, exactly once. `error` when the stream broke; undefined for a clean end. */
+  /** Called exactly once, as the last event. `error` is undefined if the stream ended cleanly. */
   onClose(error: Error | undefined): void
 }
 
 export interface Connection {
-  /** 'host:port' of the other end, for logs. */
+  /** The peer's 'host:port', for logs. */
   readonly remote: string
   readonly remoteAddress: string
-  /** The address at which the other end reached us. */
+  /** The local port to which the peer connected. */
   readonly localPort: number
-  /** Of the other end, in DER, where it has shown one that is trusted. */
+  /** The peer's certificate in DER format, if it presented a trusted one. */
   readonly certificate?: Buffer | undefined
   /**
-   * Queues the buffers in order, in one system call where possible. They must not change as long
-   * as `queuedBytes` counts them.
+   * Queues the buffers in order, and writes them in one system call if possible. They must not be
+   * modified while `queuedBytes` includes them.
    */
   write(buffers: readonly Uint8Array[]): void
-  /** Bytes that were written and have not left this process. */
+  /** Returns the number of bytes that are queued but not yet passed to the kernel. */
   queuedBytes(): number
-  /** Stops reading; bytes on the way may still be delivered. Idempotent. */
+  /** Stops reading, to apply backpressure. Bytes in flight may still be delivered. Idempotent. */
   pause(): void
   resume(): void
-  /** Sends what is queued, then ends. */
+  /** Sends the queued bytes and then closes the stream. */
   end(): void
-  /** Ends now; queued bytes are dropped. `onClose` follows, later. Idempotent. */
+  /** Closes immediately and drops the queued bytes. `onClose` is called later. Idempotent. */
   destroy(error?: Error): void
 }
 
 export interface ListenOptions {
-  /** '': all addresses of the machine, of both families. */
+  /** The host to bind, or '' for all IPv4 and IPv6 addresses. */
   readonly host: string
-  /** 0 picks a free one. */
+  /** The port to bind, or 0 for any free port. */
   readonly port: number
-  /** By TLS, with the certificate that the network was given. */
+  /** Enables TLS, with the certificate that the network was created with. */
   readonly isEncrypted?: boolean
-  /** By TLS: whether who connects is asked for a certificate, and turned away without one. */
+  /** Whether a TLS client certificate is requested or required (`ssl.client.auth`). */
   readonly asksCertificate?: CertificateDemand
 }
 
@@ -52,17 +53,17 @@ export type CertificateDemand = 'none' | 'requested' | 'required'
 export interface Listener {
   readonly host: string
   readonly port: number
-  /** Stops accepting. Accepted connections live on. */
+  /** Stops accepting connections. Existing connections stay open. */
   close(): Promise<void>
 }
 
 export interface Network {
-  /** Rejects with a UserError whose sentence names the address when it is taken or not ours. */
+  /** Rejects with a `UserError` that names the address if it is in use or not local. */
   listen(
     options: ListenOptions,
     accept: (connection: Connection) => ConnectionHandler,
   ): Promise<Listener>
-  /** Rejects when the connection is refused or not made within `timeoutMs`. */
+  /** Rejects if the connection is refused or is not established within `timeoutMs`. */
   connect(
     options: { readonly host: string; readonly port: number; readonly timeoutMs: number },
     handler: (connection: Connection) => ConnectionHandler,

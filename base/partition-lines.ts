@@ -1,9 +1,10 @@
 /**
- * A logger for a node with thousands of partitions: what befalls many of them together, as after a
- * restart, is one line for the first and one for all others. Each is told at the level `debug`.
+ * A logger that aggregates per-partition lines, for nodes with thousands of partitions. When the
+ * same message is logged for many partitions, as after a restart, the first is logged normally and
+ * the rest are summarized in one line. Those are also logged individually at `debug` level.
  *
- * A line is of a partition when it has the fields `topic` and `partition`. Errors are passed on as
- * they come: each has a cause of its own.
+ * A line belongs to a partition if it has the fields `topic` and `partition`. Errors are never
+ * aggregated, because each has its own cause.
  */
 import type { Clock, Timer } from './clock.ts'
 import type { LogFields, Logger } from './logger.ts'
@@ -43,12 +44,12 @@ export class PartitionLines implements Logger {
     this.#logger.error(message, fields)
   }
 
-  /** What it says is not gathered. */
+  /** The lines of a child logger are not aggregated. */
   child(fields: LogFields): Logger {
     return this.#logger.child(fields)
   }
 
-  /** Says what is left to say. */
+  /** Flushes the pending summaries. */
   close(): void {
     for (const { timer, say } of [...this.#gathered.values()]) {
       timer.cancel()

@@ -1,13 +1,13 @@
 /**
- * Patterns that clients send, in the syntax of RE2, which Kafka has too. Matching takes time in
- * proportion to the text, whatever the pattern: those of JavaScript may take for ever.
+ * Regular expressions from clients, in RE2 syntax as in Kafka. RE2 matches in linear time for any
+ * pattern, whereas a JavaScript RegExp can backtrack catastrophically.
  */
 export interface Pattern {
-  /** The whole text. */
+  /** Returns true if the pattern matches the whole text. */
   matches(text: string): boolean
 }
 
-/** Undefined when it is no pattern. The library is loaded when it is first needed. */
+/** Compiles a pattern, or returns undefined if it is invalid. Loads the library on first use. */
 export async function patternOf(text: string): Promise<Pattern | undefined> {
   const { RE2JS, RE2JSSyntaxException } = await import('re2js')
   try {

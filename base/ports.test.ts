@@ -1,4 +1,4 @@
-/** Each port's promises, kept by the real and by the simulated implementation. */
+/** Runs each interface's contract tests against both the real and the simulated implementation. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -53,7 +53,7 @@ loggerSuite('real', () => {
 })
 
 let seed = 0
-/** A simulation of its own for each test, with one host. */
+/** Creates a separate single-host simulation for each test. */
 function simulated() {
   const sim = new SimWorld(seed++)
   return { sim, host: sim.host('a'), driver: simDriver(sim.scheduler) }
@@ -104,7 +104,7 @@ metricsSuite('simulated', () => {
   return { metrics, scrape: async () => metrics.scrape() }
 })
 
-/** Errors have nothing to show as JSON. */
+/** Converts errors to text, because they serialize to empty JSON. */
 function shownValue(value: unknown): unknown {
   return value instanceof Error ? `${value.message} ${String(value.cause)}` : value
 }

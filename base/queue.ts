@@ -1,6 +1,6 @@
 /**
- * First in, first out, with a limit: a ring that grows up to it. Invariant: an item that left is
- * not kept alive by the ring.
+ * A bounded FIFO queue, implemented as a ring buffer that grows up to the limit. It keeps no
+ * reference to an item that has been removed.
  */
 import { assert } from './assert.ts'
 
@@ -22,7 +22,7 @@ export class BoundedQueue<T> {
     return this.#length
   }
 
-  /** False when it is full: the item was not taken. */
+  /** Adds an item. Returns false, without adding it, if the queue is full. */
   push(item: T): boolean {
     if (this.#length === this.limit) return false
     if (this.#length === this.#ring.length) this.#grow()

@@ -1,4 +1,4 @@
-/** Randomness as the rest of the code sees it; reproducible in simulation. */
+/** The interface for random numbers, which are reproducible in simulation. */
 
 export interface Random {
   /** Uniform in 0 .. 2^32 - 1. */
@@ -7,8 +7,8 @@ export interface Random {
   below(bound: number): number
   /** Uniform in [0, 1). */
   unit(): number
-  /** `length` fresh bytes. In production from the system's secure source. */
+  /** Returns `length` random bytes, which are cryptographically secure in production. */
   bytes(length: number): Buffer
-  /** An independent stream: draws from it do not shift the draws of others. */
+  /** Returns an independent stream. Drawing from it does not affect other streams. */
   split(name: string): Random
 }

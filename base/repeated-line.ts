@@ -1,4 +1,4 @@
-/** A line of the log that could come with every request: one in ten seconds is written. */
+/** Rate-limits a log line that could occur on every request to one every ten seconds. */
 import type { Clock } from './clock.ts'
 
 const EVERY_MS = 10_000
@@ -7,7 +7,9 @@ export class RepeatedLine {
   #dueMs = Number.NEGATIVE_INFINITY
   #leftOut = 0
 
-  /** Calls `write` with the number of lines left out before this one, or leaves this out. */
+  /**
+   * Calls `write` with the number of lines suppressed since the last one, or suppresses this one.
+   */
   say(clock: Clock, write: (leftOut: number) => void): void {
     const nowMs = clock.monotonicMs()
     if (nowMs < this.#dueMs) {

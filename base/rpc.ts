@@ -1,7 +1,7 @@
 /**
- * Messages between nodes: long-lived streams in both directions, and rare unary calls. Messages are
- * opaque bytes; order within a stream is kept, and a stream that breaks says so on both ends.
- * A method is named 'service/method'. Real: gRPC (`proto/rpc.ts`). Simulated: `base/sim`.
+ * The RPC interface between nodes: long-lived bidirectional streams and occasional unary calls.
+ * Messages are opaque bytes. A stream preserves order, and a failure is reported to both ends.
+ * Methods are named 'service/method'. It is implemented by gRPC (`proto/rpc.ts`) and by `base/sim`.
  */
 
 export class RpcError extends Error {
@@ -13,7 +13,7 @@ export class RpcError extends Error {
   }
 }
 
-/** What a certificate says of the node that holds it. */
+/** The identity of a node, as stated in its certificate. */
 export interface RpcIdentity {
   readonly nodeId: number
   readonly clusterId: string
@@ -21,22 +21,22 @@ export interface RpcIdentity {
 
 export interface RpcStreamHandler {
   onMessage(message: Buffer): void
-  /** The window is open again after `send` returned false. */
+  /** Called when backpressure ends, after `send` returned false. */
   onDrain(): void
-  /** The last call, exactly once; undefined for a clean end. */
+  /** Called exactly once, as the last event. `error` is undefined if the stream ended cleanly. */
   onClose(error: RpcError | undefined): void
 }
 
 export interface RpcStream {
   readonly remote: string
   /**
-   * What the other end has proved to be; undefined where nothing is asked for. A client knows it
-   * from the first message on.
+   * The peer's authenticated identity, or undefined without TLS. On a client, it is available once
+   * the first message has arrived.
    */
   readonly identity?: RpcIdentity | undefined
   /**
-   * False when the window is full: wait for `onDrain` before sending more. `message` is on its way
-   * in any case, and must not change afterwards.
+   * Sends a message, which must not be modified afterwards. Returns false to signal backpressure:
+   * the message is still sent, but wait for `onDrain` before sending more.
    */
   send(message: Uint8Array): boolean
   end(): void
@@ -50,9 +50,9 @@ export interface RpcPeer {
 }
 
 export interface RpcService {
-  /** Refuse a stream by throwing RpcError. */
+  /** Accepts a stream, or rejects it by throwing `RpcError`. */
   onStream(method: string, stream: RpcStream): RpcStreamHandler
-  /** `identity`: as a stream has it. */
+  /** Handles a unary call. `identity` has the same meaning as `RpcStream.identity`. */
   onCall(
     method: string,
     request: Buffer,
@@ -67,11 +67,11 @@ export interface RpcServer {
 }
 
 export interface Rpc {
-  /** Host '': all addresses of the machine, of both families. */
+  /** Starts a server. The host '' binds all IPv4 and IPv6 addresses. */
   serve(
     options: { readonly host: string; readonly port: number },
     service: RpcService,
   ): Promise<RpcServer>
-  /** Connects lazily and keeps trying. */
+  /** Returns a peer that connects lazily and reconnects automatically. */
   peer(options: { readonly host: string; readonly port: number }): RpcPeer
 }

@@ -1,15 +1,15 @@
 /**
- * A process of `npm test`: runs one file of tests after the other, as it is told, and sends back
- * what came of each.
+ * A worker process of `npm test`. It runs the test files that it is sent, one at a time, and
+ * returns a summary for each.
  */
 import Mocha from 'mocha'
 import { mochaHooks } from './harness.ts'
 import MochaReporter, { errorText, NOTHING, type Summary } from './mocha-reporter.ts'
 
 export interface Order {
-  /** Compiled. */
+  /** The path of the compiled test file. */
   readonly file: string
-  /** Only tests with this in their names. */
+  /** Runs only the tests whose names match this pattern. */
   readonly grep?: string | undefined
 }
 
@@ -20,7 +20,7 @@ async function run({ file, grep }: Order): Promise<Summary> {
   }
   const mocha = new Mocha({
     rootHooks: mochaHooks,
-    // The types want a subclass of mocha's own; mocha only constructs it.
+    // The types require a subclass of mocha's base reporter, but mocha only calls the constructor.
     reporter: MochaReporter as unknown as Mocha.ReporterConstructor,
     reporterOptions: { told },
     ...(grep === undefined ? {} : { grep }),

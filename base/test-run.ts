@@ -1,6 +1,4 @@
-/**
- * `npm test`: runs all tests, or those that are named, in a few processes at once.
- */
+/** `npm test`: runs all tests, or the named ones, in several worker processes. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
@@ -22,7 +20,7 @@ const LANE = fileURLToPath(new URL('./test-lane.js', import.meta.url))
 const TICKS_PER_SECOND = 100
 const NO_SOURCES = ['node_modules', 'dist', 'coverage']
 
-/** Tests below a folder, in order. Suites (`*.suite.ts`) take long and run where they are named. */
+/** Lists the tests in a folder, sorted. Slow suites (`*.suite.ts`) run only when they are named. */
 function testsBelow(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true })
     .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -44,7 +42,7 @@ function testsOf(name: string): string[] {
   process.exit(2)
 }
 
-/** Runs one file after the other. A process that dies is a failure of its file. */
+/** Runs files sequentially in one worker. If the worker dies, its current file fails. */
 async function runLane(
   next: () => string | undefined,
   grep: string | undefined,
@@ -91,8 +89,8 @@ function sumOf(summaries: readonly Summary[]): Summary {
 }
 
 /**
- * How long it took; and what was computed, which tells about the time on a quiet machine when this
- * one did much else.
+ * Reports the elapsed time and the CPU time. On a busy machine, the CPU time indicates how long the
+ * run would take on an idle one.
  */
 function durationOf(files: number): string {
   const seconds = Math.round(performance.now() / 1000)
@@ -100,7 +98,7 @@ function durationOf(files: number): string {
   return `${files} files in ${seconds} s ${where}${workOfChildren()}`
 }
 
-/** Of all processes that have ended below this one, where the system tells. */
+/** Reports the CPU time of all child processes that have exited. Linux only. */
 function workOfChildren(): string {
   if (process.platform !== 'linux') return ''
   const text = readFileSync('/proc/self/stat', 'utf8')
@@ -124,11 +122,11 @@ async function main(): Promise<void> {
   const named = positionals.length === 0 ? [ROOT] : positionals
   const queue = [...new Set(named.flatMap(testsOf))]
   const { length } = queue
-  // Applications of streams would keep the state of tests in the home of whoever runs them.
+  // Keep stream applications from storing test state in the user's home directory.
   const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
   process.env['XDG_CACHE_HOME'] = cache
-  // Tests of real processes, which wait much, lie near the front (chaos-tests, cli), and others,
-  // which compute, near the end: one lane begins there, so that both kinds run side by side.
+  // Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
+  // sort last. Lanes take files from both ends, so that the two kinds run side by side.
   const lanes = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, lane) =>
     runLane(() => (lane === 0 ? queue.shift() : queue.pop()), values.grep),
   )

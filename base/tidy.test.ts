@@ -1,6 +1,6 @@
 /**
- * Polices the repository: rules that a compiler can't know, each born from a way to go wrong. A
- * rule that must be bent is bent here, with its reason beside it.
+ * Repository rules that the compiler cannot enforce. Every exception is listed here with its
+ * reason.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -14,15 +14,15 @@ const FILE_LINES_MAX = 900
 const FUNCTION_LINES_MAX = 70
 const DEPENDENCIES_MAX = 15
 
-/** Longer files, each with the reason why a cut would make it worse. */
+/** Files that may exceed the length limit, each with the reason why splitting it would be worse. */
 const LONG_FILES: Readonly<Record<string, string>> = {}
 
-/** Files with longer functions. */
+/** Files whose functions may exceed the length limit. */
 const LONG_FUNCTIONS: Readonly<Record<string, string>> = {
   'node/node.ts': 'the composition root: one part after the other',
 }
 
-/** Folders whose comments were written before lines were counted. To become empty. */
+/** Folders that are still exempt from the line width limit. This list should become empty. */
 const LONG_LINES = [
   'bench/',
   'chaos-tests/',
@@ -37,7 +37,10 @@ const LONG_LINES = [
   'wire/',
 ]
 
-/** A file (or a folder, with '/'), what it may reach for itself, and why. '*' is everything. */
+/**
+ * Files, or folders ending in '/', with the globals and Node modules that they may use directly,
+ * and the reason. '*' allows everything.
+ */
 const AMBIENT: readonly (readonly [path: string, names: string, reason: string])[] = [
   ['base/real/', '*', 'the real world is made here'],
   ['base/harness.ts', '*', 'hooks of mocha, outside of any world'],
@@ -101,7 +104,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['chaos-tests/', '*', 'drives real processes'],
 ]
 
-/** What every test may reach for. */
+/** The globals and Node modules that every test may use. */
 const AMBIENT_IN_TESTS: Readonly<Record<string, string>> = {
   'node:fs': 'test data',
   'node:module': 'the other side of a codec',
@@ -194,7 +197,7 @@ const GRAPH: Readonly<Record<string, readonly string[]>> = {
 /** Folders that may import everything. */
 const OUTERMOST: readonly string[] = ['chaos-tests', 'bench', 'deploy']
 
-/** Packages of the runtime tree with an install script, which `ignore-scripts` leaves out. */
+/** Runtime dependencies that have an install script, which `ignore-scripts` disables. */
 const INSTALL_SCRIPTS: Readonly<Record<string, string>> = {
   'classic-level':
     'looks for the prebuilt binary that is in the package, or compiles one: optional',
@@ -212,7 +215,7 @@ const IMPORTED =
   /(?:\bfrom |\bimport |\bimport\(|\bload\(|\bcreateRequire\([^)]*\)\()'([@.\w][\w./:-]*)'/g
 const PURE_BUILTINS: ReadonlySet<string> = new Set(['node:assert', 'node:assert/strict'])
 const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|suite))?\.ts$/
-// Written in parts, so that this file obeys its own rule.
+// The words are split so that this file does not violate the rule itself.
 const UNFINISHED = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X'].join('|')})\\b`)
 const ONLY = new RegExp(`\\b(describe|it|context)\\.${'only'}\\(`)
 
@@ -235,7 +238,7 @@ function sources(): SourceFile[] {
     })
 }
 
-/** What git knows; everything, where there is no git. */
+/** Returns the files tracked by git, or all files outside a git checkout. */
 function trackedFiles(): string[] {
   const git = spawnSync('git', ['ls-files', '-z'], { cwd: ROOT, encoding: 'utf8' })
   if (git.status === 0) return git.stdout.split('\0').filter((path) => path !== '')
@@ -253,7 +256,7 @@ function walk(directory: string): string[] {
   return found
 }
 
-/** Comments, and on demand strings, become spaces; lines stay where they are. */
+/** Replaces comments, and optionally strings, with spaces. Line numbers are preserved. */
 function blanked(text: string, withStrings: boolean): string {
   const token =
     /\/\/[^\n]*|\/\*[\s\S]*?\*\/|'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\[\s\S])*`/g
@@ -458,7 +461,7 @@ function packageTests(): void {
       .filter(([path, entry]) => path !== '' && !entry.dev && entry.hasInstallScript === true)
       .map(([path]) => path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length))
     assert.deepEqual(scripted.sort(), Object.keys(INSTALL_SCRIPTS).sort())
-    // Where it can't be compiled either, only what is optional does not keep the rest away.
+    // The package is optional, so that a failure to compile it does not fail the installation.
     assert.equal(lock.packages['node_modules/classic-level'].optional, true)
     assert.match(readFileSync(join(ROOT, '.npmrc'), 'utf8'), /^ignore-scripts=true$/m)
   })

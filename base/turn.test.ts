@@ -3,7 +3,7 @@ import { SimClock } from './sim/clock.ts'
 import { Scheduler } from './sim/scheduler.ts'
 import { Turn } from './turn.ts'
 
-/** Its time passes while work is done, too. */
+/** A clock that also advances while work is being done. */
 class BusyClock extends SimClock {
   busyMs = 0
 

@@ -1,22 +1,22 @@
 /**
- * The end of a turn: work that many events of one turn of the loop share is done once. Two rows, in
- * this order: stores write what was appended, then connections write what was answered. A row may
- * add to a later row, or to its own, which then runs in the same pass.
+ * Batches work at the end of an event loop turn, so that many events share one write (group
+ * commit). Two queues are flushed in order: stores write their appends, and then connections write
+ * their responses. An item may queue further items, which run in the same pass.
  *
- * A row that takes long goes on in the next turn, so that events are handled in between: thousands
- * of logs may open their first file at once.
+ * A queue that exceeds its time budget continues in the next turn, so that other events are handled
+ * in between. For example, thousands of logs may open their first file at the same time.
  */
 import { assert } from './assert.ts'
 import type { Clock } from './clock.ts'
 
 export interface Flushable {
-  /** True while it waits in a row. Only Turn writes it. */
+  /** True while the item is queued. Only `Turn` sets it. */
   queued: boolean
-  /** Must not throw: an owner handles its own failures. */
+  /** Must not throw. The owner handles its own failures. */
   flush(): void
 }
 
-/** Of the loop's time, for each row. */
+/** The event loop time that each queue may use per turn. */
 const ROW_MS = 10
 
 export class Turn {
@@ -30,12 +30,14 @@ export class Turn {
     this.#clock = clock
   }
 
-  /** `item.flush()` runs once at the end of this turn, before any connection's. */
+  /**
+   * Queues `item.flush()` to run once at the end of this turn, before any connection is flushed.
+   */
   stores(item: Flushable): void {
     this.#add(this.#stores, item)
   }
 
-  /** `item.flush()` runs once at the end of this turn, after all stores'. */
+  /** Queues `item.flush()` to run once at the end of this turn, after the stores are flushed. */
   connections(item: Flushable): void {
     this.#add(this.#connections, item)
   }
@@ -51,8 +53,8 @@ export class Turn {
 
   #pass(): void {
     assert(this.#scheduled)
-    // A store that completes answers; an answer may be for a connection that appends again. The
-    // loop ends because only new input makes new work, and input is read between turns.
+    // Flushing a store can produce responses, and flushing a connection can cause more appends. The
+    // loop terminates because only new input creates new work, and input is read between turns.
     const lateMs = this.#clock.monotonicMs() + ROW_MS
     do {
       this.#drain(this.#stores)
@@ -66,7 +68,7 @@ export class Turn {
     return this.#stores.length > 0 || this.#connections.length > 0
   }
 
-  /** What is left when its time is up stays in the row. */
+  /** Flushes a queue until its time budget is used. The remaining items stay queued. */
   #drain(row: Flushable[]): void {
     if (row.length === 0) return
     const untilMs = this.#clock.monotonicMs() + ROW_MS

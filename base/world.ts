@@ -1,6 +1,6 @@
 /**
- * Everything from outside that a node may touch, handed down by the composition root. `base/real`
- * makes one for production, `base/sim` one in which a seed decides all.
+ * All of a node's access to the outside world, injected by the composition root. `base/real`
+ * provides the production implementation, and `base/sim` a deterministic one driven by a seed.
  */
 import type { Clock } from './clock.ts'
 import type { Disk } from './disk.ts'
@@ -20,17 +20,20 @@ export interface World {
   readonly rpc: Rpc
   readonly logger: Logger
   readonly metrics: Metrics
-  /** To who makes tokens for clients. Simulation has none. */
+  /** The HTTP client for reaching the token issuer. Absent in simulation. */
   readonly fetch?: typeof fetch
-  /** Undefined: this node has no certificate. */
+  /** Returns the expiry time of this node's certificate, or undefined if it has none. */
   certificateEndsMs?(): number | undefined
   /** Maximum number of open files and sockets; undefined if unknown or unlimited. */
   descriptorLimit?(): number | undefined
-  /** True sometimes in simulation, never in production: bends a rare path where it is allowed. */
+  /**
+   * Fault injection: randomly true in simulation, to force a rare but valid path. Always false in
+   * production.
+   */
   maybe(name: string): boolean
   /**
-   * So many bytes of fresh buffers were made, which are not held any more: a hint to the
-   * collector. No result depends on it, and simulation has none.
+   * A hint to the garbage collector that this many bytes of new buffers are no longer referenced.
+   * It does not affect behavior, and is absent in simulation.
    */
   spendYoung?(bytes: number): void
 }

@@ -1,9 +1,9 @@
 /** The system's clocks and timers. */
 import type { Clock, Timer } from '../clock.ts'
 
-/** A longer delay would wrap around in the timer of Node and fire at once. */
+/** Node's maximum timer delay. A longer one would overflow and fire immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1
-/** Longer timers are set a millisecond late: one that is early wakes an idle process twice. */
+/** Timers of at least this length get 1 ms extra, because firing early costs a second wakeup. */
 const COARSE_FROM_MS = 50
 
 class RealTimer implements Timer {
@@ -26,7 +26,7 @@ class RealTimer implements Timer {
     this.#timeout = setTimeout(() => this.#fired(), Math.min(Math.ceil(delayMs), TIMER_MS_MAX))
   }
 
-  /** The timers of Node count whole milliseconds, and may be up to one early. */
+  /** Node's timers have millisecond resolution and may fire up to 1 ms early. */
   #fired(): void {
     const restMs = this.#dueMs - performance.now()
     if (restMs > 0) {

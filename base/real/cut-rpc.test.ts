@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Rpc, RpcError, RpcStream, RpcStreamHandler } from '../rpc.ts'
 import { CutList, CutRpc } from './cut-rpc.ts'
 
-/** Answers each message with the same. */
+/** Echoes every message. */
 class Echo implements Rpc {
   readonly reached: string[] = []
 

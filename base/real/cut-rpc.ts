@@ -1,8 +1,9 @@
 /**
- * Links to other nodes that can be cut, for `odradek chaos cut` against `odradek dev`: a wrapper
- * around the rpc of a node that loses whatever is sent to the addresses in a file, or comes from
- * them. A cut link is silent, as where packets are dropped. Invariant: a stream that lost a message
- * breaks before it delivers another one, so order and wholeness hold as on any link.
+ * Network partitions for `odradek chaos cut` against `odradek dev`. This wrapper around a node's
+ * RPC silently drops all traffic to and from the addresses listed in a file.
+ *
+ * Invariant: a stream that lost a message fails before it delivers another one, so streams stay
+ * ordered and free of gaps.
  */
 import { readFileSync } from 'node:fs'
 import {
@@ -15,10 +16,12 @@ import {
   type RpcStreamHandler,
 } from '../rpc.ts'
 
-/** How old what is known of the file may be. */
+/** How long the contents of the file are cached. */
 const LOOK_AGAIN_MS = 20
 
-/** The addresses in a file, one 'host:port' a line; none while there is no file. */
+/**
+ * The blocked addresses, read from a file with one 'host:port' per line. A missing file is empty.
+ */
 export class CutList {
   readonly #file: string
   #addresses: ReadonlySet<string> = new Set()
@@ -56,7 +59,7 @@ export class CutRpc implements Rpc {
     this.#isCut = isCut
   }
 
-  /** Each stream has one end that called, and that end loses what goes either way. */
+  /** Servers are not wrapped, because the client end of each stream drops both directions. */
   serve(
     options: { readonly host: string; readonly port: number },
     service: RpcService,
@@ -107,7 +110,7 @@ class CutPeer implements RpcPeer {
   }
 }
 
-/** Begun while the link was cut: it reaches no node. */
+/** A stream that was opened during a partition and never reaches its peer. */
 class LostStream implements RpcStream {
   readonly remote: string
   readonly #isCut: () => boolean
@@ -133,7 +136,7 @@ class LostStream implements RpcStream {
   }
 }
 
-/** Between a stream and its handler. */
+/** Intercepts the messages between a stream and its handler. */
 class CutStream implements RpcStream, RpcStreamHandler {
   readonly #handler: RpcStreamHandler
   readonly #isCut: () => boolean
@@ -186,7 +189,7 @@ class CutStream implements RpcStream, RpcStreamHandler {
     this.#handler.onClose(this.#hasLost ? broken : error)
   }
 
-  /** False for a message that is lost. The first one after a heal ends the stream. */
+  /** Returns false if a message must be dropped. The first one after healing cancels the stream. */
   #passes(): boolean {
     if (this.#isCut()) {
       this.#hasLost = true

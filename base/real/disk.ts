@@ -1,8 +1,8 @@
 /**
- * Files of the operating system. Page-cache reads and writes are synchronous and repeat what the
- * system cut short; what may block goes to the thread pool, at most `IN_FLIGHT_MAX` calls at once,
- * the others wait in order. A file's size is known to its handle: two handles that write one file
- * would not see each other's growth.
+ * The `Disk` implementation on the real file system. Page-cache reads and writes are synchronous,
+ * and continue after short reads and writes. Calls that may block run on the thread pool, at most
+ * `IN_FLIGHT_MAX` at a time, in FIFO order. Each handle caches its file's size, so two handles that
+ * write to the same file do not see each other's appends.
  */
 import fs from 'node:fs'
 import { constants } from 'node:os'
@@ -15,7 +15,7 @@ import { lockFile } from './lock.ts'
 
 const IN_FLIGHT_MAX = 64
 const WAITING_MAX = 1_000_000
-/** A gigabyte at once holds up the syncs of others for tenths of a second. */
+/** Large files are freed in steps, because freeing 1 GB stalls other fsyncs for hundreds of ms. */
 const REMOVAL_STEP_BYTES = 8 * 1024 * 1024
 
 const STORAGE_CODES: ReadonlySet<string> = new Set<StorageCode>([
@@ -40,12 +40,12 @@ const FLAGS = {
 
 type Done<T> = (error: NodeJS.ErrnoException | null, value?: T) => void
 
-/** The calls on the thread pool. */
+/** Limits the number of concurrent calls on the thread pool. */
 class Pool {
   readonly #waiting = new BoundedQueue<() => void>(WAITING_MAX)
   #inFlight = 0
 
-  /** `start` begins the call; a failure becomes a StorageError of `path`. */
+  /** Runs the call that `start` begins, and converts a failure to a `StorageError` for `path`. */
   run<T>(path: string, action: string, start: (done: Done<T>) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       const begin = () => {
@@ -209,7 +209,7 @@ export class RealDisk implements Disk {
     }
   }
 
-  /** Only what has no name any more: a backup may be made of hard links. */
+  /** Truncates an unlinked file in steps, unless it has other hard links, such as a backup. */
   async #shrink(path: string, fd: number): Promise<void> {
     const { nlink, size } = attempt(path, 'stat', () => fs.fstatSync(fd))
     if (nlink > 0) return
@@ -219,15 +219,15 @@ export class RealDisk implements Disk {
   }
 
   async removeDirectory(path: string): Promise<void> {
-    // Node waits by itself for files that another program has open, as Windows wants it.
+    // On Windows, let Node retry files that another program has open.
     const options = { recursive: true, force: true, maxRetries: isWindows ? PAUSES_MS.length : 0 }
     return this.#pool.run(path, 'remove directory', (done) => fs.rm(path, options, done))
   }
 
   async syncDirectory(path: string): Promise<void> {
-    if (isWindows) return // it has no such call
+    if (isWindows) return // Windows cannot fsync a directory
     return this.#pool.run(path, 'sync directory', (done: Done<void>) => {
-      // Only the sync waits for the device: a hop to the pool costs more than the other two calls.
+      // Only fsync waits for the device. Opening and closing cost less than a trip to the pool.
       let fd: number
       try {
         fd = fs.openSync(path, 'r')
@@ -273,7 +273,7 @@ export class RealDisk implements Disk {
   }
 }
 
-/** Undefined also where it can't be opened: it is removed at once then. */
+/** Opens a large file for gradual removal. Returns undefined if it is small or cannot be opened. */
 function openIfLarge(path: string): number | undefined {
   try {
     return fs.lstatSync(path).size > REMOVAL_STEP_BYTES ? fs.openSync(path, 'r+') : undefined
@@ -284,11 +284,11 @@ function openIfLarge(path: string): number | undefined {
 }
 
 const isWindows = process.platform === 'win32'
-/** Together less than the session of a broker. */
+/** The retry delays, which add up to less than a broker's session timeout. */
 const PAUSES_MS = [1, 5, 10, 25, 50, 100, 200, 400]
 const HELD = new Set(['EPERM', 'EACCES', 'EBUSY'])
 
-/** On Windows nobody may rename what another program has open: a virus scanner, for a moment. */
+/** Retries on Windows, where a rename fails while a virus scanner or the like has the file open. */
 export function patiently(platform: NodeJS.Platform, run: () => void): void {
   for (const pauseMs of platform === 'win32' ? PAUSES_MS : []) {
     try {
@@ -303,8 +303,8 @@ export function patiently(platform: NodeJS.Platform, run: () => void): void {
 }
 
 /**
- * Parent by parent: Node's own `recursive` never returns where a parent is there and takes no
- * entries (`/proc`), and blames a missing parent when a file system is read-only.
+ * Creates the parents one at a time. Node's `recursive` option hangs if a parent exists but accepts
+ * no entries (`/proc`), and reports a missing parent on a read-only file system.
  */
 function makePath(path: string): void {
   try {

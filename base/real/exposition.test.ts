@@ -119,7 +119,7 @@ describe('base/real/exposition', () => {
   })
 
   it('serves others within a long family, and makes one page for all who ask', async () => {
-    // Each look at the clock finds that a while has passed.
+    // Time advances on every read of the clock.
     let ms = 0
     let pauses = 0
     const monotonicMs = () => {

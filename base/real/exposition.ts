@@ -1,10 +1,10 @@
 /**
- * The `/metrics` page, and the only door to prom-client, which brings the process's own figures.
- * Our families are read from plain counters at a scrape and written by hand: 10,000 series through
- * the library would hold the loop for 40 ms.
+ * Renders the `/metrics` endpoint. This is the only module that imports prom-client, which provides
+ * the process metrics. Our own families are rendered directly, because 10,000 series would block
+ * the event loop for 40 ms in the library.
  *
- * Invariant: a page of any length is made in slices of a millisecond or two; between them others
- * are served. Scrapes that come while a page is being made share it.
+ * Rendering yields to the event loop every millisecond or two, however large the response is.
+ * Concurrent scrapes share one rendering.
  */
 import { readdir, stat } from 'node:fs/promises'
 import type { Registry } from 'prom-client'
@@ -12,27 +12,25 @@ import { assert } from '../assert.ts'
 import { type Clock, delay } from '../clock.ts'
 import { Histogram, type Labels, type MetricFamily, type Metrics } from '../metrics.ts'
 
-/** Gauges with a counter's name: `promtool check metrics` refuses them. */
+/** Gauges that are named like counters, which `promtool check metrics` rejects. */
 const MISNAMED = [
   'nodejs_active_handles_total',
   'nodejs_active_requests_total',
   'nodejs_active_resources_total',
 ]
 
-/** Counted by us: the library lists a folder of thousands of names while the loop waits. */
+/** We compute this metric, because the library lists thousands of descriptors synchronously. */
 const OPEN_FILES = 'process_open_fds'
 const OPEN_FILES_FOLDER = '/proc/self/fd'
 
-/** Then others are served. */
+/** Rendering yields to the event loop after this long. */
 const SLICE_MS = 1
-/**
- * The event loop is looked at so often, each time again after so long: a few delays are counted.
- */
+/** The first scrape waits for this many intervals, so that some event loop delays get sampled. */
 const FIRST_DELAYS = 5
 const FIRST_DELAY_MS = 10
-/** What Node and the library write where no delay was counted since the last scrape. */
+/** The values that Node and the library report if no delay was sampled since the last scrape. */
 const NO_DELAYS = / (?:Nan|9223372036\.85477\d*)$/gm
-/** So many are written between two looks at the clock. */
+/** The number of series rendered between checks of the clock. */
 const SERIES_AT_ONCE = 100
 
 export type Exposition = 'prometheus' | 'openmetrics'
@@ -42,7 +40,7 @@ export const CONTENT_TYPES: Readonly<Record<Exposition, string>> = {
   openmetrics: 'application/openmetrics-text; version=1.0.0; charset=utf-8',
 }
 
-/** Labels that are used at many scrapes: their text is made once. */
+/** A label set that is reused across scrapes, and whose text is rendered only once. */
 export class FixedLabels {
   readonly [label: string]: string
   readonly #text: string
@@ -64,7 +62,7 @@ export class PrometheusMetrics implements Metrics {
   readonly #underWay = new Map<Exposition, Promise<readonly Buffer[]>>()
   #process: Registry | undefined
 
-  /** `hasProcess`: with the figures of the process and of Node itself. */
+  /** `hasProcess` includes the process and Node.js runtime metrics. */
   constructor(clock: Clock, options: { readonly hasProcess: boolean }) {
     this.#clock = clock
     this.#hasProcess = options.hasProcess
@@ -81,7 +79,7 @@ export class PrometheusMetrics implements Metrics {
     return () => this.#families.delete(family.name)
   }
 
-  /** The whole page, in pieces. */
+  /** Renders the whole response as a list of chunks. */
   render(exposition: Exposition): Promise<readonly Buffer[]> {
     const running = this.#underWay.get(exposition)
     if (running !== undefined) return running
@@ -117,19 +115,19 @@ export class PrometheusMetrics implements Metrics {
     return pieces
   }
 
-  /** Resolves when what has arrived meanwhile has been handled. */
+  /** Yields to the event loop, so that pending events are handled. */
   #others(): Promise<void> {
     return new Promise((resolve) => this.#clock.soon(resolve))
   }
 
   async #processText(exposition: Exposition, openFiles: number | undefined): Promise<string> {
-    // Loaded by the first scrape: a start need not wait for it.
+    // The library is loaded on the first scrape, to keep startup fast.
     const { collectDefaultMetrics, Registry } = await import('prom-client')
     if (this.#process === undefined) {
       this.#process = new Registry()
       collectDefaultMetrics({ register: this.#process })
       for (const name of [...MISNAMED, OPEN_FILES]) this.#process.removeSingleMetric(name)
-      // Delays of the event loop are counted from now on: there is none yet, and that is no number.
+      // Sampling of event loop delays has only just started. Wait for samples to avoid NaN.
       for (let i = 0; i < FIRST_DELAYS; i++) await delay(this.#clock, FIRST_DELAY_MS)
     }
     const text = (await this.#process.metrics()).replace(NO_DELAYS, ' NaN')
@@ -137,20 +135,20 @@ export class PrometheusMetrics implements Metrics {
     return `${exposition === 'openmetrics' ? asOpenMetrics(text) : `${text}\n`}${own}`
   }
 
-  /** Ends the timers of the library's own collection. */
+  /** Stops the library's collection timers. */
   close(): void {
     this.#process?.clear()
     this.#families.clear()
   }
 }
 
-/** Files and sockets; undefined where the system does not say. */
+/** Counts the open file descriptors. Returns undefined if the system does not expose them. */
 async function countOpenFiles(): Promise<number | undefined> {
   try {
-    const { size } = await stat(OPEN_FILES_FOLDER) // how many, since Linux 6.2; before that 0
+    const { size } = await stat(OPEN_FILES_FOLDER) // the count since Linux 6.2, and 0 before
     return size > 0 ? size : (await readdir(OPEN_FILES_FOLDER)).length
   } catch {
-    return undefined // no Linux
+    return undefined // not Linux
   }
 }
 

@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { skip } from '../mocha-reporter.ts'
 
 const PAGES = 65_536
-/** A process of its own, since the limits of this one have been moved by other tests. */
+/** Runs in a separate process, because other tests have changed this one's malloc thresholds. */
 const PROGRAM = `
   import { keepFreedMemory } from '${new URL('freed-memory.js', import.meta.url).href}'
   import { spendYoung } from '${new URL('young.js', import.meta.url).href}'

@@ -1,16 +1,15 @@
 /**
- * Memory that was freed stays with the process, and is used again. Of itself glibc gives back to
- * the system what is free at the end of its heap, and takes large pieces from the system one by
- * one. So buffers that come and go by the megabyte, as those of gRPC's messages, meet fresh pages
- * all the time, with a fault for every 4 KB.
+ * Makes glibc keep freed memory for reuse. By default it returns the free top of the heap to the
+ * kernel and maps each large allocation separately. Large short-lived buffers, such as gRPC
+ * messages, then always get fresh pages, at the cost of a page fault for every 4 KB.
  *
- * Both limits follow the largest piece that was ever taken from the system and freed: what is
- * smaller comes from the heap then, of which twice as much may be free at the end (mallopt(3),
- * M_MMAP_THRESHOLD). So one is made here, which is never touched, and the next collection frees it.
- * Another libc takes no notice.
+ * Both thresholds adapt to the largest mapped block that has been freed: smaller allocations then
+ * come from the heap, which is trimmed only when twice that size is free (mallopt(3),
+ * M_MMAP_THRESHOLD). So this module allocates one large block, never touches it, and lets the next
+ * garbage collection free it. Other C libraries are unaffected.
  */
 
-/** Twice this is more than what dies at once when young buffers are collected (`young.ts`). */
+/** Twice this size exceeds what one minor garbage collection frees (`young.ts`). */
 const PIECE_BYTES = 16 * 1024 * 1024
 
 export function keepFreedMemory(): void {

@@ -1,6 +1,7 @@
 /**
- * Stores in level. It doesn't protect what it holds (one flipped bit in its log lost keys), so each
- * value is kept behind a CRC-32C of its key and itself. The only door to level.
+ * The `Kv` implementation on LevelDB, and the only module that imports `level`. LevelDB does not
+ * reliably detect corruption (one flipped bit in its log has lost keys), so each value is prefixed
+ * with a CRC-32C of the key and the value.
  */
 import { mkdir, rm } from 'node:fs/promises'
 import { createRequire } from 'node:module'
@@ -13,17 +14,17 @@ import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
 import { damageIn } from './level-files.ts'
 
 const CRC_BYTES = 4
-/** In one turn of the event loop. */
+/** The number of keys processed per event loop turn. */
 const KEYS_AT_ONCE = 256
-/** How many entries an iterator takes from level at once. */
+/** The number of entries that an iterator fetches at a time. */
 const ENTRIES_AT_ONCE = 256
 
-/** And at most so many bytes. */
+/** The size limit of one such fetch. */
 const ITERATOR_BYTES = 64 * 1024
-/** What is stored here is small, and read from end to end: a large cache would only take memory. */
+/** The data is small and read sequentially, so a larger cache would only waste memory. */
 const CACHE_BYTES = 1024 * 1024
 
-/** Level's codes for a store that is closed, or was meanwhile. */
+/** The error codes of a store that is closed, or was closed during the call. */
 const CLOSED = /LEVEL_(DATABASE|ITERATOR|BATCH)_NOT_OPEN/
 const UNREADABLE = /invalid argument|corruption|no such file/i
 
@@ -71,7 +72,7 @@ class RealKv implements Kv {
       const batch = this.#store.batch()
       try {
         for (let i = 0; i < writes.length; i++) {
-          // Each costs a few microseconds of the event loop.
+          // Yield regularly, because each write takes a few microseconds of event loop time.
           if (i % KEYS_AT_ONCE === KEYS_AT_ONCE - 1) await nextTurn()
           const { key, ...write } = writes[i]!
           if (write.type === 'delete') batch.del(asBuffer(key))
@@ -124,12 +125,12 @@ class RealKv implements Kv {
   }
 }
 
-/** Of this process; null: not looked for yet. */
+/** Why level is unavailable: undefined if it is available, and null if not checked yet. */
 let lack: string | undefined | null = null
 
 /**
- * Looks for the native part of level as its own loader does, and loads nothing: it has one for the
- * usual machines, and others may have built theirs.
+ * Locates level's native addon the way its loader does, without loading it. The addon is prebuilt
+ * for common platforms, and may have been compiled locally on others.
  */
 function whyMissing(): string | undefined {
   try {
@@ -149,7 +150,7 @@ function whyNot(error: unknown): string {
   return `level has no program for ${process.platform} on ${arch} (${reason})`
 }
 
-/** Takes 7 MB and some time: most nodes never need it. */
+/** Loads level on demand, because it takes time and 7 MB, and most nodes never need it. */
 async function loadLevel(directory: string): Promise<typeof import('level')> {
   try {
     return await import('level')
@@ -170,7 +171,7 @@ export const realKvStores: KvStores = {
       await mkdir(directory, { recursive: true })
       const damage = isChecked ? await damageIn(directory) : undefined
       if (damage !== undefined) throw new CorruptionError(directory, damage)
-      // Not sooner: it begins to open by itself.
+      // Construct the store only after the check, because the constructor starts opening it.
       const store: Store = new Level(directory, {
         keyEncoding: 'buffer',
         valueEncoding: 'buffer',
@@ -195,7 +196,7 @@ function pack(key: Uint8Array, value: Uint8Array): Buffer {
   return stored
 }
 
-/** Covers the key, so that a value that turns up under another one is found out too. */
+/** The checksum covers the key, so that a value stored under the wrong key is detected too. */
 function sum(key: Uint8Array, stored: Uint8Array): number {
   return crc32c(stored, CRC_BYTES, stored.length, crc32c(key))
 }
@@ -211,7 +212,7 @@ function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** What level says is in the code of the error or of its cause. */
+/** Converts an error from level, based on its code or that of its cause. */
 function translated(error: unknown, directory: string, action: string): unknown {
   if (!(error instanceof Error)) return error
   const { cause } = error
@@ -219,7 +220,7 @@ function translated(error: unknown, directory: string, action: string): unknown 
   if (found.includes('LEVEL_CORRUPTION')) {
     return new CorruptionError(directory, `${action}: level found damage`, { cause: error })
   }
-  // What level says of a directory whose files name others that don't exist.
+  // These messages mean that the store's files refer to other files that do not exist.
   const isUnreadable = cause instanceof Error && UNREADABLE.test(cause.message)
   if (action === 'open' && isUnreadable) {
     return new CorruptionError(directory, 'level cannot read it', { cause: error })
@@ -238,7 +239,7 @@ function translated(error: unknown, directory: string, action: string): unknown 
   return error
 }
 
-/** Level has the system's words, and not its code. */
+/** Level reports the system's error message but not its code. */
 const WORDS: readonly (readonly [words: string, code: StorageCode])[] = [
   ['No space left', 'ENOSPC'],
   ['quota exceeded', 'ENOSPC'],

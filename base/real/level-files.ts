@@ -1,10 +1,10 @@
 /**
- * Looks for damage in the files of a store of level, which level itself believes: of a changed byte
- * it may notice nothing but that some keys are not there. All of it has checksums, and the numbers
- * of the writes leave no gap.
+ * Verifies the files of a LevelDB store. LevelDB trusts its files, so the only symptom of a corrupt
+ * byte may be missing keys. This module verifies every checksum, and checks that the sequence
+ * numbers of the writes have no gap.
  *
- * The formats are those of LevelDB (doc/log_format.md, doc/table_format.md, db/version_edit.cc).
- * Only stores without compression can be looked at: their tables have an index that is read here.
+ * See LevelDB's doc/log_format.md, doc/table_format.md and db/version_edit.cc for the formats. Only
+ * uncompressed stores can be verified, because the index of each table must be read.
  */
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,10 +12,10 @@ import { crc32c } from '../crc32c.ts'
 
 const LOG_BLOCK_BYTES = 32_768
 const LOG_HEADER_BYTES = 7
-/** Of a record that is in one piece, and of the last piece of another. */
+/** The record types of an unfragmented record and of a final fragment. */
 const FULL = 1
 const LAST = 4
-/** A record of a log of writes: the number of the first, and how many there are. */
+/** The header of a write batch: the first sequence number and the number of writes. */
 const WRITES_HEADER_BYTES = 12
 const TABLE_FOOTER_BYTES = 48
 const BLOCK_TRAILER_BYTES = 5
@@ -25,11 +25,11 @@ const TABLES_AT_ONCE = 4
 
 class Damage extends Error {}
 
-/** What is wrong; undefined: nothing. A store that is not there has no damage. */
+/** Describes the corruption in a store. Returns undefined if the store is intact or absent. */
 export async function damageIn(directory: string): Promise<string | undefined> {
   const names = await readdir(directory)
   if (!names.includes('CURRENT')) {
-    // Level would make a new store, and put into it what it finds in logs.
+    // LevelDB would create a new store and replay any logs that it finds into it.
     return names.some((name) => /\.(ldb|sst|log)$/.test(name)) ? 'CURRENT is missing' : undefined
   }
   try {
@@ -47,14 +47,14 @@ export async function damageIn(directory: string): Promise<string | undefined> {
     await Promise.all(Array.from({ length: TABLES_AT_ONCE }, check))
     return undefined
   } catch (error) {
-    // A byte that is read as a length leads anywhere.
+    // A corrupt length can point anywhere, so a RangeError also means corruption.
     if (error instanceof Damage || error instanceof RangeError) return error.message
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return error.message
     throw error
   }
 }
 
-/** Numbers and lengths in LevelDB's own form. */
+/** Reads LevelDB's varints and length-prefixed strings. */
 class Reader {
   readonly #bytes: Buffer
   readonly #end: number
@@ -79,14 +79,14 @@ class Reader {
     }
   }
 
-  /** Bytes behind their length. */
+  /** Skips a length-prefixed string. */
   skip(): void {
     const length = this.varint()
     this.at += length
   }
 }
 
-/** The records of a log, until its end or a record that a kill cut off. Throws Damage. */
+/** Yields the records of a log, up to its end or a torn final record. Throws `Damage`. */
 function* logRecords(log: Buffer): Generator<Buffer> {
   let pieces: Buffer[] = []
   for (let at = 0; at + LOG_HEADER_BYTES <= log.length; ) {
@@ -110,7 +110,9 @@ function* logRecords(log: Buffer): Generator<Buffer> {
   }
 }
 
-/** Which tables there are, with their sizes, and the log from which on writes are in no table. */
+/**
+ * Returns the live tables with their sizes, and the first log that has not been flushed to a table.
+ */
 function readVersions(manifest: Buffer) {
   const tables = new Map<number, number>()
   let logNumber = 0
@@ -119,7 +121,7 @@ function readVersions(manifest: Buffer) {
     while (!edit.isAtEnd) {
       const tag = edit.varint()
       if (tag === 1)
-        edit.skip() // the order of keys
+        edit.skip() // the comparator name
       else if (tag === 2) logNumber = edit.varint()
       else if (tag === 3 || tag === 4 || tag === 9) edit.varint()
       else if (tag === 5) {
@@ -139,7 +141,7 @@ function readVersions(manifest: Buffer) {
   return { logNumber, tables }
 }
 
-/** What was written last may be missing; nothing that has a later write behind it. */
+/** Checks that the sequence numbers have no gap. Only the latest writes may be missing. */
 async function checkLogs(directory: string, names: readonly string[], first: number) {
   const logs = names
     .filter((name) => name.endsWith('.log') && Number.parseInt(name, 10) >= first)
@@ -167,7 +169,7 @@ async function checkTable(
   const name = names.find((one) => one === `${digits}.ldb` || one === `${digits}.sst`)
   if (name === undefined) throw new Damage(`the table ${digits} is missing`)
   const path = join(directory, name)
-  // Not to read what is larger than it should be.
+  // Check the size first, to avoid reading an oversized file.
   if ((await stat(path)).size !== size) throw new Damage(`${name} has another size`)
   const table = await readFile(path)
   const footer = table.length - TABLE_FOOTER_BYTES
@@ -191,17 +193,17 @@ interface Block {
 function checkBlock(table: Buffer, { start, size }: Block, name: string): void {
   const end = start + size
   if (end + BLOCK_TRAILER_BYTES > table.length) throw new Damage(`${name} names what it has not`)
-  // One byte says how the block is packed.
+  // The checksum also covers the compression type byte that follows the block.
   if (table.readUInt32LE(end + 1) === masked(crc32c(table, start, end + 1))) return
   throw new Damage(`a block of ${name} fails its checksum`)
 }
 
-/** The blocks that a block of an index names. */
+/** Yields the blocks that an index block points to. */
 function* handlesIn(table: Buffer, { start, size }: Block): Generator<Block> {
   const restarts = table.readUInt32LE(start + size - 4)
   const entries = new Reader(table, start, start + size - 4 * (restarts + 1))
   while (!entries.isAtEnd) {
-    entries.varint() // of the key before
+    entries.varint() // bytes shared with the previous key
     const keyBytes = entries.varint()
     const valueBytes = entries.varint()
     const value = new Reader(table, entries.at + keyBytes)

@@ -1,14 +1,14 @@
 /**
- * A lock file that names the process which holds it.
+ * A lock file that identifies the process that holds it.
  *
- * Promised on one machine (and one set of process ids): two living processes never hold the same
- * path, however many start at once, and a lock whose process is gone can be taken. Not promised:
- * anything between machines that share a directory.
+ * On one machine and in one PID namespace, two live processes never hold the same path, however
+ * many start concurrently, and the lock of a dead process can be taken over. Nothing is guaranteed
+ * between machines that share a directory.
  *
- * The file is made whole under a name of its own and then linked to the path, so half a lock is
- * never seen. To remove a dead process's lock a starter first takes a second lock, named after that
- * very one (its nonce), looks again, and removes it only if it is still the same: so it can't
- * remove the lock of a quicker starter.
+ * The file is written under a temporary name and then hard-linked to the path, so a partial lock is
+ * never visible. To remove a stale lock, a process first takes a second lock named after the stale
+ * lock's nonce, and then removes it only if it is unchanged. It therefore cannot remove the new
+ * lock of a faster process.
  *
  * A full disk has no block for the file's content. The lock is then a symbolic link whose target
  * names the holder, because file systems store a short target in the inode itself.
@@ -28,17 +28,19 @@ import { constants } from 'node:os'
 import type { DiskLock } from '../disk.ts'
 
 const DAMAGED = 'damaged'
-/** For the start of a process, where a program has to be asked. */
+/** The timeout for external programs that report on a process. */
 const ASKED_MS = 5000
 
 interface Holder {
   readonly pid: number
-  /** Tells a process from a later one with the same id; empty where the system doesn't say. */
+  /** The start time, which detects a reused PID. Empty if the system does not report it. */
   readonly started: string
   readonly nonce: string
 }
 
-/** Undefined when another living process, or this one, holds it. Throws what node:fs throws. */
+/**
+ * Returns undefined if a live process, including this one, holds the lock. Throws node:fs errors.
+ */
 export function lockFile(path: string): DiskLock | undefined {
   const nonce = randomBytes(8).toString('hex')
   const own = `${path}.${nonce}.new`
@@ -58,7 +60,9 @@ export function lockFile(path: string): DiskLock | undefined {
   return { release: () => removeIfHeldBy(path, nonce) }
 }
 
-/** True when the path is free now; another process may be quicker to take it. */
+/**
+ * Removes a stale lock. Returns true if the path is free, though another process may take it first.
+ */
 function removeDead(path: string): boolean {
   const holder = read(path)
   if (holder === undefined) return true
@@ -80,7 +84,7 @@ function removeIfHeldBy(path: string, nonce: string): void {
   if ((holder === DAMAGED ? DAMAGED : holder.nonce) === nonce) unlinkSync(path)
 }
 
-/** The process that is sure to hold the path: a signal to it meets nobody else. */
+/** Returns the holder's PID only if its identity is verified, so that it is safe to signal. */
 export function holderOf(path: string): number | undefined {
   const holder = read(path)
   if (holder === undefined || holder === DAMAGED || holder.started === '') return undefined
@@ -120,7 +124,10 @@ function link(create: () => void): boolean {
   }
 }
 
-/** Undefined: no such file. A file that a power loss cut is damaged, and belongs to none. */
+/**
+ * Returns undefined if there is no lock. A file torn by a power failure is DAMAGED and has no
+ * holder.
+ */
 function read(path: string): Holder | typeof DAMAGED | undefined {
   try {
     const { pid, started, nonce } = JSON.parse(readFileSync(path, 'utf8')) as Partial<Holder>
@@ -138,22 +145,22 @@ function isAlive(holder: Holder): boolean {
   try {
     process.kill(holder.pid, 0)
   } catch (error) {
-    if (hasCode(error, 'ESRCH')) return false // EPERM: it lives and is not ours
+    if (hasCode(error, 'ESRCH')) return false // EPERM means alive, under another user
   }
   if (holder.started === '') return isPerhapsOurs(holder.pid)
   if (isSameStart(holder.started, startOf(holder.pid))) return true
   if (process.platform === 'linux') return false
-  // Release 0.1.0 wrote it by the clock on the wall.
+  // Release 0.1.0 recorded the start time in the local time zone.
   return isSameStart(holder.started, startBySystem(holder.pid, process.platform, 'local'))
 }
 
-/** Of a lock that does not say when its process started: a stranger's program does not hold it. */
+/** For a lock without a start time, rules out a PID that now belongs to an unrelated program. */
 function isPerhapsOurs(pid: number): boolean {
   const command = commandOf(pid)
   return command === '' || command.includes('odradek')
 }
 
-/** '': not known. */
+/** Returns the command line of a process, or '' if it is unknown. */
 function commandOf(pid: number): string {
   if (process.platform === 'win32') {
     return askPowershell(`(Get-CimInstance Win32_Process -Filter "ProcessId=${pid}").CommandLine`)
@@ -167,8 +174,9 @@ function commandOf(pid: number): string {
 }
 
 /**
- * `BOOT/START`, the first empty where a process may not see it (a hardened unit of systemd): then
- * the start alone tells, which counts from the machine's own in hundredths of a second.
+ * Compares two `BOOT/START` values. The boot ID is empty if the process cannot read it, as in a
+ * hardened systemd unit. Then only the start time is compared, in hundredths of a second since
+ * boot.
  */
 export function isSameStart(one: string, other: string): boolean {
   const [boot, start] = one.split('/')
@@ -177,12 +185,12 @@ export function isSameStart(one: string, other: string): boolean {
   return isSameBoot && start === otherStart
 }
 
-/** Tells a process from a later one with its id; '': not known. */
+/** Returns the start time of a process, which detects a reused PID, or '' if it is unknown. */
 function startOf(pid: number): string {
   return process.platform === 'linux' ? startByProc(pid) : startBySystem(pid, process.platform)
 }
 
-/** Where there is no /proc. The same in each time zone and language: a laptop travels. */
+/** Gets the start time without /proc. The result is independent of the time zone and locale. */
 export function startBySystem(
   pid: number,
   platform: NodeJS.Platform,
@@ -210,9 +218,9 @@ function ask(program: string, args: readonly string[], environment = {}): string
 function startByProc(pid: number): string {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-    // The second field, the program's name, may hold anything but its last ')'.
+    // The second field is the program name, which may contain anything. It ends at the last ')'.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    // Dead, and its parent (often one that never looks, in a container) has not taken note.
+    // A zombie is dead but has not been reaped, which is common in containers.
     if (fields[0] === 'Z' || fields[0] === 'X') return ''
     return `${bootId()}/${fields[19]}`
   } catch {

@@ -1,4 +1,4 @@
-/** JSON lines on the standard error stream. The only door to pino. */
+/** Writes JSON log lines to stderr. This is the only module that imports pino. */
 import { type DestinationStream, destination, pino, stdSerializers, stdTimeFunctions } from 'pino'
 import type { LogFields, Logger } from '../logger.ts'
 
@@ -8,7 +8,7 @@ const STANDARD_ERROR = 2
 
 export interface RealLoggerOptions {
   readonly level: LogLevel
-  /** Where the lines go, when not to the standard error stream. */
+  /** The destination of the lines. Defaults to stderr. */
   readonly destination?: { write(line: string): void }
 }
 
@@ -51,7 +51,7 @@ class RealLogger implements Logger {
 }
 
 export function realLogger(options: RealLoggerOptions): Logger {
-  // Synchronous: the line that says why a process ends must be out before it does.
+  // Write synchronously, so that a fatal error is logged before the process exits.
   const stream: DestinationStream = options.destination ?? destination(STANDARD_ERROR)
   const settings = {
     level: options.level,

@@ -10,7 +10,7 @@ import {
 const FIRST: LookupAddress[] = [{ address: '10.0.0.1', family: 4 }]
 const SECOND: LookupAddress[] = [{ address: '10.0.0.2', family: 4 }]
 
-/** Answers when the test says so. */
+/** A resolver that responds when the test tells it to. */
 class Slow implements Directory {
   readonly questions: string[] = []
   answer: (addresses: LookupAddress[]) => void = () => assert.fail('nobody has asked')

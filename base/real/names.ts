@@ -1,11 +1,11 @@
 /**
- * Names of machines to their addresses, for whoever calls one.
+ * DNS resolution for outgoing connections.
  *
- * The system's own way (getaddrinfo) knows the hosts file and whatever else was set up. But a name
- * server may be silent for ten seconds when it is asked for a container that has stopped, and the
- * question holds one of the few threads that files need too. So the system is asked for a name once
- * at a time, and when it takes long, a name server is asked without a thread: the machine may be
- * back. When nobody answers, the addresses that were known last are as good as any.
+ * The system resolver (getaddrinfo) honors the hosts file and other local configuration. But a DNS
+ * server can take ten seconds to respond for a stopped container, and the lookup occupies one of
+ * the few threads that file I/O also needs. So only one system lookup per name is in flight at a
+ * time. If it is slow, a DNS server is also queried directly, without a thread, in case the host is
+ * back. If that fails, the last known addresses are used.
  */
 import { promises as dns, type LookupAddress } from 'node:dns'
 import { readFileSync } from 'node:fs'
@@ -13,12 +13,12 @@ import { isIP, type LookupFunction } from 'node:net'
 
 export type { LookupAddress } from 'node:dns'
 
-/** A hosts file and a name server nearby have answered by then. */
+/** A hosts file or a nearby DNS server responds within this time. */
 const PATIENCE_MS = 250
 const SERVER_TIMEOUT_MS = 1000
 
 export interface Directory {
-  /** Rejects with ENOTFOUND when it is sure that there is no such name. */
+  /** Rejects with ENOTFOUND if the name definitely does not exist. */
   lookup(host: string): Promise<LookupAddress[]>
 }
 
@@ -33,7 +33,9 @@ export class Names implements Directory {
     this.#server = server
   }
 
-  /** All addresses of a name, the best first. Rejects with the error of the system. */
+  /**
+   * Resolves with all addresses of a host, best first. Rejects with the system resolver's error.
+   */
   lookup(host: string): Promise<LookupAddress[]> {
     const family = isIP(host)
     if (family !== 0) return Promise.resolve([{ address: host, family }])
@@ -55,12 +57,12 @@ export class Names implements Directory {
       this.#askSystem(host).then(answered, (error: NodeJS.ErrnoException) => {
         clearTimeout(timer)
         if (error.code === 'ENOTFOUND') reject(error)
-        else void askOther().then(() => reject(error)) // which says nothing after an answer
+        else void askOther().then(() => reject(error)) // no effect if already resolved
       })
     })
   }
 
-  /** For sockets of Node that ask for all addresses. */
+  /** A `lookup` function for Node sockets that request all addresses. */
   readonly forSocket: LookupFunction = (host, _options, done) => {
     this.lookup(host).then(
       (addresses) => done(null, addresses),
@@ -83,8 +85,8 @@ const systemDirectory: Directory = {
 }
 
 /**
- * The names to ask for, in order, as the system does by resolv.conf(5): in a pod of Kubernetes a
- * name with few dots is first looked for in the domains of the cluster.
+ * Returns the names to query, in order, following the search list in resolv.conf(5). In a
+ * Kubernetes pod, a name with few dots is first tried in the cluster's domains.
  */
 export function wholeNames(host: string, configuration: string): string[] {
   if (host.endsWith('.')) return [host]
@@ -99,7 +101,7 @@ export function wholeNames(host: string, configuration: string): string[] {
   return dots >= dotsMin ? [host, ...within] : [...within, host]
 }
 
-/** Asks name servers, who know nothing of the system's search list. */
+/** Queries DNS servers directly and applies the system's search list, which they do not know. */
 export class SearchingDirectory implements Directory {
   readonly #ask: (name: string) => Promise<LookupAddress[]>
   readonly #configuration: () => string
@@ -125,7 +127,7 @@ export class SearchingDirectory implements Directory {
 
 const UNKNOWN_NAME: ReadonlySet<string> = new Set(['ENOTFOUND', 'ENODATA'])
 
-/** Whoever listens on one family alone is rather found on the older one. */
+/** Tries IPv4 first, because a host that listens on only one family more likely uses IPv4. */
 function askServer(name: string): Promise<LookupAddress[]> {
   const resolver = new dns.Resolver({ timeout: SERVER_TIMEOUT_MS, tries: 1 })
   const found = (family: number) => (addresses: string[]) =>
@@ -133,7 +135,9 @@ function askServer(name: string): Promise<LookupAddress[]> {
   return resolver.resolve4(name).then(found(4), () => resolver.resolve6(name).then(found(6)))
 }
 
-/** Read at once, without a thread, which may all wait for a name. '' where there is none. */
+/**
+ * Reads resolv.conf, or returns ''. Synchronous, because lookups may be blocking the thread pool.
+ */
 function systemConfiguration(): string {
   try {
     return readFileSync('/etc/resolv.conf', 'utf8')

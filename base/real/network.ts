@@ -1,4 +1,4 @@
-/** TCP. Every socket has an error listener from its first moment, so none can end the process. */
+/** `Network` over TCP. Every socket has an error listener from the start, to prevent crashes. */
 import net from 'node:net'
 import { hostPort, listenError } from '../address.ts'
 import { assert } from '../assert.ts'
@@ -8,9 +8,9 @@ import { type OnBytes, onReadInto, type ReceiveMode, receiveFrom } from './recei
 import { certificateOf, TlsClient, type TlsListeners, type TlsTrust } from './tls.ts'
 
 const BACKLOG = 1024
-/** How a socket for both families shows an IPv4 address. */
+/** The prefix with which a dual-stack socket reports an IPv4 address. */
 const IPV4_IN_IPV6 = /^::ffff:(?=\d+\.)/
-/** A peer that vanished without a word is noticed some minutes after this silence. */
+/** The idle time before TCP keepalive starts, which detects a vanished peer within minutes. */
 const KEEP_ALIVE_AFTER_MS = 60_000
 
 class RealConnection implements Connection {
@@ -34,7 +34,7 @@ class RealConnection implements Connection {
     })
   }
 
-  /** Events go to `handler` from now on. */
+  /** Starts delivering events to `handler`. */
   attach(handler: ConnectionHandler): void {
     this.#socket.on('drain', () => handler.onDrain())
     this.#socket.on('close', () => handler.onClose(this.#error))
@@ -76,11 +76,11 @@ class RealConnection implements Connection {
 type Accept = (connection: Connection) => ConnectionHandler
 
 export interface RealNetworkOptions {
-  /** How accepted connections read; 'events' is the fallback, settable for its test. */
+  /** How accepted connections are read. 'events' is the fallback, and tests can force it. */
   readonly receives?: ReceiveMode
-  /** For listeners that are encrypted. */
+  /** Required for TLS listeners. */
   readonly tls?: TlsListeners | undefined
-  /** Connects by TLS, and to nobody else; not given: in the clear. */
+  /** If set, all outgoing connections use TLS. Otherwise they are plaintext. */
   readonly trust?: TlsTrust | undefined
 }
 
@@ -104,9 +104,9 @@ export class RealNetwork implements Network {
       options.isEncrypted === true ? this.#encrypted(options, accept) : this.#plain(accept)
     return new Promise((resolve, reject) => {
       server.once('error', (error) => reject(listenError(error, options)))
-      // Without a host Node takes both families, or the one that the machine has.
+      // Without a host, Node binds both IPv4 and IPv6, or whichever is available.
       server.listen({ ...(host !== '' && { host }), port, backlog: BACKLOG }, () => {
-        // A connection that can't be accepted (out of descriptors) is lost; the next may succeed.
+        // Ignore accept errors, such as running out of descriptors. The next accept may succeed.
         server.removeAllListeners('error').on('error', () => {})
         resolve(new RealListener(server, host))
       })
@@ -163,7 +163,7 @@ export class RealNetwork implements Network {
   #accepted(accepted: net.Socket, accept: Accept, receives: ReceiveMode): void {
     accepted.on('error', () => {})
     const { remoteAddress: seen, remotePort: port, localPort } = accepted
-    // Gone before we could look.
+    // The peer has already disconnected.
     if (seen === undefined || port === undefined) return void accepted.destroy()
     const address = seen.replace(IPV4_IN_IPV6, '')
     let handler: ConnectionHandler | undefined
@@ -189,14 +189,14 @@ class RealListener implements Listener {
 
   close(): Promise<void> {
     if (this.#server.listening) this.#server.close()
-    // The port is free at once; the server's own event would wait for its connections.
+    // The port is released immediately. The 'close' event would wait for open connections.
     return new Promise((resolve) => setImmediate(resolve))
   }
 }
 
 export const realNetwork: Network = new RealNetwork()
 
-/** Several addresses may have been tried: the first failure speaks for all. */
+/** Describes a connect error. If several addresses were tried, uses the first failure. */
 function reasonOf(error: Error): string {
   const first: unknown = error instanceof AggregateError ? error.errors[0] : error
   if (!(first instanceof Error)) return String(first)

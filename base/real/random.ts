@@ -1,4 +1,4 @@
-/** The system's secure randomness, drawn in pages. */
+/** Cryptographically secure random numbers from the system, fetched in batches. */
 import { randomFillSync } from 'node:crypto'
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
@@ -16,7 +16,7 @@ class RealRandom implements Random {
 
   below(bound: number): number {
     assert(Number.isInteger(bound) && bound >= 1 && bound <= TWO_32, 'a bound from 1 to 2^32')
-    // Draws from the incomplete last part of the range would prefer low numbers.
+    // Use rejection sampling to avoid modulo bias.
     const limit = TWO_32 - (TWO_32 % bound)
     for (;;) {
       const drawn = this.uint32()

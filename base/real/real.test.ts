@@ -1,4 +1,4 @@
-/** What only the real implementations can show. */
+/** Tests of behavior that only the real implementations have. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -109,7 +109,7 @@ describe('base/real', () => {
       const path = join(directory, '.lock')
       const stranger = spawn('sleep', ['60'])
       try {
-        // A start in hundredths of a second that no process of now has.
+        // '/1' is a start time that no running process has.
         for (const started of ['/1', '']) {
           fs.writeFileSync(path, JSON.stringify({ pid: stranger.pid, started, nonce: 'ab' }))
           const lock = new RealDisk().lock(path)
@@ -150,7 +150,7 @@ describe('base/real', () => {
       const { writeSync, readSync } = fs
       const short = (length: number) => Math.min(length, 7)
       try {
-        // A full write is what a disk does nearly always, so the system is made to do less.
+        // Short reads and writes are rare on a real disk, so force them.
         fs.writeSync = ((fd: number, bytes: Buffer, start: number, length: number, at: number) =>
           writeSync(fd, bytes, start, short(length), at)) as typeof fs.writeSync
         fs.readSync = ((fd: number, bytes: Buffer, start: number, length: number, at: number) =>
@@ -173,7 +173,7 @@ describe('base/real', () => {
       const store = join(directory, 'store')
       const random = new SimRandom('checked')
       const value = random.bytes(600)
-      // A table and a log.
+      // Write enough to produce both a table and a log.
       const batches = 100
       const kv = await realKvStores.open(store, { isChecked: true })
       for (let batch = 1; batch <= batches; batch++) {
@@ -185,7 +185,7 @@ describe('base/real', () => {
           }),
         )
       }
-      // As a process that is killed leaves it.
+      // Copy the open store, to get the state that a killed process leaves behind.
       const killed = join(directory, 'killed')
       fs.cpSync(store, killed, { recursive: true })
       await kv.close()
@@ -239,7 +239,7 @@ describe('base/real', () => {
         const error = await realKvStores.open(${JSON.stringify(directory)}).catch((one) => one)
         console.log(error.name, realKvStores.missing())`
       const args = ['--input-type=module', '-e', program]
-      const env = { ...process.env, npm_config_arch: 'riscv64' } // which its loader believes
+      const env = { ...process.env, npm_config_arch: 'riscv64' } // read by level's addon loader
       const { stdout } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
       assert.match(stdout, /^StorageError level has no program for \w+ on riscv64/)
       assert.equal(realKvStores.missing(), undefined)
@@ -307,7 +307,7 @@ describe('base/real', () => {
 
 const CONTENDERS = 4
 
-/** Each tries to take the lock in a process of its own, which lives until all have tried. */
+/** Races child processes for the lock. Each stays alive until all have tried. */
 async function lockInChildren(path: string): Promise<string[]> {
   const disk = new URL('./disk.js', import.meta.url).href
   const script = `
@@ -347,7 +347,9 @@ function removeOneFile(directory: string, random: SimRandom): void {
   fs.rmSync(join(directory, random.pick(fs.readdirSync(directory))))
 }
 
-/** Undefined: damage was found. Throws when some keys of the batches until then are missing. */
+/**
+ * Returns the last batch, or undefined if corruption was detected. Throws if earlier keys are lost.
+ */
 async function lastBatch(store: string): Promise<number | undefined> {
   let kv: Kv
   try {
@@ -367,7 +369,7 @@ async function lastBatch(store: string): Promise<number | undefined> {
   }
 }
 
-/** 1 when the damage was said, 0 when it was not met; throws when a wrong value was given. */
+/** Returns 1 if corruption was reported and 0 if none was encountered. Throws on a wrong value. */
 async function damageFound(store: string, model: ReadonlyMap<string, Buffer>): Promise<number> {
   try {
     const kv = await realKvStores.open(store)

@@ -1,12 +1,11 @@
 /**
- * How bytes come out of a socket: into one slab that all connections of this process share, as long
- * as nothing but the receiver's call happens between the system's read and the next. Idle
- * connections own no memory. Where the running Node doesn't offer it for accepted sockets, 'data'
- * events do.
+ * Reads from sockets into one buffer (slab) that all connections share, so idle connections hold no
+ * memory. This is safe because the receiver consumes each read before the next one starts. If the
+ * running Node version does not allow it for accepted sockets, 'data' events are used instead.
  */
 import net from 'node:net'
 
-/** Several large batches come with one read, and most of them need no copy. */
+/** Large enough for one read to return several large batches, most of which need no copy. */
 const SHARED_SLAB_BYTES = 256 * 1024
 const OWN_SLAB_BYTES = 64 * 1024
 
@@ -18,13 +17,11 @@ export interface OnRead {
   callback: (bytes: number, buffer: Uint8Array) => boolean
 }
 
-/**
- * A read on Windows is under way while the loop does other things: there each needs its own slab.
- */
+/** On Windows, reads are in flight while the event loop runs, so each socket needs its own slab. */
 const isSlabShared = process.platform !== 'win32'
 let sharedSlab: Buffer | undefined
 
-/** The `onread` option of a socket: what arrives goes to `onBytes`, and reading goes on. */
+/** Returns a socket's `onread` option, which passes the data to `onBytes` and keeps reading. */
 export function onReadInto(onBytes: OnBytes): OnRead {
   if (sharedSlab === undefined) sharedSlab = Buffer.allocUnsafeSlow(SHARED_SLAB_BYTES)
   const buffer = isSlabShared ? sharedSlab : Buffer.allocUnsafeSlow(OWN_SLAB_BYTES)
@@ -43,8 +40,8 @@ interface WithHandle {
 }
 
 /**
- * The socket to use in place of `accepted`, which came from a server with `pauseOnConnect`.
- * Delivers what arrives to `onBytes`, not before the next turn.
+ * Returns the socket to use instead of `accepted`, which must come from a server with
+ * `pauseOnConnect`. Data is passed to `onBytes`, starting in the next turn at the earliest.
  */
 export function receiveFrom(accepted: net.Socket, mode: ReceiveMode, onBytes: OnBytes): net.Socket {
   const handle = mode === 'slab' ? (accepted as WithHandle)._handle : undefined
@@ -53,10 +50,10 @@ export function receiveFrom(accepted: net.Socket, mode: ReceiveMode, onBytes: On
     accepted.resume()
     return accepted
   }
-  // `onread` is an option of sockets that one makes, so one is made around the accepted handle.
+  // `onread` is only a constructor option, so wrap the accepted handle in a new socket.
   const options = { handle, onread: onReadInto(onBytes), allowHalfOpen: false }
   const socket = new net.Socket(options as net.SocketConstructorOpts)
   ;(accepted as WithHandle)._handle = null
-  accepted.destroy() // without its handle it only leaves the count of the server
+  accepted.destroy() // without a handle, this only updates the server's connection count
   return socket
 }

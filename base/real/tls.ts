@@ -1,6 +1,6 @@
 /**
- * TLS for those who connect to this process. One certificate for all listeners; a new one counts
- * for connections from then on.
+ * TLS for client connections. All listeners share one certificate, and a renewed certificate
+ * applies to new connections.
  */
 import { constants } from 'node:crypto'
 import net from 'node:net'
@@ -10,19 +10,19 @@ import type { CertificateDemand } from '../network.ts'
 import type { OnBytes } from './receive.ts'
 
 export interface TlsCertificate {
-  /** PEM: the certificate, then those between it and an authority. */
+  /** The certificate followed by any intermediate CA certificates, in PEM format. */
   readonly chain: string
-  /** PEM, not encrypted. */
+  /** The unencrypted private key, in PEM format. */
   readonly key: string
-  /** PEM: who signs for clients, where they are asked for certificates. */
+  /** The CAs that are trusted for client certificates, in PEM format. */
   readonly authorities?: string | undefined
 }
 
-/** Whom a client trusts. */
+/** How a client verifies servers. */
 export interface TlsTrust {
-  /** PEM; undefined: those that Node.js knows. */
+  /** The trusted CAs in PEM format, or undefined for Node's default CAs. */
   readonly authorities: string | undefined
-  /** The certificate has to name the host that was asked for. */
+  /** Enables hostname verification. */
   readonly checksHost: boolean
 }
 
@@ -30,28 +30,28 @@ export interface TlsOptions {
   readonly certificate: TlsCertificate
   readonly oldest: 'TLSv1.2' | 'TLSv1.3'
   readonly newest: 'TLSv1.2' | 'TLSv1.3'
-  /** Somebody connected and TLS did not come about. */
+  /** Called when a handshake fails or a client is rejected. */
   onRefused(remote: string, reason: string): void
 }
 
-/** From here on OpenSSL has the exchange of keys that a quantum computer does not break either. */
+/** The first OpenSSL version with hybrid post-quantum key exchange. */
 const HYBRID_SINCE = 3.5
 const isHybrid = Number.parseFloat(process.versions.openssl) >= HYBRID_SINCE
 /**
- * The cheapest first. What Node picks by itself depends on how the system has set up OpenSSL: by
- * P-384 a handshake costs a server three times as much.
+ * The key exchange groups, cheapest first. Node's default depends on the system's OpenSSL
+ * configuration, and a P-384 handshake costs the server three times as much.
  */
 const CURVES = `${isHybrid ? 'X25519MLKEM768:' : ''}X25519:P-256:P-384:P-521`
-/** A client that says nothing holds a socket no longer than this. */
+/** The handshake timeout, which limits how long a silent client can hold a socket. */
 const HANDSHAKE_MS = 30_000
-/** Of connections whose handshake is under way; more are turned away. */
+/** The limit on concurrent handshakes. Further connections are rejected. */
 const HANDSHAKES_MAX = 1000
 
 export class TlsListeners {
   readonly #options: TlsOptions
   readonly #servers = new Set<tls.Server>()
   #certificate: TlsCertificate
-  /** Who has connected and is not encrypted yet. */
+  /** The remote addresses of the handshakes in progress. */
   readonly #beginning = new Set<string>()
 
   constructor(options: TlsOptions) {
@@ -59,19 +59,19 @@ export class TlsListeners {
     this.#certificate = options.certificate
   }
 
-  /** Throws when the certificate can't be used; the old one stays. */
+  /** Replaces the certificate. Throws, and keeps the old one, if the new one is unusable. */
   renew(certificate: TlsCertificate): void {
     tls.createSecureContext(this.#contextOf(certificate))
     this.#certificate = certificate
     for (const server of this.#servers) server.setSecureContext(this.#contextOf(certificate))
   }
 
-  /** `accept` gets each connection once it is encrypted, and the other end is who it has to be. */
+  /** Creates a server that calls `accept` after the handshake and any client authentication. */
   server(accept: (socket: net.Socket) => void, asks: CertificateDemand = 'none'): net.Server {
     const server = tls.createServer({
       ...this.#contextOf(this.#certificate),
       handshakeTimeout: HANDSHAKE_MS,
-      // Refused below, with a reason.
+      // Untrusted clients are rejected below, where the reason can be reported.
       ...(asks !== 'none' && { requestCert: true, rejectUnauthorized: false }),
     })
     this.#servers.add(server)
@@ -88,7 +88,7 @@ export class TlsListeners {
     server.on('tlsClientError', (error, socket) => {
       socket.on('error', () => {})
       socket.destroy()
-      // Whoever only looks whether the port is open goes without a word.
+      // Do not report port probes, which disconnect without sending anything.
       if ('code' in error && error.code === 'ECONNRESET') return
       this.#options.onRefused(remoteOf(socket), reasonOf(error))
     })
@@ -115,23 +115,24 @@ export class TlsListeners {
       minVersion,
       maxVersion,
       ecdhCurve: CURVES,
-      // Who resumes a session is not looked at again, and may not be trusted any more.
+      // Disable session tickets, because resumption skips verifying a client that may no longer be
+      // trusted.
       ...(ca !== undefined && { ca, secureOptions: constants.SSL_OP_NO_TICKET }),
     }
   }
 }
 
-/** Connects to servers that it trusts. */
+/** Opens TLS connections and verifies the server's certificate. */
 export class TlsClient {
   readonly #trust: TlsTrust
-  /** Made once: it takes longer than a connection. */
+  /** Cached, because creating a context takes longer than connecting. */
   #context: tls.SecureContext | undefined
 
   constructor(trust: TlsTrust) {
     this.#trust = trust
   }
 
-  /** A socket that is of use after 'secureConnect'; until then it may fail as any other. */
+  /** Returns a socket that is usable after 'secureConnect'. It may emit an error before that. */
   connect(target: net.TcpNetConnectOpts, onBytes: OnBytes): tls.TLSSocket {
     const { authorities, checksHost } = this.#trust
     const { host = '' } = target
@@ -143,7 +144,7 @@ export class TlsClient {
     const socket = tls.connect({
       ...target,
       secureContext: this.#context,
-      // An address is no name that a server could be asked for.
+      // SNI does not allow IP addresses.
       ...(net.isIP(host) === 0 && { servername: host }),
       ...(!checksHost && { checkServerIdentity: () => undefined }),
     })
@@ -152,13 +153,13 @@ export class TlsClient {
   }
 }
 
-/** Of the other end, in DER; undefined: it has shown none that is trusted. */
+/** Returns the peer's certificate in DER format, or undefined if it presented no trusted one. */
 export function certificateOf(socket: net.Socket): Buffer | undefined {
   if (!(socket instanceof tls.TLSSocket) || !socket.authorized) return undefined
   return socket.getPeerX509Certificate()?.raw
 }
 
-/** Undefined: who connects may stay. One without a certificate may where it is only requested. */
+/** Returns the reason to reject a client, if any. With 'requested', a certificate is optional. */
 function refusalOf(socket: tls.TLSSocket, asks: CertificateDemand): string | undefined {
   if (socket.getPeerX509Certificate() === undefined) {
     if (asks === 'requested') return undefined
@@ -172,7 +173,7 @@ function remoteOf({ remoteAddress: host, remotePort: port }: net.Socket): string
   return host === undefined || port === undefined ? 'unknown' : hostPort({ host, port })
 }
 
-/** For people: what OpenSSL says of a client that means another protocol helps nobody. */
+/** Translates OpenSSL's cryptic errors for common client misconfigurations. */
 function reasonOf(error: Error): string {
   const code = 'code' in error ? String(error.code) : ''
   if (code === 'ERR_SSL_HTTP_REQUEST') return 'it sent an HTTP request'

@@ -1,4 +1,4 @@
-/** The world of production. */
+/** The production implementation of `World`. */
 import type { Logger } from '../logger.ts'
 import type { Metrics } from '../metrics.ts'
 import type { Network } from '../network.ts'
@@ -13,12 +13,12 @@ import { realNetwork } from './network.ts'
 import { realRandom } from './random.ts'
 import { spendYoung } from './young.ts'
 
-/** What is handed in is made by the composition root, from its settings. */
+/** The composition root creates the options from the node's configuration. */
 export function realWorld(options: {
   readonly logger: Logger
   readonly metrics: Metrics
   readonly rpc: Rpc
-  /** One that can listen by TLS, where that is asked for. */
+  /** A network configured for TLS, if any listener needs it. */
   readonly network?: Network
 }): World {
   keepFreedMemory()

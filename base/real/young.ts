@@ -1,8 +1,8 @@
 /**
- * Collects what lived for a moment. Each message of gRPC is a fresh buffer outside of the heap, and
- * V8 answers the growth of that memory by marking the whole heap, again and again, though nothing
- * old has died. A collection of the young generation alone frees those buffers for a fraction of
- * that cost, when it comes before V8's limit.
+ * Triggers minor garbage collections to free short-lived buffers. Each gRPC message is a new
+ * off-heap buffer, and V8 responds to growing external memory with repeated full collections,
+ * although no old objects have died. A minor collection frees those buffers at a fraction of the
+ * cost, provided that it runs before V8's limit is reached.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -12,10 +12,10 @@ type Collect = (options: { readonly type: 'minor' }) => void
 let collect: Collect | undefined
 let spentBytes = 0
 
-/** Little enough that V8's own limit is not met, and that the memory is still in the caches. */
+/** Small enough to stay below V8's limit, and for the memory to still be in the CPU caches. */
 const SPENT_BYTES = 4 * 1024 * 1024
 
-/** So many bytes of fresh buffers were made, which will not be held for long. */
+/** Reports the allocation of short-lived buffers, and runs a minor collection when one is due. */
 export function spendYoung(bytes: number): void {
   spentBytes += bytes
   if (spentBytes < SPENT_BYTES) return
@@ -24,12 +24,13 @@ export function spendYoung(bytes: number): void {
   collect({ type: 'minor' })
 }
 
-/** The flag shows V8's function only to contexts that are made later. */
+/** Returns V8's `gc` function, which the flag exposes only in contexts created afterwards. */
 function collector(): Collect {
-  // Other threads take longer to wake than this work takes, and what they free is counted too late.
+  // Helper threads take longer to wake than the work takes, and V8 accounts for the memory that
+  // they free too late.
   setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping')
   setFlagsFromString('--expose-gc')
   const found: unknown = runInNewContext('globalThis.gc')
-  setFlagsFromString('--no-expose-gc') // not for other contexts of this process
+  setFlagsFromString('--no-expose-gc') // do not expose it to other contexts
   return typeof found === 'function' ? (found as Collect) : () => {}
 }

@@ -1,6 +1,6 @@
 /**
- * One node's clock in a simulation. The wall clock may be off, run fast or slow, and jump;
- * monotonic time and timers follow the scheduler. Timers of a process that died never fire.
+ * A node's simulated clock. The wall clock may be offset, drift and jump, while monotonic time and
+ * timers follow the scheduler. The timers of a dead process never fire.
  */
 import type { Clock, Timer } from '../clock.ts'
 import type { Scheduler, SimEvent } from './scheduler.ts'
@@ -8,9 +8,9 @@ import type { Scheduler, SimEvent } from './scheduler.ts'
 /** Wall clock at the start of each simulation: 2026-01-01T00:00:00Z. */
 export const SIM_EPOCH_MS = 1_767_225_600_000
 
-/** Whether the process that owns something still lives. */
+/** Ties callbacks to the lifetime of a simulated process. */
 export interface Life {
-  /** Now, later when it is frozen, never when it has ended. */
+  /** Runs `act` now, defers it if the process is frozen, or drops it if the process has exited. */
   run(act: () => void): void
 }
 
@@ -19,7 +19,7 @@ const ALWAYS_ALIVE: Life = { run: (act) => act() }
 export class SimClock implements Clock {
   /** Added to the wall clock; may be changed at any time, as an operator or NTP would. */
   offsetMs = 0
-  /** Extra milliseconds of the wall clock per second of virtual time. */
+  /** The drift of the wall clock, in milliseconds per second of virtual time. */
   skewMsPerSecond = 0
   /** Timers that neither ran nor were cancelled. */
   pendingTimers = 0
@@ -61,7 +61,7 @@ export class SimClock implements Clock {
   }
 }
 
-/** One that is due while its process is frozen can still be cancelled. */
+/** A timer that can still be cancelled if it became due while its process was frozen. */
 class SimTimer implements Timer {
   event: SimEvent | undefined
   #run: (() => void) | undefined

@@ -1,8 +1,9 @@
 /**
- * A simulated file: what a power loss leaves for sure (the durable image), what a reader sees (the
- * cache), and the operations in between, each of which a power loss may keep, drop or tear.
+ * A simulated file. It consists of the durable image, the page cache that readers see, and the
+ * unsynced operations between them, each of which a power failure may keep, drop or tear.
  *
- * Invariant: durable + all unsynced operations in order = cache, unless a sync failed.
+ * Invariant: applying all unsynced operations to the durable image gives the cache, unless an fsync
+ * has failed.
  */
 import { assert } from '../assert.ts'
 import { copyBytes, Image, type ImageDelta } from './disk-image.ts'
@@ -14,7 +15,7 @@ type Unsynced =
   | { readonly sequence: number; readonly position: number; readonly bytes: Uint8Array }
   | { readonly sequence: number; readonly size: number }
 
-/** A sync under way: covers all operations up to `sequence`. */
+/** An fsync in flight, which covers all operations up to `sequence`. */
 export interface FileSync {
   readonly sequence: number
   readonly delta: ImageDelta
@@ -22,7 +23,7 @@ export interface FileSync {
 
 export class SimInode {
   modifiedMs: number
-  /** Another object after each change of the durable image. */
+  /** A token that is replaced whenever the durable image changes. */
   durableMark: object = {}
   #cache = new Image()
   #durable = new Image()
@@ -75,9 +76,9 @@ export class SimInode {
     return sync
   }
 
-  /** All that was written before `beginSync` is durable now. */
+  /** Makes everything that was written before `beginSync` durable. */
   completeSync(sync: FileSync): void {
-    // A later sync that ends first covers this one too.
+    // An fsync also completes any earlier ones that are still in flight.
     while (this.#syncs.length > 0 && this.#syncs[0]!.sequence <= sync.sequence) {
       this.#durable.applyDelta(this.#syncs.shift()!.delta)
       this.durableMark = {}
@@ -86,12 +87,13 @@ export class SimInode {
   }
 
   /**
-   * As Linux does: the pages count as clean although they never reached the device. Readers see
-   * them until the power goes, and a sync that succeeds afterwards does not bring them back.
+   * Fails an fsync as Linux does: the pages are marked clean although they never reached the
+   * device. Readers see them until a power failure, and a later successful fsync does not persist
+   * them.
    */
   failSync(sync: FileSync): void {
     const index = this.#syncs.indexOf(sync)
-    if (index < 0) return // a later one has succeeded
+    if (index < 0) return // a later fsync has already covered it
     const covered = index === 0 ? 0 : this.#syncs[index - 1]!.sequence
     this.#syncs.splice(index, 1)
     this.#unsynced = this.#unsynced.filter(
@@ -99,12 +101,12 @@ export class SimInode {
     )
   }
 
-  /** The cache is lost; unsynced operations reach the device or not. */
+  /** Drops the cache. Each unsynced operation may or may not have reached the device. */
   powerLoss(random: SimRandom): void {
     const operations = this.#unsynced
     const style = random.below(8)
-    // In order: a prefix arrives and the operation at the cut may be torn. Otherwise each by
-    // itself.
+    // Either a prefix of the operations survives, possibly followed by a torn one, or each
+    // operation survives independently.
     const cut = style < 4 ? random.below(operations.length + 1) : -1
     operations.forEach((operation, index) => {
       if (style === 6 || (cut >= 0 && index > cut)) return
@@ -119,7 +121,7 @@ export class SimInode {
     this.#syncs = []
   }
 
-  /** As readers see it now; a power loss leaves it so. */
+  /** Returns a fully durable copy of the contents that readers currently see. */
   clone(): SimInode {
     const copy = new SimInode(this.modifiedMs)
     copy.#cache = this.#cache.clone()
@@ -127,7 +129,7 @@ export class SimInode {
     return copy
   }
 
-  /** Of what readers see only the beginning is left, on the device too. */
+  /** Truncates the cached contents and makes the result durable. */
   shorten(size: number): void {
     assert(size <= this.size, 'shorter than it was')
     this.#cache.resize(size)
@@ -138,7 +140,7 @@ export class SimInode {
     this.durableMark = {}
   }
 
-  /** Changes bytes of both images behind everybody's back. */
+  /** Silently overwrites bytes in both the cache and the durable image. */
   corrupt(position: number, bytes: Uint8Array): void {
     assert(position >= 0 && position + bytes.length <= this.size, 'within the file')
     this.#cache.write(bytes, 0, bytes.length, position)
@@ -155,7 +157,7 @@ function apply(image: Image, operation: Unsynced): void {
 }
 
 /**
- * Some of the sectors arrive. The size may have been recorded before the bytes: then zeros show.
+ * Simulates a torn write of only some sectors. If the new size was persisted first, gaps are zeros.
  */
 function tear(
   image: Image,

@@ -1,6 +1,6 @@
 /**
- * The bytes of one simulated file, in chunks that two images can share until one of them writes: a
- * sync costs what changed since the last one, whatever the file's size.
+ * The contents of a simulated file, stored in copy-on-write chunks, so that the cost of an fsync
+ * depends on what has changed and not on the size of the file.
  */
 import { assert } from '../assert.ts'
 
@@ -8,11 +8,11 @@ const CHUNK_BYTES = 1024
 
 interface Chunk {
   readonly bytes: Uint8Array
-  /** Two images hold it: copy before writing. Never becomes false again. */
+  /** Set once two images share the chunk, which must then be copied before writing. Never reset. */
   isShared: boolean
 }
 
-/** What changed since the last delta. Bytes that are in no chunk are zeros. */
+/** The changes since the previous delta. An undefined chunk contains only zeros. */
 export interface ImageDelta {
   readonly size: number
   readonly chunks: ReadonlyMap<number, Chunk | undefined>
@@ -69,7 +69,7 @@ export class Image {
     this.size = size
   }
 
-  /** What changed since the last call; its chunks are frozen from here on. */
+  /** Returns the changes since the last call, and marks their chunks as shared. */
   takeDelta(): ImageDelta {
     const chunks = new Map<number, Chunk | undefined>()
     for (const index of this.#changed) {
@@ -89,7 +89,7 @@ export class Image {
     this.size = delta.size
   }
 
-  /** An image of the same content; nothing counts as changed in it. */
+  /** Returns a copy with no pending changes. */
   clone(): Image {
     const copy = new Image()
     for (const [index, chunk] of this.#chunks) {
@@ -110,7 +110,7 @@ export class Image {
   }
 }
 
-/** A loop is quicker than a subarray for the short ones. */
+/** Copies bytes. For short ranges, a loop is faster than creating a subarray. */
 export function copyBytes(
   source: Uint8Array,
   start: number,

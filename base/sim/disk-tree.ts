@@ -1,6 +1,6 @@
 /**
- * The names on a simulated disk. A change of names is one atomic operation that stays unsynced
- * until a directory that it touches is synced; a power loss may drop it.
+ * The directory tree of a simulated disk. Each creation, rename or removal is atomic, and a power
+ * failure may undo it until a directory that it affects has been fsynced.
  */
 import { assert } from '../assert.ts'
 import { StorageError } from '../errors.ts'
@@ -9,7 +9,7 @@ import type { SimRandom } from './random.ts'
 
 export type SimNode = SimInode | SimDirectory
 
-/** Of a name, in bytes: as Linux, macOS and Windows have it. */
+/** The maximum length of a file name on Linux, macOS and Windows. */
 const NAME_BYTES_MAX = 255
 
 export class SimDirectory {
@@ -23,7 +23,7 @@ interface Change {
   readonly node: SimNode | undefined
 }
 
-/** The changes happen together or not at all. */
+/** A set of changes that is applied atomically. */
 type Operation = readonly Change[]
 
 interface Place {
@@ -34,11 +34,11 @@ interface Place {
 export class SimTree {
   readonly #root = new SimDirectory()
   #operations: Operation[] = []
-  /** Where a node's durable name is: it never has two. */
+  /** The durable location of each node. A node never has more than one. */
   readonly #durableAt = new WeakMap<SimNode, Place>()
   readonly #ignoresCase: boolean
 
-  /** `ignoresCase`: names keep their letter case, and are found in any, as on a Mac. */
+  /** `ignoresCase` makes names case-preserving but case-insensitive, as on macOS. */
   constructor(ignoresCase = false) {
     this.#ignoresCase = ignoresCase
   }
@@ -49,7 +49,7 @@ export class SimTree {
 
   find(path: string): SimNode | undefined {
     let node: SimNode | undefined = this.#root
-    // As partsOf has them, without a list: it is called for each look at a file.
+    // Splits the path like `partsOf`, but without allocating an array, because this is a hot path.
     for (let from = 0; from < path.length; ) {
       const slash = path.indexOf('/', from)
       const to = slash < 0 ? path.length : slash
@@ -62,7 +62,7 @@ export class SimTree {
     return node
   }
 
-  /** The name as it is written there, if it is. */
+  /** Returns the stored spelling of a name, or the name itself if there is no such entry. */
   #known(entries: ReadonlyMap<string, SimNode>, name: string): string {
     if (!this.#ignoresCase || entries.has(name)) return name
     const lower = name.toLowerCase()
@@ -125,7 +125,7 @@ export class SimTree {
     ])
   }
 
-  /** Takes a file's name, or an empty directory, away. */
+  /** Removes a file or an empty directory. */
   remove(path: string): void {
     const place = this.#place(path, 'remove')
     const node = place.directory.entries.get(place.name)
@@ -136,13 +136,13 @@ export class SimTree {
     this.#change([{ node: undefined, ...place }])
   }
 
-  /** What has this name, with all that lies in it, as readers see it now. */
+  /** Returns a deep copy of a file or directory as readers currently see it. */
   copy(path: string): SimNode | undefined {
     const node = this.find(path)
     return node === undefined ? undefined : this.#clone(node)
   }
 
-  /** Puts a copy there in place of whatever had the name; undefined: nothing. All names last. */
+  /** Replaces `path` with a copy, or removes it if undefined. Makes all pending changes durable. */
   replace(path: string, copy: SimNode | undefined): void {
     this.makeDirectory(partsOf(path).slice(0, -1).join('/'))
     const node = copy === undefined ? undefined : this.#clone(copy)
@@ -162,9 +162,9 @@ export class SimTree {
     return copy
   }
 
-  /** The operations that a sync of `directory` that begins now will make durable. */
+  /** Returns the operations that an fsync of `directory` starting now will make durable. */
   beginSync(directory: SimDirectory): ReadonlySet<Operation> {
-    // What was done before to the same directories goes along, or it could come back afterwards.
+    // Include earlier operations on the same directories, which could otherwise resurface later.
     const touched = new Set([directory])
     const covered = new Set<Operation>()
     for (const operation of this.#operations.toReversed()) {
@@ -182,7 +182,7 @@ export class SimTree {
     this.#operations = this.#operations.filter((operation) => !covered.has(operation))
   }
 
-  /** Unsynced names are kept or dropped: in order up to a point, or each by itself. */
+  /** Keeps either a prefix or a random subset of the unsynced operations, and drops the rest. */
   powerLoss(random: SimRandom): void {
     const style = random.below(4)
     const cut = style < 2 ? random.below(this.#operations.length + 1) : this.#operations.length
@@ -193,7 +193,7 @@ export class SimTree {
     this.#revert(this.#root)
   }
 
-  /** Every file that has a name. */
+  /** Returns all files under a directory. */
   files(directory = this.#root): SimInode[] {
     const found: SimInode[] = []
     for (const node of directory.entries.values()) {

@@ -21,7 +21,7 @@ async function diskWithFile(seed: number) {
   return { random, disk, file }
 }
 
-/** Every content of `path` that power losses of different seeds leave. */
+/** Collects the contents that `path` has after a power failure, across many seeds. */
 async function outcomes(prepare: (disk: SimDisk) => Promise<void>, path: string) {
   const seen = new Map<string, number>()
   for (let seed = 0; seed < SEEDS; seed++) {

@@ -1,11 +1,11 @@
 /**
- * A disk that can lose its power. It promises what `base/disk.ts` promises and not a byte more:
- * what was not synced is kept, dropped or torn as the seed decides, names included. Faults can be
- * set.
+ * A simulated disk with power failures and fault injection. It gives only the guarantees of
+ * `base/disk.ts`: unsynced data and directory entries are kept, dropped or torn, depending on the
+ * seed.
  *
- * With a scheduler the slow calls take virtual time; without one they end before the next turn.
- * Handles, locks and calls under way end with the process: `killProcess` and `powerLoss` make
- * every handle stale, and a call that was under way never settles.
+ * With a scheduler, asynchronous calls take virtual time. Without one, they complete before the
+ * next turn. `killProcess` and `powerLoss` release all locks and invalidate all handles, and the
+ * calls in flight never settle.
  */
 import { assert } from '../assert.ts'
 import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace } from '../disk.ts'
@@ -31,7 +31,7 @@ export type DiskOperation =
   | 'syncDirectory'
   | 'lock'
 
-/** Of the events in which slow calls end. */
+/** The scheduler labels for the completion events of asynchronous calls. */
 const LABELS: Readonly<Record<DiskOperation, string>> = {
   open: 'disk open',
   read: 'disk read',
@@ -49,23 +49,24 @@ const LABELS: Readonly<Record<DiskOperation, string>> = {
 export interface SimDiskOptions {
   readonly random: SimRandom
   readonly scheduler?: Scheduler
-  /** Microseconds that a call on the thread pool takes; only with a scheduler. */
+  /** The latency of an asynchronous call in microseconds. Used only with a scheduler. */
   readonly latencyUs?: (operation: DiskOperation, random: SimRandom) => number
-  /** For the times of changes. */
+  /** The clock for modification times. */
   readonly nowMs?: () => number
-  /** `Orders` and `orders` are one name, as on a Mac and on Windows. */
+  /** Makes names case-insensitive, as on macOS and Windows. */
   readonly ignoresCase?: boolean
 }
 
 export class SimDisk implements Disk {
   /**
-   * Called before each operation: a code makes it fail. May throw, to cut the power right there.
+   * Called before each operation, which fails if a code is returned. The hook may also throw, to
+   * simulate a power failure at exactly that point.
    */
   fault: (operation: DiskOperation, path: string) => StorageCode | undefined = () => undefined
-  /** Files can't grow beyond this in total: ENOSPC. */
+  /** The limit on the total size of all files. Writes beyond it fail with ENOSPC. */
   quotaBytes = DISK_BYTES
   latencyUs: (operation: DiskOperation, random: SimRandom) => number
-  /** How a call on the thread pool tells its process; a frozen one hears later. */
+  /** Delivers the result of an asynchronous call to its process, later if the process is frozen. */
   tell: (settle: () => void) => void = (settle) => settle()
   writeCount = 0
   syncCount = 0
@@ -100,17 +101,17 @@ export class SimDisk implements Disk {
     return file
   }
 
-  /** Of the process that runs, in the order of opening. */
+  /** Returns the files that the running process has open, in the order of opening. */
   openPaths(): string[] {
     return [...this.#openPaths.values()]
   }
 
-  /** What code of an ended process opened after its end, as it ran out, belongs to no process. */
+  /** Forgets any files that leftover callbacks of the previous process opened after it exited. */
   beginProcess(): void {
     this.#openPaths.clear()
   }
 
-  /** For SimFile. */
+  /** Called by `SimFile` when it is closed. */
   closed(file: SimFile): void {
     this.#openPaths.delete(file)
   }
@@ -208,7 +209,7 @@ export class SimDisk implements Disk {
     await this.syncDirectory(slash < 0 ? '' : path.slice(0, slash))
   }
 
-  /** The process ends; the operating system lives on and loses nothing. */
+  /** Simulates a process crash. The page cache survives, so no data is lost. */
   killProcess(): void {
     this.#generation++
     this.#locks.clear()
@@ -222,28 +223,28 @@ export class SimDisk implements Disk {
     for (const inode of this.#tree.files()) inode.powerLoss(random)
   }
 
-  /** Another device in its place, empty. */
+  /** Replaces the disk with an empty one. */
   wipe(): void {
     this.killProcess()
     this.#tree = new SimTree(this.#ignoresCase)
   }
 
-  /** A file or a directory as it is now, for `replace`; undefined: there is none. */
+  /** Returns a copy of a file or directory for `replace`, or undefined if it does not exist. */
   copy(path: string): SimNode | undefined {
     return this.#tree.copy(path)
   }
 
-  /** Puts a copy there in place of what there is, or nothing; durable at once. */
+  /** Durably replaces `path` with a copy, or removes it if `copy` is undefined. */
   replace(path: string, copy: SimNode | undefined): void {
     this.#tree.replace(path, copy)
   }
 
-  /** Only the beginning of a file is left; durable at once. */
+  /** Durably truncates a file. */
   shorten(path: string, size: number): void {
     this.#tree.file(path, 'shorten').shorten(size)
   }
 
-  /** Turns one bit, on the device and in the cache. */
+  /** Flips one bit, both on the device and in the cache. */
   flip(path: string, position: number, bit = this.#random.below(8)): void {
     const inode = this.#tree.file(path, 'flip')
     const byte = new Uint8Array(1)
@@ -252,17 +253,21 @@ export class SimDisk implements Disk {
     inode.corrupt(position, byte)
   }
 
-  /** Puts other bytes there, on the device and in the cache. */
+  /** Overwrites bytes, both on the device and in the cache. */
   corrupt(path: string, position: number, bytes: Uint8Array): void {
     this.#tree.file(path, 'corrupt').corrupt(position, bytes)
   }
 
-  /** What a power loss would leave for sure of a file's content. For checkers. */
+  /**
+   * Returns the contents of a file that are certain to survive a power failure. Used by checkers.
+   */
   durableContent(path: string): Buffer {
     return this.#tree.file(path, 'read').readDurable()
   }
 
-  /** The same object as long as `durableContent` is the same; undefined: there is no such file. */
+  /**
+   * Returns a token that changes with `durableContent`, or undefined if the file does not exist.
+   */
   durableMark(path: string): object | undefined {
     const node = this.#tree.find(path)
     return node instanceof SimDirectory ? undefined : node?.durableMark
@@ -274,12 +279,12 @@ export class SimDisk implements Disk {
     return files.reduce((count, file) => count + file.unsyncedCount, this.#tree.unsyncedCount)
   }
 
-  /** For SimFile. */
+  /** Increases whenever the process dies, so that `SimFile` can detect stale handles. */
   get generation(): number {
     return this.#generation
   }
 
-  /** For SimFile: bytes of source[start, end) that may be written before the operation fails. */
+  /** Returns how many bytes of a `SimFile` write succeed, and the error code if it then fails. */
   admitWrite(inode: SimInode, length: number, position: number, path: string) {
     const growth = position + length - inode.size
     let code = this.fault('write', path)
@@ -297,7 +302,7 @@ export class SimDisk implements Disk {
     return { code, allowed }
   }
 
-  /** For SimFile: a call on the thread pool. A process that ended doesn't hear of its end. */
+  /** Simulates a call on the thread pool. It never settles if the process dies first. */
   later<T>(
     operation: DiskOperation,
     path: string,
@@ -429,7 +434,7 @@ class SimFile implements DiskFile {
   }
 }
 
-/** As measured on a common machine: most syncs are short, a few are not. */
+/** Latencies measured on a typical machine, where most fsyncs are fast and a few are slow. */
 function typicalLatencyUs(operation: DiskOperation, random: SimRandom): number {
   const isSync = operation === 'sync' || operation === 'syncDirectory'
   if (!isSync) return 20 + random.below(80)

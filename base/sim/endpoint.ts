@@ -1,15 +1,15 @@
 /**
- * One end of a simulated TCP connection. What was written leaves when the other side's window has
- * room; what has left arrives in order even if this end closes, unless the power went.
+ * One end of a simulated TCP connection. Written data is sent when the receiver's window has space.
+ * Sent data arrives in order even if this end closes, unless its machine loses power.
  */
 import type { Connection, ConnectionHandler } from '../network.ts'
 import { type Machine, type ProcessEnd, type SimProcess, Wire } from './machine.ts'
 import type { Fabric } from './network.ts'
 
-/** Bytes that may be on their way or wait at a receiver that doesn't read. */
+/** The limit on bytes that are in flight or buffered at a receiver that is not reading. */
 const WINDOW_BYTES = 256 * 1024
 const SEGMENT_BYTES_MAX = 64 * 1024
-/** Beyond this a writer is told when all has left, as Node does. */
+/** As in Node, a writer that queues this much gets a drain event once the queue is empty. */
 const HIGH_WATER_BYTES = 16 * 1024
 const GIVE_UP_US = 15_000_000
 const POISON = 0xdb
@@ -27,7 +27,7 @@ export class Endpoint implements Connection {
   #peer: Endpoint | undefined
   #wire: Wire | undefined
   #handler: ConnectionHandler = UNREACHED
-  /** Written, not yet on the wire. */
+  /** Data that has been written but not sent yet. */
   #queue: Uint8Array[] = []
   #queuedBytes = 0
   #windowUsed = 0
@@ -54,7 +54,7 @@ export class Endpoint implements Connection {
     return this.#process.machine
   }
 
-  /** True when this end belongs to a process that has not closed it. */
+  /** Returns true if this end belongs to `process` and is still open. */
   isOf(process: SimProcess): boolean {
     return this.#process === process && !this.#isClosed
   }
@@ -80,7 +80,7 @@ export class Endpoint implements Connection {
     this.#deliver()
   }
 
-  /** The client lost interest before it was connected. */
+  /** Closes a connection whose client gave up before it was established. */
   abandon(): void {
     this.#isStarted = true
     this.destroy()
@@ -123,7 +123,7 @@ export class Endpoint implements Connection {
     this.#close(error)
   }
 
-  /** Breaks now, and the other end when a part of what was on the wire has arrived there. */
+  /** Resets this end now, and the peer after a random part of the data in flight has arrived. */
   reset(): void {
     if (this.#isClosed || this.#wire === undefined) return
     this.#wire.drop(this.#fabric.links.random.below(this.#wire.underWay + 1))
@@ -132,7 +132,7 @@ export class Endpoint implements Connection {
     this.#close(new Error('ECONNRESET'))
   }
 
-  /** What the system finds in time by asking: the process at the other end went without a word. */
+  /** Simulates a TCP keepalive probe, which detects a peer that died without closing. */
   keepAlive(): void {
     if (!this.peer.#process.isAlive) this.#close(new Error('ETIMEDOUT'))
   }
@@ -159,9 +159,10 @@ export class Endpoint implements Connection {
 
   #takeSegment(): Uint8Array {
     const { random } = this.#fabric.links
-    // Mostly all that was written together, sometimes a small piece.
+    // Usually send everything that is queued, but sometimes only a small segment.
     const limit = random.chance(0.1) ? 1 + random.below(100) : SEGMENT_BYTES_MAX
-    // A copy, as the kernel takes one: what has left the process may change behind us.
+    // Copy the data as the kernel does, because the writer may reuse its buffers once they are
+    // sent.
     const segment = Buffer.allocUnsafe(Math.min(limit, this.#queuedBytes))
     let length = 0
     while (length < segment.length) {
@@ -221,7 +222,7 @@ export class Endpoint implements Connection {
     slab.fill(POISON, start, end)
   }
 
-  /** What an operating system sends for a socket that is closed. */
+  /** Sends the FIN or RST that an operating system sends for a closed socket. */
   #sendLast(): void {
     const { peer } = this
     const isReset = this.#fabric.links.random.chance(0.5)

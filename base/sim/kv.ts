@@ -1,7 +1,7 @@
 /**
- * Stores that behave as level does: batches arrive in order, those without a sync may be lost from
- * the end at a power loss, and damage is found by the checksum of a value, or not at all (`lose`).
- * They live beside the simulated disk, not on it.
+ * Simulated key-value stores that behave like LevelDB. Batches are applied in order, and a power
+ * failure may lose the latest unsynced ones. Corruption is either detected by a value's checksum or
+ * silent (`lose`). The stores are kept separately from the simulated disk.
  */
 import { compareBytes } from '../bytes.ts'
 import { CorruptionError, type StorageCode, StorageError } from '../errors.ts'
@@ -10,7 +10,7 @@ import type { SimRandom } from './random.ts'
 import type { Scheduler } from './scheduler.ts'
 
 const ENTRIES_AT_ONCE = 256
-/** Then the oldest are durable: level has written them to a file of their own by then. */
+/** Beyond this many unsynced batches, the oldest become durable, as in a memtable flush. */
 const UNSYNCED_MAX = 1000
 
 interface Entry {
@@ -24,12 +24,12 @@ type Batch = readonly KvWrite[]
 export type KvOperation = 'open' | 'read' | 'write'
 
 class SimStore {
-  /** By key as latin1 text. */
+  /** The entries, keyed by the latin1 form of their keys. */
   entries = new Map<string, Entry>()
   durable = new Map<string, Entry>()
   unsynced: Batch[] = []
   isOpen = false
-  /** Somebody has damaged it, or taken keys away. */
+  /** True once a fault has corrupted a value or removed a key. */
   isHurt = false
   #sorted: Entry[] | undefined
 
@@ -78,7 +78,7 @@ class SimStore {
   }
 }
 
-/** By what their directories have behind that of the copy. */
+/** Copies of stores, keyed by their paths relative to the copied directory. */
 export type SimKvCopy = ReadonlyMap<string, SimStore>
 
 const isIn = (directory: string, path: string) => `${directory}/`.startsWith(`${path}/`)
@@ -87,11 +87,11 @@ export class SimKvStores implements KvStores {
   readonly #stores = new Map<string, SimStore>()
   readonly #random: SimRandom
   readonly #scheduler: Scheduler | undefined
-  /** An error for a call from now on; undefined: it is done. `open`, `read`, `write`. */
+  /** Called before each operation, which fails if a code is returned. */
   fault: (operation: KvOperation) => StorageCode | undefined = () => undefined
-  /** As SimDisk's. */
+  /** See `SimDisk.tell`. */
   tell: (settle: () => void) => void = (settle) => settle()
-  /** See KvStores. */
+  /** The value that `missing` returns. */
   lack: string | undefined
   #generation = 0
 
@@ -122,12 +122,12 @@ export class SimKvStores implements KvStores {
     })
   }
 
-  /** Stores that a process holds. For checkers. */
+  /** Returns the directories of the open stores. Used by checkers. */
   openDirectories(): string[] {
     return [...this.#stores].filter(([, { isOpen }]) => isOpen).map(([directory]) => directory)
   }
 
-  /** For SimKv. */
+  /** Throws the injected fault for an operation, if there is one. */
   check(operation: KvOperation, directory: string): void {
     const code = this.fault(operation)
     if (code !== undefined) throw new StorageError(code, directory, `${operation} the store in`)
@@ -148,7 +148,7 @@ export class SimKvStores implements KvStores {
     this.#stores.clear()
   }
 
-  /** The stores in a directory, as they are now, for `replace`. */
+  /** Returns copies of the stores under a directory, for `replace`. */
   copy(path: string): SimKvCopy {
     const stores = [...this.#stores].filter(([directory]) => isIn(directory, path))
     return new Map(
@@ -156,7 +156,7 @@ export class SimKvStores implements KvStores {
     )
   }
 
-  /** Puts copies of stores into a directory in place of those that are there. */
+  /** Replaces the stores under a directory with copies. */
   replace(path: string, copy: SimKvCopy): void {
     for (const directory of [...this.#stores.keys()]) {
       if (isIn(directory, path)) this.#stores.delete(directory)
@@ -164,12 +164,12 @@ export class SimKvStores implements KvStores {
     for (const [rest, store] of copy) this.#stores.set(`${path}${rest}`, store.clone())
   }
 
-  /** What a store holds, in order: for whoever damages it. */
+  /** Returns the keys of a store in order, so that a fault can choose one. */
   keys(directory: string): Buffer[] {
     return (this.#stores.get(directory)?.sorted() ?? []).map(({ key }) => key)
   }
 
-  /** The value fails its checksum from now on. */
+  /** Makes a value fail its checksum. */
   damage(directory: string, key: Uint8Array): void {
     const name = nameOf(key)
     const store = this.#stores.get(directory)
@@ -180,17 +180,17 @@ export class SimKvStores implements KvStores {
     }
   }
 
-  /** One key vanishes without a word. */
+  /** Silently removes one key. */
   remove(directory: string, key: Uint8Array): void {
     this.#stores.get(directory)?.remove(nameOf(key))
   }
 
-  /** Keys vanish without a word, as one flipped bit in level's log makes them. */
+  /** Silently removes a fraction of the keys, as a flipped bit in LevelDB's log does. */
   lose(directory: string, fraction: number): void {
     this.#stores.get(directory)?.lose(this.#random, fraction)
   }
 
-  /** For SimKv: a call that a process that ended never hears of. */
+  /** Simulates an asynchronous call. It never settles if the process dies first. */
   later<T>(label: string, run: () => T): Promise<T> {
     const generation = this.#generation
     return new Promise((resolve, reject) => {
@@ -256,13 +256,13 @@ class SimKv implements Kv {
     for (const entry of view) {
       if (!isWithin(entry.key, range)) continue
       if (count === limit) return
-      // As level does: some at once, and then another trip.
+      // Like level, fetch entries in batches, with one asynchronous call each.
       if (++count % ENTRIES_AT_ONCE === 0) await this.#later('read', 'kv entries', () => {})
       yield [Buffer.from(entry.key), this.#checked(entry)]
     }
   }
 
-  /** Not all at once: a process that ends meanwhile leaves the rest. */
+  /** Deletes in batches, so that a crash can leave some of the keys. */
   async clear(range: Pick<KvRange, 'from' | 'to'>): Promise<void> {
     for (;;) {
       const isDone = await this.#later('write', 'kv clear', () => {

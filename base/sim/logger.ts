@@ -1,4 +1,4 @@
-/** Keeps the lines, for tests to look at. */
+/** A logger that records its lines for tests to inspect. */
 import type { LogFields, Logger } from '../logger.ts'
 
 export interface SimLogLine {
@@ -35,7 +35,7 @@ export class SimLogger implements Logger {
     this.#add('error', message, fields)
   }
 
-  /** Its lines go to the same list. */
+  /** The child appends to the same list of lines. */
   child(fields: LogFields): Logger {
     return new SimLogger(this.#nowMs, { ...this.#fields, ...fields }, this.lines)
   }

@@ -1,20 +1,22 @@
 /**
- * Machines of a simulation, the processes on them and the links between them. A process can be
- * killed, a machine can lose its power, a link can be cut in one direction.
+ * Simulated machines, their processes and the links between them. A process can be killed, a
+ * machine can lose power, and a link can be partitioned in either direction.
  */
 import { assert } from '../assert.ts'
 import type { Life } from './clock.ts'
 import type { SimRandom } from './random.ts'
 import type { Scheduler } from './scheduler.ts'
 
-/** 'kill': the system closes what the process had open. 'power': the machine falls silent. */
+/**
+ * After 'kill', the operating system closes the process's sockets. After 'power', nothing is sent.
+ */
 export type ProcessEnd = 'kill' | 'power'
 
 export class SimProcess implements Life {
   isAlive = true
   isFrozen = false
   readonly machine: Machine
-  /** What has happened to it since it was frozen. */
+  /** The callbacks deferred while the process is frozen. */
   #held: (() => void)[] = []
   readonly #atEnd = new Set<(how: ProcessEnd) => void>()
 
@@ -22,26 +24,26 @@ export class SimProcess implements Life {
     this.machine = machine
   }
 
-  /** Returns the way to take `run` out again. */
+  /** Registers a callback for when the process dies, and returns a function that unregisters it. */
   atEnd(run: (how: ProcessEnd) => void): () => void {
     assert(this.isAlive, 'only the living make plans')
     this.#atEnd.add(run)
     return () => this.#atEnd.delete(run)
   }
 
-  /** Now; at the thaw when it is frozen; never when it has ended. */
+  /** Runs `act` now, defers it if the process is frozen, or drops it if the process has exited. */
   run(act: () => void): void {
     if (!this.isAlive) return
     if (this.isFrozen) this.#held.push(act)
     else act()
   }
 
-  /** SIGSTOP: the machine goes on, its clock too, and what comes in waits. */
+  /** Simulates SIGSTOP: the machine and its clock keep running, and incoming events are queued. */
   freeze(): void {
     this.isFrozen = true
   }
 
-  /** SIGCONT: all that waited happens now, in order, each in an event of its own. */
+  /** Simulates SIGCONT: the deferred callbacks run in order, each as a separate event. */
   thaw(scheduler: Scheduler): void {
     this.isFrozen = false
     const held = this.#held
@@ -69,11 +71,11 @@ export class Machine {
 const LOOPBACK_US = 20
 
 export class Links {
-  /** One way, in microseconds. */
+  /** The one-way latency in microseconds. */
   latencyUs: (random: SimRandom, from: string, to: string) => number = typicalLatencyUs
-  /** Of a message between nodes: a loss breaks its stream. */
+  /** The probability of losing a message between nodes, which breaks its stream. */
   lossProbability = 0
-  /** Of each direction of each connection and stream; 0: as much as there is. */
+  /** The bandwidth of each direction of each connection or stream, or 0 for unlimited. */
   bytesPerSecond = 0
   readonly random: SimRandom
   readonly #cut = new Set<string>()
@@ -83,7 +85,7 @@ export class Links {
     this.random = random
   }
 
-  /** Nothing passes from `from` to `to` any more. */
+  /** Blocks all traffic from `from` to `to`. */
   cutOneWay(from: string, to: string): void {
     this.#cut.add(key(from, to))
     this.silence()
@@ -111,17 +113,17 @@ export class Links {
     return from === to ? LOOPBACK_US : this.latencyUs(this.random, from, to)
   }
 
-  /** True when this message is lost. */
+  /** Decides at random whether a message is lost. */
   drawLoss(): boolean {
     return this.lossProbability > 0 && this.random.chance(this.lossProbability)
   }
 
-  /** `tell` is called when a link is cut, or a machine falls silent. */
+  /** Registers a callback for when a link is partitioned or a machine stops responding. */
   onSilence(tell: () => void): void {
     this.#onSilence.push(tell)
   }
 
-  /** A machine has lost its power. */
+  /** Reports that a link or a machine has stopped responding. */
   silence(): void {
     for (const tell of this.#onSilence) tell()
   }
@@ -131,14 +133,14 @@ const STALL_CHECK_US = 100_000
 
 export interface WireOptions {
   readonly label: string
-  /** How long a stall lasts until the sender gives up. */
+  /** How long the wire may stall before the sender gives up. */
   readonly giveUpUs: number
   onGiveUp(): void
 }
 
 /**
- * One direction between two machines: what is sent arrives in order, after a while, and all of it
- * or a part from the start. A cut link or a silent machine stalls it.
+ * One direction of a link between two machines. Items arrive in order after a delay, and only a
+ * suffix can be lost. The wire stalls while the link is partitioned or the receiver is powered off.
  */
 export class Wire {
   readonly #scheduler: Scheduler
@@ -176,7 +178,7 @@ export class Wire {
     this.#schedule(this.#lastAtUs)
   }
 
-  /** What is under way is lost, but for the first `keep`. */
+  /** Drops the items in flight, except for the first `keep`. */
   drop(keep = 0): void {
     this.#items.length = Math.min(this.#items.length, keep)
   }
@@ -220,7 +222,7 @@ function key(from: string, to: string): string {
   return `${from}>${to}`
 }
 
-/** A few hundred microseconds, now and then a few milliseconds. */
+/** Usually a few hundred microseconds, and occasionally a few milliseconds. */
 function typicalLatencyUs(random: SimRandom): number {
   const tail = random.chance(0.01) ? 5000 : 150
   return 80 + Math.floor(-Math.log(1 - random.unit()) * tail)

@@ -13,9 +13,7 @@ export class SimMetrics implements Metrics {
     }
   }
 
-  /**
-   * The sum over all series of a family that hold at least `labels`; undefined without a series.
-   */
+  /** Sums the series of a family that match `labels`. Returns undefined if none matches. */
   value(name: string, labels: Labels = {}): number | undefined {
     let sum: number | undefined
     this.#families.get(name)?.collect((has, value) => {
@@ -25,7 +23,7 @@ export class SimMetrics implements Metrics {
     return sum
   }
 
-  /** The text format of Prometheus. */
+  /** Renders all metrics in the Prometheus text format. */
   scrape(): string {
     let text = ''
     for (const { name, type, help, collect } of this.#families.values()) {

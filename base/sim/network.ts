@@ -1,7 +1,7 @@
 /**
- * TCP between simulated machines: ordered bytes, cut into chunks at random, that stop at a cut link
- * and break with a part delivered. Bytes are lent from one slab that is overwritten right after the
- * call, so that a receiver that keeps them is found out.
+ * Simulated TCP. Bytes arrive in order in random chunks, stall during a partition, and may be
+ * partly delivered when a connection breaks. The receive buffer is overwritten after each callback,
+ * to catch receivers that keep a reference to it.
  */
 import { UserError } from '../errors.ts'
 import type { Connection, ConnectionHandler, Listener, ListenOptions, Network } from '../network.ts'
@@ -20,7 +20,7 @@ interface SimListener {
   readonly accept: Accept
 }
 
-/** What the machines of one simulation share. */
+/** The network state shared by all machines of a simulation. */
 export class Fabric {
   readonly scheduler: Scheduler
   readonly links: Links
@@ -42,7 +42,7 @@ export class Fabric {
     return this.#listeners.get(`${machine.name}:${port}`)
   }
 
-  /** False when the port is taken. */
+  /** Returns false if the port is already in use. */
   addListener(port: number, listener: SimListener): boolean {
     const key = `${listener.process.machine.name}:${port}`
     if (this.#listeners.has(key)) return false
@@ -59,7 +59,7 @@ export class Fabric {
     return OWN_NAMES.has(host) ? from : this.machines.get(host)
   }
 
-  /** Breaks all connections between two machines; how much still arrives is random. */
+  /** Resets all connections between two machines. A random part of the data in flight arrives. */
   reset(a: string, b: string): void {
     const broken = new Set<Endpoint>()
     for (const endpoint of [...this.endpoints]) {
@@ -131,7 +131,7 @@ interface AttemptResult {
   reject(error: Error): void
 }
 
-/** One call of `connect`: asks again until it is answered or out of time. */
+/** One call of `connect`, which retries until it gets a response or times out. */
 class Attempt {
   readonly #fabric: Fabric
   readonly #process: SimProcess

@@ -1,6 +1,6 @@
 /**
- * Reproducible randomness: sfc32, seeded by a text. Each part of a simulation draws from a stream
- * of its own name, so that a draw more in one part doesn't shift what the others see.
+ * A deterministic random number generator (sfc32) seeded by a string. Each part of a simulation has
+ * its own named stream, so that an extra draw in one part does not affect the others.
  */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
@@ -68,7 +68,7 @@ export class SimRandom implements Random {
   }
 }
 
-/** FNV-1a over the UTF-16 units, finished by a mix so that near texts give far numbers. */
+/** FNV-1a over UTF-16 code units, with a final mix so that similar strings hash far apart. */
 export function hashText(text: string, start: number): number {
   let hash = start | 0
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)

@@ -4,7 +4,7 @@ import { type Links, type Machine, type ProcessEnd, type SimProcess, Wire } from
 import type { Scheduler } from './scheduler.ts'
 
 const WINDOW_BYTES = 1024 * 1024
-/** A peer that falls silent is found out by its missing keep-alives after this. */
+/** The keepalive timeout after which an unresponsive peer is detected. */
 export const SILENCE_US = 900_000
 
 const UNREACHED: RpcStreamHandler = { onMessage() {}, onDrain() {}, onClose() {} }
@@ -12,7 +12,7 @@ const UNREACHED: RpcStreamHandler = { onMessage() {}, onDrain() {}, onClose() {}
 export interface StreamParts {
   readonly scheduler: Scheduler
   readonly links: Links
-  /** All ends of all streams. */
+  /** Every open stream end in the simulation. */
   readonly ends: Set<StreamEnd>
 }
 
@@ -31,7 +31,7 @@ export class StreamEnd implements RpcStream {
   #isEndSent = false
   #isClosed = false
 
-  /** `owner` holds the end while it is open: its server's or its peer's set. */
+  /** `owner` is the set of the server or peer that holds this end while it is open. */
   constructor(
     parts: StreamParts,
     process: SimProcess,
@@ -61,7 +61,7 @@ export class StreamEnd implements RpcStream {
     this.#peer = peer
   }
 
-  /** `arrive` runs at the other machine, after all that was sent before. */
+  /** Runs `arrive` on the remote machine, after everything sent earlier has arrived. */
   transmit(arrive: () => void): void {
     this.#wire.send(arrive)
   }
@@ -90,24 +90,24 @@ export class StreamEnd implements RpcStream {
     this.breakOff(new RpcError('cancelled', this.remote))
   }
 
-  /** Both ends hear of it. */
+  /** Fails the stream at both ends. */
   breakOff(error: RpcError): void {
     if (this.#isClosed) return
     this.#wire.send(() => this.#peer?.close(error))
     this.close(error)
   }
 
-  /** Sent, and not at the other end yet. */
+  /** The bytes that were sent but have not reached the other end. */
   get unsentBytes(): number {
     return this.#windowUsed
   }
 
-  /** True when this end belongs to a process that has not closed it. */
+  /** Returns true if this end belongs to `process` and is still open. */
   isOf(process: SimProcess): boolean {
     return this.#process === process && !this.#isClosed
   }
 
-  /** Looks at the bytes only now, so that a sender that changes them is found out. */
+  /** Copies the bytes only on arrival, to catch senders that modify a message after sending it. */
   arrive(message: Uint8Array): void {
     this.#process.run(() => {
       this.#peer?.left(message.length)
@@ -117,7 +117,7 @@ export class StreamEnd implements RpcStream {
     })
   }
 
-  /** A message of ours has reached the other end. */
+  /** Releases window space when a message from this end has been delivered. */
   left(sizeBytes: number): void {
     this.#windowUsed -= sizeBytes
     if (!this.#needsDrain || this.#windowUsed > WINDOW_BYTES / 2) return
@@ -142,7 +142,7 @@ export class StreamEnd implements RpcStream {
       this.#wire.isStalled ||
       links.isCut(this.#to.name, own.name) ||
       (this.#peer !== undefined && !this.#peer.#answers)
-    // A peer that was only frozen finds its stream reset when it goes on.
+    // A peer that was only frozen finds its stream reset when it resumes.
     if (isSilent) this.breakOff(this.#unavailable())
   }
 
@@ -150,7 +150,7 @@ export class StreamEnd implements RpcStream {
     return this.#process.isAlive && !this.#process.isFrozen
   }
 
-  /** Only this end hears of it. */
+  /** Closes this end without notifying the peer. */
   close(error: RpcError | undefined): void {
     if (this.#isClosed) return
     this.#isClosed = true

@@ -1,6 +1,6 @@
 /**
- * Messages between simulated nodes. Streams keep their order; a lost message, a cut that lasts or a
- * process that ends breaks them, and each end that still lives hears of it.
+ * Simulated RPC between nodes. Streams preserve order. A lost message, a lasting partition or a
+ * process exit breaks a stream, and each surviving end is notified.
  */
 import { UserError } from '../errors.ts'
 import {
@@ -51,7 +51,7 @@ export class RpcFabric implements StreamParts {
     return this.#fabric.freePort()
   }
 
-  /** An unknown machine never answers. */
+  /** Resolves a host name. An unknown host is a machine that never responds. */
   machineOf(host: string, from: Machine): Machine {
     const found = this.#fabric.resolve(host, from)
     if (found !== undefined) return found
@@ -61,7 +61,7 @@ export class RpcFabric implements StreamParts {
   }
 }
 
-/** The rpc of one process. */
+/** The `Rpc` implementation for one simulated process. */
 export class SimRpc implements Rpc {
   readonly #fabric: RpcFabric
   readonly #process: SimProcess
@@ -127,7 +127,7 @@ class SimRpcPeer implements RpcPeer {
       client.join(server)
       server.join(client)
       serving.process.run(() => {
-        // It was frozen, and the caller has gone meanwhile: no event would tell of the end.
+        // The caller left while the server was frozen, so a handler would never see a close event.
         if (!server.isOf(serving.process)) return
         try {
           server.attach(serving.service.onStream(method, server))

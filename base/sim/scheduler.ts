@@ -1,16 +1,16 @@
 /**
- * The event loop of a simulation: events in the order of (virtual time, sequence), and between two
- * events all promise code runs to its end. Virtual time is whole microseconds.
+ * The event loop of a simulation. Events run in order of virtual time and then sequence number, and
+ * all pending promise callbacks run between two events. Virtual time is in whole microseconds.
  *
- * Invariant: what runs, and in which order, depends on the seed alone. The trace hash folds each
- * event and each note, so two runs of one seed that differ anywhere differ in their hash.
+ * Invariant: which events run, and in what order, depends only on the seed. The trace hash covers
+ * every event and note, so it reveals any difference between two runs of the same seed.
  */
 import { assert } from '../assert.ts'
 import { hashText } from './random.ts'
 
 /** How many events run before the real event loop gets a turn (test timeouts, rejections). */
 const EVENTS_BETWEEN_REAL_TURNS = 512
-/** Of the row: when so many at its front have run, their places are given back. */
+/** The immediate queue is compacted once this many of its events have run. */
 const ROW_SPENT_MAX = 1024
 /** Below this size cancelled events stay in the heap. */
 const HEAP_SMALL = 256
@@ -39,12 +39,15 @@ class ScheduledEvent implements SimEvent {
 export class Scheduler {
   /** Microseconds since the start of the simulation. */
   nowUs = 0
-  /** Events that have run. */
+  /** The number of events that have run. */
   eventCount = 0
   #heap: ScheduledEvent[] = []
-  /** At this length those that were cancelled are taken out: most timeouts are. */
+  /** The heap size at which cancelled events are purged. Most timeouts end up cancelled. */
   #heapFull = HEAP_SMALL
-  /** What was due at once when it came; in order by itself, and so not in the heap. */
+  /**
+   * The queue of events that were due immediately. They are already in order, so they skip the
+   * heap.
+   */
   #row: ScheduledEvent[] = []
   #rowStart = 0
   readonly #labels = new Map<string, number>()
@@ -57,14 +60,12 @@ export class Scheduler {
     return this.nowUs / 1000
   }
 
-  /** When something is due next; Infinity when nothing is. */
+  /** The time of the next event, or Infinity if there is none. */
   get nextAtMs(): number {
     return (this.#first()?.atUs ?? Number.POSITIVE_INFINITY) / 1000
   }
 
-  /**
-   * `run` is called at `atUs` (now at the earliest), after all that was scheduled for then before.
-   */
+  /** Schedules `run` for `atUs`, or for now if that has passed. Ties run in scheduling order. */
   at(atUs: number, label: string, run: () => void): SimEvent {
     assert(Number.isSafeInteger(atUs), 'virtual time is whole microseconds')
     const event = new ScheduledEvent(Math.max(atUs, this.nowUs), this.#sequence++, label, run)
@@ -77,22 +78,22 @@ export class Scheduler {
     return this.at(this.nowUs + Math.max(0, Math.ceil(delayUs)), label, run)
   }
 
-  /** Folds something that happened outside an event of its own into the trace hash. */
+  /** Adds an occurrence that is not a scheduler event to the trace hash. */
   note(label: string, value: number): void {
     this.#fold(this.#labelHash(label))
     this.#fold(value | 0)
   }
 
-  /** Identifies everything that happened so far. */
+  /** Returns a hash of everything that has happened so far. */
   traceHash(): string {
     return hex(this.#hashA) + hex(this.#hashB)
   }
 
-  /** Runs all events up to the virtual time `untilMs` since the start, and lets time pass to it. */
+  /** Runs all events up to the virtual time `untilMs`, and advances the clock to it. */
   async run(untilMs: number): Promise<void> {
     const untilUs = Math.ceil(untilMs * 1000)
     await this.#loop(untilUs, () => false)
-    // What came in from outside meanwhile is due earlier, and comes first.
+    // Do not advance past an event that was scheduled from outside in the meantime.
     const nextUs = this.#first()?.atUs ?? untilUs
     this.nowUs = Math.max(this.nowUs, Math.min(untilUs, nextUs))
   }
@@ -126,7 +127,7 @@ export class Scheduler {
     return promise
   }
 
-  /** True when the condition came true. Time never passes `untilUs`. */
+  /** Runs events up to `untilUs`. Returns true as soon as the condition holds. */
   async #loop(untilUs: number, condition: () => boolean): Promise<boolean> {
     assert(!this.#isRunning, 'one run at a time')
     this.#isRunning = true
@@ -137,11 +138,11 @@ export class Scheduler {
       }
     } finally {
       this.#isRunning = false
-      await realTurn(() => {}) // unhandled rejections come to light here
+      await realTurn(() => {}) // lets unhandled rejections surface
     }
   }
 
-  /** Undefined: there is more to do. */
+  /** Runs one batch of events. Returns the result of `#loop`, or undefined if it must continue. */
   #turn(untilUs: number, condition: () => boolean): boolean | undefined {
     for (let left = EVENTS_BETWEEN_REAL_TURNS; left > 0; left--) {
       if (condition()) return true
@@ -212,7 +213,7 @@ export class Scheduler {
   }
 
   #dropCancelled(): void {
-    // In order, which is a heap as well.
+    // A sorted array is also a valid heap.
     this.#heap = this.#heap.filter(({ run }) => run !== undefined).sort(compareEvents)
     this.#heapFull = Math.max(HEAP_SMALL, 2 * this.#heap.length)
   }
@@ -247,7 +248,7 @@ function hex(value: number): string {
   return (value >>> 0).toString(16).padStart(8, '0')
 }
 
-/** `run` has no promise code around it, so that promises can settle between two of its steps. */
+/** Calls `run` outside any microtask, so that it can drain the microtask queue between events. */
 function realTurn<T>(run: () => T): Promise<T> {
   return new Promise((resolve, reject) => {
     setImmediate(() => {
@@ -261,8 +262,8 @@ function realTurn<T>(run: () => T): Promise<T> {
 }
 
 /**
- * Runs all promise code that is due, and what that makes due. Node itself calls it after each
- * event; a turn of the real loop for each virtual one costs several times as much.
+ * Drains the microtask queue, as Node does after each event. Using a real event loop turn for each
+ * virtual event would be several times slower.
  */
 const settlePromises = (process as unknown as { _tickCallback(): void })._tickCallback
 assert(typeof settlePromises === 'function', 'Node can be told to settle promises')

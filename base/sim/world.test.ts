@@ -1,4 +1,4 @@
-/** What only the simulated world can show: faults, and the same run from the same seed. */
+/** Tests of behavior that only the simulation has: fault injection and determinism. */
 import assert from 'node:assert/strict'
 import { crc32c } from '../crc32c.ts'
 import { CorruptionError } from '../errors.ts'
@@ -449,7 +449,7 @@ describe('base/sim/world', () => {
   })
 })
 
-/** Two hosts that talk, write and crash, under faults drawn from the seed. */
+/** Runs two hosts that communicate, write and crash, with faults chosen by the seed. */
 async function busyRun(seed: number) {
   const sim = new SimWorld(seed)
   const faults = sim.random.split('faults')

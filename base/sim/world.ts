@@ -1,6 +1,6 @@
 /**
- * A whole simulation from one seed: machines with disks and clocks, processes on them, links
- * between them. The same seed and the same calls give the same run, to the last event.
+ * A deterministic simulation of machines with disks, clocks, processes and network links. The same
+ * seed and the same calls reproduce a run exactly.
  */
 import { assert } from '../assert.ts'
 import type { World } from '../world.ts'
@@ -15,10 +15,10 @@ import { SimRandom } from './random.ts'
 import { RpcFabric, SimRpc } from './rpc.ts'
 import { Scheduler } from './scheduler.ts'
 
-/** Where `world.maybe` is asked, and how often the answer is yes. */
+/** Decides the results of `world.maybe`, and records which call sites were triggered. */
 class Maybes {
   probability: number
-  /** Names of the places that were told yes. */
+  /** The names of the call sites for which `maybe` has returned true. */
   readonly reached = new Set<string>()
 
   constructor(probability: number) {
@@ -33,13 +33,13 @@ class Maybes {
 }
 
 export interface SimWorldOptions {
-  /** How often `world.maybe` says yes. */
+  /** The probability that `world.maybe` returns true. */
   readonly maybeProbability?: number
-  /** Disks find names in any letter case. */
+  /** Makes file names case-insensitive. */
   readonly ignoresCase?: boolean
 }
 
-/** What a process on a simulated machine is given. */
+/** The `World` of a process on a simulated machine. */
 export interface SimNodeWorld extends World {
   readonly clock: SimClock
   readonly metrics: SimMetrics
@@ -66,7 +66,7 @@ export class SimWorld {
     this.#ignoresCase = options.ignoresCase ?? false
   }
 
-  /** The machine of this name; made at the first call. Its name is its address. */
+  /** Returns the machine with this name, creating it if needed. The name is also its address. */
   host(name: string): SimHost {
     let host = this.#hosts.get(name)
     if (host === undefined) {
@@ -86,12 +86,12 @@ export class SimWorld {
     return host
   }
 
-  /** Breaks the connections between two machines, with a part of the bytes delivered. */
+  /** Resets the connections between two machines. Part of the data in flight is delivered. */
   reset(a: string, b: string): void {
     this.#fabric.reset(a, b)
   }
 
-  /** Closes connections whose other end lost its power: in life that takes a silence of minutes. */
+  /** Closes connections whose peer lost power, which real TCP keepalive does after minutes. */
   keepAlive(): void {
     this.#fabric.keepAlive()
   }
@@ -117,7 +117,7 @@ export class SimWorld {
   }
 }
 
-/** Of a directory, or of a file. */
+/** A copy of a file or directory, including the key-value stores in it. */
 export interface SimCopy {
   readonly files: ReturnType<SimDisk['copy']>
   readonly stores: SimKvCopy
@@ -133,11 +133,11 @@ interface HostParts {
   readonly ignoresCase: boolean
 }
 
-/** One machine: its disk outlives its processes, of which one runs at a time. */
+/** One machine. It runs one process at a time, and its disk outlives the processes. */
 export class SimHost {
   readonly disk: SimDisk
   readonly kv: SimKvStores
-  /** Lines of all processes of this machine. */
+  /** The log lines of all processes that have run on this machine. */
   readonly logLines: SimLogLine[] = []
   readonly #machine: Machine
   readonly #parts: HostParts
@@ -171,13 +171,13 @@ export class SimHost {
     return this.#process?.isAlive === true
   }
 
-  /** The world of the process that runs; starts one when none does. */
+  /** The world of the running process. Starts a process if none is running. */
   get world(): SimNodeWorld {
     if (this.isRunning && this.#world !== undefined) return this.#world
     return this.boot()
   }
 
-  /** Starts a process, on a machine whose power is on from then. */
+  /** Powers the machine on and starts a process. */
   boot(): SimNodeWorld {
     assert(!this.isRunning, 'one process at a time')
     this.#machine.isPowered = true
@@ -201,7 +201,7 @@ export class SimHost {
     return this.#world
   }
 
-  /** What the running process holds: empty after a clean stop. For checkers. */
+  /** Lists the resources that the process holds, which must be none after a clean shutdown. */
   holdings(): string[] {
     const process = this.#process
     if (process === undefined || this.#world === undefined) return []
@@ -218,7 +218,10 @@ export class SimHost {
     ]
   }
 
-  /** Written by the running process, not taken by the system: to all clients, to one node. */
+  /**
+   * Returns the unsent bytes of the process: the total for connections, and the maximum for
+   * streams.
+   */
   unsentBytes(): { readonly connections: number; readonly longestStream: number } {
     const process = this.#process
     let connections = 0
@@ -237,7 +240,7 @@ export class SimHost {
     return this.#process?.isFrozen === true
   }
 
-  /** SIGSTOP. Nothing when no process runs. */
+  /** Simulates SIGSTOP. Has no effect if no process is running. */
   freeze(): void {
     this.#process?.freeze()
     this.#parts.links.silence()
@@ -255,26 +258,29 @@ export class SimHost {
     this.kv.wipe()
   }
 
-  /** All that lies at a path; a process that runs goes on. */
+  /** Copies everything at a path, without stopping the process. */
   copy(path: string): SimCopy {
     return { files: this.disk.copy(path), stores: this.kv.copy(path) }
   }
 
-  /** Puts a copy there in place of what there is, or nothing. */
+  /** Replaces `path` with a copy, or removes it if `copy` is undefined. */
   replace(path: string, copy: SimCopy | undefined): void {
     assert(!this.isRunning, 'a disk in use stays')
     this.disk.replace(path, copy?.files)
     this.kv.replace(path, copy?.stores ?? new Map())
   }
 
-  /** kill -9: the operating system closes what was open and keeps what was written. */
+  /** Simulates kill -9: sockets and files are closed, and written data is kept. */
   kill(): void {
     this.#end('kill')
     this.disk.killProcess()
     this.kv.killProcess()
   }
 
-  /** The machine falls silent, and what was not synced is kept, lost or torn. */
+  /**
+   * Simulates a power failure: the machine stops responding, and unsynced data is kept, lost or
+   * torn.
+   */
   powerLoss(): void {
     this.#machine.isPowered = false
     this.#end('power')
@@ -283,7 +289,7 @@ export class SimHost {
     this.#parts.links.silence()
   }
 
-  /** The wall clock: an offset, and milliseconds gained per second. Timers are not moved. */
+  /** Sets the offset and drift of the wall clock. Timers are not affected. */
   setClock(offsetMs: number, skewMsPerSecond = 0): void {
     this.#clockOffsetMs = offsetMs
     this.#clockSkew = skewMsPerSecond

@@ -1,4 +1,4 @@
-/** What every Clock promises. */
+/** Contract tests for every `Clock` implementation. */
 import assert from 'node:assert/strict'
 import { type Clock, delay } from '../clock.ts'
 import { type Flushable, Turn } from '../turn.ts'

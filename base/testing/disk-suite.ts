@@ -1,4 +1,4 @@
-/** What every Disk promises; run against the real and the simulated one. */
+/** Contract tests for every `Disk` implementation. */
 import assert from 'node:assert/strict'
 import type { Disk } from '../disk.ts'
 import { StorageError } from '../errors.ts'

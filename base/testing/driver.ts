@@ -1,9 +1,9 @@
-/** How a suite waits: in simulation by running events, in reality by letting time pass. */
+/** Lets a contract test wait, by running events in simulation or by polling in real time. */
 import type { Scheduler } from '../sim/scheduler.ts'
 
-/** Virtual. */
+/** The timeout in virtual time. */
 const LIMIT_MS = 5000
-/** What comes in reality comes late on a busy machine. */
+/** The timeout in real time, which is generous to allow for busy machines. */
 const REAL_LIMIT_MS = 120_000
 const LOOK_AGAIN_MS = 1
 
@@ -11,7 +11,7 @@ export interface Driver {
   complete<T>(promise: Promise<T>): Promise<T>
   /** Throws when the condition doesn't hold in time. */
   until(condition: () => boolean): Promise<void>
-  /** Lets what is at hand happen. */
+  /** Lets pending events run. */
   pause(): Promise<void>
 }
 

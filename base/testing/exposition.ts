@@ -1,12 +1,12 @@
 /**
- * A strict reader of the text format of Prometheus, for tests: what it takes, any scraper takes.
- * Throws with the line that is wrong.
+ * A strict parser for the Prometheus text format, so that any scraper accepts what it accepts. Its
+ * errors quote the invalid line.
  */
 import { assert } from '../assert.ts'
 
 export interface Sample {
   readonly name: string
-  /** As written, with braces; '' without labels. */
+  /** The label text including its braces, or '' if there are no labels. */
   readonly labels: string
   readonly value: number
 }
@@ -84,7 +84,7 @@ function numberOf(text: string): number {
   return value
 }
 
-/** Buckets never fall, and the last is the count. */
+/** Checks that bucket counts never decrease, and that the last one equals the total count. */
 function checkBuckets({ name, samples }: ParsedFamily): void {
   let last = 0
   for (const sample of samples) {

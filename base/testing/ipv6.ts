@@ -1,4 +1,4 @@
-/** For tests that want both families of addresses. */
+/** Skips a test if the machine has no IPv6. */
 import { skip } from '../mocha-reporter.ts'
 import { realNetwork } from '../real/network.ts'
 

@@ -1,4 +1,4 @@
-/** What every store of key-value pairs promises. */
+/** Contract tests for every `Kv` implementation. */
 import assert from 'node:assert/strict'
 import { compareBytes } from '../bytes.ts'
 import { StorageError } from '../errors.ts'

@@ -1,10 +1,10 @@
-/** What every Logger promises. */
+/** Contract tests for every `Logger` implementation. */
 import assert from 'node:assert/strict'
 import type { Logger } from '../logger.ts'
 
 export interface LoggerUnderTest {
   readonly logger: Logger
-  /** What was logged, each line with `level`, `msg` and its fields. */
+  /** Returns the logged lines, each with `level`, `msg` and its fields. */
   lines(): ReadonlyMap<string, unknown>[]
 }
 

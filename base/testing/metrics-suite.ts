@@ -1,10 +1,10 @@
-/** What every Metrics promises. */
+/** Contract tests for every `Metrics` implementation. */
 import assert from 'node:assert/strict'
 import { Histogram, type MetricFamily, type Metrics } from '../metrics.ts'
 
 export interface MetricsUnderTest {
   readonly metrics: Metrics
-  /** What a scrape gives, in the text format of Prometheus. */
+  /** Returns a scrape in the Prometheus text format. */
   scrape(): Promise<string>
 }
 

@@ -1,4 +1,4 @@
-/** What every Network promises. */
+/** Contract tests for every `Network` implementation. */
 import assert from 'node:assert/strict'
 import { UserError } from '../errors.ts'
 import type { Connection, ConnectionHandler, Listener, Network } from '../network.ts'
@@ -7,13 +7,13 @@ import type { Driver } from './driver.ts'
 
 export interface NetworkUnderTest extends Driver {
   readonly network: Network
-  /** Where a listener may listen and be reached. */
+  /** A host that a listener can bind and be reached at. */
   readonly host: string
 }
 
 const LARGE_BYTES = 3_000_000
 
-/** Records what happens to one end. */
+/** Records the events of one end of a connection. */
 class End implements ConnectionHandler {
   readonly chunks: Buffer[] = []
   drains = 0

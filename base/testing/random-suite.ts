@@ -1,4 +1,4 @@
-/** What every Random promises. */
+/** Contract tests for every `Random` implementation. */
 import assert from 'node:assert/strict'
 import type { Random } from '../random.ts'
 

@@ -1,4 +1,4 @@
-/** What every Rpc promises. */
+/** Contract tests for every `Rpc` implementation. */
 import assert from 'node:assert/strict'
 import {
   type Rpc,
@@ -13,11 +13,11 @@ import type { Driver } from './driver.ts'
 
 export interface RpcUnderTest extends Driver {
   readonly rpc: Rpc
-  /** Where a server may listen and be reached. */
+  /** A host that a server can bind and be reached at. */
   readonly host: string
 }
 
-/** Records what happens to one end. */
+/** Records the events of one end of a stream. */
 class End implements RpcStreamHandler {
   readonly messages: string[] = []
   drains = 0
