@@ -39,6 +39,13 @@ describe('base/partition-lines', () => {
     assert.deepEqual(told(), [])
   })
 
+  it('keeps the event in the summary line', () => {
+    const event = 'log.truncated'
+    for (const partition of [0, 1]) lines.warn('x', { event, topic: 't', partition })
+    lines.close()
+    assert.deepEqual(told().at(-1), ['x', { event, others: 1, partitions: ['t:1'] }])
+  })
+
   it('says at its end what is left', () => {
     for (let partition = 0; partition < 3; partition++) lines.warn('x', { topic: 't', partition })
     lines.close()

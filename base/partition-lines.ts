@@ -76,7 +76,8 @@ export class PartitionLines implements Logger {
       this.#gathered.delete(key)
       if (names.length === 0) return
       const others = { others: names.length, partitions: names.slice(0, NAMED_MAX) }
-      this.#logger[level](message, others)
+      const { event } = fields
+      this.#logger[level](message, event === undefined ? others : { event, ...others })
     }
     this.#gathered.set(key, { timer: this.#clock.after(GATHER_MS, say), say, names })
   }
