@@ -1,9 +1,11 @@
 /**
- * A group of the classic protocol: who is in it, in which state it is, and what its members can
- * agree on. The rules of the protocol are in rebalance.ts, join.ts and membership.ts.
+ * The state of a group that uses the classic rebalance protocol: its members, its state and the
+ * protocols that its members support. The protocol logic is in rebalance.ts, join.ts and
+ * membership.ts.
  *
- * Invariants: `awaitingJoin` counts the members whose join waits; `supported` counts for each
- * protocol the members that know it; a static instance has one member; the leader is a member.
+ * Invariants: `awaitingJoin` counts the members with a pending JoinGroup request, and `supported`
+ * counts the members that support each protocol. A group instance ID maps to one member. The leader
+ * is a member.
  */
 import { assert } from '../../base/assert.ts'
 import type { JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
@@ -14,7 +16,7 @@ import type { Deadline } from '../timers.ts'
 import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from './consumer-protocol.ts'
 import type { GroupMetadataValue } from './records.ts'
 
-/** Kafka's words; they are shown to clients. */
+/** Kafka's state names, which are visible to clients. */
 export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable'
 
 const PREVIOUS_STATES: Record<ClassicState, readonly ClassicState[]> = {
@@ -29,7 +31,7 @@ export interface MemberProtocol {
   readonly metadata: Buffer
 }
 
-/** What a member says of itself. */
+/** The details that a member provides when it joins. */
 export interface MemberOptions {
   memberId: string
   instanceId: string | null
@@ -50,12 +52,12 @@ export class ClassicMember {
   /** In the member's order of preference. */
   protocols: readonly MemberProtocol[]
   assignment: Buffer = EMPTY_BYTES
-  /** It has not had an answer to its first join yet: it can't send heartbeats. */
+  /** True until the member's first JoinGroup response, before which it cannot send heartbeats. */
   isNew = false
-  /** How the join or sync that waits is answered. */
+  /** Callbacks that respond to the pending JoinGroup and SyncGroup requests. */
   joinReply: ((response: JoinGroupResponse) => void) | undefined
   syncReply: ((response: SyncGroupResponse) => void) | undefined
-  /** When it counts as dead. */
+  /** The session timeout, after which the member is removed. */
   readonly session: Deadline
 
   constructor(options: MemberOptions, session: Deadline) {
@@ -87,7 +89,7 @@ export class ClassicMember {
     return found.metadata
   }
 
-  /** Has it announced exactly this before? */
+  /** Returns true if the protocols and their metadata are the same as in the last join. */
   matches(protocols: readonly MemberProtocol[]): boolean {
     return (
       protocols.length === this.protocols.length &&
@@ -117,25 +119,25 @@ export class ClassicGroup {
   readonly groupId: string
   state: ClassicState = 'Empty'
   previousState: ClassicState = 'Empty'
-  /** When it came into its state; -1 unknown (read from an old record). Wall clock. */
+  /** Wall-clock time of the last state change, or -1 if loaded from a record that lacks it. */
   stateTimestampMs: number
   generation = 0
   protocolType: string | undefined
   protocol: string | undefined
   leaderId: string | undefined
   readonly members = new Map<string, ClassicMember>()
-  /** Member ids given out, whose owners have not joined with them yet, and until when they may. */
+  /** Member IDs that were assigned but have not been used to join yet, with their deadlines. */
   readonly pendingJoin = new Map<string, Deadline>()
   readonly pendingSync = new Set<string>()
-  /** During the first rebalance of an empty group: somebody came since the last look. */
+  /** True if a member has joined during the current initial rebalance delay. */
   hasNewMember = false
-  /** Undefined when they can't be known. */
+  /** Undefined if the subscriptions cannot be parsed. */
   subscribedTopics: ReadonlySet<string> | undefined
-  /** Monotonic; when the rebalance under way began. */
+  /** Monotonic time at which the current rebalance started. */
   rebalanceStartedMs = 0
-  /** Ends the join phase; ends the wait for syncs. */
+  /** Ends the join phase, as `syncDeadline` ends the sync phase. */
   joinDeadline: Deadline | undefined
-  /** The join phase goes on until its deadline, though all have joined. */
+  /** True if the join phase must last until its deadline even when all members have joined. */
   isPaused = false
   syncDeadline: Deadline | undefined
   #awaitingJoin = 0
@@ -147,7 +149,7 @@ export class ClassicGroup {
     this.stateTimestampMs = nowMs
   }
 
-  /** A group as a record has it: at rest. `makeMember` gives each member its deadline. */
+  /** Restores a Stable or Empty group from a record. `makeMember` adds each session deadline. */
   static fromRecord(
     groupId: string,
     value: GroupMetadataValue,
@@ -180,7 +182,7 @@ export class ClassicGroup {
     return group
   }
 
-  /** What is kept of the group. `assignments` are those that the leader has just sent. */
+  /** Returns the group's persistent state. `assignments` are the leader's new assignments. */
   toRecord(assignments?: ReadonlyMap<string, Buffer>): GroupMetadataValue {
     const { protocol } = this
     assert(protocol !== undefined || this.members.size === 0, 'members have chosen a protocol')
@@ -218,7 +220,7 @@ export class ClassicGroup {
     return this.protocolType === CONSUMER_PROTOCOL_TYPE
   }
 
-  /** The longest that a member asks for. */
+  /** The longest rebalance timeout of any member. */
   get rebalanceTimeoutMs(): number {
     let longest = 0
     for (const member of this.members.values()) {
@@ -235,7 +237,7 @@ export class ClassicGroup {
     return this.#instances.get(instanceId)
   }
 
-  /** 0, or why this is not a member (KIP-345: whose instance was taken over by another). */
+  /** Returns NONE for a member, or else the error. A replaced static member is fenced (KIP-345). */
   checkMember(memberId: string, instanceId: string | null): number {
     if (instanceId !== null) {
       const holder = this.#instances.get(instanceId)
@@ -280,7 +282,7 @@ export class ClassicGroup {
     this.pendingJoin.delete(memberId)
   }
 
-  /** A static member comes back under a new id: all else stays its own. */
+  /** Gives a returning static member's assignment and leadership to its new member ID. */
   replace(old: ClassicMember, member: ClassicMember): void {
     assert(old.instanceId !== null && old.instanceId === member.instanceId, 'the same instance')
     assert(!old.awaitsJoin && !member.awaitsJoin, 'the one that goes has been answered')
@@ -294,7 +296,7 @@ export class ClassicGroup {
     if (this.isLeader(old.memberId)) this.leaderId = member.memberId
   }
 
-  /** What a member announces anew, with the join that waits for the answer. */
+  /** Updates a member from a new JoinGroup request and stores its response callback. */
   update(
     member: ClassicMember,
     news: Pick<MemberOptions, 'protocols' | 'rebalanceTimeoutMs' | 'sessionTimeoutMs'>,
@@ -318,7 +320,7 @@ export class ClassicGroup {
     member.answerJoin(response)
   }
 
-  /** Is the leader among those who joined? If not, another that did becomes leader. */
+  /** Ensures that the leader is a member that has rejoined. Returns false if none has. */
   electLeader(): boolean {
     if (this.leaderId === undefined) return false
     if (this.members.get(this.leaderId)!.awaitsJoin) return true
@@ -330,14 +332,14 @@ export class ClassicGroup {
     return false
   }
 
-  /** Does it share a protocol with all that are members now? */
+  /** Returns true if one of the protocols is supported by all current members. */
   supports(protocolType: string, protocols: readonly MemberProtocol[]): boolean {
     if (this.state === 'Empty') return protocolType !== '' && protocols.length > 0
     if (this.protocolType !== protocolType) return false
     return protocols.some(({ name }) => (this.#supported.get(name) ?? 0) === this.members.size)
   }
 
-  /** Each member votes for the first of its protocols that all know; most votes win. */
+  /** Each member votes for its first protocol that all members support. The most votes win. */
   selectProtocol(): string {
     assert(this.members.size > 0, 'somebody votes')
     const votes = new Map<string, number>()
@@ -391,7 +393,7 @@ export class ClassicGroup {
   }
 
   #count(member: ClassicMember, by: number): void {
-    // A client may name one twice.
+    // A client may list a protocol twice.
     for (const name of new Set(member.protocols.map((protocol) => protocol.name))) {
       const count = (this.#supported.get(name) ?? 0) + by
       assert(count >= 0, 'support is not negative')

@@ -1,8 +1,8 @@
 /**
- * What the members of a group of consumers write into their metadata and assignments. A broker
- * hands these on unread; it looks into them to know which topics a group reads (their offsets are
- * neither deleted nor expired), and to show which member has which partitions. All versions begin
- * like version 0.
+ * Parses the subscriptions and assignments of the consumer protocol. The broker forwards them
+ * unchanged. It parses them to find a group's subscribed topics, whose offsets must not be deleted
+ * or expired, and to show each member's partitions. All versions start with the fields of version
+ * 0.
  */
 import { Reader, WireError } from '../../wire/reader.ts'
 
@@ -13,12 +13,12 @@ export interface AssignedTopic {
   readonly partitions: readonly number[]
 }
 
-/** Undefined when the bytes are of another protocol. */
+/** Returns undefined if the bytes are not a consumer subscription. */
 export function subscribedTopics(metadata: Buffer): readonly string[] | undefined {
   return read(metadata, (reader) => list(reader, 2, () => reader.text(reader.stringLength())))
 }
 
-/** Undefined when the bytes are of another protocol; no bytes are no partitions. */
+/** Returns undefined if the bytes are not a consumer assignment. Empty bytes assign nothing. */
 export function assignedTopics(assignment: Buffer): readonly AssignedTopic[] | undefined {
   if (assignment.length === 0) return []
   return read(assignment, (reader) =>

@@ -1,9 +1,10 @@
 /**
- * The group coordinator as request handlers see it: one method per API, in the shape of its latest
- * version (handlers translate). It finds the shard of each group and puts the answers together; the
- * rules are in the shard's Groups.
+ * The group coordinator's interface to request handlers, with one method per API in the form of its
+ * latest version (handlers convert older ones). It routes each group to its shard and assembles the
+ * responses. The group logic is in groups.ts.
  *
- * Invariant: each request is answered once; answers about durable state hold after a failover.
+ * Invariant: each request gets exactly one response, and responses about durable state remain valid
+ * after a failover.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -69,7 +70,7 @@ import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 
 export interface GroupCoordinatorParts {
   readonly clock: Clock
-  /** By which stored things expire; that of `clock` when absent. */
+  /** The time used for expiry. Defaults to the time of `clock`. */
   readonly expiryMs?: () => number
   readonly turn: Turn
   readonly random: Random
@@ -79,14 +80,14 @@ export interface GroupCoordinatorParts {
   readonly places: CoordinatorPlaces
   /** See TransactionsPort. */
   admit(admission: Admission): Promise<number>
-  /** In simulation: see `World`. */
+  /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
 
 type GroupShard = Shard<Groups, GroupRecord>
 
 const GROUP_KEY = 0
-/** TxnOffsetCommit: the group is added to the transaction where it takes no part yet (KIP-890). */
+/** From this version, TxnOffsetCommit implicitly adds the group to the transaction (KIP-890). */
 const ADDS_GROUP_SINCE = 5
 const KNOWS_ABORTABLE_SINCE = 4
 const ADMISSIONS_MAX = 5
@@ -135,7 +136,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#runtime.onResignation(partition)
   }
 
-  /** What was committed for these topics is of no use any more. */
+  /** Deletes the committed offsets of deleted topics. */
   onTopicsDeleted(topics: readonly { name: string; topicId: string }[]): void {
     for (const shard of this.#runtime.shards()) {
       shard.defer((groups) => groups.deleteTopics(topics))
@@ -146,7 +147,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#runtime.close()
   }
 
-  /** All groups whose coordinator is here and has loaded. */
+  /** Yields the groups of all loaded shards on this node. */
   *snapshot(): Generator<GroupSnapshot> {
     for (const shard of this.#runtime.shards()) {
       const groups = shard.state
@@ -155,7 +156,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     }
   }
 
-  /** The same groups, for metrics. */
+  /** Yields the same groups as `snapshot`, in a cheaper form for metrics. */
   *figures(): Generator<GroupFigures> {
     for (const { state: groups } of this.#runtime.shards()) {
       if (groups === undefined) continue
@@ -163,14 +164,14 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     }
   }
 
-  /** Undefined: not here. */
+  /** Returns undefined if the group is not loaded on this node. */
   groupSnapshot(groupId: string): GroupSnapshot | undefined {
     const shard = this.#shardOf(groupId)
     const group = shard?.state?.get(groupId)
     return group === undefined ? undefined : snapshot(shard!.state!, group, shard!.partition)
   }
 
-  /** Shards by state; for readiness and metrics. */
+  /** Counts shards by state, for readiness checks and metrics. */
   shardCounts(): Record<'unloaded' | 'loading' | 'active' | 'failed', number> {
     const counts = { unloaded: 0, loading: 0, active: 0, failed: 0 }
     for (const shard of this.#runtime.shards()) counts[shard.phase]++
@@ -215,7 +216,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     if (request.groupId === '') return { errorCode: INVALID_GROUP_ID }
     const shard = this.#shardOf(request.groupId)
     if (shard === undefined) return { errorCode: NOT_COORDINATOR }
-    // While it loads, no session runs: all is well.
+    // Sessions do not expire while the shard is loading, so the heartbeat can succeed.
     if (shard.refusal === COORDINATOR_LOAD_IN_PROGRESS) return { errorCode: NONE }
     if (shard.refusal !== NONE) return { errorCode: shard.refusal }
     return { errorCode: shard.state!.heartbeat(request) }
@@ -246,7 +247,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     }
   }
 
-  /** Topics and partitions exist; each topic has its name and its id. */
+  /** The handler has checked that the partitions exist, and set each topic's name and ID. */
   async offsetCommit(
     context: RequestContext,
     request: OffsetCommitRequest,
@@ -254,7 +255,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     return { topics: this.#committed(request.topics, await this.#commit(context, request)) }
   }
 
-  /** `errors`: one for all, or those of each topic's partitions. */
+  /** `errors` is one error code for all partitions, or the errors of each topic's partitions. */
   #committed(topics: OffsetCommitRequest['topics'], errors: number | PartitionError[][]) {
     const answers = topics.map(({ name, topicId, partitions }, i) => ({
       name,
@@ -270,7 +271,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     return answers
   }
 
-  /** As `offsetCommit`; the offsets count when the transaction is committed. */
+  /** Like `offsetCommit`, but the offsets take effect when the transaction commits. */
   async txnOffsetCommit(
     context: RequestContext,
     request: Omit<TxnOffsetCommitRequest, 'topics'> & Pick<OffsetCommitRequest, 'topics'>,
@@ -297,7 +298,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const { memberId, groupInstanceId, generationId } = request
     const commit = { groupId, memberId, groupInstanceId, generationId, retentionTimeMs: -1 }
     const transaction = { producerId, producerEpoch }
-    // The transaction may end while its coordinator is asked.
+    // Retry if the transaction ends while its coordinator is being asked.
     for (let tries = 0; tries < ADMISSIONS_MAX; tries++) {
       const shard = this.#shardOf(groupId)
       if (shard === undefined) return NOT_COORDINATOR
@@ -338,7 +339,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     )
   }
 
-  /** Groups are in `groups`, topics have names. */
+  /** The handler has put the groups in `groups` and resolved topic IDs to names. */
   async offsetFetch(
     _context: RequestContext,
     request: OffsetFetchRequest,
@@ -385,7 +386,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const filter = new GroupFilter(request.statesFilter, request.typesFilter)
     const groups: ListedGroup[] = []
     for (const shard of this.#runtime.shards()) {
-      // A part of the list would look like all of it.
+      // Fail, because the client would take a partial list for the complete one.
       if (shard.phase === 'loading') return { errorCode: COORDINATOR_LOAD_IN_PROGRESS, groups: [] }
       for (const group of shard.state?.all() ?? []) {
         if (filter.passes(group)) groups.push(list(group))
@@ -436,7 +437,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     }
   }
 
-  /** Keys are in `coordinatorKeys`. */
+  /** The handler has put the keys in `coordinatorKeys`. */
   findCoordinator(
     { listener }: RequestContext,
     { keyType, coordinatorKeys }: FindCoordinatorRequest,
@@ -446,7 +447,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 }
 
-/** JoinGroup: the protocol's name may be null. */
+/** From this JoinGroup version, the protocol name may be null. */
 const NULL_PROTOCOL_SINCE = 7
 
 function shapeJoin(response: JoinGroupResponse, apiVersion: number): JoinGroupResponse {
@@ -454,7 +455,7 @@ function shapeJoin(response: JoinGroupResponse, apiVersion: number): JoinGroupRe
   return { ...response, protocolName: '' }
 }
 
-/** Kafka shows addresses as Java prints them. */
+/** Prefixes the host with a slash, as Kafka does because Java prints addresses that way. */
 function clientOf({ clientId, clientHost, apiVersion }: RequestContext): Client {
   return {
     clientId,

@@ -1,4 +1,4 @@
-/** Groups as clients and people see them. Nothing here changes anything. */
+/** Read-only views of groups for DescribeGroups, ListGroups, administration and metrics. */
 import type { DescribeGroupsResponse } from '../../kafka/api/15-describe-groups.ts'
 import type { ListGroupsResponse } from '../../kafka/api/16-list-groups.ts'
 import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
@@ -23,7 +23,7 @@ export function describeError(groupId: string, errorCode: number): DescribedGrou
   }
 }
 
-/** KIP-1043: a group that does not exist is an error. Handlers of old versions leave it out. */
+/** An unknown group is an error (KIP-1043). Handlers clear the error for older versions. */
 export function describe(groups: Groups, groupId: string): DescribedGroup {
   const group = groups.get(groupId)
   if (group === undefined) {
@@ -52,7 +52,7 @@ export function describe(groups: Groups, groupId: string): DescribedGroup {
   }
 }
 
-/** Filters compare without regard to case; an empty one lets all pass. */
+/** The ListGroups filters. They are case-insensitive, and an empty filter matches everything. */
 export class GroupFilter {
   readonly #states: ReadonlySet<string>
   readonly #kinds: ReadonlySet<string>
@@ -82,7 +82,7 @@ export interface MemberSnapshot {
   readonly instanceId: string | null
   readonly clientId: string
   readonly clientHost: string
-  /** Null when the members speak another language than consumers do. */
+  /** Null if the group does not use the consumer protocol. */
   readonly assignment: readonly AssignedTopic[] | null
 }
 
@@ -103,19 +103,19 @@ export interface GroupSnapshot {
   readonly protocol: string
   readonly generation: number
   readonly leaderId: string | null
-  /** Of `__consumer_offsets`. */
+  /** The group's partition of `__consumer_offsets`. */
   readonly coordinatorPartition: number
   readonly members: readonly MemberSnapshot[]
   readonly offsets: readonly OffsetSnapshot[]
 }
 
-/** What metrics read of a group: nothing is copied. */
+/** A group's values for metrics. The offsets are referenced, not copied. */
 export interface GroupFigures {
   readonly groupId: string
   readonly kind: string
   readonly state: string
   readonly memberCount: number
-  /** Members whose join waits for others. */
+  /** Number of members with a pending JoinGroup request. */
   readonly waitingJoins: number
   readonly offsets: GroupOffsets
 }

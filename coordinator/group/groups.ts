@@ -1,9 +1,9 @@
 /**
- * The state of one shard: its groups, of whatever kind, and their committed offsets. It hands each
- * request to the rules of the group's kind.
+ * The state of one shard: its groups and their committed offsets. Dispatches each request to the
+ * logic for the group's type.
  *
- * Invariant: committed offsets belong to a group; one without members is an empty classic
- * group without a protocol.
+ * Invariant: every committed offset belongs to a group. Offsets committed without membership belong
+ * to an empty classic group with no protocol.
  */
 import { assert } from '../../base/assert.ts'
 import type { JoinGroupRequest } from '../../kafka/api/11-join-group.ts'
@@ -31,12 +31,12 @@ import { PendingOffsets } from './pending-offsets.ts'
 import { joinError, Rebalance, syncError } from './rebalance.ts'
 import type { GroupMetadataRecord, GroupRecord } from './records.ts'
 
-/** Every kind of group has a `kind`; those of the newer protocols will join here. */
+/** A union discriminated by `kind`. Only classic groups exist so far. */
 export type Group = ClassicGroup
 
 type GroupChange = Change<GroupRecord>
 
-/** OffsetCommit 9 knows the error for a group that does not exist. */
+/** From OffsetCommit v9, an unknown group gets GROUP_ID_NOT_FOUND. */
 const NOT_FOUND_SINCE = 9
 
 export interface CommitRequest extends MemberClaim {
@@ -47,7 +47,7 @@ export interface CommitRequest extends MemberClaim {
 export class Groups implements StateMachine<GroupRecord> {
   readonly offsets = new Offsets()
   readonly pending = new PendingOffsets()
-  /** Those whose coordinator is being asked; one that ends meanwhile is taken out. */
+  /** Transactions being verified with their coordinator. One that ends meanwhile is removed. */
   readonly asked = new Set<OpenTransaction>()
   readonly #groups = new Map<string, Group>()
   readonly #parts: GroupParts
@@ -133,7 +133,7 @@ export class Groups implements StateMachine<GroupRecord> {
     }
   }
 
-  /** `reply` is called now or later, exactly once. */
+  /** `reply` is called exactly once, immediately or later. */
   join(request: JoinGroupRequest, client: Client, reply: JoinReply): GroupChange {
     const { groupId, memberId } = request
     const found = this.#groups.get(groupId)
@@ -156,13 +156,13 @@ export class Groups implements StateMachine<GroupRecord> {
     return UNCHANGED
   }
 
-  /** The error of the answer. */
+  /** Returns the response's error code. */
   heartbeat(request: HeartbeatRequest): number {
     const group = this.#groups.get(request.groupId)
     return group === undefined ? UNKNOWN_MEMBER_ID : this.#membership.heartbeat(group, request)
   }
 
-  /** The error of each member that leaves. */
+  /** Responds with an error code for each leaving member. */
   leave(groupId: string, leavers: LeaveGroupRequest['members']): Decision<number[], GroupRecord> {
     const group = this.#groups.get(groupId)
     if (group === undefined) return answer(leavers.map(() => UNKNOWN_MEMBER_ID))
@@ -170,7 +170,7 @@ export class Groups implements StateMachine<GroupRecord> {
     return { ...change, response: errors }
   }
 
-  /** One error for all, or those of each topic's partitions. */
+  /** Responds with one error code for all partitions, or the errors of each topic's partitions. */
   commit(
     request: CommitRequest,
     topics: readonly CommitTopic[],
@@ -183,8 +183,8 @@ export class Groups implements StateMachine<GroupRecord> {
   }
 
   /**
-   * Offsets that count when the producer's transaction is committed. Producers of old clients do
-   * not say which member has read (KIP-447).
+   * Commits offsets that take effect when the producer's transaction commits. Clients from before
+   * KIP-447 do not identify the group member.
    */
   commitInTransaction(
     request: CommitRequest,
@@ -203,17 +203,17 @@ export class Groups implements StateMachine<GroupRecord> {
 
   #checkCommit(group: Group | undefined, claim: MemberClaim, apiVersion: number): number {
     if (group !== undefined) return this.#membership.checkCommit(group, claim)
-    // Replay makes a group for commits without one.
+    // A commit without a generation is allowed, and replay creates a group for it.
     if (claim.generationId < 0) return NONE
     return apiVersion >= NOT_FOUND_SINCE ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION
   }
 
-  /** Empty for a group that does not exist. */
+  /** Returns an empty map for an unknown group. */
   committed(groupId: string): GroupOffsets {
     return this.offsets.of(groupId)
   }
 
-  /** One error for all, or those of each topic's partitions. */
+  /** Responds with one error code for all partitions, or the errors of each topic's partitions. */
   deleteOffsets(
     groupId: string,
     topics: readonly { name: string; partitions: readonly number[] }[],
@@ -238,7 +238,7 @@ export class Groups implements StateMachine<GroupRecord> {
     return { records: this.#offsetRules.deleteTopics(topics), response: undefined }
   }
 
-  /** Expired offsets, and the empty groups that have none left. */
+  /** Returns tombstones for expired offsets, and for empty groups that have no offsets left. */
   expire(): GroupChange {
     const records: GroupRecord[] = []
     for (const group of this.#groups.values()) {

@@ -1,6 +1,6 @@
 /**
- * JoinGroup of the classic protocol: new members and ids for them (KIP-394), members that come
- * back, static members that are replaced (KIP-345) and spared a rebalance (KIP-814).
+ * Handles JoinGroup in the classic protocol: assigning member IDs (KIP-394), rejoining, and
+ * replacing static members (KIP-345) without a rebalance (KIP-814).
  */
 import { assert } from '../../base/assert.ts'
 import type { JoinGroupRequest, JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
@@ -21,7 +21,7 @@ type GroupChange = Change<GroupRecord>
 
 export type JoinReply = (response: JoinGroupResponse) => void
 
-/** One join on its way through the rules. */
+/** A JoinGroup request with its client and response callback. */
 interface Attempt {
   readonly request: JoinGroupRequest
   readonly client: Client
@@ -40,7 +40,7 @@ export class Join {
     this.#rebalance = rebalance
   }
 
-  /** `reply` is called now or when the join phase ends. */
+  /** `reply` is called immediately or when the join phase ends. */
   join(
     group: ClassicGroup,
     request: JoinGroupRequest,
@@ -61,7 +61,7 @@ export class Join {
     return memberId === '' ? this.#joinAsNew(group, attempt) : this.#joinAgain(group, attempt)
   }
 
-  /** While members join, those that wait count: so a limit that was lowered takes effect. */
+  /** During a rebalance only rejoined members are counted, so that a lowered limit takes effect. */
   #hasRoom(group: ClassicGroup, memberId: string): boolean {
     const { sizeMax } = this.#parts.options
     const member = group.members.get(memberId)
@@ -85,7 +85,7 @@ export class Join {
       return this.#add(group, memberId, attempt)
     }
     if (client.apiVersion < ID_REQUIRED_SINCE) return this.#add(group, memberId, attempt)
-    // A client whose answer is lost tries again, and would leave a member behind each time.
+    // Assign the ID first. Otherwise each retry after a lost response would leave a stale member.
     this.#rebalance.expectMember(group, memberId, request.sessionTimeoutMs)
     return refuse(reply, memberId, MEMBER_ID_REQUIRED)
   }
@@ -93,7 +93,7 @@ export class Join {
   #joinAgain(group: ClassicGroup, attempt: Attempt): GroupChange {
     const { request, reply } = attempt
     const { memberId } = request
-    // An id that was given out was given to a dynamic member.
+    // Only dynamic members have pending IDs.
     if (group.pendingJoin.has(memberId) && request.groupInstanceId === null) {
       return this.#add(group, memberId, attempt)
     }
@@ -104,7 +104,7 @@ export class Join {
       group.update(member, news(request), reply)
       return this.#rebalance.prepareOrComplete(group, 'member-rejoined')
     }
-    // It may have missed the answer to its join: the generation is as it was.
+    // The member may have missed its JoinGroup response, so repeat it for the same generation.
     reply(joined(group, member))
     return UNCHANGED
   }
@@ -117,7 +117,7 @@ export class Join {
       case 'CompletingRebalance':
         return !member.matches(request.protocols)
       case 'Stable':
-        // A leader that joins has seen something that asks for new assignments.
+        // The leader rejoins when it sees a change that requires a new assignment.
         return group.isLeader(member.memberId) || !member.matches(request.protocols)
     }
   }
@@ -139,7 +139,7 @@ export class Join {
     return this.#rebalance.prepareOrComplete(group, 'member-joined')
   }
 
-  /** A static member is back without its id: it takes the place of its former self. */
+  /** Replaces a static member that has rejoined without its member ID. */
   #replace(group: ClassicGroup, oldId: string, memberId: string, attempt: Attempt): GroupChange {
     const { request, client, reply } = attempt
     const oldLeader = group.leaderId
@@ -160,7 +160,7 @@ export class Join {
           apiVersion: client.apiVersion,
         })
       case 'CompletingRebalance':
-        // The leader may be assigning to the old id.
+        // The leader may be computing an assignment for the old member ID.
         return this.#rebalance.prepare(group, 'static-member-replaced')
       default:
         return this.#rebalance.completeJoinPhase(group)
@@ -173,7 +173,7 @@ export class Join {
     this.#rebalance.resetSession(member)
   }
 
-  /** The generation goes on as it is, with the new id in it, once that is kept. */
+  /** Persists the new member ID and then responds, keeping the current generation. */
   #keepReplacement(
     group: ClassicGroup,
     old: ClassicMember,
@@ -198,7 +198,7 @@ export class Join {
           member,
           apiVersion >= SKIPS_ASSIGNMENT_SINCE
             ? answer
-            : // It must not assign anew, so it is told that its former self leads.
+            : // Report the old leader ID, so that this client does not compute an assignment.
               { ...answer, members: [], skipAssignment: false, leader: oldLeader ?? answer.leader },
         )
         return undefined
@@ -221,7 +221,7 @@ export class Join {
     })
   }
 
-  /** Kafka's form: what the client calls itself, and a random UUID. */
+  /** Generates a member ID in Kafka's format: the instance or client ID, then a random UUID. */
   #makeMemberId(prefix: string): string {
     const bytes = this.#parts.random.bytes(16)
     assert(bytes.length === 16, 'a UUID has 16 bytes')
@@ -238,7 +238,7 @@ function refuse(reply: JoinReply, memberId: string, error: number): GroupChange 
   return UNCHANGED
 }
 
-/** Copies what outlives the request's bytes. Version 0 has no rebalance timeout. */
+/** Copies the fields that outlive the request buffer. Version 0 has no rebalance timeout. */
 function news(
   request: JoinGroupRequest,
 ): Pick<MemberOptions, 'protocols' | 'rebalanceTimeoutMs' | 'sessionTimeoutMs'> {

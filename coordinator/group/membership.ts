@@ -1,6 +1,6 @@
 /**
- * What members of a classic group send between joins: SyncGroup, Heartbeat, LeaveGroup, and what
- * an OffsetCommit has to do with membership.
+ * Handles SyncGroup, Heartbeat and LeaveGroup for classic groups, and the membership check of
+ * OffsetCommit.
  */
 import { assert } from '../../base/assert.ts'
 import type { HeartbeatRequest } from '../../kafka/api/12-heartbeat.ts'
@@ -20,7 +20,7 @@ import type { GroupRecord } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
 
-/** The sender of a request, as far as a group checks it. */
+/** The fields with which a request identifies a group member. */
 export interface MemberClaim {
   readonly memberId: string
   readonly groupInstanceId: string | null
@@ -39,7 +39,7 @@ export class Membership {
     this.#rebalance = rebalance
   }
 
-  /** `reply` is called now, or when the leader's assignment is kept. */
+  /** `reply` is called immediately, or once the leader's assignment has been persisted. */
   sync(
     group: ClassicGroup,
     request: SyncGroupRequest,
@@ -57,7 +57,7 @@ export class Membership {
       return UNCHANGED
     }
     assert(group.state === 'CompletingRebalance', 'a sync is due')
-    // A client that asks again has given up on its first request.
+    // A client that sends another SyncGroup has given up on the previous one.
     member.answerSync(syncError(REBALANCE_IN_PROGRESS))
     member.syncReply = reply
     if (!group.isLeader(member.memberId)) return UNCHANGED
@@ -75,7 +75,7 @@ export class Membership {
     return group.state === 'PreparingRebalance' ? REBALANCE_IN_PROGRESS : NONE
   }
 
-  /** The error of each, and what follows when a member has gone. */
+  /** Returns an error code for each member, and the change that results from the departures. */
   leave(
     group: ClassicGroup,
     leavers: LeaveGroupRequest['members'],
@@ -92,7 +92,7 @@ export class Membership {
   }
 
   #leave(group: ClassicGroup, { memberId, groupInstanceId }: Leaver): number {
-    // An administrator removes a static member by its instance alone.
+    // An administrator removes a static member by instance ID alone.
     if (memberId === '') {
       const holder = groupInstanceId === null ? undefined : group.instanceMember(groupInstanceId)
       if (holder === undefined) return UNKNOWN_MEMBER_ID
@@ -108,7 +108,9 @@ export class Membership {
     return error
   }
 
-  /** May this member (or, of an empty group, anybody) commit? A commit is a sign of life. */
+  /**
+   * Checks that a member (or any client of an empty group) may commit. Also acts as a heartbeat.
+   */
   checkCommit(group: ClassicGroup, claim: MemberClaim): number {
     if (claim.generationId < 0 && group.state === 'Empty') return NONE
     const isMember =
@@ -116,7 +118,7 @@ export class Membership {
     if (!isMember) return UNKNOWN_MEMBER_ID
     const error = checkClaim(group, claim)
     if (error !== NONE) return error
-    // It knows the generation from its join, and commits before it has its assignment.
+    // The member knows the new generation but has not received its assignment yet.
     if (group.state === 'CompletingRebalance') return REBALANCE_IN_PROGRESS
     this.#rebalance.resetSession(group.members.get(claim.memberId)!)
     return NONE

@@ -1,7 +1,7 @@
 /**
- * OffsetFetch, one group at a time. Offsets that were committed for a topic that has since been
- * deleted, and made anew under its name, are not its successor's. A client that asks for stable
- * offsets (KIP-447) is refused for now where a transaction may still change one.
+ * Handles OffsetFetch for one group. Offsets committed for a deleted topic are not returned for a
+ * new topic with the same name. A client that requires stable offsets (KIP-447) gets
+ * UNSTABLE_OFFSET_COMMIT for any offset that an open transaction may still change.
  */
 import type { OffsetFetchRequest, OffsetFetchResponse } from '../../kafka/api/09-offset-fetch.ts'
 import { NONE, UNSTABLE_OFFSET_COMMIT } from '../../wire/errors.ts'
@@ -13,12 +13,12 @@ type FetchedTopic = FetchedGroup['topics'][number]
 type FetchedPartition = FetchedTopic['partitions'][number]
 type WantedGroup = OffsetFetchRequest['groups'][number]
 
-/** What is needed of the metadata image. */
+/** The part of the metadata image that OffsetFetch needs. */
 export interface TopicLookup {
   topic(name: string): { readonly id: string } | undefined
 }
 
-/** The offsets of one group. `topics` null: all that it has committed. */
+/** Returns a group's offsets. If `topics` is null, returns all of them. */
 export function fetchOffsets(
   wanted: Pick<WantedGroup, 'groupId' | 'topics'>,
   offsets: GroupOffsets,

@@ -1,6 +1,6 @@
 /**
- * Decisions about committed offsets: commit, delete, expire. All records of one decision are
- * independent of each other, so they may lie in several batches.
+ * Decides on committing, deleting and expiring offsets. The records of one decision are independent
+ * of each other, so they may be split across batches.
  */
 import { assert } from '../../base/assert.ts'
 import type { OffsetCommitRequest } from '../../kafka/api/08-offset-commit.ts'
@@ -31,7 +31,7 @@ export class OffsetRules {
     this.#pending = pending
   }
 
-  /** Answers with the errors of each topic's partitions, in order. Membership was checked. */
+  /** Responds with each partition's error code, in order. The caller has checked membership. */
   commit(
     group: string,
     topics: readonly CommitTopic[],
@@ -69,7 +69,7 @@ export class OffsetRules {
     return { records, response }
   }
 
-  /** KIP-496: offsets of topics that the group does not read. */
+  /** Deletes the offsets of topics that the group is not subscribed to (KIP-496). */
   delete(
     group: ClassicGroup,
     topics: readonly { name: string; partitions: readonly number[] }[],
@@ -92,7 +92,7 @@ export class OffsetRules {
     return { records, response }
   }
 
-  /** Everything that the group has committed. */
+  /** Returns tombstones for all of a group's offsets, including pending ones. */
   deleteAll(group: string): GroupRecord[] {
     const records: GroupRecord[] = []
     for (const [topic, partitions] of this.#offsets.of(group)) {
@@ -108,7 +108,7 @@ export class OffsetRules {
     return records
   }
 
-  /** The topics are gone, and with them what was committed for them; not for successors. */
+  /** Returns tombstones for the offsets of deleted topics, but not of new ones with their names. */
   deleteTopics(topics: readonly { name: string; topicId: string }[]): GroupRecord[] {
     const records: GroupRecord[] = []
     for (const group of this.#offsets.groupIds()) {
@@ -129,7 +129,7 @@ export class OffsetRules {
     return records
   }
 
-  /** What has expired of the group's offsets, and whether nothing is left. */
+  /** Returns tombstones for a group's expired offsets. `isAll` is true if no offset remains. */
   expire(group: ClassicGroup): { records: GroupRecord[]; isAll: boolean } {
     const { expiryMs, options, probe } = this.#parts
     const offsets = this.#offsets.of(group.groupId)

@@ -1,7 +1,7 @@
 /**
- * Committed offsets of all groups of a shard. They change by replay only.
+ * The committed offsets of all groups in a shard. Only replay changes them.
  *
- * Invariant: a topic without offsets, and a group without topics, is not kept.
+ * Invariant: there are no entries for topics without offsets or groups without topics.
  */
 import { assert } from '../../base/assert.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
@@ -10,13 +10,13 @@ import type { OffsetCommitRecord } from './records.ts'
 
 export interface CommittedOffset {
   readonly offset: number
-  /** -1: not told. */
+  /** -1 if not provided. */
   readonly leaderEpoch: number
   readonly metadata: string
   readonly commitTimestampMs: number
-  /** -1: by the group's retention. */
+  /** -1 if the normal offset retention applies. */
   readonly expireTimestampMs: number
-  /** Zero: not known when it was committed. */
+  /** The zero UUID if the topic ID was unknown at commit time. */
   readonly topicId: string
 }
 
@@ -29,7 +29,7 @@ export class Offsets {
   readonly #groups = new Map<string, Map<string, Map<number, CommittedOffset>>>()
   #size = 0
 
-  /** Offsets in all groups. */
+  /** Number of offsets across all groups. */
   get size(): number {
     return this.#size
   }
@@ -78,12 +78,12 @@ export class Offsets {
   }
 }
 
-/** Was the offset committed for another topic of the same name, which is gone? */
+/** Returns true if the offset was committed for a deleted topic with the same name. */
 export function isOfOtherTopic(committed: CommittedOffset, topicId: string): boolean {
   return committed.topicId !== ZERO_UUID && topicId !== ZERO_UUID && committed.topicId !== topicId
 }
 
-/** The record that takes an offset away. */
+/** Returns the tombstone that deletes an offset. */
 export function offsetTombstone(
   group: string,
   topic: string,
@@ -93,9 +93,9 @@ export function offsetTombstone(
 }
 
 /**
- * From when on the retention of an offset counts. Undefined: it does not expire now. Kafka's
- * rules: the offsets of a group without members from when the group became empty, those of
- * consumers without a group from the commit, and in a group at work those that it does not read.
+ * Returns a function that gives the time from which an offset's retention runs, or undefined if the
+ * group's offsets cannot expire now. As in Kafka, retention runs from when a group became empty. It
+ * runs from the commit for standalone consumers, and for the unsubscribed topics of a stable group.
  */
 export function expiryBasis(
   group: Pick<

@@ -1,4 +1,4 @@
-/** What the rules of groups depend on: settings by Kafka's names, and the parts of the world. */
+/** The settings and dependencies of the group coordinator. */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
@@ -12,7 +12,7 @@ export interface GroupOptions {
   readonly sizeMax: number
   /** group.initial.rebalance.delay.ms */
   readonly initialRebalanceDelayMs: number
-  /** A new member that does not come for its answer counts as dead after this. */
+  /** A new member is removed if its first join has not completed within this time. */
   readonly newMemberTimeoutMs: number
   /** offset.metadata.max.bytes */
   readonly offsetMetadataMax: number
@@ -24,7 +24,7 @@ export interface GroupOptions {
   readonly commitTimeoutMs: number
 }
 
-/** Kafka's. */
+/** Kafka's defaults. */
 export const DEFAULT_GROUP_OPTIONS: GroupOptions = {
   minSessionTimeoutMs: 6000,
   maxSessionTimeoutMs: 1_800_000,
@@ -39,7 +39,7 @@ export const DEFAULT_GROUP_OPTIONS: GroupOptions = {
 
 export interface GroupParts {
   readonly clock: Clock
-  /** By which offsets expire; `clock` says when they were committed. */
+  /** The time used to expire offsets. Commit timestamps come from `clock`. */
   expiryMs(): number
   readonly random: Random
   readonly logger: Logger
@@ -47,7 +47,7 @@ export interface GroupParts {
   readonly options: GroupOptions
 }
 
-/** What a group needs to know of the client. */
+/** The client details that a group needs. */
 export interface Client {
   readonly clientId: string | null
   readonly clientHost: string

@@ -1,8 +1,9 @@
 /**
- * Offsets that transactions have written, and that count when those are committed.
+ * Offsets written by open transactions, which take effect when those transactions commit.
  *
- * Invariant: of the records of one offset the newest that counts wins, wherever its marker lies: so
- * compaction, which sees the order of records alone, changes nothing.
+ * Invariant: for each group and partition, the committed record that is latest in the log wins,
+ * regardless of the order of the markers. Compaction considers only record order, so it does not
+ * change the result.
  */
 import type { OpenTransaction } from '../decision.ts'
 import type { OffsetCommitRecord } from './records.ts'
@@ -12,7 +13,7 @@ interface Pending {
   readonly order: number
 }
 
-/** What a transaction has written. */
+/** The offsets written by one transaction. */
 interface Written {
   readonly producerEpoch: number
   readonly offsets: Map<string, Pending>
@@ -20,16 +21,16 @@ interface Written {
 
 type Place = Pick<OffsetCommitRecord, 'group' | 'topic' | 'partition'>
 
-/** No topic has a slash in its name. */
+/** Unambiguous because topic names cannot contain a slash. */
 const keyOf = ({ group, topic, partition }: Place) => `${partition}/${topic}/${group}`
 
 export class PendingOffsets {
   readonly #byProducer = new Map<number, Written>()
-  /** How many producers have written an offset. */
+  /** Number of producers with a pending offset, by key. */
   readonly #counts = new Map<string, number>()
   #order = 0
 
-  /** It has written offsets here, and has not ended. */
+  /** Returns true if the transaction has written offsets here and has not ended. */
   isOpen({ producerId, producerEpoch }: OpenTransaction): boolean {
     return this.#byProducer.get(producerId)?.producerEpoch === producerEpoch
   }
@@ -44,7 +45,7 @@ export class PendingOffsets {
     }
   }
 
-  /** Those of a group. */
+  /** Yields a group's pending offsets. */
   *of(group: string): Generator<OffsetCommitRecord> {
     for (const record of this.all()) if (record.group === group) yield record
   }
@@ -62,7 +63,7 @@ export class PendingOffsets {
     offsets.set(key, { record, order: this.#order++ })
   }
 
-  /** A newer record counts already. */
+  /** Drops pending offsets that a newer committed record supersedes. */
   outdate(place: Place, before: number = Number.POSITIVE_INFINITY): void {
     if (!this.has(place)) return
     const key = keyOf(place)
@@ -72,7 +73,7 @@ export class PendingOffsets {
     }
   }
 
-  /** Returns what counts from now on. */
+  /** Ends a transaction and returns the offsets that now take effect. */
   end(producerId: number, isCommit: boolean): OffsetCommitRecord[] {
     const offsets = this.#byProducer.get(producerId)?.offsets
     if (offsets === undefined) return []

@@ -1,9 +1,9 @@
 /**
- * How a classic group goes from one generation to the next: all join, the leader assigns, all
- * sync. Besides members that join and leave, deadlines drive it: of the first rebalance, of the
- * join and the sync phase, and of each member's session.
+ * Drives the rebalance of a classic group: all members join, the leader computes an assignment, and
+ * all members sync. Besides joins and departures, it reacts to the initial rebalance delay, the
+ * join and sync timeouts, and session timeouts.
  *
- * Invariant: a member that waits for a join or a sync is answered exactly once, whatever happens.
+ * Invariant: every pending JoinGroup or SyncGroup request gets exactly one response.
  */
 import { assert } from '../../base/assert.ts'
 import type { JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
@@ -20,9 +20,9 @@ import { type GroupRecord, OFFSETS_TOPIC } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
 
-/** A join phase that nobody came to is not repeated sooner, whatever timeouts members have. */
+/** Minimum delay before repeating a join phase that no member joined, whatever their timeouts. */
 const JOIN_AGAIN_MIN_MS = 500
-/** Before a group tries again whose record was too large for its topic. */
+/** Delay before the next rebalance after the group's record exceeded the topic's size limit. */
 const EXCESS_PAUSE_MS = 10_000
 
 export class Rebalance {
@@ -39,17 +39,17 @@ export class Rebalance {
     return new ClassicMember(options, new Deadline(expire))
   }
 
-  /** The member is alive: its session begins again. */
+  /** Restarts a member's session timeout. */
   resetSession(member: ClassicMember, timeoutMs = member.sessionTimeoutMs): void {
     this.#port.timers.set(member.session, timeoutMs)
   }
 
-  /** The member's id is no longer in use. */
+  /** Cancels the session timeout of a member ID that is no longer in use. */
   stopSession(member: ClassicMember): void {
     this.#port.timers.cancel(member.session)
   }
 
-  /** A member id was given out (KIP-394): its owner has one session's time to join with it. */
+  /** Registers a pending member ID (KIP-394), which must join within one session timeout. */
   expectMember(group: ClassicGroup, memberId: string, sessionTimeoutMs: number): void {
     assert(!group.members.has(memberId), 'a new id is not in use')
     const deadline = new Deadline(() => {
@@ -60,7 +60,7 @@ export class Rebalance {
     this.#port.timers.set(deadline, sessionTimeoutMs)
   }
 
-  /** Takes a member, or an id that was given out, from the group. Its requests were answered. */
+  /** Removes a member or a pending member ID. Its JoinGroup must already have had a response. */
   remove(group: ClassicGroup, memberId: string): void {
     const member = group.members.get(memberId)
     assert(member === undefined || !member.awaitsJoin, 'a join is answered before its member goes')
@@ -71,14 +71,14 @@ export class Rebalance {
     group.remove(memberId)
   }
 
-  /** The group is deleted: none of its deadlines matters any more. */
+  /** Cancels all deadlines of a deleted group. */
   forget(group: ClassicGroup): void {
     for (const member of group.members.values()) this.#port.timers.cancel(member.session)
     for (const pending of group.pendingJoin.values()) this.#port.timers.cancel(pending)
     this.#cancelPhase(group)
   }
 
-  /** Members of a loaded group have a whole session to show themselves. */
+  /** Starts a full session timeout for each member of a loaded group. */
   activate(group: ClassicGroup): void {
     assert(group.state === 'Stable' || group.state === 'Empty', 'a loaded group is at rest')
     for (const member of group.members.values()) this.resetSession(member)
@@ -87,14 +87,14 @@ export class Rebalance {
     }
   }
 
-  /** Something changed: a new generation, or the end of the join phase if that is under way. */
+  /** Starts a rebalance, or tries to complete the join phase if one is in progress. */
   prepareOrComplete(group: ClassicGroup, reason: RebalanceReason): GroupChange {
     return group.state === 'PreparingRebalance'
       ? this.completeJoinPhase(group)
       : this.prepare(group, reason)
   }
 
-  /** The join phase begins: members learn of it from their heartbeats, and join again. */
+  /** Starts the join phase. Members learn of it from their heartbeats and rejoin. */
   prepare(group: ClassicGroup, reason: RebalanceReason): GroupChange {
     const { clock, options, probe, logger } = this.#parts
     if (group.state === 'CompletingRebalance') {
@@ -120,7 +120,7 @@ export class Rebalance {
     return UNCHANGED
   }
 
-  /** The first rebalance of an empty group waits a while, and longer while members keep coming. */
+  /** Applies the initial rebalance delay, and extends it while new members keep joining. */
   #waitForMore(group: ClassicGroup, delayMs: number, leftMs: number): void {
     this.#setJoinDeadline(group, delayMs, () => {
       if (!group.hasNewMember || leftMs === 0) return this.complete(group)
@@ -137,7 +137,7 @@ export class Rebalance {
     return UNCHANGED
   }
 
-  /** Ends the join phase when all are there; a first rebalance ends by its deadline only. */
+  /** Ends the join phase if all have joined. An initial rebalance ends only at its deadline. */
   completeJoinPhase(group: ClassicGroup): GroupChange {
     if (group.previousState === 'Empty') return UNCHANGED
     return this.#completeIfAllJoined(group)
@@ -149,7 +149,7 @@ export class Rebalance {
     return this.complete(group)
   }
 
-  /** Who has joined is in the next generation; static members stay in it even if they have not. */
+  /** Starts the next generation with the members that rejoined, plus all static members. */
   complete(group: ClassicGroup): GroupChange {
     assert(group.state === 'PreparingRebalance', 'a join phase ends')
     this.#cancelPhase(group)
@@ -157,7 +157,7 @@ export class Rebalance {
       if (!member.awaitsJoin && !member.isStatic) this.remove(group, member.memberId)
     }
     if (!group.electLeader() && group.members.size > 0) {
-      // Only static members are left, and none came: sessions will show who is alive.
+      // Only static members remain and none has rejoined. Wait until they do or their sessions end.
       const delayMs = Math.max(group.rebalanceTimeoutMs, JOIN_AGAIN_MIN_MS)
       this.#setJoinDeadline(group, delayMs, () => this.complete(group))
       return UNCHANGED
@@ -174,7 +174,8 @@ export class Rebalance {
       response: undefined,
       isReplayed: false,
       settled: (error) => {
-        // The generation before would come back after a restart, and its members time out again.
+        // After a restart the previous generation would return, and its members would time out
+        // again.
         if (error !== NONE) {
           this.#parts.logger.warn('That a group is empty could not be kept.', {
             group: groupId,
@@ -201,7 +202,7 @@ export class Rebalance {
     return UNCHANGED
   }
 
-  /** The leader's assignment is to be kept first; then all who sync get it. */
+  /** Persists the leader's assignment, then sends it in the SyncGroup responses. */
   keepAssignments(group: ClassicGroup, assignments: ReadonlyMap<string, Buffer>): GroupChange {
     assert(group.state === 'CompletingRebalance', 'the leader has been asked to assign')
     const { generation } = group
@@ -227,7 +228,9 @@ export class Rebalance {
     }
   }
 
-  /** Members join again at once, and the next record would be as large: they wait for the answer. */
+  /**
+   * Holds the join phase open, as an immediate rebalance would produce another oversized record.
+   */
   #pause(group: ClassicGroup, excess: Excess): GroupChange {
     const pauseMs = Math.min(EXCESS_PAUSE_MS, group.rebalanceTimeoutMs / 2)
     this.#parts.logger.warn('A group is too large to be kept: make the setting larger.', {
@@ -238,7 +241,7 @@ export class Rebalance {
       triedAgainMs: pauseMs,
     })
     const change = this.prepare(group, 'assignment-lost')
-    if (group.state !== 'PreparingRebalance') return change // nobody is left
+    if (group.state !== 'PreparingRebalance') return change // no members remain
     group.isPaused = true
     this.#setJoinDeadline(group, pauseMs, () => {
       group.isPaused = false
@@ -251,12 +254,12 @@ export class Rebalance {
     for (const member of group.members.values()) {
       member.assignment = assignments.get(member.memberId) ?? EMPTY_BYTES
       if (error !== NONE) member.assignment = EMPTY_BYTES
-      // A member that waits was not timed out; now its session runs again.
+      // Sessions do not expire during a pending request, so restart the timeout now.
       if (member.answerSync(synced(group, member, error))) this.resetSession(member)
     }
   }
 
-  /** A member has sent its sync. */
+  /** Records that a member has sent SyncGroup. */
   noteSync(group: ClassicGroup, memberId: string): void {
     group.pendingSync.delete(memberId)
     if (group.pendingSync.size === 0 && group.syncDeadline !== undefined) {
@@ -274,8 +277,8 @@ export class Rebalance {
   #expireSession(group: ClassicGroup, memberId: string): GroupChange {
     const member = group.members.get(memberId)
     if (member === undefined) return UNCHANGED
-    // Who waits can't send heartbeats, and gets a new session with the answer. A new member may
-    // have given up on its join: it does not stay for ever.
+    // A member with a pending request cannot send heartbeats, and its session restarts with the
+    // response. New members do expire, because they may have abandoned their first join.
     if (!member.isNew && (member.awaitsJoin || member.awaitsSync)) return UNCHANGED
     this.#parts.logger.info('A member of a group has gone silent and is removed.', {
       group: group.groupId,
@@ -285,13 +288,13 @@ export class Rebalance {
     return this.afterRemoval(group, 'member-expired')
   }
 
-  /** Removes a member that may still wait for its join. */
+  /** Removes a member, first failing any pending JoinGroup request. */
   takeOut(group: ClassicGroup, member: ClassicMember): void {
     group.answerJoin(member, joinError('', UNKNOWN_MEMBER_ID))
     this.remove(group, member.memberId)
   }
 
-  /** What follows when members have gone. */
+  /** Starts or advances a rebalance after members have been removed. */
   afterRemoval(group: ClassicGroup, reason: RebalanceReason): GroupChange {
     if (group.state === 'Stable' || group.state === 'CompletingRebalance') {
       return this.prepare(group, reason)
@@ -315,7 +318,7 @@ export class Rebalance {
   }
 }
 
-/** The answer to a join at the group's present generation. The leader learns who is in it. */
+/** Builds a JoinGroup response for the current generation. Only the leader gets the member list. */
 export function joined(
   group: ClassicGroup,
   member: ClassicMember,

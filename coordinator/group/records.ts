@@ -1,9 +1,9 @@
 /**
- * The records of `__consumer_offsets` as Kafka lays them out: a key that begins with the record's
- * type, a value that begins with its version. Read in all versions, written in those of Kafka 4.3.
+ * The records of `__consumer_offsets` in Kafka's format: each key starts with the record type and
+ * each value with its version. All versions are read, and those of Kafka 4.3 are written.
  *
- * Types that are not known here (groups of the newer protocols, written by a later release) are
- * left alone: `decode` says undefined, and they stay in the log.
+ * For unknown types, such as groups of newer protocols written by a later release, `decode` returns
+ * undefined and the records stay in the log.
  */
 import { defineRecord } from '../../wire/record.ts'
 import {
@@ -64,20 +64,20 @@ export interface OffsetCommitRecord {
   readonly group: string
   readonly topic: string
   readonly partition: number
-  /** Null: the offset is gone. */
+  /** Null for a tombstone. */
   readonly value: OffsetCommitValue | null
 }
 
 export interface GroupMetadataRecord {
   readonly type: 'group-metadata'
   readonly group: string
-  /** Null: the group is gone. */
+  /** Null for a tombstone. */
   readonly value: GroupMetadataValue | null
 }
 
 export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord
 
-/** Kafka 4.3 writes these; the one with an expiry is of clients of OffsetCommit 2 to 4. */
+/** The versions that Kafka 4.3 writes. Only OffsetCommit v2 to v4 can set an expiry time. */
 const OFFSET_COMMIT_WITH_EXPIRY_VERSION = 1
 const GROUP_METADATA_VERSION = 3
 
@@ -136,7 +136,7 @@ function decodeGroupMetadata(key: Buffer, value: Buffer | null): GroupMetadataRe
   return { type: 'group-metadata', group, value: decoded }
 }
 
-/** The older type of an offset has the same fields: both keys are of one thing. */
+/** Normalizes a legacy offset key to the current type, since both identify the same offset. */
 export function keyOfThing(key: Buffer): Buffer {
   if (key.length < 2 || key.readInt16BE(0) !== LEGACY_OFFSET_COMMIT_TYPE) return key
   const newer = Buffer.from(key)
@@ -155,7 +155,7 @@ export const OFFSETS_TOPIC: InternalTopic = {
   keyOf: keyOfThing,
 }
 
-/** Throws WireError for bytes that are not what their type and version say. */
+/** Decoding throws WireError if the bytes do not match their type and version. */
 export const groupRecords: RecordCodec<GroupRecord> = {
   encode(record) {
     return record.type === 'offset-commit'
