@@ -1,7 +1,7 @@
 /**
- * What a node needs to know of a kind of coordinator: the internal topic that holds its records,
- * and which events of the cluster it gets. The coordinator of a key (a group's id, a transactional
- * id) is where the partition of the key is led.
+ * The interface between a node and each type of coordinator: the internal topic that holds its
+ * records, and the cluster events that it receives. The coordinator for a key (a group ID or a
+ * transactional ID) runs on the leader of that key's partition.
  */
 import type { FindCoordinatorResponse } from '../kafka/api/10-find-coordinator.ts'
 import type { Marker } from '../log/transactions.ts'
@@ -12,52 +12,50 @@ import type { Phase } from './shard.ts'
 
 export interface InternalTopic {
   readonly name: string
-  /** The settings that say how it is made, by name. */
+  /** The names of the settings with which the topic is created. */
   readonly settings: {
     readonly partitions: string
     readonly replicas: string
     readonly segmentBytes: string
-    /**
-     * Where there are three replicas; else, and without this setting, see node/internal-topics.ts.
-     */
+    /** Applies if the topic has three replicas. For other cases, see node/internal-topics.ts. */
     readonly minInsyncReplicas?: string
   }
-  /** A group with many members is one record: larger ones than clients may send are allowed. */
+  /** Higher than the limit for clients, because a large group is stored as a single record. */
   readonly maxMessageBytes: number
-  /** Two keys of records may mean one thing: then this is the same for both. */
+  /** Normalizes a record key, so that different encodings of the same key compare equal. */
   keyOf(recordKey: Buffer): Buffer
 }
 
 export interface Coordinator {
   readonly topic: InternalTopic
-  /** This node leads the partition of the topic from now on, in `log.leaderEpoch`. */
+  /** Called when this node becomes the partition's leader in `log.leaderEpoch`. */
   onLeadership(partition: number, log: CoordinatorLog): void
   onResignation(partition: number): void
   /** Whether the state of the partition is loaded on this node. */
   phase(partition: number): Phase
   /**
-   * A transaction that has written to the partition has ended. Resolves with 0 when its marker is
-   * replicated.
+   * Writes the marker of a transaction that wrote to the partition. Resolves with 0 once the marker
+   * is replicated.
    */
   endTransaction?(partition: number, marker: Marker): Promise<number>
   onTopicsDeleted?(topics: readonly { readonly name: string; readonly topicId: string }[]): void
   close(): void
 }
 
-/** The internal topic, as the metadata image has it. */
+/** Looks up the internal topic in the metadata image. */
 export interface CoordinatorPlaces {
-  /** 0 while it does not exist. */
+  /** Returns 0 if the topic does not exist. */
   partitionCount(): number
-  /** Resolves when it exists, or can't be made now. */
+  /** Resolves once the topic exists, or if it cannot be created at present. */
   create(): Promise<void>
-  /** Where the partition is led, as seen from the listener of a client. */
+  /** Returns the partition leader's endpoint for the client's listener. */
   leader(
     partition: number,
     listener: string,
   ): { readonly nodeId: number; readonly host: string; readonly port: number } | undefined
 }
 
-/** An entry for each key. The topic is made when the first asks for it. */
+/** Returns the coordinator of each key. The first request creates the internal topic. */
 export async function findCoordinators(
   places: CoordinatorPlaces,
   keys: readonly string[],

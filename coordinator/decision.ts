@@ -1,18 +1,19 @@
 /**
- * "Decide, then replay": what an operation wants. Deciding changes no durable state; the runtime
- * appends the records, replays them, and answers when they are replicated.
+ * The result of a coordinator operation, following Kafka's "decide, then replay" model. Deciding
+ * changes no durable state. The runtime appends the records, replays them, and responds once they
+ * are replicated.
  *
- * What a protocol never logs (who waits for a rebalance, sessions) is volatile: deciding may change
- * it, and it ends with the shard's term.
+ * State that is never logged, such as sessions and pending joins, is volatile. Deciding may change
+ * it, and it is discarded when the shard is unloaded.
  */
 
-/** A producer has one at a time. It may begin the next, in another epoch, while this one ends. */
+/** A producer's transaction. The next may start, in a new epoch, while this one is still ending. */
 export interface OpenTransaction {
   readonly producerId: number
   readonly producerEpoch: number
 }
 
-/** Records are larger than a batch of their topic may be: `max.message.bytes`. */
+/** Describes records that exceed the topic's `max.message.bytes`. */
 export interface Excess {
   readonly bytes: number
   readonly limitBytes: number
@@ -21,45 +22,45 @@ export interface Excess {
 export interface Decision<Response, R> {
   readonly records: readonly R[]
   readonly response: Response
-  /** False: the state does not change by replay but in `settled`. */
+  /** If false, the records are not replayed and `settled` updates the state instead. */
   readonly isReplayed?: boolean
-  /** True: the records make sense together only, and go into one batch. */
+  /** If true, the records must be written in one batch. */
   readonly isAtomic?: boolean
   /**
-   * Once the records are replicated (0), or were refused or took too long (a Kafka error as clients
-   * of a coordinator see it). Not called when the shard gives up its state.
+   * Called with 0 once the records are replicated, or with a client-facing error code if they were
+   * rejected or timed out. Not called if the shard is unloaded.
    */
   readonly settled?: (error: number, excess?: Excess) => Change<R> | undefined
   /**
-   * Once the records are replicated, however long that takes: then what they say holds for ever, and
-   * others may act on it. Not called when the shard gives up its state: loading finds them.
+   * Called once the records are replicated, with no timeout, after which it is safe to act on them.
+   * Not called if the shard is unloaded; the next load finds the records instead.
    */
   readonly replicated?: () => void
   /**
-   * The records count when the transaction of this producer is committed. They go into a batch of
-   * their own, so the log may refuse the producer.
+   * The records take effect when this transaction commits. They are written in their own batch, so
+   * that the log can reject the producer.
    */
   readonly transaction?: OpenTransaction
-  /** True: nobody waits for the records, so they may wait for others to go with. */
+  /** If true, no request is waiting for the records, so they may linger to share a batch. */
   readonly isPatient?: boolean
-  /** True: without records too, the answer waits until all that the state has is replicated. */
+  /** If true, the response waits until the current state is replicated, even with no records. */
   readonly isConfirmed?: boolean
 }
 
-/** A decision that nobody waits for: of a timer, or one whose answer goes another way. */
+/** A decision without a response: it comes from a timer, or responds through a callback. */
 export type Change<R> = Decision<undefined, R>
 
 const NO_RECORDS: readonly never[] = Object.freeze([])
 
-/** Nothing to write. */
+/** A change that writes nothing. */
 export const UNCHANGED: Change<never> = { records: NO_RECORDS, response: undefined }
 
-/** An answer without records that says what the state has, and holds after a failover. */
+/** A response without records that waits for replication, so that it holds after a failover. */
 export function confirm<Response>(response: Response): Decision<Response, never> {
   return { records: NO_RECORDS, response, isConfirmed: true }
 }
 
-/** An answer without records. */
+/** An immediate response without records. */
 export function answer<Response>(response: Response): Decision<Response, never> {
   return { records: NO_RECORDS, response }
 }

@@ -1,9 +1,9 @@
 /**
- * Reading a coordinator's log, a slice at a time so that the loop breathes in between. Where there
- * is a table of its records, that comes first, and only the rest of the log behind it.
+ * Loads a coordinator's log in slices, yielding to the event loop between them. If the log has a
+ * table (see table.ts), the table is loaded first, followed by the rest of the log.
  *
- * Invariant: records come in the order of the log, each once; control batches are left out. Those
- * of a table have one key each, and come in any order.
+ * Invariant: log records are replayed once each, in order, excluding control batches. Table rows
+ * have unique keys and may come in any order.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -27,7 +27,7 @@ import type { CoordinatorLog } from './log.ts'
 const SLICE_BYTES = 256 * 1024
 const READ_AGAIN_MS = 5
 
-/** The log can't be read; there is nothing wrong with the coordinator. */
+/** The log cannot be read. This does not indicate a bug in the coordinator. */
 export class LoadError extends Error {
   override readonly name = 'LoadError'
 }
@@ -38,18 +38,18 @@ export interface LoadOptions {
     'logStartOffset' | 'logEndOffset' | 'read' | 'isEmptyFrom' | 'table'
   >
   readonly clock: Clock
-  /** False: the load is of no use any more, and ends. */
+  /** Returns false to cancel the load. */
   isWanted(): boolean
-  /** `transaction`: the record counts when it is committed. */
+  /** If `transaction` is set, the record takes effect only when that transaction commits. */
   replay(key: Buffer, value: Buffer | null, transaction?: OpenTransaction): void
   endTransaction?(producerId: number, isCommit: boolean): void
-  /** All that was replayed is void, and comes again. */
+  /** Discards everything replayed so far, because the load is starting over. */
   forget(): void
 }
 
 /**
- * Replays the log up to the end that it has now: nothing else is appended. Resolves with the number
- * of records; rejects with LoadError.
+ * Replays the log up to its current end; nothing is appended during a load. Resolves with the
+ * number of records, or rejects with LoadError.
  */
 export async function loadLog(options: LoadOptions): Promise<number> {
   const { log, isWanted, forget } = options
@@ -67,7 +67,7 @@ export async function loadLog(options: LoadOptions): Promise<number> {
   return records
 }
 
-/** Undefined: records are missing, and none may be. */
+/** With `isWhole`, resolves to undefined if the range has a gap. */
 async function replayFrom(
   startOffset: number,
   options: LoadOptions,
@@ -83,7 +83,7 @@ async function replayFrom(
     if (!isWanted()) return records
     if (bytes.length === 0) {
       if (offset < log.logEndOffset && log.isEmptyFrom(offset)) return isWhole ? undefined : records
-      // What was appended last is not in the page cache yet, or will be refused by the disk.
+      // The last append has not reached the page cache yet, or its write is about to fail.
       if (offset >= log.logEndOffset) break
       await new Promise<void>((resolve) => clock.after(READ_AGAIN_MS, resolve))
       if (!isWanted()) return records
@@ -106,7 +106,7 @@ async function read(log: LoadOptions['log'], offset: number): Promise<Buffer> {
   }
 }
 
-/** Returns the number of records from `offset` on. */
+/** Replays the records from `offset` onward and returns their count. */
 function replayBatches(
   bytes: Buffer,
   offset: number,
@@ -145,7 +145,7 @@ function decode(bytes: Buffer, at: number): LogRecord[] {
   }
 }
 
-/** No record from `offset` on is missing in these whole batches: compaction leaves gaps. */
+/** Returns true if the batches are contiguous from `offset`, with no gaps left by compaction. */
 export function isWithoutGaps(bytes: Buffer, offset: number): boolean {
   let expected = offset
   for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {

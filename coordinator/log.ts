@@ -1,38 +1,38 @@
 /**
- * What a coordinator needs of the partition that holds its records. `node/` makes one for each
- * partition of a coordinator's topic that this node leads; tests have one in memory.
+ * The interface from a coordinator to the partition that holds its records. `node/` creates one for
+ * each coordinator partition that this node leads, and tests use an in-memory version.
  *
- * Promised: after `whenReplicated` has called back with 0 the records are never lost. Not promised:
- * anything about records that were appended only; a reader of the log may see them or not.
+ * Once `whenReplicated` has called back with 0, the records are never lost. Records that have only
+ * been appended may or may not be visible to a later reader.
  */
 
 export interface AppendResult {
-  /** A Kafka error code; 0 when the batch is in the log (not yet replicated). */
+  /** A Kafka error code, or 0 if the batch was appended (but not yet replicated). */
   readonly error: number
-  /** Of the last record of the batch; -1 with an error. */
+  /** Offset of the batch's last record, or -1 on error. */
   readonly lastOffset: number
 }
 
 export interface TableLoad {
-  /** False: the load is of no use any more, and ends. */
+  /** Returns false to cancel the load. */
   isWanted(): boolean
   replay(key: Buffer, value: Buffer | null): void
 }
 
 export interface LoadedRows {
-  /** The log goes on from here. */
+  /** The offset from which the log must be replayed. */
   readonly endOffset: number
   readonly records: number
 }
 
-/** The newest value of each key up to an offset, so that a load need not read the whole log. */
+/** The newest value of each key up to an offset, which saves a load from reading the whole log. */
 export interface LogTable {
   /**
-   * Undefined: there is no table, or none that can be believed; what was replayed is void. Never
-   * rejects.
+   * Resolves to undefined if there is no valid table, in which case the caller must discard what
+   * was replayed. Never rejects.
    */
   load(options: TableLoad): Promise<LoadedRows | undefined>
-  /** Records behind its end are gone from the log, and with them what may have outdated it. */
+  /** Drops the table because records after its end, which may supersede its rows, are gone. */
   drop(): void
 }
 
@@ -40,29 +40,36 @@ export interface CoordinatorLog {
   readonly leaderEpoch: number
   readonly logStartOffset: number
   readonly logEndOffset: number
-  /** A larger batch is refused. */
+  /** Larger batches are rejected. */
   readonly maxBatchBytes: number
-  /** False: another coordinator may have taken over, and have answered more than this one knows. */
+  /** If false, another coordinator may have taken over and this one's state may be stale. */
   readonly holdsLease: boolean
-  /** 0, or the error with which an append would end now: 6, 19, 56. */
+  /**
+   * Returns 0, or the error that an append would get now: NOT_LEADER_OR_FOLLOWER,
+   * NOT_ENOUGH_REPLICAS or KAFKA_STORAGE_ERROR.
+   */
   refusal(): number
-  /** One batch, offsets and epoch are given by the log. `batch` is the log's from now on. */
+  /**
+   * Appends one batch. The log assigns its offsets and epoch, and takes ownership of the buffer.
+   */
   append(batch: Buffer): AppendResult
   /**
-   * Calls back once, later: 0 when the watermark has passed `lastOffset`, or 6 (leadership lost),
-   * 56 (storage failed). There is no time limit. Calls of rising offsets call back in order.
+   * Calls back once, asynchronously: with 0 when the high watermark passes `lastOffset`, or with
+   * NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR. There is no timeout. Callbacks for increasing
+   * offsets run in order.
    */
   whenReplicated(lastOffset: number, callback: (error: number) => void): void
   /**
-   * Whole batches from the one that holds `offset` on, at most about `limitBytes` but at least one;
-   * empty at the end of what is written. Rejects when it can't be read.
+   * Reads whole batches, starting with the one that contains `offset`: at least one, and up to
+   * about `limitBytes`. Returns an empty buffer at the end of the written data. Rejects on a read
+   * error.
    */
   read(offset: number, limitBytes: number): Promise<Buffer>
   /**
-   * No record is stored from the offset on, and none is on its way: compaction takes even the last of
-   * a log when it has outlived its purpose.
+   * Returns true if no record is stored or being written at or after `offset`. Compaction can
+   * remove even the last records of a log.
    */
   isEmptyFrom(offset: number): boolean
-  /** What a load may begin with. */
+  /** A table from which a load may start. */
   readonly table?: LogTable
 }

@@ -1,7 +1,7 @@
-/** What the coordinators count; `http/metrics/exposition.ts` and the admin pages read it. */
+/** Coordinator metrics, read by `http/metrics/exposition.ts` and the admin endpoints. */
 import { Histogram, SECONDS_BUCKETS } from '../base/metrics.ts'
 
-/** Why a classic group began a rebalance. */
+/** The reasons for which a classic group starts a rebalance. */
 const REBALANCE_REASONS = [
   'member-joined',
   'member-rejoined',
@@ -16,9 +16,9 @@ export type RebalanceReason = (typeof REBALANCE_REASONS)[number]
 
 export class CoordinatorProbe {
   readonly rebalances: Record<RebalanceReason, number>
-  /** From the first member that asked for it to the assignment. */
+  /** Time from the start of a rebalance until the assignment is stored. */
   readonly rebalanceSeconds = new Histogram(SECONDS_BUCKETS)
-  /** Partitions in OffsetCommit answers, by error code. */
+  /** Partitions in OffsetCommit responses, by error code. */
   readonly commits = new Map<number, number>()
   offsetsExpired = 0
   offsetsDeleted = 0

@@ -1,6 +1,6 @@
 /**
- * The shards of one kind of coordinator: one for each partition of its topic that this node has
- * ever led. A request about a group, or a transaction, goes to the shard of its key.
+ * Holds the shards of one type of coordinator, one for each partition of its topic that this node
+ * has led. A request for a group or transaction is routed to the shard for its key.
  */
 import { assert } from '../base/assert.ts'
 import type { CoordinatorLog } from './log.ts'
@@ -37,17 +37,17 @@ export class CoordinatorRuntime<S extends StateMachine<R>, R> {
     return this.#shards.values()
   }
 
-  /** All deadlines end, all that wait is answered. */
+  /** Cancels all deadlines and fails all pending requests. */
   close(): void {
     for (const shard of this.#shards.values()) shard.resign()
   }
 }
 
-/** The partition that holds a key: Java's hash of the string, as all clients and tools expect. */
+/** Maps a key to its partition with Java's String.hashCode, as Kafka's clients and tools expect. */
 export function partitionOf(key: string, partitionCount: number): number {
   assert(partitionCount > 0, 'there are partitions')
   let hash = 0
   for (let i = 0; i < key.length; i++) hash = (Math.imul(31, hash) + key.charCodeAt(i)) | 0
-  // The one number without a positive counterpart counts as 0.
+  // As in Kafka, the minimum int32 maps to 0 because it has no positive counterpart.
   return (hash === -2147483648 ? 0 : Math.abs(hash)) % partitionCount
 }

@@ -1,11 +1,12 @@
 /**
- * One coordinator: the state that one partition's records make, and the only writer of that
- * partition. Operations decide on the spot; their records are replayed at once and appended
- * together at the end of the turn; answers leave when the watermark has passed their records.
+ * One coordinator shard: the state built from one partition's records, and that partition's only
+ * writer. Operations are decided synchronously. Their records are replayed immediately and appended
+ * as one batch at the end of the event loop iteration (group commit). Responses are sent once the
+ * high watermark has passed their records. A term is the lifetime of one loaded state.
  *
- * Invariants: the state is what replaying the log gives, plus what has not been appended yet; no
- * answer to a write, and no read that asks for it, leaves before all that it saw is replicated;
- * when appended records are lost the whole state is dropped and loaded again.
+ * Invariants: the state equals the replayed log plus the records not yet appended. A write, or a
+ * read through `read`, responds only after everything it saw is replicated. If appended records are
+ * lost, the whole state is dropped and reloaded.
  */
 import { assert } from '../base/assert.ts'
 import { Backoff } from '../base/backoff.ts'
@@ -43,31 +44,31 @@ export interface RecordBytes {
 
 export interface RecordCodec<R> {
   encode(record: R): RecordBytes
-  /** Undefined: not ours to understand. Throws WireError for bytes that belie their version. */
+  /** Returns undefined for an unknown type or version. Throws WireError for malformed bytes. */
   decode(key: Buffer, value: Buffer | null): R | undefined
 }
 
-/** What a kind of coordinator does with its records. A fresh one is made for each term. */
+/** The state of one type of coordinator. A new instance is created for each term. */
 export interface StateMachine<R> {
   /** The only place where durable state changes. */
   replay(record: R): void
-  /** A record that counts when the transaction is committed. */
+  /** Replays a record that takes effect only when its transaction commits. */
   replayPending?(record: R, transaction: OpenTransaction): void
-  /** The producer's transaction, which may have written here, has ended. */
+  /** Called when a producer's transaction ends, whether or not it wrote to this partition. */
   endTransaction?(producerId: number, isCommit: boolean): void
-  /** All records are replayed: deadlines begin. */
+  /** Called once loading is complete, to start the timers. */
   activate(): void
-  /** The term is over: whoever waits is answered with `error`. */
+  /** Called when the term ends. Pending requests must fail with `error`. */
   deactivate(error: number): void
 }
 
-/** What a state machine gets from its shard. */
+/** The services that a shard provides to its state machine. */
 export interface ShardPort<R> {
   readonly partition: number
-  /** In which this node leads the partition. */
+  /** The leader epoch in which this node leads the partition. */
   readonly epoch: number
   readonly timers: Timers
-  /** A change that no request asked for: of a timer. */
+  /** Applies a change that no request is waiting for, such as one from a timer. */
   apply(change: Change<R> | undefined): void
 }
 
@@ -77,21 +78,23 @@ export interface ShardParts<S extends StateMachine<R>, R> {
   readonly logger: Logger
   readonly probe: CoordinatorProbe
   readonly codec: RecordCodec<R>
-  /** Of writes: then the answer is COORDINATOR_NOT_AVAILABLE, and the records may still count. */
+  /**
+   * After this, a write fails with COORDINATOR_NOT_AVAILABLE, though its records may still commit.
+   */
   readonly appendTimeoutMs: number
-  /** In simulation: see `World`. */
+  /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
   makeState(port: ShardPort<R>): S
 }
 
-/** `unloaded`: not led here. `failed`: led here, but its log can't be read. */
+/** `unloaded`: this node is not the leader. `failed`: it is, but the log cannot be read. */
 export type Phase = 'unloaded' | 'loading' | 'active' | 'failed'
 
-/** For what nobody waits: others often come by then, and each batch has to be replicated. */
+/** Linger time for records that no request waits for, so that they can share a batch. */
 const PATIENCE_MS = 100
 const RELOAD_FIRST_MS = 100
 const RELOAD_MAX_MS = 5000
-/** Per record beyond key and value: six varints at their longest, no headers. */
+/** Maximum record overhead beyond the key and value: six varints and no headers. */
 const RECORD_OVERHEAD_BYTES = 31
 
 interface Waiting {
@@ -100,7 +103,7 @@ interface Waiting {
 
 interface Batch {
   readonly waiting: Waiting[]
-  /** Without a deadline. */
+  /** Callbacks that run on replication and have no timeout. */
   readonly replicated: (() => void)[]
   readonly deadlineMs: number
   hasReplayed: boolean
@@ -117,12 +120,12 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #epoch = -1
   #state: S | undefined
   #timers: Timers
-  /** Counts the terms; what comes back for an earlier one is ignored. */
+  /** Incremented for each term, so that callbacks from an earlier one are ignored. */
   #term = 0
   #records: NewRecord[] = []
-  /** Of `#records`. */
+  /** The batch being accumulated in `#records`. */
   #gathered: Batch | undefined
-  /** Appended, not replicated; in the order of the log. */
+  /** Batches that are appended but not yet replicated, in log order. */
   readonly #inFlight: Batch[] = []
   #overdue: Deadline
   #patience: Deadline
@@ -149,12 +152,12 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     return this.#timers
   }
 
-  /** Undefined unless active. For reads that need not wait. */
+  /** Undefined unless active. For reads that need not wait for replication. */
   get state(): S | undefined {
     return this.#phase === 'active' ? this.#state : undefined
   }
 
-  /** This node leads the partition from now on. The same epoch twice is one term. */
+  /** Called when this node becomes the leader. Repeating the same epoch does not reload. */
   lead(log: CoordinatorLog): void {
     assert(log.leaderEpoch >= 0, 'a leader has an epoch')
     if (this.#log !== undefined) {
@@ -168,20 +171,20 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.#startLoad()
   }
 
-  /** This node leads it no longer. */
+  /** Called when this node is no longer the leader. */
   resign(): void {
     this.#drop(NOT_COORDINATOR, 'unloaded')
     this.#log = undefined
     this.#deferred = []
   }
 
-  /** 0 when active, else the error for whoever asks. */
+  /** 0 if the shard is active, otherwise the error code for requests. */
   get refusal(): number {
     if (this.#phase === 'active') return NONE
     return this.#phase === 'loading' ? COORDINATOR_LOAD_IN_PROGRESS : NOT_COORDINATOR
   }
 
-  /** Decides now, answers when the records are replicated; at once when there are none. */
+  /** Decides now and responds once the records are replicated, or immediately if there are none. */
   perform<T>(decide: (state: S) => Decision<T, R>, refuse: (error: number) => T): Promise<T> | T {
     if (this.#phase !== 'active') return refuse(this.refusal)
     const decision = decide(this.#state!)
@@ -195,13 +198,13 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     })
   }
 
-  /** As `perform`, for what is answered in another way; `refuse` is called when it is not done. */
+  /** Like `perform`, for operations that respond by callback. Calls `refuse` if not active. */
   change(decide: (state: S) => Change<R>, refuse: (error: number) => void): void {
     if (this.#phase === 'active') this.apply(decide(this.#state!))
     else refuse(this.refusal)
   }
 
-  /** The answer holds for ever: it waits until all that it may show is replicated. */
+  /** Reads the state, and responds once everything that the read could see is replicated. */
   read<T>(look: (state: S) => T, refuse: (error: number) => T): Promise<T> | T {
     if (this.#phase !== 'active') return refuse(this.refusal)
     if (!this.#log!.holdsLease) return refuse(NOT_COORDINATOR)
@@ -221,7 +224,9 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.#write(change, () => {})
   }
 
-  /** Now, or as soon as the shard has loaded; not at all when it is led elsewhere. */
+  /**
+   * Runs `decide` now or once the shard has loaded. Drops it if the shard is unloaded or failed.
+   */
   defer(decide: (state: S) => Change<R>): void {
     if (this.#phase === 'active') this.apply(decide(this.#state!))
     else if (this.#phase === 'loading') this.#deferred.push(decide)
@@ -251,7 +256,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     if (isAtomic(decision)) this.#makeRoom(sum(encoded), log)
     for (let i = 0; i < encoded.length; i++) {
       this.#makeRoom(sizeOf(encoded[i]!), log)
-      // A full batch was appended, and refused: the state is gone, and with it this decision.
+      // Appending a full batch failed and dropped the state on which this decision was based.
       if (this.#term !== term) {
         done(NOT_COORDINATOR)
         return
@@ -286,7 +291,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.#appendAlone(batch, { records: records.length, replay, done })
   }
 
-  /** Writes the marker of a transaction. Resolves with 0 when it is replicated. */
+  /** Writes a transaction marker. Resolves with 0 once it is replicated. */
   endTransaction(marker: Marker): Promise<number> {
     return new Promise((resolve) => {
       if (this.#phase !== 'active') {
@@ -303,7 +308,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     })
   }
 
-  /** At once, behind all that is gathered: what the log refuses is not replayed. */
+  /** Appends a batch now, after any accumulated records. Replays it only if the log accepts it. */
   #appendAlone(
     bytes: Buffer,
     {
@@ -354,7 +359,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     if (isReplayed) this.#gathered.hasReplayed = true
   }
 
-  /** Appends what is gathered when `bytes` more would not fit into the batch. */
+  /** Appends the accumulated batch if another `bytes` would not fit in it. */
   #makeRoom(bytes: number, log: CoordinatorLog): void {
     const gathered = this.#gathered
     if (gathered === undefined) return
@@ -362,12 +367,12 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     if (isFull || this.#parts.maybe?.('coordinator.batch') === true) this.#append(log)
   }
 
-  /** What is gathered leaves at the end of this turn. */
+  /** Schedules the accumulated batch for the end of this event loop iteration. */
   #hurry(): void {
     if (this.#gathered !== undefined && !this.queued) this.#parts.turn.stores(this)
   }
 
-  /** The end of the turn. */
+  /** Called at the end of the event loop iteration. */
   flush(): void {
     if (this.#gathered !== undefined) this.#append(this.#log!)
   }
@@ -402,7 +407,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
         return
       }
       this.#backoff.reset()
-      // Callbacks come in order, but a batch that was refused may have left in between.
+      // Callbacks arrive in order, though a rejected batch may have been removed in between.
       assert(this.#inFlight[0] === batch, 'batches are replicated in order')
       this.#inFlight.shift()
       for (const waiting of batch.waiting.splice(0)) waiting.settle(NONE)
@@ -422,7 +427,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     }
   }
 
-  /** Records are gone that the state may have: begin again from the log. */
+  /** Handles a lost batch, reloading from the log if the state may include its records. */
   #lose(batch: Batch, error: number): void {
     const { probe, logger } = this.#parts
     probe.appendsFailed++
@@ -442,7 +447,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     if (isLed) this.#reload()
   }
 
-  /** Ends the term: all that waits is answered, the state is forgotten. */
+  /** Ends the term: fails all pending requests and discards the state. */
   #drop(error: number, phase: 'unloaded' | 'loading'): void {
     this.#term++
     this.#phase = phase
@@ -459,7 +464,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     state?.deactivate(NOT_COORDINATOR)
   }
 
-  /** Not at once: while a disk is full, each commit would load the whole log. */
+  /** Reloads with backoff. Otherwise, on a full disk, every commit would reload the whole log. */
   #reload(): void {
     this.#timers.set(new Deadline(() => this.#startLoad()), this.#backoff.next())
   }
@@ -508,7 +513,9 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     else this.#state!.replayPending?.(record, transaction)
   }
 
-  /** The end of the log may be above the watermark: nobody is to see what may still be lost. */
+  /**
+   * Waits for the high watermark to reach the log end, so that no client sees unreplicated state.
+   */
   #awaitEnd(records: number, startedMs: number): void {
     const log = this.#log!
     const term = this.#term
@@ -568,13 +575,13 @@ function sizeError<R>(
   return isAtomic(decision) && sum(encoded) > limit ? RECORD_LIST_TOO_LARGE : NONE
 }
 
-/** Records that change no state at once are lost or kept together. */
+/** Records that are not replayed immediately must be stored or lost together. */
 function isAtomic<R>(decision: Decision<unknown, R>): boolean {
   const { isAtomic = false, isReplayed = true, transaction } = decision
   return isAtomic || !isReplayed || transaction !== undefined
 }
 
-/** How clients of a coordinator are told of an error of its log. */
+/** Maps a log error to the error code that a coordinator's clients expect. */
 function coordinatorError(error: number): number {
   switch (error) {
     case NOT_LEADER_OR_FOLLOWER:

@@ -1,9 +1,9 @@
 /**
- * How the table of one log lies in a store that many share: a header, and a row for each key whose
- * newest record has a value. Keys begin with the name of the log and a byte that is 0 for the
- * header and 1 for rows, so the header comes first.
+ * The layout of one log's table in the shared key-value store: a header, plus a row for each key
+ * whose newest record is not a tombstone. Keys start with the log's name and a byte that is 0 for
+ * the header and 1 for rows, so the header sorts first.
  *
- * Invariant: the header tells the rows that it was written with from any others.
+ * Invariant: the header's checksums identify the exact set of rows that it was written with.
  */
 import { assert } from '../base/assert.ts'
 import { readInt64, writeInt64 } from '../base/bytes.ts'
@@ -13,29 +13,29 @@ const HEADER = 0
 const ROW = 1
 const END = 2
 const VERSION = 1
-/** Version, two offsets, epoch, CRC, count, two sums; then the topic's id. */
+/** Version, two offsets, epoch, CRC, row count and two checksums. The topic ID follows. */
 const HEADER_BYTES = 1 + 8 + 8 + 4 + 4 + 8 + 4 + 4
 const OFFSET_BYTES = 8
 
 export interface TableHeader {
   readonly topicId: string
-  /** Where the log began when the table was begun: of records before it nothing is known. */
+  /** The log start offset when the table was created. Earlier records are not covered. */
   readonly startOffset: number
-  /** The rows have all that the log says below. */
+  /** The rows reflect all records below this offset. */
   readonly endOffset: number
-  /** Of the batch that ends there. A log with another history has another batch in its place. */
+  /** Epoch and CRC of the batch that ends at `endOffset`, used to detect a diverged log. */
   readonly epoch: number
   readonly crc: number
   readonly rows: RowSums
 }
 
 /**
- * Tells one set of rows from another, in whatever order they come. A damaged store may hold others
- * than were counted, so a count may even be negative.
+ * An order-independent checksum of a set of rows. A corrupt store may hold rows that were never
+ * added, so the count can even be negative.
  */
 export class RowSums {
   count: number
-  /** Of the rows' CRCs, and of what a step that is not linear makes of them. */
+  /** `first` sums the rows' CRCs, and `second` sums a non-linear mix of them. */
   first: number
   second: number
 
@@ -45,7 +45,7 @@ export class RowSums {
     this.second = second
   }
 
-  /** `sign` is 1 for a row that comes, -1 for one that goes. */
+  /** `sign` is 1 to add a row and -1 to remove it. */
   add(key: Buffer, stored: Buffer, sign: 1 | -1): void {
     const crc = crc32c(stored, 0, stored.length, crc32c(key))
     const mixed = Math.imul(crc ^ (crc >>> 15), 0x2c1b3c6d)
@@ -59,12 +59,12 @@ export class RowSums {
   }
 }
 
-/** Of a table's header and rows. `name` is that of the log's directory. */
+/** Returns the key range of a table's header and rows. `name` is the log's directory name. */
 export function tableRange(name: string): { readonly from: Buffer; readonly to: Buffer } {
   return { from: keyIn(name, HEADER), to: keyIn(name, END) }
 }
 
-/** The log whose table has this key. */
+/** Returns the name of the log whose table contains this key. */
 export function nameOfKey(key: Buffer): string {
   const end = key.findIndex((byte) => byte <= END)
   return key.toString('latin1', 0, end < 0 ? key.length : end)
@@ -83,7 +83,7 @@ export function recordKeyOf(name: string, key: Buffer): Buffer {
   return key.subarray(name.length + 1)
 }
 
-/** A row: the offset of the record, then its value. */
+/** A row is the record's offset followed by its value. */
 export function encodeRow(offset: number, value: Buffer): Buffer {
   const stored = Buffer.allocUnsafe(OFFSET_BYTES + value.length)
   writeInt64(stored, offset, 0)
@@ -114,7 +114,7 @@ export function encodeHeader(header: TableHeader): Buffer {
   return stored
 }
 
-/** Undefined: of another release. The store has checked the bytes. */
+/** Returns undefined for another format version. The store has already verified the bytes. */
 export function decodeHeader(stored: Buffer): TableHeader | undefined {
   if (stored[0] !== VERSION || stored.length < HEADER_BYTES) return undefined
   return {

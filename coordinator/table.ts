@@ -1,12 +1,13 @@
 /**
- * The newest value of each key of one log, up to an offset: with it a coordinator loads what groups
- * have now, and not what they ever had. It is made from the log, in the background, on each node
- * that has a replica.
+ * A table holds the newest value of each key of one log up to an offset, so that a coordinator
+ * loads the current state instead of the whole history. Each node with a replica builds it from the
+ * log in the background.
  *
- * Invariant: rows, and the log from the table's end on, give the same as the whole log; where that
- * is not certain, the table is not used. It is certain when the log is the one that the table was
- * made from (`mismatchOf`), no record behind the table's end was compacted away, since that may
- * have been the one that outdates a row, and the rows are those that were written.
+ * Invariant: the rows plus the log after the table's end are equivalent to the whole log. A table
+ * is used only if all of the following hold:
+ * - The log is the one that the table was built from (see `mismatchOf`).
+ * - No record after the table's end has been compacted away, since it may have superseded a row.
+ * - The rows match the header's checksums.
  */
 import { assert } from '../base/assert.ts'
 import { type Clock, delay } from '../base/clock.ts'
@@ -38,43 +39,43 @@ import {
   valueOfRow,
 } from './table-rows.ts'
 
-/** What a table needs of a replica. Leaders and followers have one alike. */
+/** The view of a replica that a table needs. It is the same on leaders and followers. */
 export interface TableLog {
-  /** Of its directory: the same as long as this node has a replica of the partition. */
+  /** The log's directory name, which is stable while this node hosts the replica. */
   readonly name: string
   readonly topicId: string
   readonly logStartOffset: number
   readonly logEndOffset: number
   /**
-   * Records below are committed, no power loss takes them from this node, and each transaction that
-   * has written some has ended.
+   * Records below this offset are committed, are durable on this node, and belong to no open
+   * transaction.
    */
   readonly stableOffset: number
-  /** Rises before compaction changes what a reader finds. */
+  /** Incremented before compaction changes what readers see. */
   readonly compactions: number
-  /** -1 when not known. */
+  /** Returns -1 if unknown. */
   epochAt(offset: number): number
-  /** About as many as are stored from the offset on, whether they are stable or not. */
+  /** Returns the approximate number of bytes from `offset` onward, stable or not. */
   bytesFrom(offset: number): number
   /**
-   * As CoordinatorLog's, for batches that end below `upTo`; but what can't be read is empty: the
-   * reason shows where it matters.
+   * Like `CoordinatorLog.read`, for batches that end below `upTo`. A failed read returns an empty
+   * buffer; the error is reported by the readers that depend on the data.
    */
   read(offset: number, limitBytes: number, upTo: number): Promise<Buffer>
-  /** Transactions that were aborted, and touch the range. Throws CorruptionError. */
+  /** Returns the aborted transactions that overlap the range. Throws CorruptionError. */
   abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[]
-  /** Two keys in the log may mean one thing: then they have one row. */
+  /** Normalizes a record key, so that equivalent keys share one row. */
   keyOf(recordKey: Buffer): Buffer
 }
 
-/** Why a table is not believed. */
+/** The reasons for discarding a table. */
 export const MISMATCHES = [
-  'topic', // it is of another topic of this name, or was made by another release
-  'start', // the log has records from before the table, or none of its time
-  'history', // the log does not have the batch with which the table ends
-  'compacted', // records behind the table's end are gone
-  'damaged', // rows are missing, or wrong, or too many
-  'storage', // the store failed, or did not answer
+  'topic', // built for another topic with this name, or by another release
+  'start', // the log starts before the table does, or after its end
+  'history', // the log does not contain the table's last batch
+  'compacted', // records after the table's end were compacted away
+  'damaged', // the rows do not match the header's checksums
+  'storage', // the store failed or timed out
 ] as const
 export type Mismatch = (typeof MISMATCHES)[number]
 
@@ -84,13 +85,13 @@ export interface TableParts {
 }
 
 const SLICE_BYTES = 64 * 1024
-/** Between slices, so that it takes a small part of the event loop. */
+/** Pause between slices, which limits the share of the event loop that updates use. */
 const REST_MS = 5
-/** What is gathered before it is written: of a key that comes again, only the last. */
+/** Limits on the rows buffered before a write. Only the last value of each key is kept. */
 const GATHERED_KEYS = 50_000
 const GATHERED_BYTES = 8 * 1024 * 1024
 
-/** Undefined: the log is the one that the table was made from. */
+/** Returns undefined if the log is the one that the table was built from. */
 async function mismatchOf(header: TableHeader, log: TableLog): Promise<Mismatch | undefined> {
   const { endOffset, startOffset, topicId, epoch, crc } = header
   if (topicId !== log.topicId) return 'topic'
@@ -104,9 +105,9 @@ async function mismatchOf(header: TableHeader, log: TableLog): Promise<Mismatch 
 }
 
 /**
- * Replays the rows. Resolves with the reason why they can't be used, when some may have been
- * replayed already; with undefined when there are none, or they are not needed. Rejects as the
- * store does.
+ * Replays a table's rows. Resolves with a mismatch if the table is invalid, possibly after
+ * replaying some rows, and with undefined if there is no table or the load was cancelled. Rejects
+ * if the store fails.
  */
 export async function loadRows(
   kv: Kv,
@@ -120,14 +121,14 @@ export async function loadRows(
   for await (const [key, stored] of kv.entries(tableRange(name))) {
     if (!isWanted()) return undefined
     if (header === undefined) {
-      if (!key.equals(headerKey(name))) return undefined // one that is being made
+      if (!key.equals(headerKey(name))) return undefined // the table is still being built
       header = decodeHeader(stored)
       const mismatch = header === undefined ? 'topic' : await mismatchOf(header, log)
       if (mismatch !== undefined) return mismatch
       continue
     }
     found.add(key, stored, 1)
-    // Records before the start of the log were deleted.
+    // Skip records below the log start offset, which have been deleted.
     if (offsetOfRow(stored) < logStartOffset) continue
     replay(recordKeyOf(name, key), valueOfRow(stored))
     records++
@@ -138,21 +139,21 @@ export async function loadRows(
 
 interface Gathered {
   readonly key: Buffer
-  /** Null: the row goes. */
+  /** Null if the row is to be deleted. */
   stored: Buffer | null
 }
 
-/** Brings one table to where its log is stable now: goes on where it ends, or makes it anew. */
+/** Advances a table to its log's stable offset, or builds the table if there is none. */
 export class TableUpdate {
   readonly #parts: TableParts
   readonly #log: TableLog
   readonly #isStopped: () => boolean
-  /** By the record's key, as latin1. */
+  /** Keyed by the record key as latin1. */
   #gathered = new Map<string, Gathered>()
   #gatheredBytes = 0
   readonly #rows: RowSums
   readonly #startOffset: number
-  /** Of the log, when a new table was begun; undefined for one that goes on. */
+  /** The log's compaction count when a new table was started. Undefined for an existing table. */
   readonly #compactions: number | undefined
   #offset: number
   #epoch = -1
@@ -176,8 +177,8 @@ export class TableUpdate {
   }
 
   /**
-   * Resolves with the offset up to which the table has all, or with a mismatch: then it has to be
-   * dropped. Rejects as the store does.
+   * Resolves with the table's new end offset, or with a mismatch if the table must be dropped.
+   * Rejects if the store fails.
    */
   static async run(
     parts: TableParts,
@@ -189,7 +190,7 @@ export class TableUpdate {
     if (stored !== undefined) {
       const mismatch = header === undefined ? 'topic' : await mismatchOf(header, log)
       if (mismatch !== undefined) return mismatch
-    } else await parts.kv.clear(tableRange(log.name)) // what is left of one that was not finished
+    } else await parts.kv.clear(tableRange(log.name)) // remove any unfinished table
     return new TableUpdate(parts, log, { header, isStopped }).#run()
   }
 
@@ -212,7 +213,7 @@ export class TableUpdate {
     return this.#offset
   }
 
-  /** The log may have been cut and compacted while it was read. */
+  /** Detects a truncation or compaction that happened during the update. */
   #mismatchOf(bytes: Buffer): Mismatch | undefined {
     const log = this.#log
     const hasBegun = this.#offset > this.#startOffset
@@ -248,7 +249,7 @@ export class TableUpdate {
     this.#crc = crcAt(bytes, at)
   }
 
-  /** Without those of transactions that were aborted. */
+  /** Decodes the records, skipping those of aborted transactions. */
   #committed(bytes: Buffer): LogRecord[] {
     let aborted: readonly AbortedRange[] | undefined
     const records: LogRecord[] = []
@@ -269,7 +270,9 @@ export class TableUpdate {
     return records
   }
 
-  /** In one batch with the header; a new table gets its own with the last. */
+  /**
+   * Writes the rows and header atomically. A new table gets its header only with the last write.
+   */
   async #write(isLast: boolean): Promise<void> {
     const gathered = [...this.#gathered.values()]
     this.#gathered = new Map()

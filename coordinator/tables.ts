@@ -1,9 +1,9 @@
 /**
- * The tables of all logs of coordinators that this node has, in one store, which is opened when the
- * first log is large enough to need it. Everything in it can be made again: whatever is wrong with
- * it costs a coordinator the time to read its whole log, and nothing else.
+ * Maintains the tables of all coordinator logs on this node in one key-value store, which is opened
+ * when a log first becomes large enough to need it. The store is only a cache: any problem with it
+ * just makes a coordinator read its whole log.
  *
- * Invariant: one thing at a time changes the store; the node ends for none of its failures.
+ * Invariants: changes to the store are serialized, and a store failure never stops the node.
  */
 import { Backoff } from '../base/backoff.ts'
 import type { Clock, Timer } from '../base/clock.ts'
@@ -16,32 +16,32 @@ import { headerKey, nameOfKey, tableRange } from './table-rows.ts'
 import { storeSeconds, TimedKv } from './timed-kv.ts'
 
 const LOOK_MS = 1000
-/** A load does not wait for a store that has shown nothing for so long: opening one takes a while. */
+/** A load gives up on a store that makes no progress for this long. Opening one can be slow. */
 const SILENCE_MS = 10_000
-/** A table rests for so many times as long as its last change took. */
+/** The pause after a table update, as a multiple of the time that the update took. */
 const REST_FACTOR = 10
-/** After a failure: twice as long each time. */
+/** Exponential backoff after a store failure. */
 const PAUSE_FIRST_MS = 60_000
 const PAUSE_MAX_MS = 3_600_000
 
 export interface TablesParts {
-  /** Nothing else is in it. */
+  /** A directory used only by the store. */
   readonly directory: string
   readonly stores: KvStores
   readonly clock: Clock
   readonly logger: Logger
-  /** A shorter part of a log is read as it is. -1: there are no tables. */
+  /** A table is used or updated only for at least this many log bytes. -1 disables tables. */
   readonly minBytes: number
-  /** The logs of coordinators that are here now. */
+  /** Returns the coordinator logs currently on this node. */
   logs(): Iterable<TableLog>
 }
 
 interface Known {
-  /** Of the log, at the last look. */
+  /** The log's stable offset at the last check. */
   readonly stableOffset: number
-  /** Of the table. */
+  /** The table's end offset. */
   readonly endOffset: number
-  /** Not to be changed before. */
+  /** The earliest time of the next update. */
   readonly restsUntilMs: number
 }
 
@@ -49,9 +49,9 @@ const UNKNOWN: Known = { stableOffset: -1, endOffset: -1, restsUntilMs: 0 }
 
 export class TablesProbe {
   readonly storeSeconds = storeSeconds()
-  /** Loads that began with a table. */
+  /** Number of loads that started from a table. */
   loads = 0
-  /** Tables that were not believed, by reason. */
+  /** Number of discarded tables, by reason. */
   readonly dropped = new Map<Mismatch, number>()
 }
 
@@ -59,14 +59,14 @@ export class Tables {
   readonly probe = new TablesProbe()
   readonly #parts: TablesParts
   #opening: Promise<Kv> | undefined
-  /** Changes of the store, one after the other. */
+  /** Serializes changes to the store. */
   #work: Promise<void> = Promise.resolve()
-  /** By name. */
+  /** Keyed by log name. */
   readonly #known = new Map<string, Known>()
   #timer: Timer | undefined
   readonly #backoff = new Backoff(PAUSE_FIRST_MS, PAUSE_MAX_MS)
   #pausedUntilMs = 0
-  /** No table in the store is of a log that has gone. */
+  /** True if the tables of all removed logs have been deleted. */
   #isSwept = false
   #isClosed = false
 
@@ -82,7 +82,7 @@ export class Tables {
     else logger.info('A coordinator that begins here reads all of its log.', { reason })
   }
 
-  /** What a load of this log begins with. */
+  /** Returns the table from which a load of this log starts. */
   of(log: TableLog): LogTable {
     return {
       load: (options) => this.#load(log, options),
@@ -112,7 +112,7 @@ export class Tables {
     })
   }
 
-  /** Whatever a disk may do ends here. */
+  /** Queues a change to the store, and handles any storage or corruption error from it. */
   #change(run: () => Promise<void>): Promise<void> {
     this.#work = this.#work.then(async () => {
       if (!this.#isUsable) return
@@ -143,7 +143,7 @@ export class Tables {
     if (this.#opening !== undefined && !this.#isSwept) await this.#sweep(names)
   }
 
-  /** Costs nothing while there are no new records, and little while they are few. */
+  /** Updates a log's table if enough new records have accumulated. Cheap otherwise. */
   async #consider(log: TableLog): Promise<void> {
     const { name, stableOffset } = log
     const known = this.#known.get(name) ?? UNKNOWN
@@ -164,7 +164,7 @@ export class Tables {
 
   #isLarge(log: TableLog, fromOffset: number): boolean {
     const { logStartOffset, logEndOffset } = log
-    // Another log may have the name now.
+    // The offset may be out of range if another log has taken over the name.
     const isWithin = fromOffset >= logStartOffset && fromOffset <= logEndOffset
     const bytes = log.bytesFrom(isWithin ? fromOffset : logStartOffset)
     return bytes > 0 && bytes >= this.#parts.minBytes
@@ -180,7 +180,7 @@ export class Tables {
     return value ?? 'damaged'
   }
 
-  /** The logs of other tables have gone from this node. */
+  /** Deletes the tables of logs that are no longer on this node. */
   async #sweep(names: ReadonlySet<string>): Promise<void> {
     const kv = await this.#open()
     let from: Buffer = Buffer.alloc(0)
@@ -195,7 +195,7 @@ export class Tables {
     }
   }
 
-  /** In two steps: rows without a header are nobody's. */
+  /** Deletes the header first, because rows without a header are ignored. */
   async #remove(name: string): Promise<void> {
     const kv = await this.#open()
     await kv.batch([{ type: 'delete', key: headerKey(name) }])
@@ -239,7 +239,7 @@ export class Tables {
     return value
   }
 
-  /** Resolves with undefined when `run` has not asked for so long whether it is awaited. */
+  /** Resolves to undefined if `run` stalls, which means no call to `isAwaited` for SILENCE_MS. */
   async #patiently<T>(run: (isAwaited: () => boolean) => Promise<T>): Promise<T | undefined> {
     const { clock, logger } = this.#parts
     let heardMs = clock.monotonicMs()
@@ -269,7 +269,10 @@ export class Tables {
     }
   }
 
-  /** Also for a full disk: records need the room more. What is only damaged is made anew at once. */
+  /**
+   * Deletes the store, which also frees space on a full disk. It is rebuilt immediately after
+   * corruption, and with backoff after a storage error.
+   */
   async #giveUp(error: StorageError | CorruptionError): Promise<void> {
     const { clock, logger, stores, directory } = this.#parts
     const isFailed = error instanceof StorageError
@@ -286,7 +289,7 @@ export class Tables {
     await attempt(() => stores.destroy(directory))
   }
 
-  /** Made when missing. Damage that keeps it from being opened costs all tables. */
+  /** Opens or creates the store. One that is too corrupt to open is recreated empty. */
   #open(): Promise<Kv> {
     this.#opening ??= this.#openStore()
     return this.#opening
@@ -309,7 +312,7 @@ export class Tables {
   }
 }
 
-/** What a disk may do to a store is a value; all else is thrown. */
+/** Returns storage and corruption errors as values, and rethrows all others. */
 async function attempt<T>(
   run: () => Promise<T>,
 ): Promise<{ readonly value?: T; readonly error?: StorageError | CorruptionError }> {

@@ -1,9 +1,9 @@
-/** A store whose calls are timed, by kind. */
+/** Wraps a key-value store to record the latency of each type of operation. */
 import type { Clock } from '../base/clock.ts'
 import type { Kv, KvRange, KvWrite } from '../base/kv.ts'
 import { Histogram, SECONDS_BUCKETS } from '../base/metrics.ts'
 
-/** `iterate`: a whole reading, with what its reader does in between. */
+/** `iterate` covers a whole iteration, including the time that the caller spends on each entry. */
 export const STORE_OPERATIONS = ['get', 'batch', 'iterate', 'clear'] as const
 export type StoreOperation = (typeof STORE_OPERATIONS)[number]
 export type StoreSeconds = Readonly<Record<StoreOperation, Histogram>>

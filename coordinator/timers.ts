@@ -1,24 +1,24 @@
 /**
- * Many deadlines, one timer: a heap of entries, of which the earliest holds the clock's timer. To
- * push a deadline back, as each heartbeat does, costs one field: the entry keeps its place in the
- * heap until it comes up, and is then put where it belongs.
+ * Runs many deadlines on one timer, using a min-heap. Postponing a deadline, as every heartbeat
+ * does, only writes a field: the entry stays in place until it reaches the top of the heap, and is
+ * repositioned then.
  *
- * Invariant: no entry lies in the heap behind its deadline, so none runs late because of its place.
+ * Invariant: an entry's heap key is never later than its deadline, so its position cannot delay it.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 
-/** Deadlines of a second and more are rounded up to this, so that many run in one go. */
+/** Deadlines at least a second away are rounded up to this, so that many fire together. */
 const GRAIN_MS = 50
 const COARSE_FROM_MS = 1000
 const UNSET = -1
 
-/** Made once per member or group, set and cancelled at will. Belongs to one Timers. */
+/** A reusable deadline that can be set and cancelled repeatedly. Belongs to one Timers. */
 export class Deadline {
   readonly run: () => void
-  /** Monotonic; when `run` is due. */
+  /** The monotonic time at which `run` is due. */
   atMs = UNSET
-  /** Where it lies in the heap, and by which time it was put there. Only Timers writes them. */
+  /** The heap index and heap key. Only Timers writes them. */
   place = UNSET
   placedMs = 0
 
@@ -43,12 +43,12 @@ export class Timers {
     this.#clock = clock
   }
 
-  /** Entries that wait. */
+  /** Number of pending deadlines. */
   get size(): number {
     return this.#heap.length
   }
 
-  /** Runs `deadline.run` once, `delayMs` from now; an earlier setting is void. */
+  /** Runs `deadline.run` once after `delayMs`, replacing any earlier schedule. */
   set(deadline: Deadline, delayMs: number): void {
     assert(delayMs >= 0, 'a delay is not negative')
     if (this.#isClosed) return
@@ -72,7 +72,7 @@ export class Timers {
     if (deadline.place !== UNSET) this.#remove(deadline)
   }
 
-  /** No entry runs from now on, none can be set. */
+  /** Cancels all deadlines and ignores later calls to `set`. */
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
