@@ -1,6 +1,6 @@
 /**
- * What a reader of committed records passes over: batches of transactions that were aborted. A fetch
- * names them by producer and first offset; each ends with its marker.
+ * Identifies the batches of aborted transactions, which a read_committed consumer skips. A Fetch
+ * response lists these transactions by producer ID and first offset, and each ends at its marker.
  */
 import { isControlAt, isTransactionalAt, lastOffsetAt, producerIdAt } from '../../log/format.ts'
 
@@ -10,7 +10,7 @@ export interface AbortedTransaction {
 }
 
 export class AbortedBatches {
-  /** The next to begin at the end. */
+  /** Aborted transactions not reached yet, in descending order of first offset. */
   readonly #later: AbortedTransaction[]
   readonly #open = new Set<number>()
 
@@ -18,7 +18,7 @@ export class AbortedBatches {
     this.#later = [...aborted].sort((one, other) => other.firstOffset - one.firstOffset)
   }
 
-  /** Call it for each batch of the answer, in order. */
+  /** Returns true if the batch is aborted. Must be called for every batch, in order. */
   has(source: Buffer, at: number): boolean {
     const lastOffset = lastOffsetAt(source, at)
     while (this.#later.length > 0 && this.#later.at(-1)!.firstOffset <= lastOffset) {
@@ -27,7 +27,7 @@ export class AbortedBatches {
     if (!isTransactionalAt(source, at)) return false
     const producerId = producerIdAt(source, at)
     if (!this.#open.has(producerId)) return false
-    // The marker itself: what the producer writes behind it is of another transaction.
+    // The marker ends the transaction. The producer's later batches belong to another.
     if (isControlAt(source, at)) this.#open.delete(producerId)
     return true
   }

@@ -1,6 +1,6 @@
 /**
- * A client's view of a cluster: connections by node, and topic metadata that is asked for again
- * when an error says that it is old. Any node may fail: another one is asked.
+ * A client's view of the cluster: connections by node, and topic metadata that is refreshed when an
+ * error shows that it is stale. If a node fails, another one is tried.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import {
@@ -19,11 +19,11 @@ import { type WatchOptions, watched } from './watch.ts'
 
 export type ClusterOptions = NodesOptions
 
-/** An error code in an answer, for people: 'UNKNOWN_TOPIC_OR_PARTITION: topic x'. */
+/** An error code from a response, with a message such as 'UNKNOWN_TOPIC_OR_PARTITION: topic x'. */
 export class KafkaError extends Error {
   override readonly name = 'KafkaError'
   readonly code: number
-  /** Asked often enough, though the code says that it may pass. */
+  /** True if the request should not be retried even though the error code is retriable. */
   readonly isFinal: boolean
   constructor(code: number, context: string, isFinal = false) {
     super(`${errorName(code)}: ${context}`)
@@ -38,11 +38,11 @@ export function check(code: number, context: string): void {
 }
 
 const RETRY_MS = 20
-/** A connection that takes longer than this may be with a node that is gone. */
+/** If connecting takes longer than this, other nodes are asked whether the leader has changed. */
 const CONNECT_LOOK_MS = 250
-/** A node may not have heard yet of a topic that another one has made. */
+/** How long to retry an unknown topic, since a new topic takes time to reach every node. */
 const UNKNOWN_TOPIC_MS = 500
-/** Leaders that no error corrects are looked up again after this. */
+/** Maximum age of cached topic metadata. */
 const TOPIC_AGE_MS = 300_000
 
 type ClusterMetadata = Infer<typeof metadata.response>
@@ -56,7 +56,7 @@ export class Cluster {
   readonly options: ClusterOptions
   readonly #nodes: Nodes
   readonly #topics = new TopicTable()
-  /** Requests under way, so that one serves all that need the same topic. */
+  /** In-flight metadata requests, shared by all callers that need the same topic. */
   readonly #asked = new Map<string, Promise<TopicView>>()
   readonly #pauses = new Map<Timer, () => void>()
   #controllerId = -1
@@ -76,17 +76,17 @@ export class Cluster {
     return this.#isClosed
   }
 
-  /** Has any node ever answered? If not, the addresses may be wrong. */
+  /** True if any node has ever responded. If none has, the addresses may be wrong. */
   get wasReached(): boolean {
     return this.#nodes.wasReached
   }
 
-  /** Has any node told of the cluster? One that waits for a login tells only its versions. */
+  /** True if any node has returned metadata. Before authentication, only ApiVersions works. */
   get hasServed(): boolean {
     return this.#nodes.knowsAny
   }
 
-  /** Any node that answers, but not `exceptId`. Throws ClientError 'unreachable' when none does. */
+  /** Connects to any node except `exceptId`. Throws ClientError 'unreachable' if none responds. */
   any(exceptId?: number): Promise<BrokerConnection> {
     return this.#nodes.any(exceptId)
   }
@@ -96,7 +96,7 @@ export class Cluster {
     return this.#nodes.node(nodeId, lane)
   }
 
-  /** The controller when it is known, else any node. */
+  /** Connects to the controller if it is known, otherwise to any node. */
   async controller(): Promise<BrokerConnection> {
     if (this.#controllerId === -1) await this.metadata([])
     return this.#nodes.knows(this.#controllerId) ? this.node(this.#controllerId) : this.any()
@@ -119,7 +119,7 @@ export class Cluster {
     }
   }
 
-  /** A request that may be repeated: asks one node after the other while time lasts. */
+  /** Sends a request that is safe to retry, trying one node after another until the timeout. */
   async askAny<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     bodyFor: (connection: BrokerConnection) => Written<Q>,
@@ -127,7 +127,7 @@ export class Cluster {
   ): Promise<Infer<S>> {
     const deadlineMs = this.clock.monotonicMs() + this.options.timeoutMs
     for (let failures = 0; ; failures++) {
-      // The first failure is most often that of one node, found out by this very request.
+      // Retry the first failure immediately, since it usually affects only that node.
       if (failures > 1) await this.pause(RETRY_MS)
       const connection = await this.any(exceptId)
       try {
@@ -143,7 +143,7 @@ export class Cluster {
     }
   }
 
-  /** Null asks for all topics. Learns nodes and leaders on the way. */
+  /** Fetches metadata and updates the cached nodes and leaders. Null requests all topics. */
   async metadata(
     topics: readonly string[] | null,
     options: TopicOptions & { readonly exceptId?: number } = {},
@@ -172,7 +172,7 @@ export class Cluster {
     }
   }
 
-  /** As known, or asked for. Throws KafkaError. */
+  /** Returns the cached metadata of a topic, or fetches it. Throws KafkaError. */
   async topic(name: string, options: TopicOptions = {}): Promise<TopicView> {
     const known = this.#topics.get(name)
     const isYoung = known !== undefined && this.clock.monotonicMs() - known.learnedMs < TOPIC_AGE_MS
@@ -180,8 +180,8 @@ export class Cluster {
   }
 
   /**
-   * The leader of `places`, as far as is known. Throws ClientError 'moved' when others say, while
-   * it is not reached, that it is not. `lane`: see Nodes.node.
+   * Connects to the presumed leader of `places`. Throws ClientError 'moved' if, while connecting,
+   * other nodes report a different leader. For `lane`, see Nodes.node.
    */
   leaderNode(
     nodeId: number,
@@ -200,9 +200,9 @@ export class Cluster {
   }
 
   /**
-   * Waits for an answer that comes on `connection`, as long as it is waited for at the right place:
-   * else the connection ends, and all requests on it get ClientError 'moved'. Asks others first for
-   * a while when it throws that.
+   * Waits for a response on `connection`. If other nodes report that the leader or coordinator has
+   * moved, aborts the connection, which fails all its requests with ClientError 'moved'. After a
+   * ClientError, other nodes are preferred for a while.
    */
   async waitFor<T>(
     connection: BrokerConnection,
@@ -217,12 +217,12 @@ export class Cluster {
     }
   }
 
-  /** What is known of a topic, however old. */
+  /** Returns the cached metadata of a topic, however stale. */
   known(name: string): TopicView | undefined {
     return this.#topics.peek(name)
   }
 
-  /** Asks for a topic now. Throws KafkaError. */
+  /** Fetches a topic's metadata now. Throws KafkaError. */
   refresh(name: string, options: TopicOptions = {}): Promise<TopicView> {
     const key = `${options.allowAutoTopicCreation ?? false} ${name}`
     let asked = this.#asked.get(key)
@@ -250,7 +250,7 @@ export class Cluster {
     }
   }
 
-  /** The leader of a partition. Throws KafkaError, LEADER_NOT_AVAILABLE while there is none. */
+  /** Returns a partition's leader. Throws KafkaError, with LEADER_NOT_AVAILABLE if it has none. */
   async leader(
     topic: string,
     partition: number,
@@ -267,18 +267,18 @@ export class Cluster {
     return found
   }
 
-  /** An error said that what is known of the topic's leaders is old. */
+  /** Marks a topic's cached leaders as stale after an error. */
   suspect(topic: string): void {
     this.#topics.suspect(topic)
     this.#nodes.passOver()
   }
 
-  /** A node that an answer named. */
+  /** Records the address of a node that a response named. */
   learnNode(node: { readonly nodeId: number; readonly host: string; readonly port: number }): void {
     this.#nodes.learn(node)
   }
 
-  /** What an answer said of leaders by the way (KIP-951). True when that is news. */
+  /** Applies a leader hint from a response (KIP-951). Returns true if it was new information. */
   learnLeader(
     place: { readonly topic: string; readonly partition: number },
     leader: PartitionLeader,
@@ -289,7 +289,7 @@ export class Cluster {
     return this.#topics.learn(place.topic, place.partition, leader)
   }
 
-  /** Do other nodes say that `nodeId` does not lead one of these partitions any more? */
+  /** Returns true if another node reports a different leader for any of these partitions. */
   async isLedElsewhere(
     nodeId: number,
     places: readonly { readonly topic: string; readonly partition: number }[],
@@ -302,7 +302,7 @@ export class Cluster {
     })
   }
 
-  /** Leaders of a topic's partitions by index; waits for elections. Throws KafkaError. */
+  /** Returns a topic's leaders by partition index, waiting for elections. Throws KafkaError. */
   async leaders(topic: string, allowAutoTopicCreation = false): Promise<number[]> {
     const deadlineMs = this.clock.monotonicMs() + this.options.timeoutMs
     for (;;) {
@@ -322,7 +322,7 @@ export class Cluster {
     }
   }
 
-  /** Ends early when the client is closed. */
+  /** Sleeps for `delayMs`, or until the client is closed. */
   pause(delayMs: number): Promise<void> {
     if (this.#isClosed) return Promise.resolve()
     return new Promise((resolve) => {

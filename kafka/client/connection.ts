@@ -1,6 +1,7 @@
 /**
- * One connection of a client to a broker: negotiates versions, frames requests, matches answers by
- * correlation id. Answers arrive in the order of the requests, so a foreign id ends the connection.
+ * A client's connection to one broker. Negotiates API versions, frames requests and matches
+ * responses by correlation ID. Responses arrive in request order, so an unexpected ID closes the
+ * connection.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -22,8 +23,8 @@ export type ClientErrorCode =
   | 'timeout'
   | 'unsupported'
   | 'malformed'
-  | 'moved' // another node is to be asked by now
-  | 'denied' // user, password or mechanism
+  | 'moved' // the leader or coordinator has changed
+  | 'denied' // authentication failed
 
 export class ClientError extends Error {
   override readonly name = 'ClientError'
@@ -52,15 +53,15 @@ export interface ConnectOptions {
   readonly clientId: string
   readonly timeoutMs: number
   readonly newestVersions?: NewestVersions | undefined
-  /** Not given: the broker asks for none. */
+  /** SASL credentials. Omit them if the broker does not require authentication. */
   readonly login?: Login | undefined
-  /** Shared by connections with the same login. */
+  /** A cache of SCRAM keys, shared by connections with the same credentials. */
   readonly keys?: ScramKeys | undefined
 }
 
 /**
- * By API key: no newer version is spoken, as if this were an older client. -1: the API is not known
- * at all. For others it is the newest of both sides.
+ * Caps the version of each listed API key, to act like an older client. A cap of -1 disables the
+ * API. Other APIs use the newest version that both sides support.
  */
 export type NewestVersions = ReadonlyMap<number, number>
 
@@ -75,9 +76,9 @@ interface Rest {
   end(): void
 }
 
-/** Of the time that a login counts. */
+/** The fraction of the SASL session lifetime after which the client re-authenticates. */
 const RENEWED_AFTER = 0.85
-/** A timer that is so late was held up in this process: the answer may wait unread in the socket. */
+/** A timeout that fires this late was delayed locally, so the response may be waiting unread. */
 const LATE_MS = 100
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.1.0' }
@@ -96,7 +97,7 @@ export class BrokerConnection implements ConnectionHandler {
   #nextCorrelationId = 1
   #closed: Error | undefined
   #rest: Rest | undefined
-  /** Of a login that has an end (KIP-368). */
+  /** The re-authentication timer, if the SASL session expires (KIP-368). */
   #renewal: Timer | undefined
 
   private constructor(clock: Clock, options: ConnectOptions) {
@@ -107,7 +108,7 @@ export class BrokerConnection implements ConnectionHandler {
     this.address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
   }
 
-  /** Connects and asks for the broker's versions. Throws ClientError. */
+  /** Connects, negotiates versions and authenticates. Throws ClientError. */
   static async connect(parts: ClientParts, options: ConnectOptions): Promise<BrokerConnection> {
     const { host, port, timeoutMs } = options
     const self = new BrokerConnection(parts.clock, options)
@@ -130,12 +131,12 @@ export class BrokerConnection implements ConnectionHandler {
     return this.#closed === undefined
   }
 
-  /** Does the broker serve this API in any version? */
+  /** Returns true if the broker supports any version of this API. */
   knows(apiKey: number): boolean {
     return this.#versions.has(apiKey)
   }
 
-  /** The newest version that both sides speak. Throws ClientError 'unsupported'. */
+  /** Returns the newest version that both sides support. Throws ClientError 'unsupported'. */
   version(api: Api<Struct, Struct>): number {
     const theirs = this.#versions.get(api.key)
     if (theirs === undefined) {
@@ -149,8 +150,8 @@ export class BrokerConnection implements ConnectionHandler {
   }
 
   /**
-   * Throws ClientError; error codes inside the answer are the caller's to read. While the broker asks
-   * this client to wait nothing is sent, and the time for the answer begins after that.
+   * Sends a request. Throws ClientError; the caller must check the error codes in the response.
+   * While the client is throttled, the request waits, and its timeout starts only when it is sent.
    */
   async request<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
@@ -167,7 +168,7 @@ export class BrokerConnection implements ConnectionHandler {
     return decoded
   }
 
-  /** The client has used more than its quota: the broker reads nothing for so long (KIP-219). */
+  /** Holds back requests for the throttle time, while the broker mutes the connection (KIP-219). */
   #restFor(throttleMs: number): void {
     const untilMs = this.#clock.monotonicMs() + throttleMs
     if (this.#closed !== undefined || untilMs <= (this.#rest?.untilMs ?? 0)) return
@@ -185,7 +186,7 @@ export class BrokerConnection implements ConnectionHandler {
     this.#rest = rest
   }
 
-  /** Acks=0: there is no answer. */
+  /** Sends a request that has no response (Produce with acks=0). */
   send<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     body: Written<Q>,
@@ -199,14 +200,14 @@ export class BrokerConnection implements ConnectionHandler {
     this.#connection?.destroy()
   }
 
-  /** Ends it now; requests without an answer get `error`. */
+  /** Closes the connection immediately and fails all in-flight requests with `error`. */
   abort(error: ClientError): void {
     this.#fail(error)
   }
 
   async #negotiate(timeoutMs: number): Promise<void> {
     let answer = await this.#askVersions(apiVersions.versions[1], timeoutMs)
-    // A broker that does not know our version says so in version 0.
+    // A broker that does not support this version responds in v0 with UNSUPPORTED_VERSION (35).
     if (answer.readInt16BE(4) === 35) answer = await this.#askVersions(0, timeoutMs)
     const version = this.#versionsVersion
     for (const { apiKey, minVersion, maxVersion } of apiVersions
@@ -329,7 +330,7 @@ export class BrokerConnection implements ConnectionHandler {
     this.#used -= position
   }
 
-  /** Room grows with what arrives, never with what a size claims. */
+  /** Grows the buffer by the bytes actually received, never by a declared size. */
   #gather(slab: Buffer, start: number, end: number): void {
     const needed = this.#used + end - start
     if (needed > this.#received.length) {
@@ -367,7 +368,7 @@ export class BrokerConnection implements ConnectionHandler {
   }
 }
 
-/** The position after the tagged section that begins at `position`. */
+/** Returns the position after the tagged fields that start at `position`. */
 function skipTags(frame: Buffer, position: number): number {
   let at = position
   const uvarint = () => {

@@ -1,6 +1,6 @@
 /**
- * What the members of a group of consumers tell each other (ConsumerProtocolSubscription and
- * ConsumerProtocolAssignment), and what decides who reads what.
+ * The consumer protocol (ConsumerProtocolSubscription and ConsumerProtocolAssignment), and the
+ * interface for partition assignors.
  */
 import { compile } from '../../wire/compile.ts'
 import {
@@ -26,20 +26,20 @@ export interface JoinedMember {
 export interface Share {
   readonly memberId: string
   readonly assigned: readonly Assigned[]
-  /** Whatever its assignor has to say beside. */
+  /** Assignor-specific data. */
   readonly userData?: Buffer
 }
 
-/** How the members of a group share partitions: they agree on one by its name. */
+/** A partition assignment strategy. The members of a group agree on one by name. */
 export interface Assignor {
   readonly name: string
   /**
-   * A member keeps what it has while it joins, and gives up only what it is not given (KIP-429).
+   * If true, a member keeps its partitions in a rebalance and revokes only those lost (KIP-429).
    */
   readonly isCooperative: boolean
-  /** What a member says when it joins; `owned` is what it has had since `generation`. */
+  /** Builds the JoinGroup metadata. `owned` lists the partitions assigned in `generation`. */
   subscribe(topics: readonly string[], owned: readonly Assigned[], generation: number): Buffer
-  /** The work of the group's leader. `partitionCounts`: of each topic that a member reads. */
+  /** Runs on the group leader. `partitionCounts` covers every topic that a member subscribes to. */
   assign(
     members: readonly JoinedMember[],
     partitionCounts: ReadonlyMap<string, number>,
@@ -62,7 +62,7 @@ const subscriptions = [0, 1, 2, 3].map((version) => {
   return compile(subscription, { version, isFlexible: false })
 })
 const VERSION = 2
-/** Of those that have nothing else to say. */
+/** The version for subscriptions that contain only topics. */
 const TOPICS_ONLY = 0
 
 const assignment = compile(
@@ -76,10 +76,10 @@ const assignment = compile(
 
 export interface Subscription {
   readonly topics: readonly string[]
-  /** Whatever its assignor needs. */
+  /** Assignor-specific data. */
   readonly userData: Buffer | null
   readonly owned: readonly Assigned[]
-  /** In which it had what it owns; -1: it has been in none. */
+  /** The generation in which `owned` was assigned, or -1. */
   readonly generation: number
 }
 
@@ -95,7 +95,7 @@ export function encodeSubscription(said: Subscription): Buffer {
   })
 }
 
-/** Later versions only add to the end. */
+/** Unknown versions are read as the latest known one, since new versions only append fields. */
 export function decodeSubscription(blob: Buffer): Subscription {
   const codec = subscriptions[Math.min(blob.readInt16BE(0), subscriptions.length - 1)]
   if (codec === undefined) throw new RangeError('a subscription has no version')
@@ -108,7 +108,7 @@ export function encodeAssignment(assigned: readonly Assigned[], userData?: Buffe
   return assignment.encode({ version: 0, assignedPartitions, userData: userData ?? null })
 }
 
-/** An empty blob is an empty share. */
+/** An empty buffer is an empty assignment. */
 export function decodeAssignment(blob: Buffer): Assigned[] {
   return blob.length === 0 ? [] : flat(assignment.decodeRequest(blob).assignedPartitions)
 }

@@ -1,9 +1,10 @@
 /**
- * Reads partitions in order: one Fetch a leader at a time, positions kept here. Which partitions,
- * and where committed positions live, is the caller's (or `GroupMember`'s) business.
+ * A consumer that reads assigned partitions in order, with one in-flight Fetch per leader, and
+ * tracks its own positions. Partition assignment and offset commits are left to the caller or to
+ * `GroupMember`.
  *
- * Leaders that move, and nodes that fail, cost time and nothing else: a position moves with the
- * records that are returned, never without.
+ * Leader changes and node failures only cause delays: a position advances only together with the
+ * records that are returned.
  */
 import { assert } from '../../base/assert.ts'
 import {
@@ -39,22 +40,20 @@ export interface ConsumerOptions {
   readonly startAt: StartAt
   readonly isolation?: 'uncommitted' | 'committed'
   readonly maxWaitMs?: number
-  /**
-   * How long no leader at all may answer before that is an error. Default: the client's timeout.
-   */
+  /** How long to retry while no leader responds. Defaults to the client's timeout. */
   readonly patienceMs?: number
-  /** Of one partition at a time; a larger batch comes whole. Default: 1 MB. */
+  /** Fetch size per partition. A larger batch is still returned whole. Defaults to 1 MB. */
   readonly partitionBytes?: number
   /**
-   * Readers of a lane have connections of their own: whoever waits for new records holds up what else
-   * goes to that node. Default: those of the client.
+   * Selects a separate set of connections, because a waiting fetch blocks other requests on its
+   * connection. Defaults to the client's shared connections.
    */
   readonly lane?: string
-  /** Where this reader is: leaders may send it to a replica there (KIP-392). */
+  /** The consumer's rack. Leaders may redirect it to a replica in that rack (KIP-392). */
   readonly rack?: string
   /**
-   * Hears that records which were read are in the log no more (KIP-320): the leader's log parted
-   * from what was read at `toOffset`, and reading goes on there.
+   * Called when records that were already consumed have been truncated from the log (KIP-320). The
+   * leader's log diverges at `toOffset`, where consumption resumes.
    */
   readonly onTruncation?: (truncation: Truncation) => void
 }
@@ -62,12 +61,12 @@ export interface ConsumerOptions {
 export interface Truncation {
   readonly topic: string
   readonly partition: number
-  /** Where reading would have gone on. */
+  /** The position before the truncation was detected. */
   readonly fromOffset: number
   readonly toOffset: number
 }
 
-/** Where to read next, and the leader epoch of what was read last (-1 unknown): for commits. */
+/** A position to commit: the next offset and the leader epoch of the last record read (or -1). */
 export interface ReadPosition {
   readonly topic: string
   readonly partition: number
@@ -75,7 +74,7 @@ export interface ReadPosition {
   readonly epoch: number
 }
 
-/** `endOffset`: what there was to read when the partition was last asked. */
+/** `endOffset` is the partition's readable end offset as of the last fetch. */
 export type ReadProgress = ReadPosition & { readonly endOffset: number }
 
 interface Position {
@@ -84,23 +83,23 @@ interface Position {
   offset: number
   endOffset: number
   epochs: ReadEpochs
-  /** The leader of this epoch has what was read. */
+  /** The leader epoch in which the position was last validated. */
   checkedEpoch: number
-  /** The replica to which a leader has sent this reader; -1: it reads from the leader. */
+  /** The preferred read replica, or -1 to fetch from the leader. */
   nearId: number
-  /** Monotonic: then the leader is asked again. */
+  /** Monotonic time at which the consumer returns to the leader. */
   nearUntilMs: number
 }
 
-/** What one leader gave. */
+/** The result of fetching from one node. */
 interface Fetched<T> {
   readonly records: T[]
-  /** The last error of a partition, or of the whole. */
+  /** The last partition-level or top-level error. */
   failure: unknown
   isAnswered: boolean
 }
 
-/** What a poll makes of batches. Throws CorruptionError. */
+/** Converts fetched batches into poll results. Throws CorruptionError. */
 type Read<T> = (batches: FetchedBatches) => readonly T[]
 
 type FetchAnswer = Infer<typeof fetch.response>
@@ -109,15 +108,15 @@ type PartitionAnswer = FetchAnswer['responses'][number]['partitions'][number]
 const FETCH_BYTES_MAX = 32 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
 const PAUSE_MS = 100
-/** How long a nearer replica is read from; as long as other clients keep what they know. */
+/** How long a preferred read replica is used. Matches the metadata lifetime of other clients. */
 const NEAR_MS = 300_000
-/** When other nodes are asked whether the leader that does not answer still is the leader. */
+/** Delay before asking other nodes whether an unresponsive leader is still the leader. */
 const FIRST_LOOK_MS = 250
-/** Fetch 12 names topics by name; later versions need their ids. */
+/** The last Fetch version that uses topic names rather than IDs. */
 const BY_NAME = 12
-/** Fetch: leaders compare epochs themselves. */
+/** From this Fetch version, the leader checks for diverging epochs itself. */
 const EPOCHS_SINCE = 12
-/** A reader that is no replica. */
+/** The replica ID that identifies a consumer. */
 const CONSUMER = -1
 
 export class Consumer {
@@ -130,13 +129,13 @@ export class Consumer {
     this.#options = options
   }
 
-  /** Replaces what is read. `offset` undefined: where `startAt` says. */
+  /** Replaces the assignment. Partitions without an `offset` start at `startAt`. */
   async assign(
     partitions: readonly {
       topic: string
       partition: number
       offset?: number | undefined
-      /** The leader epoch of the record before `offset`; -1 unknown. */
+      /** The leader epoch of the record before `offset`, or -1 if unknown. */
       epoch?: number | undefined
     }[],
   ): Promise<void> {
@@ -150,14 +149,17 @@ export class Consumer {
     )
   }
 
-  /** Next offsets to read, for commits. */
+  /** Returns the next offsets to read, for committing. */
   positions(): readonly ReadProgress[] {
     return this.#positions.map(({ topic, partition, offset, endOffset, epochs }) => {
       return { topic, partition, offset, endOffset, epoch: epochs.last }
     })
   }
 
-  /** The offset of a time (or -1), or one of the ends. Throws KafkaError and ClientError. */
+  /**
+   * Looks up the earliest or latest offset, or the offset for a timestamp (-1 if there is none).
+   * Throws KafkaError or ClientError.
+   */
   offset(topic: string, partition: number, at: StartAt | number): Promise<number> {
     const timestamp = at === 'earliest' ? -2 : at === 'latest' ? -1 : at
     return persist(this.#cluster, this.#deadlineMs(), async () => {
@@ -188,7 +190,7 @@ export class Consumer {
     return found!.offset
   }
 
-  /** The answer of a leader that may be one no more. */
+  /** Waits for a leader's response, giving up if leadership has moved. */
   #fromLeader<T>(
     connection: BrokerConnection,
     asked: Promise<T>,
@@ -213,15 +215,15 @@ export class Consumer {
   }
 
   /**
-   * Records that are there, or an empty list after `maxWaitMs`, or at once when a leader has sent
-   * this reader to a nearer replica. While no leader at all can be asked it waits for one. Throws
-   * KafkaError and ClientError; then no position has moved.
+   * Returns the available records. Returns an empty list after `maxWaitMs`, or immediately when
+   * redirected to a preferred read replica. Waits while no leader is reachable. Throws KafkaError
+   * or ClientError, in which case no position has advanced.
    */
   poll(): Promise<ConsumedRecord[]> {
     return this.#poll(recordsOf)
   }
 
-  /** The same, for whoever reads them one by one (`BatchReader`). */
+  /** Like `poll`, but returns undecoded batches for use with `BatchReader`. */
   pollBatches(): Promise<FetchedBatches[]> {
     return this.#poll((batches) => [verified(batches)])
   }
@@ -235,7 +237,7 @@ export class Consumer {
     for (let failures = 1; ; failures++) {
       const found = await this.#fetchAll(read)
       const records = found.flatMap((one) => one.records)
-      // What one leader gave must not be lost with the error of another.
+      // Do not lose one leader's records because another leader failed.
       if (records.length > 0) return records
       const failed = found.filter(({ failure }) => failure !== undefined)
       const fatal = failed.find(({ failure }) => !isTransient(failure))
@@ -243,7 +245,7 @@ export class Consumer {
       if (found.some(({ isAnswered }) => isAnswered)) return []
       const isOver = this.#cluster.isClosed || this.#cluster.clock.monotonicMs() >= deadlineMs
       if (isOver || !this.#cluster.wasReached) {
-        // An answer may be about the topic that had this name before: nothing failed, and nothing came.
+        // A response for an earlier topic with the same name yields neither records nor an error.
         if (failed.length === 0) return []
         throw failed[0]!.failure
       }
@@ -274,7 +276,7 @@ export class Consumer {
     return nearId !== -1 && this.#cluster.clock.monotonicMs() < nearUntilMs
   }
 
-  /** The leader to read from, once it is known that it has what was read; -1 with a failure. */
+  /** Returns the leader after validating the position against it, or -1 and the failure. */
   async #leaderOf(position: Position): Promise<{ leaderId: number; failure?: unknown }> {
     const { topic, partition, epochs } = position
     try {
@@ -290,7 +292,7 @@ export class Consumer {
     }
   }
 
-  /** Asks a leader that is new to this reader where the epoch of what was read last ends. */
+  /** Validates the position against a new leader with OffsetForLeaderEpoch. */
   async #compare(position: Position, leaderId: number, leaderEpoch: number): Promise<void> {
     const { topic, partition, epochs } = position
     const connection = await this.#cluster.leaderNode(leaderId, [position])
@@ -312,7 +314,7 @@ export class Consumer {
     const found = answer.topics[0]?.partitions[0]
     check(found?.errorCode ?? -1, `${topic}-${partition}`)
     const end = { epoch: found!.leaderEpoch, endOffset: found!.endOffset }
-    // It knows nothing as old as that; the fetch will tell whether the offset is there.
+    // The leader does not know so old an epoch. The fetch will show whether the offset is valid.
     if (end.epoch === -1 || end.endOffset === -1) return
     if (epochs.hasParted(end, position.offset)) this.#rewind(position, end)
   }
@@ -400,7 +402,7 @@ export class Consumer {
       ...(isById ? { topicId: this.#cluster.known(topic)!.id } : { topic }),
       partitions: row.map(({ partition, offset, epochs }) => ({
         partition,
-        // So that a node that does not know yet that it was replaced gives nothing (KIP-320).
+        // Fences a former leader that does not know yet that it was replaced (KIP-320).
         currentLeaderEpoch: this.#cluster.known(topic)?.partitions[partition]?.leaderEpoch ?? -1,
         fetchOffset: offset,
         ...(version >= EPOCHS_SINCE && { lastFetchedEpoch: epochs.last }),
@@ -421,7 +423,7 @@ export class Consumer {
     if (answer.errorCode !== 0) position.nearId = -1
     if (answer.errorCode === OFFSET_OUT_OF_RANGE) {
       found.isAnswered = true
-      if (wasNear) return // its leader may have what this replica does not
+      if (wasNear) return // the leader may have the offset even though this follower does not
       position.offset = await this.offset(topic, partition, this.#options.startAt)
       position.epochs = new ReadEpochs(-1, position.offset)
       return
@@ -459,8 +461,8 @@ export class Consumer {
 }
 
 /**
- * Takes note of the epochs of whole batches. Returns the offset after the last of them, which may
- * hold no record (compaction).
+ * Records the leader epochs of the complete batches. Returns the offset after the last batch, even
+ * if compaction has left that batch empty.
  */
 function advance(epochs: ReadEpochs, bytes: Buffer): number {
   let next = 0

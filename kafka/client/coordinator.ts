@@ -1,4 +1,4 @@
-/** Which node coordinates a group, and how a group is asked for its offsets in any version. */
+/** Finds group and transaction coordinators, and fetches committed offsets in any API version. */
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { offsetFetch } from '../api/09-offset-fetch.ts'
 import { findCoordinator } from '../api/10-find-coordinator.ts'
@@ -6,12 +6,12 @@ import type { Api } from '../api/define.ts'
 import { type Cluster, check } from './cluster.ts'
 import { type BrokerConnection, ClientError } from './connection.ts'
 
-/** FindCoordinator: what a key is of. */
+/** FindCoordinator key types. */
 export const GROUP_KEY = 0
 export const TRANSACTION_KEY = 1
-/** FindCoordinator: from here on for many keys at once. */
+/** From this version, FindCoordinator takes a list of keys. */
 const MANY_KEYS_SINCE = 4
-/** OffsetFetch: from here on for many groups at once; from BY_ID on topics are named by id. */
+/** From this version, OffsetFetch takes a list of groups. From BY_ID, it uses topic IDs. */
 const MANY_GROUPS_SINCE = 8
 const BY_ID = 10
 
@@ -23,7 +23,7 @@ export interface Coordinator {
   readonly port: number
 }
 
-/** Asks any node, but not `exceptId`. */
+/** Sends FindCoordinator to any node except `exceptId`. */
 export async function lookUpCoordinator(
   cluster: Cluster,
   key: string,
@@ -38,12 +38,12 @@ export async function lookUpCoordinator(
   return answer.coordinators[0] ?? answer
 }
 
-/** When other nodes are asked whether the coordinator that does not answer still is the one. */
+/** Delay before asking other nodes whether an unresponsive coordinator has been replaced. */
 const FIRST_LOOK_MS = 500
 
 /**
- * The coordinator of one group, or transactional id, wherever it is now. It has a connection of its own, since joins
- * hold up what comes behind them.
+ * Tracks the current coordinator of one group or transactional ID. It uses a separate connection,
+ * because a pending JoinGroup blocks the requests after it.
  */
 export class CoordinatorLink {
   readonly #cluster: Cluster
@@ -52,7 +52,7 @@ export class CoordinatorLink {
   readonly #lane: string
   #connection: BrokerConnection | undefined
 
-  /** Links of one `lane` share a connection to each node. */
+  /** Links with the same `lane` share one connection to each node. */
   constructor(
     cluster: Cluster,
     key: string,
@@ -65,17 +65,17 @@ export class CoordinatorLink {
     this.#lane = lane
   }
 
-  /** Undefined when there is none at the moment. */
+  /** Undefined if there is no open connection. */
   get openConnection(): BrokerConnection | undefined {
     return this.#connection?.isOpen === true ? this.#connection : undefined
   }
 
-  /** It has moved: look for it next time. */
+  /** Forgets the coordinator, so that the next request looks it up again. */
   forget(): void {
     this.#connection = undefined
   }
 
-  /** Throws KafkaError (COORDINATOR_NOT_AVAILABLE, ...) and ClientError. */
+  /** Throws KafkaError (such as COORDINATOR_NOT_AVAILABLE) or ClientError. */
   async connection(): Promise<BrokerConnection> {
     const open = this.openConnection
     if (open !== undefined) return open
@@ -90,7 +90,7 @@ export class CoordinatorLink {
 
   #nodeId = -1
 
-  /** One attempt. After a ClientError the coordinator is looked for again next time. */
+  /** Sends a request without retrying. After a ClientError, the coordinator is looked up again. */
   async ask<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     bodyFor: (connection: BrokerConnection) => Written<Q>,
@@ -123,13 +123,13 @@ export interface CommittedTopic {
     readonly partitionIndex: number
     readonly committedOffset: number
     readonly committedLeaderEpoch: number
-    /** Whatever its committer put there. */
+    /** The metadata string that was committed with the offset. */
     readonly metadata: string | null
     readonly errorCode: number
   }[]
 }
 
-/** Null `topics`: all. Throws KafkaError for an error of the whole group. */
+/** Fetches committed offsets, or all if `topics` is null. Throws KafkaError on a group error. */
 export async function fetchCommitted(
   connection: BrokerConnection,
   group: string,

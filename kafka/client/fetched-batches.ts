@@ -1,6 +1,6 @@
 /**
- * Batches as a leader gave them. Whoever processes many records reads them one by one, when their
- * turn comes: as objects they take several times the memory, and outlive each collection of it.
+ * Undecoded batches from a Fetch response. High-volume consumers read the records one at a time,
+ * because decoded objects take several times the memory and survive minor garbage collections.
  */
 import { CorruptionError } from '../../base/errors.ts'
 import {
@@ -30,7 +30,7 @@ export interface FetchedBatches {
   readonly source: Buffer
   readonly start: number
   readonly end: number
-  /** Records before it were read already. */
+  /** Records below this offset have already been consumed. */
   readonly fromOffset: number
 }
 
@@ -42,13 +42,13 @@ export function recordsOf(batches: FetchedBatches): ConsumedRecord[] {
   const records: ConsumedRecord[] = []
   for (const record of decodeBatches(source, start, end, RECORDS_BYTES_MAX)) {
     if (record.offset < fromOffset) continue
-    // The other way round takes V8 twenty times as long, and so do readers of the record.
+    // Keep the spread last. The reverse order is twenty times slower in V8, also for later reads.
     records.push({ topic, partition, ...record })
   }
   return records
 }
 
-/** Those that no aborted transaction has written, in parts that lie one after the other. */
+/** Returns the contiguous ranges of batches that are not part of an aborted transaction. */
 export function committedBatches(
   batches: FetchedBatches,
   aborted: readonly AbortedTransaction[],
@@ -74,7 +74,7 @@ export function committedBatches(
   })
 }
 
-/** Leaves out a batch that is cut off at the end. Throws CorruptionError. */
+/** Verifies the batches and drops a truncated last one. Throws CorruptionError. */
 export function verified(batches: FetchedBatches): FetchedBatches {
   let end = batches.start
   while (end < batches.end) {
@@ -85,24 +85,24 @@ export function verified(batches: FetchedBatches): FetchedBatches {
   return { ...batches, end }
 }
 
-/** One record after the other, of batches that were verified. */
+/** Iterates over the records of verified batches. */
 export class BatchReader {
   readonly #batches: FetchedBatches
   readonly #cursor = new RecordCursor()
-  /** Where the next batch stands. */
+  /** Position of the next batch. */
   #at: number
   #baseOffset = 0
   #baseTimestampMs = 0
   #appendTimeMs: number | undefined
-  /** In the batch at hand. */
+  /** Records left in the current batch. */
   #leftInBatch = 0
-  /** Records to come, those included that were read before. */
+  /** Number of remaining records, including any below `fromOffset`. */
   left = 0
   /** The offset after the last batch. */
   readonly toOffset: number
   offset = -1
   timestampMs = -1
-  /** In which the record at hand lies. */
+  /** The buffer that contains the current record. */
   bytes: Buffer
 
   constructor(batches: FetchedBatches) {
@@ -122,7 +122,7 @@ export class BatchReader {
     return this.#cursor.keyStart
   }
 
-  /** -1: null. */
+  /** -1 for a null key. */
   get keyLength(): number {
     return this.#cursor.keyLength
   }
@@ -131,12 +131,12 @@ export class BatchReader {
     return this.#cursor.valueStart
   }
 
-  /** -1: null. */
+  /** -1 for a null value. */
   get valueLength(): number {
     return this.#cursor.valueLength
   }
 
-  /** False when there are no more. Throws CorruptionError. */
+  /** Advances to the next record. Returns false at the end. Throws CorruptionError. */
   next(): boolean {
     for (;;) {
       while (this.#leftInBatch === 0) if (!this.#nextBatch()) return false
@@ -154,7 +154,7 @@ export class BatchReader {
     }
   }
 
-  /** The record at hand, with all that it has. */
+  /** Decodes the current record in full. */
   record(): ConsumedRecord {
     return recordsOf(this.#batches).find(({ offset }) => offset === this.offset)!
   }

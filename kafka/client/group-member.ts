@@ -1,9 +1,9 @@
 /**
- * A member of a consumer group by the classic protocol: joins, takes its share, heartbeats,
- * commits, and joins again when the group changes. A coordinator that moves or fails is looked for
- * again; the member keeps its id, so that the group need not change.
+ * A consumer group member that uses the classic protocol. It joins, receives its assignment, sends
+ * heartbeats, commits offsets and rejoins on a rebalance. If the coordinator moves or fails, the
+ * member finds the new one and keeps its member ID, so no rebalance is needed.
  *
- * With a cooperative assignor (KIP-429) it keeps its share while it joins, and commits meanwhile.
+ * With a cooperative assignor (KIP-429), it keeps its partitions and can commit while rejoining.
  */
 import type { Timer } from '../../base/clock.ts'
 import {
@@ -40,18 +40,18 @@ import { isTransient, persist } from './retry.ts'
 export interface CommittedPosition {
   readonly topic: string
   readonly partition: number
-  /** Undefined: nothing was committed. */
+  /** Undefined if no offset has been committed. */
   readonly offset: number | undefined
-  /** The leader epoch of what was read before it (KIP-320); -1 unknown. */
+  /** The leader epoch of the record before the offset (KIP-320), or -1 if unknown. */
   readonly epoch: number
-  /** It was this member's all the while: reading may go on where it is. */
+  /** Set if this member owned the partition throughout, so it can keep its current position. */
   readonly isKept?: true
 }
 
 type Commit = Assigned & {
   readonly offset: number
   readonly epoch?: number
-  /** Kept with the offset, for whoever reads on there. */
+  /** Stored with the offset for the partition's next consumer. */
   readonly metadata?: string
 }
 
@@ -60,19 +60,19 @@ export interface GroupOptions {
   readonly topics: readonly string[]
   readonly sessionTimeoutMs?: number
   readonly heartbeatMs?: number
-  /** How long a coordinator may be missing before that is an error. Default: the client's timeout. */
+  /** How long to retry while there is no coordinator. Defaults to the client's timeout. */
   readonly patienceMs?: number
-  /** Of a static member (KIP-345): it does not leave, and comes back to its share after a restart. */
+  /** Makes this a static member (KIP-345), which keeps its assignment across a restart. */
   readonly instanceId?: string
   /** Default: `range`. */
   readonly assignor?: Assignor
-  /** That of an earlier release: it is used while the group has members that know no other. */
+  /** An earlier release's assignor, used while the group has members that support no other. */
   readonly earlierAssignor?: Assignor
-  /** The group changes, or has gone on without this member: it has to join again. */
+  /** Called when the member must rejoin, because of a rebalance or because it was removed. */
   readonly onChange?: () => void
   /**
-   * Offsets of this member's share are in transactions that are still open. It waits for their end,
-   * and calls this at each look, with the metadata of the offsets before: it may end them.
+   * Called on each retry while offsets of the assigned partitions are pending in open transactions.
+   * It receives the metadata of the last committed offsets, and may end those transactions.
    */
   readonly onUnstable?: (metadata: readonly string[]) => Promise<void>
 }
@@ -81,15 +81,15 @@ const RETRY_MS = 50
 const LEAVE_TIMEOUT_MS = 1000
 const HEARTBEAT_TIMEOUT_MS_MIN = 1000
 const REBALANCE_TIMEOUT_MS = 60_000
-/** Of a cooperative member when its share is new. */
+/** Heartbeat interval of a cooperative member just after a rebalance. */
 const HEARTBEAT_MS_MIN = 25
-/** Of the time that has passed since then. */
+/** The interval then grows as this fraction of the time since the rebalance. */
 const HEARTBEAT_PART = 1 / 4
-/** Joins hold up what comes behind them on a connection. */
+/** Joins use their own connection, because they block the requests after them. */
 const JOIN_LANE = 'join'
-/** Version of the API that names topics by name; later ones need ids. */
+/** The last OffsetCommit version that uses topic names rather than IDs. */
 const BY_NAME = 9
-/** LeaveGroup: from here on for many members at once. */
+/** From this version, LeaveGroup takes a list of members. */
 const MANY_MEMBERS_SINCE = 3
 
 export class GroupMember {
@@ -97,26 +97,26 @@ export class GroupMember {
   readonly #options: Required<
     Pick<GroupOptions, 'group' | 'topics' | 'sessionTimeoutMs' | 'heartbeatMs' | 'patienceMs'>
   >
-  /** In the order in which they are preferred. */
+  /** In order of preference. */
   readonly #assignors: readonly Assignor[]
-  /** That of the last generation. */
+  /** The assignor of the latest generation. */
   #assignor: Assignor
   readonly #onUnstable: GroupOptions['onUnstable']
   readonly #onChange: GroupOptions['onChange']
   readonly #instanceId: string | null
   readonly #coordinator: CoordinatorLink
-  /** The same coordinator, for what may take long. */
+  /** A link to the same coordinator for JoinGroup and SyncGroup, which may block. */
   readonly #joins: CoordinatorLink
   #memberId = ''
   #generation = -1
   #mustRejoin = true
-  /** Since the last join; nothing after the group went on without this member. */
+  /** The current assignment. Cleared when the member is removed from the group. */
   #owned: readonly Assigned[] = []
   #userData: Buffer | null = null
   #lossCount = 0
   #isJoining = false
   #isLeader = false
-  /** Monotonic, of the last share. */
+  /** Monotonic time of the last assignment. */
   #joinedMs = 0
   #heartbeat: Timer | undefined
   #isClosed = false
@@ -142,38 +142,39 @@ export class GroupMember {
       : this.#coordinator
   }
 
-  /** True when `join` has to be called before reading on. */
+  /** True if `join` must be called before consuming further. */
   get mustRejoin(): boolean {
     return this.#mustRejoin
   }
 
-  /** As the coordinator gave them; '' and -1 before the first join. */
+  /** The member ID and generation, which are '' and -1 before the first join. */
   get identity(): { readonly memberId: string; readonly generation: number } {
     return { memberId: this.#memberId, generation: this.#generation }
   }
 
-  /** How often the group went on without this member: what it had until then may be others' now. */
+  /** Number of times that this member has lost its partitions, which others may now own. */
   get lossCount(): number {
     return this.#lossCount
   }
 
-  /** What the assignor said beside this member's share. */
+  /** The assignor's user data from this member's assignment. */
   get userData(): Buffer | null {
     return this.#userData
   }
 
   /**
-   * Does this member keep its share while it joins? If not, it has to have given up all by then:
-   * true only while all members of the group can do so.
+   * True if the member keeps its partitions while rejoining, which requires all members to support
+   * a cooperative assignor. Otherwise it must revoke all of them first.
    */
   get isCooperative(): boolean {
     return this.#assignor.isCooperative
   }
 
   /**
-   * Joins and returns this member's share. With a cooperative assignor the caller reads on and
-   * commits meanwhile, then gives up what is not in the result; `mustRejoin` says whether others wait
-   * for that. Throws KafkaError and ClientError.
+   * Joins the group and returns the assignment with its committed offsets. With a cooperative
+   * assignor, the caller keeps consuming and committing meanwhile, then revokes the partitions that
+   * are not in the result; `mustRejoin` tells whether others are waiting for them. Throws
+   * KafkaError or ClientError.
    */
   async join(): Promise<CommittedPosition[]> {
     for (;;) {
@@ -189,14 +190,14 @@ export class GroupMember {
     }
   }
 
-  /** The same without a look at what is committed, which may have to wait for transactions. */
+  /** Like `join`, but does not fetch committed offsets, which may have to wait for transactions. */
   async joinOnly(): Promise<readonly Assigned[]> {
     return (await this.#join()).assigned
   }
 
   /**
-   * Where the group is in these partitions, as far as they are this member's still. Throws KafkaError
-   * and ClientError.
+   * Returns the committed offsets of those partitions that this member still owns. Throws
+   * KafkaError or ClientError.
    */
   committed(places: readonly Assigned[]): Promise<CommittedPosition[]> {
     return persist(this.#cluster, this.#deadlineMs(), async () => {
@@ -223,7 +224,7 @@ export class GroupMember {
     }
   }
 
-  /** Returns what this member had before and has still. */
+  /** Stores a new assignment and returns the partitions retained from the previous one. */
   #take(assigned: readonly Assigned[]): Assigned[] {
     const before = this.isCooperative ? this.#owned : []
     const kept = before.filter((one) => isAmong(assigned, one))
@@ -232,14 +233,14 @@ export class GroupMember {
     return kept
   }
 
-  /** There are other partitions than before: whoever leads the group has them shared out. */
+  /** Called when the topics' partitions change. The group leader then triggers a rebalance. */
   onPartitions(): void {
     if (!this.#isLeader || this.#isJoining) return
     this.#mustRejoin = true
     this.#onChange?.()
   }
 
-  /** All members, as the coordinator has them; none while the group changes. */
+  /** Returns the group's members, or an empty list during a rebalance. */
   members(): Promise<JoinedMember[]> {
     const { group } = this.#options
     const body = { groups: [group], includeAuthorizedOperations: false }
@@ -260,9 +261,9 @@ export class GroupMember {
   }
 
   /**
-   * True when all is committed; false when it is not because the group has changed. Throws
-   * KafkaError and ClientError; a coordinator that moves is waited for first. `lossCount`: as it was
-   * when the caller began to read there.
+   * Commits offsets. Returns false if a rebalance prevented it. Waits for a coordinator that is
+   * moving, and throws KafkaError or ClientError for other failures. `lossCount` is the value from
+   * when the caller started consuming these partitions.
    */
   async commit(
     positions: readonly Commit[],
@@ -271,13 +272,13 @@ export class GroupMember {
     if (positions.length === 0) return true
     if (this.#generation === -1) return false
     return persist(this.#cluster, this.#deadlineMs(), async () => {
-      // Others have gone on from an older commit, or have made newer ones.
+      // The partitions were lost, and other members may have consumed or committed since.
       if (lossCount !== this.#lossCount) return false
       const generation = this.#generation
       const errors = await this.#commitOnce(positions)
-      // What concerns an older generation came too late to mean anything for this one.
+      // Errors from an older generation do not affect the current one.
       if (generation !== this.#generation) return errors.length === 0
-      // The answer to the join tells what that means; afterwards it may be committed.
+      // The join response will resolve these errors, and the caller can commit again afterwards.
       if (this.isCooperative && errors.every((error) => this.#isOfJoin(error))) {
         return errors.length === 0
       }
@@ -286,13 +287,13 @@ export class GroupMember {
     })
   }
 
-  /** The group completes a change in which this member takes part. */
+  /** Returns true if the error is caused by a rebalance in which this member takes part. */
   #isOfJoin(error: number): boolean {
     if (error === REBALANCE_IN_PROGRESS) return true
     return this.#isJoining && (error === ILLEGAL_GENERATION || error === UNKNOWN_MEMBER_ID)
   }
 
-  /** The error codes of partitions that were not committed. */
+  /** Returns the error codes of the partitions that were not committed. */
   async #commitOnce(positions: readonly Commit[]): Promise<number[]> {
     const answer = await this.#coordinator.ask(
       offsetCommit,
@@ -318,7 +319,7 @@ export class GroupMember {
     )
   }
 
-  /** Leaves, so that the others need not wait for the session to end; a static member stays. */
+  /** Leaves the group, so that others need not wait for a session timeout. Static members stay. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -328,12 +329,12 @@ export class GroupMember {
     try {
       await this.#takeOut(connection, this.#memberId)
     } catch (error) {
-      // The session then ends by itself.
+      // If the request fails, the session expires on its own.
       if (!(error instanceof ClientError)) throw error
     }
   }
 
-  /** Another member is known to be gone: the others need not wait for its session to end. */
+  /** Removes another member that is known to be dead, without waiting for its session timeout. */
   async dismiss(memberId: string): Promise<void> {
     await this.#takeOut(await this.#coordinator.connection(), memberId)
   }
@@ -346,7 +347,7 @@ export class GroupMember {
   }
 
   async #joinOnce(): Promise<Assigned[] | undefined> {
-    // By it this member can leave while it waits for the others.
+    // Open the main connection first, so that the member can leave while its join is pending.
     if (this.#joins !== this.#coordinator) await this.#coordinator.connection()
     if (this.#isClosed) throw new KafkaError(UNKNOWN_MEMBER_ID, 'it has left its group', true)
     const answer = await this.#joins.ask(
@@ -378,10 +379,10 @@ export class GroupMember {
     return this.#sync(assigns ? await this.#assignments(answer.members) : [])
   }
 
-  /** The coordinator chooses what all members know. */
+  /** Switches to the assignor that the coordinator selected. */
   #use(assignor: Assignor = this.#assignors[0]!): void {
     if (assignor === this.#assignor) return
-    // Others may have it at once: an eager member would have given it up.
+    // Treat the partitions as lost: an eager protocol assumes that they were already revoked.
     if (this.isCooperative && this.#owned.length > 0) this.#lossCount++
     this.#owned = []
     this.#assignor = assignor
@@ -479,9 +480,7 @@ export class GroupMember {
     })
   }
 
-  /**
-   * Soon after a change another one follows, most often: a member has given up what others wait for.
-   */
+  /** Shorter just after a cooperative rebalance, as a second one usually follows a revocation. */
   get #heartbeatMs(): number {
     const { heartbeatMs } = this.#options
     if (!this.isCooperative) return heartbeatMs
@@ -489,7 +488,7 @@ export class GroupMember {
     return Math.min(heartbeatMs, Math.max(HEARTBEAT_MS_MIN, sinceMs * HEARTBEAT_PART))
   }
 
-  /** A cooperative member has work to finish before it joins: until then it has to be heard. */
+  /** True if heartbeats should stop. A cooperative member sends them until it actually rejoins. */
   get #isSilent(): boolean {
     return this.#isClosed || this.#isJoining || (this.#mustRejoin && !this.isCooperative)
   }
@@ -511,13 +510,13 @@ export class GroupMember {
         }),
         { timeoutMs: Math.min(timeoutMs, this.#cluster.options.timeoutMs) },
       )
-      // What concerns an older generation came too late to mean anything.
+      // Ignore a response for an older generation.
       if (generation !== this.#generation) return
-      // The answer to the join tells more.
+      // The join response will supersede this one.
       if (this.#isJoining && this.isCooperative) return
       this.#mend(answer.errorCode, 'heartbeat')
     } catch (error) {
-      // The coordinator failed or moved: soon again. What does not pass, the next commit reports.
+      // Retry soon if the coordinator failed or moved. The next commit reports permanent errors.
       isMissed = isTransient(error)
     }
     const delayMs = this.#heartbeatMs
@@ -525,8 +524,8 @@ export class GroupMember {
   }
 
   /**
-   * What an error means for this member. Returns when it is mended by joining again, and throws
-   * KafkaError otherwise: a transient one when the coordinator is elsewhere or not ready yet.
+   * Handles a group error code. Returns if rejoining will fix it, and otherwise throws KafkaError,
+   * which is retriable if the coordinator has moved or is still loading.
    */
   #mend(error: number, context: string): void {
     switch (error) {
@@ -555,7 +554,7 @@ export class GroupMember {
     this.#joins.forget()
   }
 
-  /** The group has gone on: others may have what was this member's. */
+  /** Records that the group has moved on and other members may own this one's partitions. */
   #putOut(): void {
     this.#lossCount++
     this.#generation = -1

@@ -1,7 +1,7 @@
 /**
- * The nodes of a cluster as a client reaches them: addresses, connections, and which of them failed
- * lately. A node that does not answer is given little time at first and more with each failure, so
- * that one that is silent costs a second, and one that is slow is waited for.
+ * Tracks a client's broker addresses, connections and recent failures. A node's timeout starts
+ * short and doubles with each failure, so a dead node costs one second while a slow one is
+ * eventually given enough time.
  */
 import { ScramKeys } from '../../security/scram-client.ts'
 import {
@@ -16,7 +16,7 @@ export interface NodesOptions {
   /** 'host:port', tried in order. */
   readonly bootstrap: readonly string[]
   readonly clientId: string
-  /** No attempt takes longer. */
+  /** The maximum timeout of a single attempt. */
   readonly timeoutMs: number
   readonly newestVersions?: NewestVersions
   readonly login?: Login | undefined
@@ -32,18 +32,18 @@ interface Place {
 export class Nodes {
   readonly #parts: ClientParts
   readonly #options: NodesOptions
-  /** By node id. */
+  /** Keyed by node ID. */
   readonly #addresses = new Map<number, string>()
-  /** By address and lane. */
+  /** Keyed by address and lane. */
   readonly #places = new Map<string, Place>()
-  /** In a row, by address. */
+  /** Consecutive failures, by address. */
   readonly #failures = new Map<string, number>()
-  /** How often another node was preferred, by address. */
+  /** Number of times that each address was passed over in favour of another. */
   readonly #passes = new Map<string, number>()
   readonly #keys = new ScramKeys()
   #lastAddress = ''
   #isClosed = false
-  /** Has any node ever answered? If not, the addresses may be wrong. */
+  /** True if any node has ever responded. If none has, the addresses may be wrong. */
   wasReached = false
 
   constructor(parts: ClientParts, options: NodesOptions) {
@@ -51,7 +51,7 @@ export class Nodes {
     this.#options = options
   }
 
-  /** The nodes that there are now. */
+  /** Replaces the known nodes. */
   replace(nodes: readonly { nodeId: number; host: string; port: number }[]): void {
     if (nodes.length === 0) return
     this.#addresses.clear()
@@ -71,22 +71,22 @@ export class Nodes {
   }
 
   /**
-   * Any node that answers, but not `exceptId`: those first that did not fail, and among these the
-   * same one again until `passOver`. Throws ClientError 'unreachable' when none does,
-   * and 'denied' when the login is refused.
+   * Connects to any node except `exceptId`. Prefers nodes without recent failures, and keeps using
+   * the same one until `passOver`. Throws ClientError 'unreachable' if none responds, or 'denied'
+   * if authentication fails.
    */
   async any(exceptId?: number): Promise<BrokerConnection> {
     let last: unknown
     const candidates = this.#candidates(exceptId)
     for (const address of candidates) {
-      // Where no node has ever answered nothing is tried again, so the last one gets all the time.
+      // There is no retry if no node has ever responded, so the last one gets the full timeout.
       const isLastTry = !this.wasReached && address === candidates.at(-1)
       try {
         const connection = await this.#connect(address, '', isLastTry)
         this.#lastAddress = address
         return connection
       } catch (error) {
-        // Another node would say the same, and count one more attempt.
+        // Other nodes would reject the credentials too, and count another failed attempt.
         if (error instanceof ClientError && error.code === 'denied') throw error
         last = error
       }
@@ -96,8 +96,8 @@ export class Nodes {
   }
 
   /**
-   * Requests of another `lane` have a connection of their own: on one connection a request that
-   * takes long (JoinGroup) holds up those behind it. Throws ClientError.
+   * Connects to a node. Each `lane` has its own connection, because a slow request such as
+   * JoinGroup blocks those after it. Throws ClientError.
    */
   node(nodeId: number, lane = ''): Promise<BrokerConnection> {
     const address = this.#addresses.get(nodeId)
@@ -107,12 +107,12 @@ export class Nodes {
     return this.#connect(address, lane)
   }
 
-  /** What `any` said last was no help: it may be a node that is cut off from the others. */
+  /** Deprioritizes the node that `any` last returned, which may be partitioned from the others. */
   passOver(): void {
     this.#passes.set(this.#lastAddress, (this.#passes.get(this.#lastAddress) ?? 0) + 1)
   }
 
-  /** How long the next answer of this node is waited for, when there are others to ask. */
+  /** Returns the timeout for a request to this node when other nodes could be tried instead. */
   patienceMs(connection: BrokerConnection): number {
     return this.#patienceMs(connection.address)
   }
@@ -125,7 +125,7 @@ export class Nodes {
     this.#fail(connection.address)
   }
 
-  /** It was not reached in the time that a request had. */
+  /** Records that a node could not be reached in time for a request. */
   missed(nodeId: number): void {
     const address = this.#addresses.get(nodeId)
     if (address !== undefined) this.#fail(address)
@@ -200,7 +200,7 @@ export class Nodes {
   }
 }
 
-/** 'host:port' or '[v6]:port'. Throws ClientError 'malformed'. */
+/** Parses 'host:port' or '[v6]:port'. Throws ClientError 'malformed'. */
 export function splitAddress(address: string): { host: string; port: number } {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(address)
   const port = match === null ? 0 : Number(match[3])

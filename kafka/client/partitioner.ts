@@ -1,11 +1,11 @@
-/** Which partition a key belongs to: murmur2, as the Java client does, so that all clients agree. */
+/** Maps a key to a partition with murmur2, like the Java client, so that all clients agree. */
 import { assert } from '../../base/assert.ts'
 
 const SEED = 0x9747b28c
 const MULTIPLIER = 0x5bd1e995
 const ROTATION = 24
 
-/** 32 bits, signed. */
+/** Returns a signed 32-bit hash. */
 function murmur2(key: Uint8Array): number {
   const length = key.length
   let hash = SEED ^ length

@@ -1,6 +1,7 @@
 /**
- * An idempotent producer for our own tools: batches by partition, one batch a partition in flight,
- * so order holds and a retry is recognised by its sequence numbers (KIP-98), also by the next leader.
+ * An idempotent producer for Odradek's own tools. It keeps one batch in flight per partition, which
+ * preserves order. Sequence numbers let the leader, or its successor, detect retried batches
+ * (idempotence, KIP-98).
  */
 import { encodeBatch, type NewRecord } from '../../log/records.ts'
 import { MESSAGE_TOO_LARGE, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
@@ -16,7 +17,7 @@ export interface ProducerRecord {
   readonly key?: Uint8Array | null
   readonly value: Uint8Array | null
   readonly headers?: readonly { key: string; value: Uint8Array | null }[]
-  /** Chosen by the key when absent, else in turn. */
+  /** If omitted, the partition is chosen by key, or round-robin for records without a key. */
   readonly partition?: number
   readonly timestampMs?: number
 }
@@ -24,16 +25,16 @@ export interface ProducerRecord {
 export interface ProducerOptions {
   readonly acks?: -1 | 1
   readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
-  /** How long a send may be tried again, counted from the call. */
+  /** How long a send may be retried, measured from the call. */
   readonly deliveryTimeoutMs?: number
-  /** Records are written in transactions: see TransactionalProducer. */
+  /** Set when records are written in transactions; see TransactionalProducer. */
   readonly transaction?: Transaction
 }
 
-/** What the transaction wants to know before a partition gets records. */
+/** The hook through which a transaction learns of a partition before records are sent to it. */
 export interface Transaction {
   readonly transactionalId: string
-  /** Resolves when the partition is in it, with the identity under which records are written. */
+  /** Adds the partition to the transaction and resolves with the producer identity to use. */
   join(topic: string, partition: number): Promise<Identity>
 }
 
@@ -42,7 +43,7 @@ export interface Delivered {
   readonly offset: number
 }
 
-/** One producer id, and the next sequence number of each partition under it. */
+/** A producer ID and epoch, with the next sequence number of each partition. */
 export interface Identity {
   readonly producerId: number
   readonly producerEpoch: number
@@ -58,18 +59,18 @@ interface Batch {
 
 const NO_PRODUCER_ID = { producerId: -1, producerEpoch: -1 }
 const ANY_TOPIC = { allowAutoTopicCreation: true }
-/** When other nodes are asked whether the leader that does not answer still is the leader. */
+/** Delay before asking other nodes whether an unresponsive leader is still the leader. */
 const FIRST_LOOK_MS = 250
-/** Answers that name another leader are followed at once, but not in circles. */
+/** Limit on attempts that follow leader hints without a backoff, to avoid looping. */
 const HOPS_MAX = 3
-/** Produce 12 names topics by name; 13 needs their ids. */
+/** The last Produce version that uses topic names rather than IDs. */
 const BY_NAME = 12
-/** Produce 12 puts its partitions into the transaction by itself (KIP-890). */
+/** The last Produce version that does not implicitly add partitions to a transaction (KIP-890). */
 const TRANSACTIONAL_VERSION = 11
-/** Half of what a topic takes by default: larger sends are several batches. */
+/** Half of the default `max.message.bytes`. Larger sends are split into several batches. */
 const BATCH_BYTES = 512 * 1024
 
-/** Records that lie one after the other: the offset of the first, -1 where that is not told. */
+/** A run of consecutive records. `first` is the first offset, or -1 if it was not reported. */
 interface Run {
   readonly first: number
   readonly count: number
@@ -79,7 +80,7 @@ export class Producer {
   readonly #cluster: Cluster
   readonly #options: Required<Omit<ProducerOptions, 'transaction'>>
   readonly #transaction: Transaction | undefined
-  /** The last batch of each partition. */
+  /** The last queued batch of each partition. */
   readonly #tails = new Map<string, Promise<unknown>>()
   #identity: Promise<Identity> | undefined
   #turn = 0
@@ -95,8 +96,8 @@ export class Producer {
   }
 
   /**
-   * Sends all records, in the order of `records` in each partition. Throws KafkaError and
-   * ClientError; what failed may have been written all the same.
+   * Sends the records, preserving their order within each partition. Throws KafkaError or
+   * ClientError; records may have been written despite the error.
    */
   async send(topic: string, records: readonly ProducerRecord[]): Promise<Delivered[]> {
     const places: number[] = []
@@ -107,7 +108,7 @@ export class Producer {
     })
   }
 
-  /** The same for many records. Gives, by partition, the offset after the last one. */
+  /** Like `send`, but returns only the offset after the last record of each partition. */
   async write(topic: string, records: readonly ProducerRecord[]): Promise<Map<number, number>> {
     const sent = await this.#sendAll(topic, records)
     return new Map(
@@ -118,7 +119,7 @@ export class Producer {
     )
   }
 
-  /** By partition. `places` takes that of each record. */
+  /** Returns the runs by partition. Appends each record's partition to `places`. */
   async #sendAll(
     topic: string,
     records: readonly ProducerRecord[],
@@ -152,7 +153,7 @@ export class Producer {
       return record.partition
     }
     if (record.key != null) return partitionForKey(record.key, count)
-    // Without a key it may go anywhere; so it need not wait for a leader.
+    // A record without a key can go anywhere, so skip partitions that have no leader.
     for (let tried = 1; tried < count; tried++) {
       const partition = this.#turn++ % count
       if (partitions[partition]!.leaderId >= 0) return partition
@@ -179,7 +180,7 @@ export class Producer {
     } catch (error) {
       const isTooLarge = error instanceof KafkaError && error.code === MESSAGE_TOO_LARGE
       if (!isTooLarge || records.length === 1) throw error
-      // The topic takes less than others.
+      // The topic has a lower size limit, so split the batch.
       const middle = records.length >> 1
       const before = await this.#deliver({ ...batch, records: records.slice(0, middle) })
       return [...before, ...(await this.#deliver({ ...batch, records: records.slice(middle) }))]
@@ -204,8 +205,8 @@ export class Producer {
       sequences.set(name, (baseSequence + batch.records.length) % 0x8000_0000)
       return offset
     } catch (error) {
-      // Whether these sequence numbers are taken is not known: the next batch under them could be
-      // mistaken for this one and acknowledged without being written. A new id has new numbers.
+      // It is unknown whether these sequence numbers were used. Reusing them could make the next
+      // batch look like a duplicate, acknowledged but not written. Get a new producer ID instead.
       const current = await this.#identity?.catch(() => undefined)
       if (current === identity) this.#identity = undefined
       throw error
@@ -223,7 +224,7 @@ export class Producer {
     })
   }
 
-  /** Asks the leader, and those that an answer names instead. */
+  /** Sends a batch to the leader, following leader hints in the response. */
   async #attempt(batch: Batch, bytes: Buffer): Promise<number> {
     try {
       for (let hops = 1; ; hops++) {
@@ -299,7 +300,7 @@ export class Producer {
   }
 }
 
-/** The records themselves where they lack nothing: most do. */
+/** Fills in default keys and timestamps. Returns the same array if none are missing. */
 function completed(records: readonly ProducerRecord[], nowMs: number): readonly NewRecord[] {
   const isWhole = ({ key, timestampMs }: ProducerRecord) => {
     return key !== undefined && timestampMs !== undefined
@@ -310,7 +311,7 @@ function completed(records: readonly ProducerRecord[], nowMs: number): readonly 
   })
 }
 
-/** Each with one record at least. */
+/** Splits records into batches of up to BATCH_BYTES, each with at least one record. */
 function inBatches(records: readonly ProducerRecord[]): (readonly ProducerRecord[])[] {
   const batches: (readonly ProducerRecord[])[] = []
   let bytes = 0
@@ -332,14 +333,14 @@ function inBatches(records: readonly ProducerRecord[]): (readonly ProducerRecord
   return [...batches, records.slice(start)]
 }
 
-/** -1 where that is not told. */
+/** Yields each record's offset, or -1 if it was not reported. */
 function* offsetsOf(runs: readonly Run[]): Generator<number, undefined> {
   for (const { first, count } of runs) {
     for (let at = 0; at < count; at++) yield first === -1 ? -1 : first + at
   }
 }
 
-/** As Promise.all, but nothing is under way any more when it rejects. */
+/** Like Promise.all, but waits for all promises to settle before rejecting. */
 async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
   await Promise.allSettled(promises)
   return Promise.all(promises)

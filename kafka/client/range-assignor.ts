@@ -1,4 +1,4 @@
-/** The `range` assignor: each topic's partitions in consecutive runs, in the order of the ids. */
+/** The `range` assignor, which divides each topic into contiguous ranges in member ID order. */
 import {
   type Assigned,
   type Assignor,
@@ -7,7 +7,7 @@ import {
   type Share,
 } from './consumer-protocol.ts'
 
-/** Each member gives up all at each change, and takes what it is assigned. */
+/** An eager assignor: every member revokes all its partitions in each rebalance. */
 export const RANGE: Assignor = {
   name: 'range',
   isCooperative: false,
@@ -22,7 +22,7 @@ export const RANGE: Assignor = {
   },
 }
 
-/** One entry a member, in the order of `members`. */
+/** Returns one entry per member, in the order of `members`. */
 function rangeAssign(
   members: readonly { memberId: string; topics: readonly string[] }[],
   partitionCounts: ReadonlyMap<string, number>,

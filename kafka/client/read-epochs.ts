@@ -1,12 +1,13 @@
 /**
- * KIP-320 for a reader: the leader epochs of what was read from a partition, so that a log which
- * lost some of it (an unclean election, a wiped disk) is noticed, and where the two parted is found.
+ * Log truncation detection for consumers (KIP-320). Tracks the leader epochs of the records read
+ * from a partition, to detect that the log has lost some (after an unclean election or a wiped
+ * disk) and to find where it diverged.
  *
- * Invariant: epochs and their first offsets rise.
+ * Invariant: epochs and their start offsets increase.
  */
 import { assert } from '../../base/assert.ts'
 
-/** A leader's answer: the end of the newest epoch that it has and that is not above the asked one. */
+/** A leader's largest epoch that is not above the requested one, and that epoch's end offset. */
 export interface EpochEnd {
   readonly epoch: number
   readonly endOffset: number
@@ -17,23 +18,23 @@ interface ReadEpoch {
   readonly startOffset: number
 }
 
-/** Older ones matter to a reader only after as many elections that each lost records. */
+/** Older epochs would matter only after this many elections that each lost records. */
 const EPOCHS_MAX = 64
 
 export class ReadEpochs {
   readonly #epochs: ReadEpoch[] = []
 
-  /** `epoch` -1: unknown, as is everything before `offset`. */
+  /** `epoch` is -1 if unknown. Epochs before `offset` are always unknown. */
   constructor(epoch: number, offset: number) {
     if (epoch >= 0) this.#epochs.push({ epoch, startOffset: offset })
   }
 
-  /** Of the last batch that was read; -1 unknown. */
+  /** The epoch of the last batch read, or -1 if unknown. */
   get last(): number {
     return this.#epochs.at(-1)?.epoch ?? -1
   }
 
-  /** A batch was read. Batches of leaders that say no epoch end what is known. */
+  /** Records a batch's epoch. A missing or lower epoch clears the history. */
   onRead(epoch: number, baseOffset: number): void {
     if (epoch < this.last) this.#epochs.length = 0
     if (epoch < 0 || epoch === this.last) return
@@ -41,12 +42,12 @@ export class ReadEpochs {
     if (this.#epochs.length > EPOCHS_MAX) this.#epochs.shift()
   }
 
-  /** Is `offset`, behind what was read, no place in the leader's log any more? */
+  /** Returns true if the leader's log diverges before the consumer's position `offset`. */
   hasParted({ epoch, endOffset }: EpochEnd, offset: number): boolean {
     return epoch < this.last || endOffset < offset
   }
 
-  /** Forgets what the leader does not have; returns where to read on. */
+  /** Forgets the epochs that the leader does not have, and returns the offset to resume from. */
   rewind({ epoch, endOffset }: EpochEnd, offset: number): number {
     assert(epoch >= 0 && endOffset >= 0, 'the leader knows where the logs parted')
     let next = Math.min(offset, endOffset)
@@ -56,7 +57,7 @@ export class ReadEpochs {
       next = Math.min(next, last.startOffset)
       this.#epochs.pop()
     }
-    // What is in front of `next` is the same in both logs, as far as is known.
+    // As far as is known, both logs are identical before `next`.
     if (this.last === -1) this.#epochs.push({ epoch, startOffset: next })
     return next
   }

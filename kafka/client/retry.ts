@@ -1,16 +1,16 @@
-/** Which failures pass, and how often they are tried again. */
+/** Classifies retriable errors and implements the retry backoff. */
 import { errorOf } from '../../wire/errors.ts'
 import { type Cluster, KafkaError } from './cluster.ts'
 import { ClientError } from './connection.ts'
 
-/** A leader that fails is followed by another in a few hundred milliseconds, most often. */
+/** Retry quickly at first, as a failed leader is usually replaced in a few hundred milliseconds. */
 const QUICK_MS = 20
 const QUICK_TRIES = 10
-/** From then on a tenth longer each time: about a tenth of what has been waited already. */
+/** Then each delay grows by a tenth, which keeps it near a tenth of the total time waited. */
 const GROWTH = 1.1
 const SLOW_MS_MAX = 500
 
-/** May another moment, or another node, give another answer? */
+/** Returns true if a retry, later or on another node, could succeed. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof KafkaError) {
     return !error.isFinal && errorOf(error.code)?.isRetriable === true
@@ -18,14 +18,15 @@ export function isTransient(error: unknown): boolean {
   return error instanceof ClientError && error.code !== 'unsupported' && error.code !== 'malformed'
 }
 
-/** Before the try that follows after `failures` others. */
+/** Returns the backoff after `failures` failed attempts. */
 export function delayMs(failures: number): number {
   return Math.min(QUICK_MS * GROWTH ** Math.max(0, failures - QUICK_TRIES), SLOW_MS_MAX)
 }
 
 /**
- * Tries until it works. Throws the last error when it is not transient, at the deadline (monotonic),
- * when the client is closed, and when no node ever answered, since the addresses may be wrong.
+ * Retries `attempt` until it succeeds. Throws the last error if it is not retriable, the monotonic
+ * deadline has passed, the client is closed, or no node has ever responded (the addresses may be
+ * wrong).
  */
 export async function persist<T>(
   cluster: Cluster,

@@ -1,25 +1,25 @@
 /**
- * What a client knows of topics: their ids and leaders. Nodes learn of changes at different times,
- * so an answer may be older than what is known.
+ * The client's cache of topic IDs and partition leaders. Nodes learn of changes at different times,
+ * so a response may be older than the cache.
  *
- * Invariant: of one topic (one id) the leader epoch of a partition never goes back.
+ * Invariant: for a given topic ID, a partition's leader epoch never decreases.
  */
 import { ZERO_UUID } from '../../wire/schema.ts'
 
 export interface PartitionLeader {
-  /** -1 none. */
+  /** -1 if there is no leader. */
   readonly leaderId: number
-  /** -1 unknown. */
+  /** -1 if unknown. */
   readonly leaderEpoch: number
 }
 
 export interface TopicView {
   readonly name: string
-  /** The zero uuid when the broker does not say. */
+  /** The zero UUID if the broker does not report topic IDs. */
   readonly id: string
-  /** By index. */
+  /** Indexed by partition. */
   readonly partitions: readonly PartitionLeader[]
-  /** Monotonic. */
+  /** Monotonic time at which the metadata was received. */
   readonly learnedMs: number
 }
 
@@ -29,12 +29,12 @@ export class TopicTable {
   readonly #topics = new Map<string, TopicView>()
   readonly #suspected = new Set<string>()
 
-  /** Undefined when the topic has to be asked for: it is unknown, or an error said that it is old. */
+  /** Returns undefined if the topic is unknown or marked stale, and must be fetched. */
   get(name: string): TopicView | undefined {
     return this.#suspected.has(name) ? undefined : this.#topics.get(name)
   }
 
-  /** Whatever is known, however old. */
+  /** Returns the cached topic even if it is stale. */
   peek(name: string): TopicView | undefined {
     return this.#topics.get(name)
   }
@@ -48,7 +48,7 @@ export class TopicTable {
     this.#suspected.delete(name)
   }
 
-  /** Takes over an answer, but for leaders of older epochs than those that are known. */
+  /** Merges a Metadata response, keeping any cached leaders that have newer epochs. */
   merge(told: TopicView): TopicView {
     const known = this.#topics.get(told.name)
     const isSame = known !== undefined && (known.id === told.id || told.id === ZERO_UUID)
@@ -62,7 +62,7 @@ export class TopicTable {
     return view
   }
 
-  /** A leader that an answer names by the way (KIP-951). False when that is no news. */
+  /** Applies a leader hint (KIP-951). Returns false if it is not newer than the cache. */
   learn(name: string, index: number, leader: PartitionLeader): boolean {
     const view = this.#topics.get(name)
     const before = view?.partitions[index]
@@ -74,7 +74,7 @@ export class TopicTable {
   }
 }
 
-/** An epoch that is not known is no reason to keep anything. */
+/** Returns false if either epoch is unknown. */
 function isNewer(a: PartitionLeader, b: PartitionLeader): boolean {
   return a.leaderEpoch >= 0 && b.leaderEpoch >= 0 && a.leaderEpoch > b.leaderEpoch
 }

@@ -1,9 +1,10 @@
 /**
- * A producer whose records, and the offsets of what it read for them, count together or not at all
- * (KIP-98, KIP-447). One transaction at a time; after an error it has to be aborted.
+ * A transactional producer, which commits its records and the consumer offsets that they derive
+ * from atomically (KIP-98, KIP-447). It runs one transaction at a time, which must be aborted after
+ * an error.
  *
- * Invariant: whoever opens a producer under the same transactional id fences this one for good; an id
- * is never taken back.
+ * Invariant: opening another producer with the same transactional ID fences this one permanently. A
+ * fenced producer never reclaims the ID.
  */
 import {
   CONCURRENT_TRANSACTIONS,
@@ -33,27 +34,27 @@ import { persist } from './retry.ts'
 
 export interface TransactionalProducerOptions extends Omit<ProducerOptions, 'acks'> {
   readonly transactionalId: string
-  /** After so long the coordinator aborts a transaction that stays open. */
+  /** The coordinator aborts a transaction that stays open for longer than this. */
   readonly transactionTimeoutMs?: number
 }
 
-/** For whom offsets are committed: a member, as its group knows it. */
+/** The group member on whose behalf offsets are committed. */
 export interface ReadingMember {
   readonly group: string
   readonly memberId: string
   readonly generation: number
   readonly instanceId?: string | null
-  /** Kept with the offsets. */
+  /** Stored with the offsets. */
   readonly metadata?: string
 }
 
-/** The newest versions of clients that name partitions and groups before they write (KIP-890). */
+/** The last versions before KIP-890, in which clients add partitions and groups explicitly. */
 const ADD_PARTITIONS_VERSION = 3
 const END_VERSION = 4
 const OFFSETS_VERSION = 4
 const DEADLINE_MS = 60_000
 
-/** 'undecided': its end was asked for, and there was no answer; commit() or abort() finds out. */
+/** In 'undecided', EndTxn was sent but got no response. commit() or abort() resolves it. */
 type State = 'new' | 'ready' | 'open' | 'failed' | 'undecided' | 'fenced'
 
 export class TransactionalProducer {
@@ -63,15 +64,15 @@ export class TransactionalProducer {
   readonly #coordinator: CoordinatorLink
   #identity: Identity | undefined
   #state: State = 'new'
-  /** Of the open transaction: a partition is named once. */
+  /** The partitions of the open transaction, so that each is added only once. */
   readonly #partitions = new Map<string, Promise<void>>()
   readonly #sends = new Set<Promise<unknown>>()
   #hasOffsets = false
-  /** The group did not take them: without them the transaction is not whole. */
+  /** True if the group rejected the offsets, without which the transaction must not commit. */
   #areOffsetsRefused = false
-  /** Sequence numbers that may be taken: a new epoch begins anew. */
+  /** True if sequence numbers may have been used, so the epoch must be bumped to reset them. */
   #needsEpoch = false
-  /** What was to be aborted had been committed. */
+  /** True if abort() found that the transaction had already committed. */
   #isCommitted = false
 
   constructor(cluster: Cluster, options: TransactionalProducerOptions) {
@@ -91,7 +92,7 @@ export class TransactionalProducer {
     return this.#state
   }
 
-  /** Fences earlier producers of this id, and aborts what they had open. */
+  /** Fences earlier producers with this transactional ID and aborts their open transaction. */
   async open(): Promise<void> {
     const before = this.#identity
     const answer = await this.#ask(initProducerId, {
@@ -115,7 +116,7 @@ export class TransactionalProducer {
     return this.#follow(() => this.#producer.send(topic, records))
   }
 
-  /** The same for many records. Gives, by partition, the offset after the last one. */
+  /** Like `send`, but returns only the offset after the last record of each partition. */
   write(topic: string, records: readonly ProducerRecord[]): Promise<Map<number, number>> {
     return this.#follow(() => this.#producer.write(topic, records))
   }
@@ -130,8 +131,8 @@ export class TransactionalProducer {
   }
 
   /**
-   * The group reads on at these offsets, if the transaction is committed. After ILLEGAL_GENERATION
-   * this may be called again, with the member's new generation.
+   * Adds consumer offsets to the transaction. After ILLEGAL_GENERATION, this may be called again
+   * with the member's new generation.
    */
   async sendOffsets(member: ReadingMember, positions: readonly ReadPosition[]): Promise<void> {
     this.#expectOpen()
@@ -187,8 +188,8 @@ export class TransactionalProducer {
   }
 
   /**
-   * All of it counts when this resolves. Throws what kept a part of it from being written. When there
-   * was no answer, this may be called again.
+   * Commits the transaction. Throws if any part of it failed. May be called again if the
+   * coordinator did not respond.
    */
   async commit(): Promise<void> {
     await Promise.all(this.#sends)
@@ -203,8 +204,8 @@ export class TransactionalProducer {
   }
 
   /**
-   * Nothing of it counts. Also after an error. Throws INVALID_TXN_STATE when it had been committed, by
-   * a commit() that had no answer; then the next transaction may begin.
+   * Aborts the transaction, including after an error. Throws INVALID_TXN_STATE if an earlier
+   * commit() that got no response had succeeded; the next transaction may then begin.
    */
   async abort(): Promise<void> {
     const isUndecided = this.#state === 'undecided'
@@ -216,7 +217,7 @@ export class TransactionalProducer {
       } catch (error) {
         const isOver = error instanceof KafkaError && error.code === INVALID_TXN_STATE
         if (!isOver) throw error
-        // Without a commit there was nothing to abort: no partition got into it.
+        // Unless a commit was attempted, this error means that no partition was ever added.
         this.#isCommitted = isUndecided
       }
     }
@@ -228,7 +229,7 @@ export class TransactionalProducer {
     throw new KafkaError(INVALID_TXN_STATE, 'the transaction was committed')
   }
 
-  /** The coordinator may have heard of the transaction. */
+  /** True if the coordinator may know of the transaction. */
   get #isKnown(): boolean {
     return this.#partitions.size > 0 || this.#hasOffsets
   }
@@ -251,7 +252,7 @@ export class TransactionalProducer {
     this.#areOffsetsRefused = false
   }
 
-  /** For the producer: the partition is in the transaction, and records go out under this identity. */
+  /** Implements `Transaction.join` for the underlying producer. */
   async #join(topic: string, partition: number): Promise<Identity> {
     const identity = this.#identity!
     const name = `${topic}/${partition}`
@@ -297,7 +298,7 @@ export class TransactionalProducer {
   }
 
   #expect(errorCode: number, context: string): void {
-    // Another node coordinates the id by now, perhaps.
+    // The coordinator may have moved.
     if (errorCode !== 0 && errorCode !== CONCURRENT_TRANSACTIONS) this.#coordinator.forget()
     check(errorCode, context)
   }

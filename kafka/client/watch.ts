@@ -1,25 +1,23 @@
 /**
- * A node that is frozen, or cut off, keeps its connections and answers nothing: only other nodes
- * know of its end. So a request that waits long asks other nodes now and then whether it is at the
- * right place.
+ * Detects failover while a request is pending. A frozen or partitioned node keeps its connections
+ * open but never responds, and only other nodes know that it has been replaced. A slow request
+ * therefore polls them to check whether the leader or coordinator has moved.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import { ClientError } from './connection.ts'
 
 export interface WatchOptions {
-  /** From the request to the first look. */
+  /** Delay from the request to the first check. */
   readonly firstLookMs: number
-  /** How often in a row others have to say so: one may have older metadata than the node itself. */
+  /** Number of consecutive checks that must agree, since another node may have stale metadata. */
   readonly looks: number
-  /** Asks other nodes. What it throws counts as no. */
+  /** Asks other nodes whether the target has moved. A rejection is treated as false. */
   readonly isElsewhere: () => Promise<boolean>
 }
 
 const LOOK_AGAIN_MS = 100
 
-/**
- * Waits for `answer`. Calls `giveUp` with ClientError 'moved' when what is asked for is elsewhere.
- */
+/** Waits for `answer`. Calls `giveUp` with ClientError 'moved' if the target has moved. */
 export async function watched<T>(
   clock: Clock,
   answer: Promise<T>,
