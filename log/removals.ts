@@ -6,14 +6,16 @@
  * nothing is under way in it. While checkpoints on disk may name a log that was taken out,
  * something shows that it was: else a start would miss it (found-logs.ts).
  */
+import type { Clock } from '../base/clock.ts'
 import { parentOf } from '../base/directories.ts'
 import type { Disk } from '../base/disk.ts'
-import { StorageError } from '../base/errors.ts'
+import { isShortage, StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Random } from '../base/random.ts'
 import type { Slots } from './background.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { PartitionLog } from './partition-log.ts'
+import { ShortageRetries } from './shortage.ts'
 
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
 /** A folder's name may have 255 bytes, whatever the file system, and a topic's nearly as many. */
@@ -21,6 +23,7 @@ const STEM_LENGTH_MAX = 255 - '.'.length - 32 - '-delete'.length
 
 export interface RemovalParts {
   readonly disk: Disk
+  readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
   readonly directories: readonly LogDirectory[]
@@ -36,8 +39,12 @@ export class Removals {
   readonly #renames = new Map<string, Promise<void>>()
   /** By path. */
   readonly #removals = new Map<string, Promise<void>>()
+  readonly #retries: ShortageRetries
+  /** Renamed directories whose new names a shortage has kept from being synced. */
+  readonly #unsynced = new Set<string>()
 
   constructor(parts: RemovalParts) {
+    this.#retries = new ShortageRetries(parts)
     this.#parts = parts
   }
 
@@ -90,8 +97,13 @@ export class Removals {
     const { disk, random } = this.#parts
     const id = random.bytes(16).toString('hex')
     const away = `${parent.path}/${awayStem(name)}.${id}-${suffix}`
-    disk.rename(`${parent.path}/${name}`, away)
-    await parent.syncNames()
+    await parent.withRoom(async () => disk.rename(`${parent.path}/${name}`, away))
+    try {
+      await parent.syncNames()
+    } catch (error) {
+      if (!isShortage(error) || suffix !== 'delete') throw error
+      this.#unsynced.add(away)
+    }
     return away
   }
 
@@ -112,7 +124,13 @@ export class Removals {
     if (this.#removals.has(path)) return
     const { unlinks, logger } = this.#parts
     const removal = this.#saveForgotten(parent)
-      .then(() => unlinks.run(() => this.#removeDirectory(path)))
+      .then(() =>
+        this.#retries.run(async () => {
+          if (this.#unsynced.has(path)) await parent.syncNames()
+          this.#unsynced.delete(path)
+          await unlinks.run(() => this.#removeDirectory(path))
+        }),
+      )
       .catch((error: unknown) => {
         const fields = { path, error: String(error) }
         logger.warn('A deleted log can not be removed yet.', fields)
@@ -136,6 +154,7 @@ export class Removals {
 
   /** Resolves when nothing is under way. */
   async close(): Promise<void> {
+    this.#retries.stop()
     await Promise.allSettled(this.#renames.values())
     await Promise.all(this.#removals.values())
   }

@@ -218,6 +218,17 @@ describe('log/shortage', () => {
     })
   }
 
+  it('frees the space of a log that was deleted while descriptors were short', async () => {
+    const bench = await Bench.filled(20)
+    bench.runOut('EMFILE')
+    await bench.complete(bench.store.delete('t', 0))
+    await bench.wait(5000)
+    assert.deepEqual(
+      bench.disk.list('/data').filter(({ isDirectory }) => isDirectory),
+      [],
+    )
+  })
+
   it('applies retention on a full disk although the active segment cannot roll', async () => {
     const bench = await Bench.filled(20, { retentionMs: 1000, segmentMs: 1000 })
     await bench.wait(5000)

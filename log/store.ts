@@ -156,7 +156,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const logParts = { ...options.parts, probe: this.probe, shared: this.#shared }
     this.#logParts = new Map(directories.map((one) => [one, { ...logParts, gate: one.gate }]))
     const { unlinks } = this.#shared
-    this.#out = new Removals({ disk, random, logger, directories, unlinks, leave })
+    this.#out = new Removals({ disk, clock, random, logger, directories, unlinks, leave })
     if (cleaning !== 'off') {
       const { probe } = this
       const logs = () => this.logs()
