@@ -23,7 +23,7 @@ import { Tables } from './tables.ts'
 const STATE = '/state'
 const ID = 'A'.repeat(22)
 
-/** Batches in memory, which a test may change behind everybody's back. */
+/** An in-memory replica whose batches a test can modify directly. */
 class Replica implements TableLog {
   name = 'offsets-0'
   topicId = ID
@@ -65,7 +65,7 @@ class Replica implements TableLog {
     return Buffer.concat(this.batches.filter((batch) => lastOffsetAt(batch, 0) >= offset)).length
   }
 
-  /** One batch at a time. */
+  /** Returns one batch per call. */
   async read(offset: number, _limitBytes = 0, upTo = this.logEndOffset): Promise<Buffer> {
     const isAsked = (batch: Buffer) => {
       return lastOffsetAt(batch, 0) >= offset && lastOffsetAt(batch, 0) < upTo
@@ -93,7 +93,7 @@ function setUp() {
     tables.start()
     return tables
   }
-  /** What a coordinator would have, and how many records that took. */
+  /** Loads the log as a coordinator would. Returns the state and the number of records read. */
   const load = async (tables: Tables) => {
     const state = new Map<string, string>()
     const { logStartOffset, logEndOffset } = replica
@@ -116,7 +116,7 @@ function setUp() {
   return { scheduler, stores, logger, replica, logs, open, load }
 }
 
-/** Long enough for a look, and for what it finds to do. */
+/** Long enough for one periodic check and the update that it triggers. */
 const LOOK_MS = 1500
 
 describe('coordinator/table', () => {
@@ -236,7 +236,7 @@ describe('coordinator/table', () => {
       (replica) => {
         replica.append(['a', null])
         replica.append(['d', '1'])
-        replica.batches.splice(1, 1) // the value that it outdates
+        replica.batches.splice(1, 1) // the value that the tombstone deletes
         replica.batches.splice(-2, 1)
       },
     ],
@@ -367,7 +367,7 @@ describe('coordinator/table', () => {
     replica.append(['a', null])
     replica.append(['c', '1'])
     replica.onRead = () => {
-      // The value was read; it goes, and with it the tombstone that outdates it.
+      // After the value is read, compact away both it and its tombstone.
       replica.onRead = () => {}
       replica.compactions++
       replica.batches.splice(2, 1)

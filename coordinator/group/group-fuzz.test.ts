@@ -4,7 +4,7 @@ import { context, GroupWorld, subscription } from './testing/group-world.ts'
 
 const ROUNDS = 1500
 
-/** Requests that no sane client sends, in any order, with ids that it learned of others. */
+/** Sends nonsensical requests in random order, reusing the IDs of other members. */
 async function torment(seed: number): Promise<void> {
   const random = new SimRandom(`group fuzz ${seed}`)
   const w = new GroupWorld({ sizeMax: 4, seed: `fuzz ${seed}`, newMemberTimeoutMs: 20_000 })

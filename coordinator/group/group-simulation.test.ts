@@ -22,7 +22,7 @@ describe('a group under random failures', () => {
       restarts += simulation.restarts
       generations += simulation.checker.generations
     }
-    // The runs are worth something: much happened in them.
+    // Check that the runs exercised enough commits, restarts and rebalances.
     assert.ok(commits > 20 * SEEDS, `${commits} commits`)
     assert.ok(restarts > SEEDS, `${restarts} restarts`)
     assert.ok(generations > 5 * SEEDS, `${generations} generations`)

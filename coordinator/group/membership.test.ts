@@ -52,7 +52,7 @@ describe('a classic group', () => {
     const startedMs = w.scheduler.nowMs
     const joined = await w.complete(Promise.all(joining))
     assert.equal(joined[0]!.members.length, 3)
-    // Looked at 3 s and 6 s: somebody had come; at 9 s nobody had.
+    // The checks at 3 s and 6 s found new members, and the one at 9 s did not.
     assert.equal(w.scheduler.nowMs - startedMs, 5000)
   })
 
@@ -397,7 +397,7 @@ describe('a classic group', () => {
     const w = await world({ logger: new SimLogger(() => 0, {}, lines) })
     w.logs[0]!.maxBatchBytes = 500
     const { memberId } = await w.complete(w.enter())
-    // A client that joins again as soon as its sync has failed.
+    // A client that rejoins as soon as its SyncGroup fails.
     let generations = 0
     const insist = async () => {
       for (;;) {
@@ -416,7 +416,7 @@ describe('a classic group', () => {
     assert.deepEqual([group, limitBytes], ['group', 500])
     assert.ok(Number(bytes) > 600, String(bytes))
     assert.equal(setting, 'max.message.bytes of __consumer_offsets')
-    // Mended while it runs.
+    // Raise the limit while the client is still retrying.
     w.logs[0]!.maxBatchBytes = 5000
     await w.complete(settled)
     assert.equal(await w.state(), 'Stable')

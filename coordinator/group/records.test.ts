@@ -41,7 +41,7 @@ const KEYS: Record<string, string> = {
   GroupMetadata: '0002000161',
 }
 
-/** As the golden values are written: bigint as text, bytes as hex. Fields the version lacks go. */
+/** Converts to the golden format: bigints as text, bytes as hex, absent fields omitted. */
 function plain(value: unknown, like: unknown): unknown {
   if (typeof value === 'bigint') return value.toString()
   if (Buffer.isBuffer(value)) return value.toString('hex')

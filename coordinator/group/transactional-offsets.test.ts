@@ -118,7 +118,7 @@ describe('offsets in transactions', () => {
     assert.equal(await commit(5, { version: 5 }), 48)
     assert.deepEqual(asked, [false, true])
     assert.equal(await fetch(true), -1)
-    // The transaction ends while its coordinator is asked, so the answer is worth nothing.
+    // The transaction ends during verification, so the coordinator's response is stale.
     let isFirst = true
     w.admit = async () => {
       if (!isFirst) return 48
@@ -142,7 +142,7 @@ describe('offsets in transactions', () => {
     assert.equal(await commit(5, { version: 5 }), 0)
     for (const isLoaded of [false, true]) {
       if (isLoaded) await w.lead()
-      // Its producer goes on in the next epoch as soon as the end is decided (KIP-890).
+      // The producer continues in the next epoch as soon as the outcome is decided (KIP-890).
       w.admit = () => 51
       assert.equal(await commit(9, { version: 5, producerEpoch: 1 }), 51)
     }

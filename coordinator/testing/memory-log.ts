@@ -1,6 +1,6 @@
 /**
- * A CoordinatorLog in memory: for tests and simulations. It replicates what was appended after a
- * while, can refuse appends, and can lose what is not replicated, as a leader does that fails.
+ * An in-memory CoordinatorLog for tests and simulations. It replicates appends after a delay, and
+ * can reject appends or lose unreplicated records as a failing leader would.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -14,7 +14,7 @@ import {
 } from '../../log/format.ts'
 import type { AppendResult, CoordinatorLog } from '../log.ts'
 
-/** What a partition keeps while its leaders change. */
+/** The partition state that survives leader changes. */
 export class MemoryPartition {
   readonly batches: Buffer[] = []
   highWatermark = 0
@@ -24,7 +24,7 @@ export class MemoryPartition {
     return last === undefined ? 0 : lastOffsetAt(last, 0) + 1
   }
 
-  /** A new leader may not have what was never replicated. */
+  /** Drops unreplicated records, which a new leader may not have. */
   truncateToCommitted(): void {
     while (this.endOffset > this.highWatermark) this.batches.pop()
   }
@@ -36,9 +36,9 @@ export class MemoryLog implements CoordinatorLog {
   maxBatchBytes = 1024 * 1024
   /** How long replication takes. */
   replicationMs = 1
-  /** An error for each append from now on; 0 none. `refusal` tells it beforehand. */
+  /** The error that `refusal` reports, or 0. */
   refusalCode = 0
-  /** An error for the next append, that nothing tells beforehand. */
+  /** An error for the next append, which `refusal` does not predict. */
   nextAppendError = 0
   appends = 0
   #isLost = false
@@ -85,7 +85,7 @@ export class MemoryLog implements CoordinatorLog {
     this.#clock.soon(() => this.#answer())
   }
 
-  /** Nothing is replicated until `release`. */
+  /** Pauses replication until `release`. */
   hold(): void {
     this.#isHeld = true
   }
@@ -95,7 +95,7 @@ export class MemoryLog implements CoordinatorLog {
     this.#replicate(this.logEndOffset - 1)
   }
 
-  /** What is not replicated is gone, and whoever waits for it is told `error`. */
+  /** Drops unreplicated records and fails their waiters with `error`. */
   lose(error: number): void {
     this.#partition.truncateToCommitted()
     const waiting = this.#waiting
@@ -103,7 +103,7 @@ export class MemoryLog implements CoordinatorLog {
     for (const { callback } of waiting) callback(error)
   }
 
-  /** Another leads from now on: appends are refused, replication ends. */
+  /** Simulates losing leadership: appends are rejected and replication stops. */
   depose(): void {
     this.#isLost = true
     this.lose(6)

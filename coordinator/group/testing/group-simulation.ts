@@ -1,8 +1,7 @@
 /**
- * Consumers that live a random life in one group: they join, work, commit, fall silent, leave and
- * come back, while their coordinator restarts and its log fails. After each answer it is checked
- * that, in one generation, a partition has one owner, and that no committed offset is lost or
- * goes back.
+ * Simulates consumers of one group that randomly join, commit, hang, leave and return, while the
+ * coordinator restarts and its log fails. Checks that each partition has one owner per generation,
+ * and that no committed offset is lost or moves backwards.
  */
 import { strict as assert } from 'node:assert'
 import { delay } from '../../../base/clock.ts'
@@ -21,7 +20,7 @@ interface Membership {
   readonly partitions: readonly number[]
 }
 
-/** What must hold for all consumers together. */
+/** Checks the invariants across all consumers. */
 class Checker {
   readonly #owners = new Map<string, string>()
   readonly #acked = new Map<number, number>()
@@ -39,7 +38,7 @@ class Checker {
     }
   }
 
-  /** Offsets rise, so what is applied later is larger. */
+  /** Offsets increase, so a later commit always has a larger one. */
   nextOffset(partition: number): number {
     const next = (this.#sent.get(partition) ?? 0) + 1
     this.#sent.set(partition, next)
@@ -51,7 +50,7 @@ class Checker {
     this.#acked.set(partition, Math.max(offset, this.#acked.get(partition) ?? -1))
   }
 
-  /** What a read that begins now must show at least. */
+  /** Returns the minimum offsets that a read starting now must see. */
   atLeast(): Map<number, number> {
     return new Map(this.#acked)
   }
@@ -69,7 +68,7 @@ class Consumer {
   readonly name: string
   readonly instanceId: string | null
   isAlive = true
-  /** While it holds a place in a generation that it believes in. */
+  /** Set while the consumer believes that it belongs to the current generation. */
   membership: Membership | undefined
   readonly #simulation: GroupSimulation
   readonly #random: Random
@@ -145,7 +144,7 @@ class Consumer {
     return { memberId, generationId, partitions }
   }
 
-  /** Heartbeats and commits until it is told that something changed. */
+  /** Sends heartbeats and commits until a response reports a change. */
   async #work(membership: Membership): Promise<void> {
     while (this.isAlive) {
       await this.#pause(2000)
@@ -157,7 +156,7 @@ class Consumer {
         return
       }
       if (membership.partitions.length > 0) await this.#commit(membership)
-      // Once in a while it hangs, for longer than its session lasts.
+      // Occasionally hang for longer than the session timeout.
       if (this.#random.below(60) === 0 && this.#simulation.isWild) await this.#pause(4 * SESSION_MS)
     }
   }
@@ -177,7 +176,7 @@ class Consumer {
 
   #note(error: number): void {
     assert.ok([14, 15, 16, 22, 25, 27, 82].includes(error), `error ${error} was not expected`)
-    // A fenced instance has a successor; here it simply comes back under a new id.
+    // A fenced instance would normally exit. Here it rejoins with a new member ID.
     if (error === 25 || error === 82) this.#memberId = ''
   }
 
@@ -194,7 +193,7 @@ export class GroupSimulation {
   readonly #lives: Promise<void>[] = []
   readonly #failures: unknown[] = []
   #started = 0
-  /** False: consumers only work. */
+  /** If false, consumers no longer hang. */
   isWild = true
   restarts = 0
 
@@ -289,18 +288,18 @@ export class GroupSimulation {
     if (world.coordinator.shardCounts().active === 0) return
     const atLeast = checker.atLeast()
     const found = await world.scheduler.complete(world.offsets(), 10_000)
-    // A read that was refused, or came while it loads again, shows nothing.
+    // A read returns nothing if it was rejected or arrived during a reload.
     if (Object.keys(found).length > 0) checker.read(found, atLeast)
   }
 
-  /** When nothing fails any more, all partitions are owned, by members of one generation. */
+  /** Checks that once the faults stop, members of a single generation own all partitions. */
   async #converge(): Promise<void> {
     const { world, checker } = this
     this.isWild = false
     world.logs[0]!.release()
     await world.lead()
     if (this.#alive.length === 0) this.#start()
-    // Who hangs wakes up, and whose session ended comes back.
+    // Wait for hung consumers to wake up and expired ones to rejoin.
     await world.scheduler.runFor(5 * SESSION_MS)
     this.#throwFailure()
     await world.scheduler.runUntil(() => this.#isConverged(), 60_000)

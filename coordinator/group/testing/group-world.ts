@@ -1,4 +1,4 @@
-/** A group coordinator on a simulated clock, with its logs in memory: for tests and simulations. */
+/** A group coordinator with a simulated clock and in-memory logs, for tests and simulations. */
 import { type Logger, SILENT } from '../../../base/logger.ts'
 import { SimClock } from '../../../base/sim/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
@@ -15,7 +15,7 @@ import { MemoryLog, MemoryPartition } from '../../testing/memory-log.ts'
 import { GroupCoordinator } from '../group-coordinator.ts'
 import { DEFAULT_GROUP_OPTIONS, type GroupOptions } from '../options.ts'
 
-/** What consumers announce: the topics that they read. */
+/** Encodes a consumer subscription to the given topics. */
 export function subscription(...topics: string[]): Buffer {
   const writer = new Writer()
   writer.int16(0)
@@ -80,7 +80,7 @@ export class GroupWorld {
     })
   }
 
-  /** The coordinator of transactions. */
+  /** Stands in for the transaction coordinator. */
   admit: (admission: Admission) => Promise<number> | number = () => 0
 
   addTopic(name: string): void {
@@ -88,7 +88,7 @@ export class GroupWorld {
     this.topics.set(name, { id: id.toString('base64url') })
   }
 
-  /** Leads all partitions anew: what was not replicated is gone. */
+  /** Takes over all partitions in a new epoch, losing any unreplicated records. */
   async lead(): Promise<void> {
     this.#epoch++
     for (const [index, partition] of this.partitions.entries()) {
@@ -121,7 +121,7 @@ export class GroupWorld {
     })
   }
 
-  /** A dynamic member in both steps: an id first, then the join. Resolves when it has joined. */
+  /** Joins a dynamic member in two steps: first to get a member ID, then with that ID. */
   async enter(options: JoinOptions = {}): Promise<JoinGroupResponse> {
     const { memberId, errorCode } = await this.join(options)
     if (errorCode !== 79) throw new Error(`an id was expected, not error ${errorCode}`)
@@ -146,7 +146,7 @@ export class GroupWorld {
     })
   }
 
-  /** All members of a generation sync, the leader with an assignment for each. */
+  /** Sends SyncGroup for all members, with the leader providing an assignment for each. */
   async syncAll(joined: readonly JoinGroupResponse[]): Promise<SyncGroupResponse[]> {
     const assignments: Record<string, string> = {}
     for (const { memberId } of joined) assignments[memberId] = `work of ${memberId}`
@@ -156,7 +156,7 @@ export class GroupWorld {
     return this.complete(Promise.all(syncs))
   }
 
-  /** A stable group of new members. */
+  /** Creates a stable group of `count` new members. */
   async stable(count: number, options: JoinOptions = {}): Promise<JoinGroupResponse[]> {
     const entering = Array.from({ length: count }, () => this.enter(options))
     const joined = await this.complete(Promise.all(entering))
@@ -184,7 +184,7 @@ export class GroupWorld {
     })
   }
 
-  /** The error of the one partition. */
+  /** Commits one offset and returns its error code. */
   async commit(
     offset: number,
     options: Partial<OffsetCommitRequest> & {
@@ -220,7 +220,7 @@ export class GroupWorld {
     return topics[0]!.partitions[0]!.errorCode
   }
 
-  /** Offsets by 'topic/partition'; all that the group has. */
+  /** Returns all of the group's offsets, keyed by 'topic/partition'. */
   async offsets(groupId = 'group'): Promise<Record<string, number>> {
     const { groups } = await this.coordinator.offsetFetch(context(9), {
       groupId: '',
