@@ -68,13 +68,13 @@ describe('kafka/client/cluster', () => {
     const fake = await FakeCluster.start({ orders: 3 })
     const client = fake.client()
     assert.equal((await fake.world.complete(client.leader('orders', 1), 1000)).leaderId, 2)
-    // Node 1, which was asked, hears of nothing any more.
+    // Node 1, which served the metadata, stops receiving updates.
     fake.cutOff(1)
     fake.partition('orders', 1).moveTo(3)
     assert.equal((await fake.world.complete(client.leader('orders', 1), 1000)).leaderId, 2)
     client.suspect('orders')
     assert.equal((await fake.world.complete(client.leader('orders', 1), 1000)).leaderId, 3)
-    // An older epoch is not believed later.
+    // A later response with an older epoch is ignored.
     client.suspect('orders')
     client.suspect('orders')
     client.suspect('orders')

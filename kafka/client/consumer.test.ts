@@ -1,4 +1,4 @@
-/** A consumer on simulated nodes that move their leaders, die and fall silent. */
+/** Tests the consumer against simulated nodes that change leaders, die and stop responding. */
 import assert from 'node:assert/strict'
 import { LEADER_EPOCH_AT, writeInt32 } from '../../log/format.ts'
 import { encodeBatch } from '../../log/records.ts'
@@ -119,7 +119,7 @@ describe('kafka/client/consumer', () => {
   it('is not deceived by a node that does not know yet that it was replaced', async () => {
     write(0, 'a')
     await assign(0)
-    // The answer names the new leader, whose epoch is newer than what node 1 goes on telling.
+    // The response names the new leader, with a newer epoch than the stale metadata has.
     fake.cutOff(2)
     fake.cutOff(3)
     fake.partition('orders', 0).moveTo(2)

@@ -7,7 +7,7 @@ const record = (value: string): NewRecord => ({
   key: Buffer.from('k'),
   value: Buffer.from(value),
 })
-/** An abort, as coordinators mark it. */
+/** An abort marker. */
 const ABORT = { timestampMs: 7, key: Buffer.of(0, 0, 0, 0), value: Buffer.alloc(6) }
 
 describe('kafka/client/fetched-batches', () => {

@@ -1,4 +1,4 @@
-/** A group member on simulated nodes, while its coordinator moves, dies, loads or falls silent. */
+/** Tests a group member while its coordinator moves, dies, loads or stops responding. */
 import assert from 'node:assert/strict'
 import type { Cluster } from './cluster.ts'
 import { KafkaError } from './cluster.ts'
@@ -97,7 +97,7 @@ describe('kafka/client/group-member', () => {
     const commitOne = (offset: number) => {
       return fake.world.complete(one.commit([place(0, offset)]), 1000)
     }
-    /** From now on members wait for others to join, until the result is called. */
+    /** Blocks joins until the returned function is called. */
     const holdUp = () => {
       let open = () => {}
       fake.group.joining = new Promise<void>((resolve) => {
@@ -130,7 +130,7 @@ describe('kafka/client/group-member', () => {
       const joined = one.joinOnly()
       await fake.world.runFor(100)
       assert.equal(await commitOne(5), true)
-      // The change is complete, and it has not heard of that yet.
+      // The rebalance completes before the member learns of it.
       fake.group.generation++
       assert.equal(await commitOne(6), false)
       open()
@@ -212,7 +212,7 @@ describe('kafka/client/group-member', () => {
       fake.group.isLoading = false
     })
     assert.equal((await join())[0]!.offset, 9)
-    // And when it moves between the join and the question.
+    // The same must hold if the coordinator moves between the join and the OffsetFetch.
     fake.group.coordinatorId = 2
     const joined = member.join()
     const move = () => {
@@ -284,7 +284,7 @@ describe('kafka/client/group-member', () => {
     await join()
     fake.group.isLoading = true
     const commit = member.commit([place(0, 5)])
-    await fake.world.runFor(1500) // by now it tries more seldom than heartbeats do
+    await fake.world.runFor(1500) // by now the retry backoff exceeds the heartbeat interval
     fake.group.generation++
     fake.group.isLoading = false
     await fake.world.runUntil(() => member.mustRejoin, 1000)

@@ -1,4 +1,4 @@
-/** A producer on simulated nodes that move their leaders, die, fall silent, and lose answers. */
+/** Tests the producer against simulated nodes that change leaders, die, hang and lose responses. */
 import assert from 'node:assert/strict'
 import { decodeBatches } from '../../log/records.ts'
 import { QuotaTable, quotaKey } from '../../security/quotas.ts'
@@ -36,7 +36,7 @@ describe('kafka/client/producer', () => {
     return decodeBatches(bytes).map(({ value }) => value?.toString())
   }
   const nowMs = () => cluster.clock.monotonicMs()
-  /** How long a send takes during which `spoil` happens. */
+  /** Returns how long a send takes. */
   const gapMs = async (value: string, limitMs: number, partition = 0) => {
     const startMs = nowMs()
     await sent(value, partition, limitMs)
@@ -56,7 +56,7 @@ describe('kafka/client/producer', () => {
     const { quotas, probe } = fake.servers.get(1)!
     const limits = new Map([['producer_byte_rate', 10_000]])
     quotas.set(new QuotaTable([[quotaKey({ 'client-id': null }), limits]]))
-    // Ten seconds are free, thirty are owed.
+    // The burst covers ten seconds of quota, leaving thirty seconds of throttling.
     await sent('x'.repeat(400_000), 0)
     const gap = await gapMs('b', 60_000)
     assert.ok(gap > 29_000 && gap < 31_000, `${gap} ms`)
@@ -127,7 +127,7 @@ describe('kafka/client/producer', () => {
   it('does not wait for a partition that it does not write to', async () => {
     fake.partition('orders', 1).moveTo(-1)
     await sent('a', 0, 100)
-    // Without a key there is a choice.
+    // Records without a key avoid the leaderless partition.
     for (let i = 0; i < 6; i++) assert.notEqual((await sent('x', undefined, 100))[0]!.partition, 1)
     const waiting = send('b', 1)
     fake.after(300, () => fake.partition('orders', 1).moveTo(2))
@@ -151,7 +151,7 @@ describe('kafka/client/producer', () => {
     const startMs = nowMs()
     const results = Promise.allSettled([send('b', 0), send('c', 0)])
     const [first, second] = await fake.world.complete(results, 5000)
-    // Both were sent at the same time, and wait no longer one behind the other.
+    // Both timeouts run from the call, so the second does not wait for the first.
     assert.ok(nowMs() - startMs < 2200)
     for (const result of [first, second]) {
       assert.ok(result.status === 'rejected' && result.reason instanceof KafkaError)

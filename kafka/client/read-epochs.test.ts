@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import { ReadEpochs } from './read-epochs.ts'
 
-/** Epoch by offset. */
+/** The leader epoch of each offset. */
 type FakeLog = number[]
 
 const endOf = (log: FakeLog, asked: number) => {
@@ -36,7 +36,7 @@ describe('kafka/client/read-epochs', () => {
     const { SEED: seed = String(Math.floor(Math.random() * 2 ** 32)) } = process.env
     const random = new SimRandom(seed)
     for (let round = 0; round < 2000; round++) {
-      // Both go on from the same; an epoch has one leader, so no epoch is in both behind that.
+      // The logs share a prefix. An epoch has only one leader, so they share no epoch after it.
       const shared: FakeLog = []
       let epoch = random.below(3)
       const grow = (log: FakeLog, wanted: (epoch: number) => boolean) => {

@@ -1,7 +1,7 @@
 /**
- * Damaged and unusual batches through the server into a real log: the client is told what Kafka
- * tells it, and what is stored comes back byte for byte. Where log/batch.ts is stricter than Kafka
- * (the list and its reasons are in log/batch.test.ts), the client is told what it says.
+ * Sends corrupt and unusual batches through the server to a real log. The client must get the same
+ * error as from Kafka, and stored batches must come back byte for byte. Where log/batch.ts is
+ * stricter than Kafka (see log/batch.test.ts), the client gets its error instead.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -50,7 +50,7 @@ const ERRORS: Record<string, number> = {
   INVALID_RECORD: 87,
 }
 
-/** A partition over a log on a simulated disk. All that is appended is committed. */
+/** A partition backed by a log on a simulated disk. Every append is committed immediately. */
 class LoggedPartition extends FakePartition {
   readonly #log: PartitionLog
 
@@ -113,7 +113,7 @@ class LoggedPartition extends FakePartition {
   }
 }
 
-/** What a leader's log says of a batch; 0 when it takes it. */
+/** Returns the leader's validation error for a batch, or 0 if it is accepted. */
 function ownError(batch: Buffer): number {
   const verdict = new BatchVerdict()
   const rules = {

@@ -13,7 +13,7 @@ const produce = produceApi as unknown as Api
 const fetch = fetchApi as unknown as Api
 const apiVersions = apiVersionsApi as unknown as Api
 
-/** A slow API whose handler ends when the test says so. */
+/** An API on the slow path whose handler completes when the test tells it to. */
 function askApi() {
   const calls: { name: string; resolve: () => void; reject: (error: Error) => void }[] = []
   const api = defineApi({
@@ -308,7 +308,7 @@ describe('kafka/server/connection', () => {
               received,
               received.map((_, i) => i),
             )
-            // All is answered in the end, when there was time to send all.
+            // If every request was sent, every request eventually gets a response.
             if (sent < kinds.length) return
             for (let i = 0; i < 40; i++) {
               ask.calls.shift()?.resolve()
@@ -365,7 +365,7 @@ describe('kafka/server/connection', () => {
       client.send(ask.api, 0, { name: 'now' })
       client.send(ask.api, 0, { name: 'now' })
       fixture.clock.advance(9000)
-      client.connection.take(1) // one of the two
+      client.connection.take(1) // read one of the two responses
       fixture.clock.advance(9000)
       assert.equal(client.connection.isDestroyed, false)
       fixture.clock.advance(6000)
@@ -384,7 +384,7 @@ describe('kafka/server/connection', () => {
       const before = memory.usedBytes
       client.send(fetch, 4, fetchRequest(0))
       assert.ok(memory.usedBytes > before)
-      // The same buffer would be lent (and poisoned) if it had been given back.
+      // If the buffer had been released, it would be poisoned and reused here.
       const other = fixture.client()
       other.send(fetch, 4, fetchRequest(0))
       client.connection.take()

@@ -104,7 +104,7 @@ describe('kafka/server/fetch-session', () => {
       assert.deepEqual(namesOf(third), ['2/0'])
       assert.equal(third.sessionId, id)
       assert.equal(third.responses[0].partitions[0].records.length > 0, true)
-      // What has moved on is sent again until the client says where it is.
+      // A partition with new records is sent again until the client advances its fetch offset.
       fill(1, 1)
       const fourth = client.fetch(version, request(version, { id, epoch: 3 }, []))
       assert.deepEqual(namesOf(fourth), ['1/1', '2/0'])
@@ -362,7 +362,7 @@ describe('kafka/server/fetch-session', () => {
               }
               state.highWatermark = port.highWatermark
               if (hasRecords) {
-                // The client moves on and says so with its next request.
+                // The client advances and sends the new offset in its next request.
                 const want = { ...state.want, offset: port.highWatermark }
                 state.want = want
                 changed.set(each, want)

@@ -345,7 +345,7 @@ describe('kafka/server/fetch', () => {
     const asks = Array.from({ length: 10 }, () => ({}))
     const send = () => client.send(fetch, 12, requestOf(12, asks, { maxWaitMs: 60_000 }))
     for (let i = 0; i < 5; i++) send()
-    // The third waits outside: two may take 2 x 10 x 96 bytes.
+    // The third request is held back, because the limit is below 2 x 10 x 96 bytes.
     assert.equal(fixture.server.probe.inFlight, 2)
     assert.equal(client.connection.isPaused, true)
     fill(0, batchOf(1))
@@ -365,7 +365,7 @@ describe('kafka/server/fetch', () => {
       }
     })
 
-    /** Until nothing is left to do. */
+    /** Runs the event loop until all work is done. */
     const settle = async () => {
       for (let turns = 0; turns < 20; turns++) {
         await new Promise(setImmediate)

@@ -1,4 +1,4 @@
-/** KIP-392: who is served by a follower, who is sent to one, and who back to the leader. */
+/** Tests fetching from followers (KIP-392), and redirects to a follower or back to the leader. */
 import assert from 'node:assert/strict'
 import { fetch } from '../api/01-fetch.ts'
 import type { Api } from '../api/define.ts'
@@ -82,7 +82,7 @@ describe('kafka/server: reads from followers', () => {
       assert.equal(fetched(version, {}).errorCode, 6)
     }
     for (const version of [4, 10]) assert.equal(fetched(version, {}).errorCode, 6)
-    // The others learn where the leader is.
+    // Consumers without a rack get a leader hint.
     const refused = fetched(16, {})
     assert.deepEqual(refused.currentLeader, { leaderId: 2, leaderEpoch: 9 })
     assert.equal(refused.nodeEndpoints![0]!.host, 'node-2')
@@ -130,7 +130,7 @@ describe('kafka/server: reads from followers', () => {
       assert.equal(sent.errorCode, 0)
       assert.equal(sent.records?.length, 0)
       assert.equal(sent.highWatermark, 3)
-      // Nearer, but not with this offset.
+      // The closer replica cannot serve this offset.
       assert.equal(fetched(version, { rack: 'b', offset: 3 }).preferredReadReplica, -1)
       assert.deepEqual(fetched(version, { rack: 'a' }).records, partition().batches[0])
       assert.equal(fetched(version, { rack: 'a' }).preferredReadReplica, -1)

@@ -1,9 +1,9 @@
 /**
- * Requests that are right or broken in places that hurt, sent to a server in pieces: whatever they
- * are, only their own connection suffers, and nothing is left behind.
+ * Sends valid and corrupted requests to a server in fragments. A bad request must affect only its
+ * own connection, and nothing may leak.
  *
- * Short here; FUZZ_MINUTES=10 in the environment makes it long, with fresh seeds and servers all
- * along, and sees to it that memory does not grow.
+ * The run is short by default. With FUZZ_MINUTES=10 it repeats with new seeds and servers, and
+ * checks that memory use does not grow.
  */
 import assert from 'node:assert/strict'
 import { realClock } from '../../base/real/clock.ts'
@@ -15,7 +15,7 @@ import { Fuzzer } from '../api/testing/fuzz.ts'
 import { batchOf, Fixture, frame } from './testing/fixture.ts'
 
 const HOT = registry.filter(({ key }) => key <= 1)
-/** Handlers are not what is tested here: they refuse to answer. */
+/** Handlers are not under test here, so they all reject. */
 const ALL = registry.map((api) =>
   api.handle === undefined ? api : { ...api, handle: () => Promise.reject(new Error('refused')) },
 )
@@ -77,7 +77,7 @@ const SHARE_MS = (MINUTES * 60_000) / 2
 const WARM_ROUNDS = 10
 const GROWTH_BYTES_MAX = 256 * 1024 * 1024
 
-/** Once, and again until the time is up. */
+/** Runs once, then repeats until the time is up. */
 async function repeat(apis: readonly Api[], count: number): Promise<void> {
   const endMs = realClock.monotonicMs() + SHARE_MS
   let warmBytes = Number.POSITIVE_INFINITY

@@ -1,4 +1,4 @@
-/** Requests that Kafka's own serializers wrote: both hot codecs read from them what is in them. */
+/** Checks the Produce and Fetch parsers against requests written by Kafka's own serializers. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { Reader } from '../../wire/reader.ts'
@@ -38,7 +38,7 @@ describe('kafka/server and golden requests', () => {
     for (const { version, variant, hex, json } of golden('01-Fetch.jsonl')) {
       const bytes = Buffer.from(hex, 'hex')
       const about = `v${version} ${variant}`
-      // The first byte behind the int32s in front of it.
+      // The isolation level is the first byte after the leading int32 fields.
       const isolationAt = version <= 14 ? 16 : 12
       if (json.isolationLevel > 1 || json.isolationLevel < 0) bytes[isolationAt] = 1
       const reader = new Reader(bytes, 0, bytes.length)

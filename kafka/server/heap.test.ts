@@ -1,8 +1,7 @@
 /**
- * What a frame costs the heap from its arrival until it is answered: arrays of as many of the
- * smallest elements as fit, in each place where there can be one, in every version of every API.
- * What is collected on the way counts too. Buffers that the pool lends have a budget of their own
- * (memory.ts) and are left out: the answer lies in one.
+ * Measures the heap that a frame uses from its arrival until its response, including garbage. Each
+ * array in every version of every API is filled in turn with as many minimal elements as fit.
+ * Pooled buffers, which hold the response, have their own budget (memory.ts) and are excluded.
  */
 import assert from 'node:assert/strict'
 import { type Field, isNullable, isPresent, ZERO_UUID } from '../../wire/schema.ts'
@@ -13,9 +12,9 @@ import { Fixture, frame, topicId } from './testing/fixture.ts'
 
 const FRAME_BYTES = 32 * 1024
 const TIMES_MAX = 4
-/** On a busy machine the compiler comes late; code that is not compiled makes objects on the way. */
+/** On a busy machine the JIT compiler runs late, and unoptimized code allocates more. */
 const ATTEMPTS_MAX = 2000
-/** Tickets, closures and what the measuring itself takes. */
+/** Allowance for tickets, closures and the measurement itself. */
 const SLACK_BYTES = 12 * 1024
 
 /** The paths of all arrays below a field. */
@@ -31,10 +30,10 @@ function arraysOf(field: Field, version: number, path: string): string[] {
 
 interface Shape {
   readonly version: number
-  /** The path of an array that has `count` elements; those on the way there have one. */
+  /** The path of the array that gets `count` elements. Enclosing arrays get one. */
   readonly target: string
   readonly count: number
-  /** Each string. */
+  /** The value of every string. */
   readonly text: string
 }
 
@@ -45,7 +44,7 @@ function smallest(field: Field, { version, target, count, text }: Shape) {
       case 'array': {
         const isOnTheWay = target.startsWith(`${at}[]`)
         const length = at === target ? count : isOnTheWay ? 1 : 0
-        // One element for all: making them one by one took longer than what is measured.
+        // Share one element, because creating each took longer than the measured work.
         return new Array(length).fill(length > 0 ? make(one.element!, `${at}[]`) : undefined)
       }
       case 'struct': {
@@ -73,12 +72,12 @@ function smallest(field: Field, { version, target, count, text }: Shape) {
   return make(field, '')
 }
 
-/** Handlers keep the request and never answer: what they make of it is their own. */
+/** Handlers never respond, so that their own allocations are not measured. */
 const ALL = registry.map((api) =>
   api.handle === undefined ? api : { ...api, handle: () => new Promise<never>(() => {}) },
 )
 
-/** As many elements as the frame has room for; `encode` gives the frame with so many. */
+/** Returns a frame with as many elements as fit. `encode` builds one with `count` elements. */
 function full(encode: (count: number) => Buffer): Buffer {
   const elementBytes = (encode(64).length - encode(0).length) / 64
   return encode(Math.floor(FRAME_BYTES / elementBytes))
@@ -93,11 +92,11 @@ describe('the heap for a frame', () => {
   })
 
   /**
-   * Sends the frame on connections of their own. The first use of anything costs once, and a
-   * collection on the way makes it less.
+   * Sends the frame on new connections until a measurement is valid. First use has one-off costs,
+   * and a garbage collection lowers the result.
    */
   const measure = (api: Api, bytes: Buffer, what: string) => {
-    // A handler has a copy of the frame to itself, which the pool's budget counts.
+    // A handler gets its own copy of the frame, which is charged to the pool's budget.
     const copyBytes = api.handle === undefined ? 0 : bytes.length
     const limit = TIMES_MAX * bytes.length + SLACK_BYTES
     let allocated = Number.NaN
@@ -128,7 +127,7 @@ describe('the heap for a frame', () => {
           for (const text of ['', 'ab']) {
             const shaped = (count: number) =>
               smallest(api.request, { version, target, count, text }) as never
-            // Most versions have the layout of the one before. Of these two the code is their own.
+            // Skip repeated layouts, except for Produce and Fetch, which have hand-written parsers.
             const layout = api.requestCodec(version).encode(shaped(3)).toString('hex')
             if (api.handle !== undefined && seen.has(layout)) continue
             seen.add(layout)
@@ -164,7 +163,7 @@ describe('the heap for a frame', () => {
   }
 })
 
-/** A fetch of partitions that exist and have nothing to read. */
+/** Builds a fetch for partitions that exist but have no records. */
 function waiting(sessionEpoch: number, count: number, perTopic: number) {
   const topics = Array.from({ length: Math.ceil(count / perTopic) }, (_, number) => ({
     topic: number.toString(36),
@@ -192,7 +191,7 @@ function waiting(sessionEpoch: number, count: number, perTopic: number) {
   }
 }
 
-/** Bytes on the heap and in buffers, without those that the pool has made. */
+/** Returns the bytes on the heap and in buffers, excluding pooled buffers. */
 function held(fixture: Fixture): number {
   const { heapUsed, arrayBuffers } = process.memoryUsage()
   const { memory, pool } = fixture.server

@@ -1,4 +1,4 @@
-/** The server on real sockets: streams are cut by the system, buffers go round while they leave. */
+/** Tests the server on real sockets, where streams are fragmented and writes are asynchronous. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import type { Connection } from '../../base/network.ts'
@@ -73,7 +73,7 @@ const fetchOf = (fetchOffset: number) => ({
   ],
 })
 
-/** By their hash: a difference between megabytes takes minutes to print. */
+/** Compares hashes, because printing a diff of several megabytes takes minutes. */
 function assertRecords(answer: Buffer, expectedId: number, batches: readonly Buffer[]): void {
   const { correlationId, body } = decodeAnswer(fetch, 4, answer)
   assert.equal(correlationId, expectedId)

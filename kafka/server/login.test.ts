@@ -347,7 +347,7 @@ describe('kafka/server/login', () => {
     client.connection.send(Buffer.concat([shake, first]))
     const { body } = decodeAnswer(saslAuthenticate, 2, client.connection.answers()[1]!)
     const last = await scram.last((body as { authBytes: Buffer }).authBytes)
-    // A recording of a login that would have succeeded.
+    // The frames of an authentication that would have succeeded.
     const frames = [shake, first, frame(saslAuthenticate, 2, 3, { authBytes: last })]
     const users = frame(describeUsers, 0, 99, { users: null })
     fc.assert(
@@ -394,7 +394,7 @@ describe('kafka/server/login', () => {
       const isIn = !client.connection.isDestroyed
       assert.equal(isIn, principal !== 'nobody', 'no rule fits a stranger')
       if (!isIn) continue
-      // Users are shown only where each client is known.
+      // Users are listed only on listeners where every client is authenticated.
       const { results } = ask<{ results: unknown[] }>(describeUsers, 0, { users: null })
       assert.equal(results.length, principal === undefined ? 0 : 1)
       assert.equal(seen.length, 1)

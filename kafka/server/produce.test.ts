@@ -33,7 +33,7 @@ function requestOf(asks: Ask[]) {
   }
 }
 
-/** By name below version 13, by id from it on: the fields of the other kind are left out. */
+/** Identifies topics by name below version 13, and by ID from then on. */
 function forVersion(version: number, asks: Ask[], id: string) {
   const request = requestOf(asks)
   return {
@@ -46,7 +46,7 @@ function forVersion(version: number, asks: Ask[], id: string) {
   }
 }
 
-/** Two records of producer 7 in its transaction. */
+/** Builds a transactional batch with two records from producer 7. */
 function transactional(baseSequence: number): Buffer {
   const record = { timestampMs: 1_700_000_000_000, key: null, value: Buffer.from('v') }
   const producer = { producerId: 7, producerEpoch: 1, baseSequence, isTransactional: true }

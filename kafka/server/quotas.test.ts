@@ -9,7 +9,7 @@ const produce = produceApi as unknown as Api
 const apiVersions = apiVersionsApi as unknown as Api
 
 const EVERY_CLIENT = { 'client-id': null }
-/** What may be used at once. */
+/** The allowed burst, in seconds of quota. */
 const BURST_S = 10
 
 /** A request of about `kilobytes`. */
@@ -160,7 +160,7 @@ describe('kafka/server/quotas', () => {
 
     client.send(produceApi as unknown as Api, 9, records(1))
     assert.equal(partition().logEndOffset, 50, 'it is not read')
-    // It is longer by one record now.
+    // The response has grown by one record, so wait a little longer.
     fixture.clock.advance(second.throttleTimeMs! + 1000)
     partition().commit()
     fixture.clock.endTurn()

@@ -1,6 +1,4 @@
-/**
- * Rights where no object is made for a request: Produce and Fetch; and what of them is remembered.
- */
+/** Tests authorization on the Produce and Fetch fast paths, and the caching of its results. */
 import assert from 'node:assert/strict'
 import { encodeBatch } from '../../log/records.ts'
 import { OPERATIONS, RESOURCES } from '../../security/acls.ts'
@@ -18,7 +16,7 @@ const fetchApi = fetch as unknown as Api
 const [OPEN, HIDDEN, MISSING] = [1, 2, 9]
 
 class FakePort implements RightsPort {
-  /** `operation resource name`. */
+  /** Entries have the form `operation resource name`. */
   readonly granted = new Set<string>()
   changes = 0
   looks = 0
@@ -110,7 +108,7 @@ describe('kafka/server rights', () => {
     rights.grant('write', 'topic', 'open')
     rights.grant('read', 'topic', 'hidden')
     assert.deepEqual(produced(9), [0, 29, 29])
-    // Ids are no secret, as in Kafka.
+    // As in Kafka, an unknown topic ID is reported without an authorization check.
     assert.deepEqual(produced(13), [0, 29, 100])
     assert.equal(fixture.data.topic('hidden')!.partitions[0]!.batches.length, 0)
     assert.equal(fixture.data.topic('open')!.partitions[0]!.batches.length, 2)

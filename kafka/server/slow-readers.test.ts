@@ -1,4 +1,4 @@
-/** Clients that ask for much and do not take it. */
+/** Tests clients that request large responses and do not read them. */
 import assert from 'node:assert/strict'
 import { fetch as fetchApi } from '../api/01-fetch.ts'
 import type { Api } from '../api/define.ts'

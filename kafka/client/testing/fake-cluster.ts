@@ -1,6 +1,6 @@
 /**
- * For tests of clients: real servers on simulated machines, with a broker behind each that shares
- * its topics and groups with the others. A test moves leaders, kills, freezes and cuts off nodes.
+ * A cluster for client tests: real servers on simulated hosts, backed by fake brokers that share
+ * their topics and groups. Tests can move leaders, and kill, freeze or partition nodes.
  */
 import { SimWorld } from '../../../base/sim/world.ts'
 import { Turn } from '../../../base/turn.ts'
@@ -20,7 +20,7 @@ interface FakeTopic {
   readonly partitions: SharedPartition[]
 }
 
-/** What a node believes, when it is cut off from the others. */
+/** The stale metadata of a node that is partitioned from the others. */
 type Belief = readonly { readonly leaderId: number; readonly leaderEpoch: number }[]
 
 export class FakeCluster {
@@ -28,9 +28,9 @@ export class FakeCluster {
   readonly nodeIds: readonly number[]
   readonly topics = new Map<string, FakeTopic>()
   readonly group = new SharedGroup()
-  /** Running ones, by node. */
+  /** The running servers, by node ID. */
   readonly servers = new Map<number, KafkaServer>()
-  /** Metadata requests by node. */
+  /** Number of Metadata requests, by node ID. */
   readonly metadataAsked = new Map<number, number>()
   readonly #beliefs = new Map<number, ReadonlyMap<string, Belief>>()
   #nextProducerId = 1000
@@ -40,7 +40,7 @@ export class FakeCluster {
     this.nodeIds = Array.from({ length: nodeCount }, (_, i) => i + 1)
   }
 
-  /** Partitions are led in turn by all nodes. */
+  /** Starts a cluster with partition leaders assigned round-robin. */
   static async start(
     topics: Record<string, number>,
     options: { seed?: string; nodeCount?: number } = {},
@@ -55,7 +55,7 @@ export class FakeCluster {
     return this.nodeIds.map((nodeId) => `node-${nodeId}:${PORT}`)
   }
 
-  /** A client on a machine of its own. */
+  /** Creates a client on a separate host. */
   client(options: { bootstrap?: readonly string[]; timeoutMs?: number } = {}): Cluster {
     return new Cluster(this.world.host('client').world, {
       bootstrap: options.bootstrap ?? this.bootstrap,
@@ -86,12 +86,12 @@ export class FakeCluster {
     this.world.host(`node-${nodeId}`).freeze()
   }
 
-  /** No client reaches it, or hears of that. */
+  /** Silently drops all traffic between clients and the node. */
   cutFromClients(nodeId: number): void {
     this.world.links.cut('client', `node-${nodeId}`)
   }
 
-  /** From now on this node says of all topics what is true now. */
+  /** Freezes the node's topic metadata at its current state. */
   cutOff(nodeId: number): void {
     const beliefs = [...this.topics].map(([name, { partitions }]): [string, Belief] => [
       name,
@@ -100,7 +100,7 @@ export class FakeCluster {
     this.#beliefs.set(nodeId, new Map(beliefs))
   }
 
-  /** Calls `run` when virtual time has come to now + `delayMs`. */
+  /** Calls `run` after `delayMs` of virtual time. */
   after(delayMs: number, run: () => void): void {
     this.world.scheduler.after(delayMs * 1000, 'test', run)
   }

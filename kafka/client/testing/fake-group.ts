@@ -1,26 +1,26 @@
-/** A group coordinator in a few lines, whose state all nodes of a FakeCluster share. */
+/** A minimal group coordinator whose state is shared by all nodes of a FakeCluster. */
 import type { NodeEndpoint } from '../../broker.ts'
 import type { GroupsPort } from '../../control.ts'
 
 export class SharedGroup {
   coordinatorId = 1
-  /** The coordinator has just moved and reads its log. */
+  /** True while the coordinator is loading its log after a move. */
   isLoading = false
-  /** A transaction has committed offsets, and goes on (KIP-447). */
+  /** True if an open transaction has pending offsets (KIP-447). */
   hasOpenTransaction = false
-  /** Members that wait for others to join. */
+  /** If set, joins wait for this promise. */
   joining: Promise<void> | undefined
-  /** Another member knows this assignor alone. */
+  /** Forces this assignor, as if another member supported no other. */
   protocolName: string | undefined
   generation = 0
   readonly members = new Map<string, Buffer>()
-  /** Those that have seen this generation. */
+  /** Members that have seen this generation. */
   readonly joined = new Set<string>()
   readonly committed = new Map<string, number>()
   readonly committedEpochs = new Map<string, number>()
-  /** API names with the node that was asked. */
+  /** Each call, as the API name and the node that received it. */
   readonly calls: string[] = []
-  /** Static members that called, by API name. */
+  /** The calls made by static members, as the API name and instance ID. */
   readonly instances = new Set<string>()
   assignments = new Map<string, Buffer>()
   #nextMember = 1
@@ -30,13 +30,13 @@ export class SharedGroup {
   }
 }
 
-/** The coordinator's part on one node. */
+/** Returns the group coordinator API of one node. */
 export function groupsOf(
   nodeId: number,
   group: SharedGroup,
   endpoint: (nodeId: number) => NodeEndpoint | undefined,
 ): Partial<GroupsPort> {
-  /** An error, or 0 when this node coordinates the group and the member belongs to it. */
+  /** Returns 0 if this node is the coordinator and the member is valid, else an error code. */
   const refusal = (call: string, memberId?: string, generation?: number): number => {
     group.calls.push(`${call} ${nodeId}`)
     if (group.coordinatorId !== nodeId) return 16

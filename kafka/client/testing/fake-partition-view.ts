@@ -1,6 +1,6 @@
 /**
- * One partition as one node of a FakeCluster serves it. The log is shared, so nothing is lost but
- * what a test takes away.
+ * One partition as served by one node of a FakeCluster. All nodes share the log, so records are
+ * lost only if a test removes them.
  */
 import { baseOffsetAt, lastOffsetDeltaAt, leaderEpochAt } from '../../../log/format.ts'
 import type { AppendOutcome, ReadPlan } from '../../../log/partition-log.ts'
@@ -16,19 +16,19 @@ import { FakePartition } from '../../server/testing/fake-partition.ts'
 const PRODUCER_ID_AT = 43
 const BASE_SEQUENCE_AT = 53
 
-/** What all nodes agree on. */
+/** The partition state shared by all nodes. */
 export class SharedPartition {
   readonly log: FakePartition
-  /** -1 none. */
+  /** -1 if there is no leader. */
   leaderId = 1
   leaderEpoch = 1
-  /** The replica to which the leader sends readers who say where they are; -1 none. */
+  /** The preferred read replica for consumers that send a rack, or -1. */
   nearId = -1
-  /** How often it was read from. */
+  /** Number of reads from the preferred read replica. */
   nearReads = 0
-  /** First offset by producer id and sequence. */
+  /** First offsets, keyed by producer ID and sequence number. */
   readonly written = new Map<string, number>()
-  /** Appended, and the answer lost: the next batch that a leader gets. */
+  /** If true, the next batch is appended but its response is lost. */
   losesAnswer = false
 
   constructor(topic: string, topicId: string, index: number) {
@@ -41,7 +41,7 @@ export class SharedPartition {
     for (const reader of [...this.log.readers]) reader.onData()
   }
 
-  /** Records from `offset` on are lost, as by an unclean election. */
+  /** Drops the records from `offset` onward, as an unclean election would. */
   truncate(offset: number): void {
     const { log } = this
     while (log.batches.length > 0 && baseOffsetAt(log.batches.at(-1)!, 0) >= offset) {
@@ -64,7 +64,7 @@ export class SharedPartition {
 export class PartitionView implements PartitionPort {
   readonly #nodeId: number
   readonly #shared: SharedPartition
-  /** The answer never leaves: the node fails with the append. */
+  /** Kills the node after an append, so that its response is never sent. */
   readonly #onLostAnswer: () => void
   recordsOut = 0
   bytesOut = 0

@@ -1,4 +1,4 @@
-/** A clock for tests of one component: time moves when the test says so. */
+/** A clock for unit tests that advances only when the test tells it to. */
 import type { Clock, Timer } from '../../../base/clock.ts'
 
 export class FakeClock implements Clock {
@@ -33,12 +33,12 @@ export class FakeClock implements Clock {
     this.#soon.push(run)
   }
 
-  /** Time goes by while code runs: no timer can. */
+  /** Advances time without firing timers, as if synchronous code were running. */
   spend(ms: number): void {
     this.#nowMs += ms
   }
 
-  /** Runs what `soon` has collected: the end of a turn. */
+  /** Runs the `soon` callbacks, as at the end of an event loop iteration. */
   endTurn(): void {
     while (this.#soon.length > 0) for (const run of this.#soon.splice(0)) run()
   }

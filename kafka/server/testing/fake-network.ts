@@ -1,4 +1,4 @@
-/** Connections for tests: what the server writes is kept, and leaves when the test says so. */
+/** Fake connections that queue the server's writes until the test reads them. */
 import assert from 'node:assert/strict'
 import type {
   Connection,
@@ -19,12 +19,12 @@ export class FakeConnection implements Connection {
   isDestroyed = false
   isClosed = false
   writes = 0
-  /** False: what is written stays queued until `drain`. */
+  /** If false, writes stay queued until `take`. */
   isReading = true
   readonly #queued: Uint8Array[] = []
   #received = Buffer.alloc(0)
 
-  /** `certificate`: what the client has shown. */
+  /** `certificate` is the client's TLS certificate. */
   constructor(remoteAddress = '127.0.0.1', certificate?: Buffer) {
     this.certificate = certificate
     this.remoteAddress = remoteAddress
@@ -38,7 +38,7 @@ export class FakeConnection implements Connection {
     if (this.isReading) this.take()
   }
 
-  /** The client reads all that is queued (or about `bytes` of it). Buffers are copied only now. */
+  /** Reads all queued data, or about `bytes` of it. Buffers are copied only at this point. */
   take(bytes = Number.POSITIVE_INFINITY): void {
     let left = bytes
     while (this.#queued.length > 0 && left > 0) {
@@ -68,7 +68,7 @@ export class FakeConnection implements Connection {
     this.isDestroyed = true
   }
 
-  /** What the network does some time after `end` or `destroy`, or when the client goes. */
+  /** Delivers the close event that follows `end`, `destroy` or a client disconnect. */
   finish(error?: Error): void {
     assert.equal(this.isClosed, false, 'closed once')
     this.isClosed = true
@@ -86,7 +86,7 @@ export class FakeConnection implements Connection {
     }
   }
 
-  /** All whole answers that were received, without their size; they are taken out. */
+  /** Removes and returns all complete responses, without their size prefixes. */
   answers(): Buffer[] {
     const answers: Buffer[] = []
     let at = 0
@@ -123,7 +123,7 @@ export class FakeNetwork implements Network {
     return Promise.reject(new Error('this network has servers only'))
   }
 
-  /** A client connects. */
+  /** Opens a client connection. */
   dial(remoteAddress?: string, certificate?: Buffer): FakeConnection {
     assert.ok(this.#accept !== undefined, 'somebody listens')
     const connection = new FakeConnection(remoteAddress, certificate)

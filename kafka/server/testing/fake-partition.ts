@@ -1,4 +1,4 @@
-/** A partition that keeps its batches in memory; a test decides what is written and replicated. */
+/** An in-memory partition in which the test controls when records are written and replicated. */
 import { CorruptionError } from '../../../base/errors.ts'
 import { type AppendRules, BatchVerdict, checkBatch } from '../../../log/batch.ts'
 import {
@@ -49,9 +49,9 @@ export class FakePartition implements PartitionPort {
   firstUnstableOffset = Number.POSITIVE_INFINITY
   recordsOut = 0
   bytesOut = 0
-  /** Set: `append` refuses. */
+  /** If set, `append` fails with this outcome. */
   refusal: Partial<AppendOutcome> | undefined
-  /** Acknowledges and commits by itself at once when `settle` is called. */
+  /** Producers waiting for a write, or for replication below. `commit` acknowledges them. */
   readonly written: Waiting[] = []
   readonly replicated: Waiting[] = []
   readonly readers = new Set<DataWaiter>()
@@ -65,7 +65,7 @@ export class FakePartition implements PartitionPort {
   isDamaged = false
   readerError = 0
   isFollower = false
-  /** By rack: the replica there for an offset. */
+  /** By rack, a function that returns the preferred read replica for an offset. */
   readonly nearer = new Map<string, (fetchOffset: number) => number>()
   /** Cold reads that wait for `finishReads`. */
   readonly reads: (() => void)[] = []
@@ -121,7 +121,7 @@ export class FakePartition implements PartitionPort {
     this.batches.push(batch)
   }
 
-  /** All that was appended is committed; readers and producers are told. */
+  /** Commits all appended records and notifies waiting consumers and producers. */
   commit(): void {
     this.highWatermark = this.logEndOffset
     for (const { waiter, slot } of this.written.splice(0)) waiter.onAck(slot, 0)

@@ -1,4 +1,4 @@
-/** A server on fakes, and clients that speak to it through the schemas of the APIs. */
+/** A server with fake dependencies, and test clients that encode requests from the API schemas. */
 import assert from 'node:assert/strict'
 import type { Random } from '../../../base/random.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
@@ -71,7 +71,7 @@ export function topicId(number: number): string {
   return bytes.toString('base64url')
 }
 
-/** Counts up: fetch session ids are 1, 2, 3, ... */
+/** Returns consecutive values, so that fetch session IDs are 1, 2, 3 and so on. */
 export function countingRandom(): Random {
   let next = 0
   const random: Random = {
@@ -131,7 +131,7 @@ export class Client {
     this.connection = connection
   }
 
-  /** Returns the correlation id. The turn ends afterwards, unless it is told not to. */
+  /** Returns the correlation ID. Ends the event loop iteration unless `endsTurn` is false. */
   send(api: Api, version: number, request: unknown, endsTurn = true): number {
     const correlationId = this.#correlationId++
     this.connection.send(frame(api, version, correlationId, request))
@@ -139,7 +139,7 @@ export class Client {
     return correlationId
   }
 
-  /** The one answer that has arrived. */
+  /** Returns the only response received so far. */
   answer(api: Api, version: number): { correlationId: number; body: unknown } {
     const answers = this.connection.answers()
     assert.equal(answers.length, 1, 'one answer')
@@ -182,7 +182,7 @@ export function frame(api: Api, version: number, correlationId: number, request:
   return bytes
 }
 
-/** Decodes and encodes again: the server's bytes are the ones that the schema gives. */
+/** Decodes a response and checks that the schema re-encodes it to the same bytes. */
 export function decodeAnswer(
   api: Api,
   version: number,
