@@ -49,7 +49,7 @@ describe('metadata/broker-sessions', () => {
     assert.equal(await fixture.register(3, { clusterId: 'another' }), 104)
     assert.equal(await fixture.register(3, { directoryIds: [idOf(101)] }), 119)
     assert.equal(await fixture.register(3, { directoryIds: [] }), 119)
-    // Started twice, with other directories.
+    // A second process with the same broker ID but different directories.
     const twin = { incarnationId: idOf(5), directoryIds: [idOf(55)] }
     assert.equal(await fixture.register(2, twin), 101)
     fixture.silence(2)
@@ -75,7 +75,7 @@ describe('metadata/broker-sessions', () => {
     assert.equal(fixture.image.brokers.get(2)!.isFenced, true)
     assert.deepEqual(leadership(fixture, 'a', 0), { leader: 3, leaderEpoch: 1, isr: [1, 3] })
     assert.deepEqual(leadership(fixture, 'a', 1), { leader: 1, leaderEpoch: 0, isr: [1, 3] })
-    // Nobody else could lead it: nothing is written, and it leads on when it is back.
+    // No other replica could lead, so nothing is written and it resumes leading when it returns.
     assert.deepEqual(leadership(fixture, 'sole'), { leader: 2, leaderEpoch: 0, isr: [2] })
   })
 
@@ -127,7 +127,7 @@ describe('metadata/broker-sessions', () => {
     for (const id of [2, 3, 4]) fixture.silence(id)
     fixture.quorum.lead()
     await fixture.settle()
-    // New processes answer in their places. Of broker 2 nothing is known.
+    // Brokers 3 and 4 are known to have restarted. The state of broker 2 is unknown.
     for (const id of [3, 4]) fixture.controller.nodeIsDead(id)
     await fixture.scheduler.runFor(1400)
     assert.equal(fixture.partition('a').isr.length, 0)
@@ -183,7 +183,7 @@ describe('metadata/broker-sessions', () => {
     await fixture.create('a', [2, 3, 1])
     const { epoch } = fixture.image.brokers.get(2)!
     fixture.silence(2)
-    // Fenced, and the controller is gone before the change of the partition is written.
+    // The broker is fenced, but the controller fails before writing the partition change.
     await fixture.complete(fixture.quorum.propose([{ type: 'FenceBrokerRecord', id: 2, epoch }]))
     fixture.quorum.resign()
     fixture.quorum.lead()
@@ -263,7 +263,7 @@ describe('metadata/broker-sessions', () => {
     await fixture.scheduler.runFor(2000)
     assert.equal(fixture.broker(2).mayShutDown, false)
     assert.equal(leadership(fixture, 'a').leader, 2)
-    // The follower has caught up: it takes over with the change of the ISR.
+    // The follower has caught up, and becomes leader with the ISR change.
     assert.equal((await fixture.alterIsr('a', [1, 2])).errorCode, 108)
     assert.deepEqual(leadership(fixture, 'a'), { leader: 1, leaderEpoch: 1, isr: [1] })
     await fixture.scheduler.runUntil(() => fixture.broker(2).mayShutDown, 1000)
@@ -284,7 +284,7 @@ describe('metadata/broker-sessions', () => {
     assert.equal((await fixture.alterIsr('a', [1, 2, 3])).errorCode, 0)
     assert.deepEqual(leadership(fixture, 'a').isr, [1, 3])
     await fixture.scheduler.runUntil(() => fixture.broker(2).mayShutDown, 1000)
-    // Nobody else can come: there is nothing to wait for.
+    // No other replica can join the ISR, so there is nothing to wait for.
     fixture.broker(1).wantsShutdown = true
     await fixture.beat(1)
     await fixture.scheduler.runUntil(() => fixture.broker(1).mayShutDown, 1000)

@@ -30,7 +30,7 @@ async function checkpointBytes(random: SimRandom): Promise<Buffer> {
   return disk.readFile(`${DIRECTORY}/${checkpointName(12, 3)}`)
 }
 
-/** As a disk may have it after a write that went wrong. */
+/** Corrupts the bytes as a failed write might. */
 function damaged(bytes: Buffer, random: SimRandom): Buffer {
   if (random.chance(0.3)) return bytes.subarray(0, random.below(bytes.length))
   const copy = Buffer.from(bytes)

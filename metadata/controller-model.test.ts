@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { ControllerModel } from './testing/controller-model.ts'
 
-/** Seeds that once found something. */
+/** Seeds that have found bugs. */
 const KEPT: readonly (readonly [seed: number, steps: number])[] = [
   [1063, 126],
   [1428, 400],

@@ -24,7 +24,7 @@ const topic = (name: string, id: number): MetadataRecord => ({
   topicId: idOf(id),
 })
 
-/** Makes the topic unless it is there; the answer says which. */
+/** A decision that creates the topic unless it exists, and responds with which it did. */
 const make = (name: string, id: number) => (view: View) => {
   if (view.image.topics.has(name)) return { records: [], answer: 'is there' }
   return { records: [topic(name, id)], answer: `made at ${view.nextOffset}` }

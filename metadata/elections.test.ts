@@ -19,7 +19,7 @@ const elect = async (
   ]
 }
 
-/** Two partitions of which broker 1 should lead the first and lost it. */
+/** Creates two partitions. The first has lost its preferred leader, broker 1. */
 async function unbalanced(flags: Record<string, string> = {}): Promise<ControllerFixture> {
   const fixture = await ControllerFixture.start({ brokers: 2, flags })
   await fixture.create('a', [1, 2], [2, 1])

@@ -111,7 +111,7 @@ describe('metadata/feature-changes', () => {
     assert.equal((await addAlice(fixture)).results[0]?.errorCode, 0)
     assert.equal(fixture.image.features.has(RECORDS), false)
 
-    // It reads quotas, and would leave them out of its snapshots.
+    // This older release reads quota records but would omit them from its snapshots.
     const entity = [{ entityType: 'user', entityName: 'alice' }]
     const ops = [{ key: 'producer_byte_rate', value: 1, remove: false }]
     const request = { entries: [{ entity, ops }], validateOnly: false }

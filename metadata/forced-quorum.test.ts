@@ -11,7 +11,7 @@ import { brokerRecord, idOf, partitionRecord, topicRecord } from './testing/reco
 
 const directory = '/data'
 
-/** A node that was one of three voters, and is alone now. */
+/** The only surviving node of three voters. */
 class Survivor {
   readonly world: SimWorld
 
@@ -59,7 +59,7 @@ class Survivor {
     })
   }
 
-  /** What the next start has. */
+  /** Returns the image that the next start loads. */
   async image() {
     let found: RaftQuorum['image'] | undefined
     await this.#run(async (quorum) => {
@@ -68,7 +68,7 @@ class Survivor {
     return found!
   }
 
-  /** As a node without a vote that has this copy of the metadata. */
+  /** Runs the recovery as an observer that has this copy of the metadata. */
   recoverAs(nodeId: number, lostIds: number[]) {
     const { disk, clock, random } = this.#host.boot()
     const parts = { disk, clock, random, logger: SILENT, probe: new LogProbe(), maybe: () => false }
@@ -76,7 +76,7 @@ class Survivor {
     return this.world.complete(forceQuorum({ ...parts, ...where })).finally(() => this.#host.kill())
   }
 
-  /** Fails at the disk's operation of this number, and loses the power then. False: it came to the end. */
+  /** Fails disk operation `failsAt` and then cuts the power. Returns false if it never failed. */
   async recover(failsAt = Number.POSITIVE_INFINITY): Promise<boolean> {
     const host = this.#host
     const { disk, clock, random } = host.boot()

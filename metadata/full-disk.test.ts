@@ -29,7 +29,7 @@ describe('metadata: a full disk', () => {
         world.complete(cluster.leader()!.quorum.propose(records))
       for (let i = 0; i < 2 * RESERVE_PIECES; i++) await propose(made(i))
       await world.runFor(5000)
-      // Somebody takes whatever gets free.
+      // Another process takes any space that is freed.
       let count = 0
       for (; count < RESERVE_PIECES; count++) {
         fill()

@@ -16,7 +16,7 @@ async function start(flags: Record<string, string> = TWO): Promise<ControllerFix
   return fixture
 }
 
-/** As the follower knows the partition, or as it did in an earlier epoch. */
+/** Sends a follower's objection, by default in the current leader epoch. */
 async function object(
   fixture: ControllerFixture,
   brokerId: number,
@@ -34,7 +34,7 @@ async function object(
   return errorCode
 }
 
-/** Leader, ISR, and who is eligible beside it. */
+/** Returns the leader, the ISR and the ELR. */
 function state(fixture: ControllerFixture): [number, number[], number[]] {
   const { leader, isr, eligibleLeaderReplicas } = fixture.partition('a')
   return [leader, [...isr].sort(), [...eligibleLeaderReplicas].sort()]

@@ -20,7 +20,7 @@ type Parts = ReturnType<typeof fixture>
 const claim = ({ disk, random }: Parts, nodeId: number, ...directories: string[]) =>
   claimDirectories({ disk, random, nodeId, directories })
 
-/** The first start of a node in a cluster. */
+/** Simulates a node's first start in a cluster. */
 const join = async (parts: Parts, nodeId: number, ...directories: string[]) =>
   adoptClusterId(parts.disk, await claim(parts, nodeId, ...directories), newUuid(parts.random))
 
@@ -156,7 +156,7 @@ describe('metadata/meta-properties', () => {
     const bytes = parts.disk.readFile('/a/meta.properties')
     for (let round = 0; round < 3000; round++) {
       const damaged = Buffer.from(bytes)
-      // The first line says that there is a checksum: it is hit every time.
+      // Always corrupt the first line, which announces the checksum.
       damaged[parts.random.below(17)] = parts.random.below(256)
       for (let more = parts.random.below(4); more > 0; more--) {
         damaged[parts.random.below(damaged.length)] = parts.random.below(256)

@@ -12,7 +12,7 @@ const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 describe('metadata/mutation-quotas', () => {
   let fixture: ControllerFixture
 
-  /** Two partitions a second, so 22 at once. */
+  /** The quota is two partitions per second, which allows a burst of 22. */
   beforeEach(async () => {
     fixture = await ControllerFixture.start()
     const entity = [{ entityType: 'user', entityName: 'ann' }]

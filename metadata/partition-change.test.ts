@@ -25,7 +25,7 @@ const partition = (more: Partial<PartitionImage> = {}): PartitionImage => ({
 
 interface Rules extends Partial<PartitionRules> {
   readonly active?: readonly number[]
-  /** Serving, but not active. */
+  /** Brokers in controlled shutdown, which are serving but not active. */
   readonly leaving?: readonly number[]
 }
 
@@ -83,7 +83,7 @@ describe('metadata/partition-change', () => {
     assert.equal(brief(elected), 'leader 3.7 isr 3 elr 2,1 last ')
     const whole = after(elected, { isr: [3, 2] })
     assert.equal(brief(whole), 'leader 3.7 isr 3,2 elr  last ')
-    // At the least size that producers accept, those outside may lack acknowledged records.
+    // A replica that left while the ISR still met the minimum may lack acknowledged records.
     const two = after(partition(), { isr: [1, 2] })
     assert.equal(brief(after(two, { isr: [1] })), 'leader 1.5 isr 1 elr 2 last ')
   })

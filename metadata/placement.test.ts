@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../base/sim/random.ts'
 import { type PlacementBroker, placeReplicas } from './placement.ts'
 
-/** All ways to give `count` brokers a rack out of `racks`, and to fence some. */
+/** Yields every combination of rack and fencing for `count` brokers. */
 function* clusters(count: number, racks: number): Generator<PlacementBroker[]> {
   const choices = racks * 2
   for (let code = 0; code < choices ** count; code++) {

@@ -93,7 +93,7 @@ describe('metadata/quorum-state', () => {
         await state.save(vote(2))
         isSaved = true
       } catch {
-        // The power is about to go.
+        // The save may fail. A power loss follows either way.
       }
       disk.fault = () => undefined
       disk.powerLoss()

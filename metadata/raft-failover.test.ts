@@ -17,19 +17,19 @@ const topic = (number: number): MetadataRecord[] => [
 
 const middle = (values: number[]) => values.sort((a, b) => a - b)[Math.floor(values.length / 2)]!
 
-/** Three nodes that agree on one topic. */
+/** Starts three nodes and commits one topic. */
 async function agreed(seed: number, options: ConstructorParameters<typeof RaftCluster>[1] = {}) {
   const cluster = new RaftCluster(seed, { proofMs: 2, ...options })
   await cluster.startAll()
   const { quorum } = await cluster.leads()
   const offset = await cluster.world.complete(quorum.propose(topic(1)))
   await cluster.converge(offset)
-  // Everybody's directory is in the list of voters.
+  // Wait until the voter set includes every node's directory ID.
   await cluster.world.runFor(1500)
   return cluster
 }
 
-/** A byte in the middle of a file, on a node that does not run. */
+/** Corrupts one byte of a file on a stopped node, by default in the middle. */
 function damage(cluster: RaftCluster, id: number, path: string, at?: number): void {
   const { disk } = cluster.host(id)
   const file = disk.open(path, 'write')
@@ -231,7 +231,7 @@ describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
     assert.equal(quorum.describe().voters.length, 4)
     assert.deepEqual(quorum.electorates, [[1, 2, 3]], 'the fourth has not elected it')
     assert.deepEqual(cluster.quorum(4).electorates, [], 'it does not lead')
-    // And one leaves; the leader itself too.
+    // Remove a voter, in this case the leader itself.
     const left = keys.filter(({ nodeId }) => nodeId !== id)
     await world.complete(quorum.changeVoters(left)).catch(() => undefined)
     await world.runFor(1000)
@@ -261,7 +261,7 @@ describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
     await world.runFor(2000)
     const voter = quorum.describe().voters.find(({ nodeId }) => nodeId === lost)!
     assert.equal(voter.directoryId, cluster.directoryIds.get(lost))
-    // The group can lose another now.
+    // The quorum can now tolerate another failure.
     const third = cluster.voterIds.find((one) => one !== id && one !== lost)!
     cluster.kill(third)
     await world.complete(quorum.propose(topic(99)))
@@ -306,7 +306,7 @@ describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
       [id],
     )
     await world.complete(alone.propose(topic(2)))
-    // A directory without metadata is nothing to go on with.
+    // A directory without metadata cannot be recovered from.
     const other = cluster.voterIds.find((one) => one !== id)!
     await assert.rejects(world.complete(force(other)), /has no metadata of a cluster/)
     await cluster.stopAll()
@@ -359,7 +359,7 @@ describe('metadata/raft-quorum: bad days', () => {
       const voter = quorum.describe().voters.find(({ nodeId }) => nodeId === hurt)!
       const before = cluster.directoryIds.get(hurt)
       assert.notEqual(voter.directoryId, before)
-      // The new identity lasts.
+      // The new identity survives a restart.
       cluster.kill(hurt)
       await cluster.start(hurt)
       await world.runFor(2000)
@@ -506,7 +506,7 @@ describe('metadata/raft-quorum: bad days', () => {
       for (const one of cluster.voterIds) cluster.kill(one)
       for (const one of others) cluster.wipe(one)
       for (const one of others) await cluster.start(one)
-      // At a first start this is more than enough to be a cluster.
+      // This would be more than enough time to bootstrap a new cluster.
       await world.runFor(20_000)
       assert.equal(cluster.leader(), undefined, `seed ${seed}`)
       const why = cluster.quorum(others[0]!).waitsToFound
@@ -571,7 +571,7 @@ describe('metadata/raft-quorum: bad days', () => {
   it('two clusters that were made apart do not mix their records', async () => {
     const cluster = await agreed(12)
     const { world } = cluster
-    // Two empty nodes under the names of voters: they may not outvote the one that has records.
+    // Two empty nodes with the IDs of voters must not outvote the one that has records.
     const { id, quorum } = await cluster.leads()
     const others = cluster.voterIds.filter((one) => one !== id)
     const { offset } = quorum.image

@@ -73,7 +73,7 @@ describe('metadata/raft-quorum: one voter', () => {
         for (let round = 0; round < 5; round++) {
           const one = number++
           const proposal = quorum.propose(topic(one)).then(() => acknowledged.add(one))
-          // In the last round the power goes before the sync has ended.
+          // In the last round, the power fails before the fsync completes.
           if (round < 4) await cluster.world.complete(proposal)
           else proposal.catch(() => undefined)
         }
@@ -114,7 +114,7 @@ describe('metadata/raft-quorum: one voter', () => {
       assert.equal(quorum.image.offset, good)
       assert.equal(quorum.leaderId, 1, 'it goes on leading')
       disk.fault = () => undefined
-      // The log repairs itself when it is written to again: one refusal more is allowed.
+      // The log recovers on the next write, so one more rejection is allowed.
       const retry = () => world.complete(quorum.propose(topic(2)))
       await retry().catch(async () => {
         await world.runFor(1000)
@@ -197,7 +197,7 @@ describe('metadata/raft-quorum: voters come and go', () => {
   })
 })
 
-/** One history of random misfortune; afterwards all is well, and everything that was promised is there. */
+/** Runs one history of random faults, then checks that every acknowledged record survived. */
 async function storm(seed: number, ids: readonly number[] = [1, 2, 3]): Promise<number> {
   const cluster = new RaftCluster(seed, {
     proofMs: 2,
@@ -247,7 +247,7 @@ async function storm(seed: number, ids: readonly number[] = [1, 2, 3]): Promise<
   return acknowledged.size
 }
 
-/** Any of the nodes vote from now on, if the leader agrees. */
+/** Proposes a random voter set, which the leader may reject. */
 function changeVoters(cluster: RaftCluster, ids: readonly number[], random: SimRandom): void {
   const chosen = ids.filter(() => random.chance(0.6))
   const keys = chosen.map((nodeId) => {

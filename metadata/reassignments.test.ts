@@ -104,7 +104,7 @@ describe('metadata/reassignments', () => {
     assert.equal(fixture.partition('a').leader, 4)
   })
 
-  /** From 1 to 2 and 5, which is away: 2 is the only one with everything, since 1 died. */
+  /** Reassigns from 1 to 2 and 5. With 5 offline and 1 dead, 2 has the only complete copy. */
   const withOneCopy = async () => {
     const fixture = await ControllerFixture.start({ brokers: 5 })
     await fixture.create('a', [1])

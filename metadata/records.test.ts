@@ -23,7 +23,7 @@ const golden = (name: string): Golden[] =>
     .split('\n')
     .map((line) => JSON.parse(line) as Golden)
 
-/** int64 as text and bytes in hex, as the test data has them. */
+/** Converts to the golden format: int64 as text and bytes as hex. */
 const asJson = (value: unknown) =>
   JSON.parse(
     JSON.stringify(value, (_key, one) => {
@@ -37,7 +37,7 @@ function lossless(schema: Struct, version: number): Codec<Record<string, unknown
   return compile(schema, options) as Codec<Record<string, unknown>>
 }
 
-/** What the version has not, the decoder fills in. */
+/** Ignores extra fields, since the decoder fills in those that the version lacks. */
 function assertHas(shown: unknown, expected: unknown, path: string): void {
   if (typeof expected !== 'object' || expected === null || typeof shown !== 'object') {
     assert.deepEqual(shown, expected, path)

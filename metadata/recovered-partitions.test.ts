@@ -13,7 +13,7 @@ const stored = (epoch: number, endOffset: number): StoredEnd => ({
 })
 const NOTHING: StoredEnd = { state: 'NONE', epoch: -1, endOffset: 0 }
 
-/** Brokers 1 to 3 have these logs of a partition of which nobody knows who has everything. */
+/** Brokers 1 to 3 hold the given logs of a partition with no replica known to be complete. */
 class Recovery {
   readonly logger = new SimLogger()
   readonly ends = new Map<number, StoredEnd>()
@@ -54,7 +54,7 @@ class Recovery {
     return this.fixture.scheduler.runFor(ms)
   }
 
-  /** Nodes that the log has asked a person for. */
+  /** The nodes that the latest warning asks the operator to start. */
   get awaited(): unknown {
     const line = this.logger.lines.findLast(({ message }) => /have no leader until/.test(message))
     return line?.fields['nodes']

@@ -8,7 +8,7 @@ import { ControllerFixture } from './testing/controller-fixture.ts'
 import { idOf } from './testing/records.ts'
 
 const TWO = { 'min.insync.replicas': '2' }
-/** Of broker 1, where it has two; the first is the one that it has from the beginning. */
+/** Broker 1's directory IDs. It starts with only the first. */
 const FIRST = idOf(101)
 const SECOND = idOf(201)
 
@@ -45,7 +45,7 @@ const order = (fixture: ControllerFixture) =>
     }),
   )
 
-/** Three replicas whose nodes all went down: any of them may lead, by the metadata. */
+/** Creates three replicas and kills all their nodes. */
 async function afterPowerLoss(): Promise<ControllerFixture> {
   const fixture = await ControllerFixture.start({ brokers: 4, flags: TWO })
   await fixture.create('a', [1, 2, 3])
@@ -113,7 +113,7 @@ describe('metadata/replica-reports', () => {
         await fixture.unfence(1)
         assert.equal(brief(fixture), 'leader -1 isr  elr 1')
       }
-      // Its folder is back: nothing is wrong.
+      // The replica's directory returns, so it leads again.
       await fixture.kill(1)
       await fixture.join(1)
       assert.equal(brief(fixture), 'leader 1 isr 1 elr ')
@@ -160,7 +160,7 @@ describe('metadata/replica-reports', () => {
     const { offset } = fixture.image
     await say(fixture, 1, 'whole', SECOND, [1, 2, 7])
     assert.equal(fixture.image.offset, offset, 'said once is enough')
-    // The second disk is not mounted: only what lies there is lost, or waits for it.
+    // The second disk is not mounted. Only its replicas are lost or wait for it.
     await fixture.kill(1)
     await fixture.register(1, { directoryIds: [FIRST] })
     assert.equal(fixture.partition('a', 0).directories[0], FIRST)

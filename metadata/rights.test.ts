@@ -46,7 +46,7 @@ describe('the controller', () => {
     )
     assert.deepEqual([...fixture.image.topics.keys()], ['own'])
     assert.deepEqual([...asked], ['User:bob 10.0.0.1'])
-    // A node that asks for itself.
+    // An internal request, which has no caller.
     await fixture.complete(controller.ask(createTopics, creation('other')))
     const topics = ['own', 'other'].map((name) => {
       return { name: null, topicId: fixture.image.topics.get(name)!.id }
@@ -58,7 +58,7 @@ describe('the controller', () => {
       [0, 29],
     )
     assert.deepEqual([...fixture.image.topics.keys()], ['other'])
-    // What only nodes may ask.
+    // An API that only nodes may call.
     const ids = controller.ask(allocateProducerIds, { brokerId: 1, brokerEpoch: 1 }, bob)
     await assert.rejects(fixture.complete(ids), /is for nodes alone/)
   })

@@ -18,7 +18,7 @@ const IDS = new Map([
   [B, idOf(2)],
 ])
 
-/** The processes of one node, with the directories that each has. */
+/** Simulates successive runs of one node, each with its own set of directories. */
 class Bench {
   readonly scheduler = new Scheduler()
   readonly disk: SimDisk
@@ -46,7 +46,7 @@ class Bench {
     this.nextEpoch += 10
   }
 
-  /** A whole run; returns which directories were old at its start. */
+  /** Performs a complete run. Returns the directories that were stale at its start. */
   async run(...directories: string[]): Promise<string[]> {
     const marks = this.look(...directories)
     const old = directories.filter((path) => marks.isOld(path))
@@ -72,7 +72,7 @@ describe('metadata/run-marks', () => {
     assert.ok(marks.ageOf(A) < marks.ageOf(B))
     await bench.complete(marks.begin())
     bench.register(A, B)
-    // The process ends before it has told anything.
+    // The process exits before it reports its replicas.
     assert.deepEqual(await bench.run(A, B), [A])
     assert.deepEqual(await bench.run(A, B), [])
   })
@@ -100,7 +100,7 @@ describe('metadata/run-marks', () => {
     await countOn()
     const copy = bench.disk.readFile(`${A}/${LAST_RUN}`)
     await countOn()
-    // The metadata do not hear of the last one.
+    // The last generation never reaches the metadata.
     await bench.complete(marks.countOn())
     const isOld = () => [A, B].map((path) => bench.look(A, B).isOld(path))
     assert.deepEqual(isOld(), [false, false])
@@ -114,7 +114,7 @@ describe('metadata/run-marks', () => {
     for (let i = 0; i < 5; i++) await bench.complete(bench.look(A).begin())
     const marks = bench.look(A)
     await bench.complete(marks.begin())
-    const next = bench.look(A) // the registration of the one before is on its way still
+    const next = bench.look(A) // the previous run's registration is still in flight
     const { image } = bench
     bench.register(A)
     assert.notEqual(bench.image, image)

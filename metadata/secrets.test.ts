@@ -30,7 +30,7 @@ async function change(fixture: ControllerFixture): Promise<void> {
   assert.equal(answer.responses[0]!.errorCode, 0)
 }
 
-/** Whatever a disk has of it. */
+/** Returns the bytes that a snapshot of the image would store. */
 const stored = (image: MetadataImage) =>
   Buffer.concat([...snapshotRecords(image)].map((record) => encodeRecord(record)))
 
@@ -72,7 +72,7 @@ describe('metadata/secrets', () => {
     const { users, setting } = secretsIn(fixture.image, vault)
     assert.deepEqual({ users, setting }, { users: expected.users, setting: PASSWORD })
     assert.equal(fixture.image.features.get('odradek.version'), 2)
-    // Without the key there is nothing.
+    // Nothing can be decrypted without the key.
     const none = { users: [undefined, undefined], login: undefined, setting: undefined }
     assert.deepEqual(secretsIn(fixture.image), none)
 
@@ -85,7 +85,7 @@ describe('metadata/secrets', () => {
     await fixture.scheduler.runFor(5000)
     assert.equal(fixture.image.offset, offset, 'once')
 
-    // A cluster that had them in the clear gets a key file.
+    // A cluster with plaintext secrets gets a key file.
     const later = await ControllerFixture.start({ vault: () => vault! })
     later.quorum.image = { ...plain.image, offset: later.image.offset, epoch: later.image.epoch }
     await later.scheduler.runFor(2500)

@@ -5,7 +5,7 @@ import { imageOfSnapshot, snapshotRecords } from './snapshot-records.ts'
 import { ControllerModel } from './testing/controller-model.ts'
 import { brokerRecord, idOf, imageOf, partitionRecord, topicRecord } from './testing/records.ts'
 
-/** All of an image, in an order of its own. */
+/** Converts an image to plain, sorted data for comparison. */
 function plain(image: MetadataImage) {
   const sorted = <T>(entries: Iterable<[string, T]>) =>
     [...entries].sort(([one], [other]) => (one < other ? -1 : 1))

@@ -1,4 +1,4 @@
-/** For tests: a controller with brokers that register and beat, on a quorum in memory. */
+/** A test controller on an in-memory quorum, with brokers that register and send heartbeats. */
 import { assert } from '../../base/assert.ts'
 import { type Logger, SILENT } from '../../base/logger.ts'
 import { SimClock } from '../../base/sim/clock.ts'
@@ -25,7 +25,7 @@ interface FixtureBroker {
   epoch: number
   lives: number
   progress: number
-  /** False: no heartbeats. */
+  /** If false, the broker sends no heartbeats. */
   isBeating: boolean
   wantsShutdown: boolean
   mayShutDown: boolean
@@ -34,7 +34,7 @@ interface FixtureBroker {
 
 export interface FixtureOptions {
   readonly seed?: number
-  /** Registered and unfenced at once, with ids from 1 on. */
+  /** Number of brokers to register and unfence at the start, with IDs from 1. */
   readonly brokers?: number
   readonly flags?: Record<string, string>
   readonly ignoresCase?: boolean
@@ -51,7 +51,7 @@ export class ControllerFixture {
   readonly controller: Controller
   readonly settings: Settings
   readonly brokers = new Map<number, FixtureBroker>()
-  /** Brokers that the controller can't call just now. */
+  /** Brokers that the controller currently cannot reach. */
   readonly cutOff = new Set<number>()
 
   constructor(options: FixtureOptions = {}) {
@@ -94,7 +94,7 @@ export class ControllerFixture {
     return this.scheduler.complete(promise)
   }
 
-  /** All that is decided by now is applied. */
+  /** Waits until all pending decisions are applied. */
   async settle(): Promise<void> {
     await this.scheduler.runFor(50)
   }
@@ -113,7 +113,7 @@ export class ControllerFixture {
     }
   }
 
-  /** A new process of the broker; Kafka's error code. */
+  /** Registers a new process of the broker and returns the error code. */
   async register(id: number, more: Partial<Registration> = {}): Promise<number> {
     const before = this.brokers.get(id)
     const lives = (before?.lives ?? 0) + 1
@@ -133,7 +133,7 @@ export class ControllerFixture {
     return 0
   }
 
-  /** Registers, is unfenced, and beats from now on. */
+  /** Registers and unfences a broker, and starts its heartbeats. */
   async join(id: number, more: Partial<Registration> = {}): Promise<void> {
     const error = await this.register(id, more)
     assert(error === 0, `broker ${id} registers (error ${error})`)
@@ -188,12 +188,12 @@ export class ControllerFixture {
     })
   }
 
-  /** The process hangs, or its network is cut. */
+  /** Simulates a hung process or a network partition. */
   silence(id: number): void {
     this.broker(id).isBeating = false
   }
 
-  /** Killed, and its port refuses. */
+  /** Simulates a killed process whose port refuses connections. */
   async kill(id: number): Promise<void> {
     this.silence(id)
     this.controller.nodeIsDead(id)
@@ -228,7 +228,7 @@ export class ControllerFixture {
     return partition
   }
 
-  /** What the leader of a partition proposes as its ISR; the answer for the partition. */
+  /** Sends AlterPartition from the partition's leader and returns the partition's response. */
   async alterIsr(
     name: string,
     isr: readonly number[],

@@ -1,8 +1,8 @@
 /**
- * For tests: random histories of a cluster against the deciders, with a model of what each replica
- * has on its disk. After each step the image is checked by itself, against the one before, and
- * against the records that were acknowledged: a clean leader has all of them, and a replica that is
- * dropped, which loses its log, takes none of them away.
+ * Runs random cluster histories against the controller's decision functions, with a model of each
+ * replica's disk. After each step, the image is checked on its own, against the previous image, and
+ * against the acknowledged records: a cleanly elected leader has all of them, and removing a
+ * replica (and so its log) never loses any.
  */
 import { assert } from '../../base/assert.ts'
 import { SimRandom } from '../../base/sim/random.ts'
@@ -46,7 +46,7 @@ const CLUSTER_ID = 'MkU3OEVBNTcwNTJENDM2Qg'
 
 interface Machine {
   readonly id: number
-  /** Its process runs, as far as the process knows. */
+  /** True if the process is running, whatever the controller believes. */
   isUp: boolean
   readonly disks: ModelDisks
 }
@@ -59,17 +59,17 @@ interface Held {
 
 export class ControllerModel {
   image: MetadataImage = EMPTY_IMAGE
-  /** What was done, for the message of a failure. */
+  /** The operations so far, for failure messages. */
   readonly trace: string[] = []
   readonly #random: SimRandom
   readonly #settings: Settings
   readonly #machines: Machine[] = []
   readonly #acknowledged = new Map<string, Log>()
-  /** Partitions with replicas of two histories, since an election that may lose. */
+  /** Partitions whose replicas have diverged after an unclean election. */
   readonly #parted = new Set<string>()
-  /** Partition and epoch -> who led. */
+  /** The leader of each partition and epoch. */
   readonly #leaders = new Map<string, number>()
-  /** Their last replica lacked records, and their topics prefer that to waiting. */
+  /** Partitions whose last replica lost records, and whose topic prefers that to waiting. */
   readonly #hurried = new Set<string>()
   #nextOffset = 0
   #nextId = 1
@@ -96,7 +96,9 @@ export class ControllerModel {
     this.#calmDown()
   }
 
-  /** All brokers are there, and followers catch up: no move is left, wherever somebody leads. */
+  /**
+   * Starts all brokers and lets followers catch up. Every reassignment with a leader must finish.
+   */
   #calmDown(): void {
     this.trace.push('calm down')
     for (const machine of this.#machines) {
@@ -117,7 +119,7 @@ export class ControllerModel {
     assert(moving === undefined || moving.leader === -1, `a move ends: ${JSON.stringify(moving)}`)
   }
 
-  /** Each as often as it is listed. */
+  /** The operations, each repeated according to its weight. */
   #operations(): [name: string, act: () => void][] {
     const often = (count: number, name: string, act: () => void) =>
       Array.from({ length: count }, (): [string, () => void] => [name, act])
@@ -172,7 +174,7 @@ export class ControllerModel {
     this.#dropLogs(before, onWire)
   }
 
-  /** One change after the other: what the first of a batch says of a replica counts for the next. */
+  /** Applies the changes one by one, since each in a batch depends on those before it. */
   #dropLogs(before: MetadataImage, records: readonly MetadataRecord[]): void {
     const now = new Map<string, PartitionImage>()
     for (const record of records) {
@@ -186,7 +188,7 @@ export class ControllerModel {
     }
   }
 
-  /** Who is no replica any more loses its log; what was acknowledged stays with those that are left. */
+  /** Deletes the logs of removed replicas, and checks that no acknowledged record is lost. */
   #dropLogsOf(key: string, was: PartitionImage, partition: PartitionImage): void {
     const dropped = was.replicas.filter((id) => !partition.replicas.includes(id))
     if (dropped.length === 0) return
@@ -206,7 +208,7 @@ export class ControllerModel {
     for (const id of dropped) this.#machines[id - 1]!.disks.drop(key)
   }
 
-  /** Whatever was done, nothing is left to be done. */
+  /** Checks that no repair is outstanding after any operation. */
   #check(): void {
     const left = someRepairs(new ClusterRules(this.image, this.#settings))
     assert(left.length === 0, `nothing is to be repaired: ${JSON.stringify(left)}`)
@@ -228,22 +230,22 @@ export class ControllerModel {
     const wasThere =
       was !== undefined &&
       new ClusterRules(before, this.#settings).of(topic.name).isKept(was, leader)
-    // A replica that this model suspects has everything all the same, so a last resort has too.
+    // Suspect replicas in this model are in fact complete, so a last-resort leader is too.
     const wasSafe =
       was?.isr.includes(leader) ||
       was?.eligibleLeaderReplicas.includes(leader) ||
       (isDurable && was?.lastKnownElr.includes(leader))
     if (leaderRecoveryState === 1 && (wasSafe !== true || !wasThere)) {
-      // Allowed to lose; what is left counts from now on.
+      // Data loss is allowed here. The remaining records become the new baseline.
       this.#acknowledged.set(key, log.slice(0, Math.min(log.length, acknowledged.length)))
       this.#parted.add(key)
       return
     }
     const kept = this.#kept(key, log)
     if (kept === acknowledged.length) return
-    // Disks were harmed, or put back from older times: nobody has more.
+    // Disks may be corrupt or restored from old copies, so compare with the best remaining log.
     const best = Math.max(...partition.replicas.map((id) => this.#kept(key, this.#log(key, id))))
-    // Of two histories the newer one counts, whichever was acknowledged last.
+    // Of two diverged histories the newer one wins, whichever was acknowledged last.
     const isCompared = was?.leaderRecoveryState === UNCOMPARED
     const isNewer = (isCompared && this.#parted.has(key)) || this.#hurried.delete(key)
     const what = `${key}: ${leader} leads with ${log}, and ${acknowledged} was acknowledged`
@@ -283,7 +285,7 @@ export class ControllerModel {
     disks.checkpoint((key, log) => this.#kept(key, log))
   }
 
-  /** A new process, after the end of the one before: the disks have what survived that. */
+  /** Starts a new process, with whatever survived the way in which the previous one ended. */
   #start(end: 'clean' | 'crash' | 'wiped' | 'changed', machine = this.#anyMachine()): void {
     const { id, disks } = machine
     const before = this.image.brokers.get(id)
@@ -304,19 +306,19 @@ export class ControllerModel {
     const { records, answer } = decideRegistration(this.#view, request, false)
     assert(answer.response.errorCode === 0 && !answer.isUnfinished, 'it is registered')
     this.#write(records)
-    // It may end before it has told anything.
+    // The process may exit before it reports its replicas.
     machine.isUp = this.#random.below(10) > 0
     if (machine.isUp) this.#report(machine, end === 'crash' && this.#random.below(3) === 0)
   }
 
-  /** As RecoveredPartitions, once all replicas have said what they have. */
+  /** Elects leaders as RecoveredPartitions does once all replicas have reported. */
   #compare(): void {
     for (const { topic, partition, key } of [...this.#partitions()]) {
       if (partition.leaderRecoveryState !== UNCOMPARED) continue
       const rules = new ClusterRules(this.image, this.#settings).of(topic.name)
       const isHere = (id: number) => this.#machines[id - 1]!.isUp && rules.isActive(partition, id)
       if (!partition.replicas.every(isHere)) continue
-      // The newest epoch counts before the length: later records have larger numbers.
+      // The newest epoch takes priority over length. Later records have larger numbers.
       const newest = (id: number) => Math.max(-1, ...this.#log(key, id))
       const best = partition.replicas.reduce((one, id) => (newest(id) > newest(one) ? id : one))
       const target = { isr: [best], leaderRecoveryState: RECOVERED }
@@ -335,7 +337,7 @@ export class ControllerModel {
     }
   }
 
-  /** `isCut`: the start has cut an unfinished write off every log. */
+  /** `isCut` means that startup truncated a torn write from every log. */
   #report({ id: brokerId, disks }: Machine, isCut: boolean): void {
     const { epoch: brokerEpoch } = this.image.brokers.get(brokerId)!
     const groups = disks.findings(this.image, brokerId, isCut)
@@ -351,7 +353,7 @@ export class ControllerModel {
     disks.settle(this.image, brokerId)
   }
 
-  /** How much of what was acknowledged is in the log. Of a topic with `flush=group` that is on the disk. */
+  /** Counts the acknowledged records in a log. With `flush=group`, these are durable. */
   #kept(key: string, log: Log): number {
     const acknowledged = this.#acknowledged.get(key) ?? []
     let kept = 0
@@ -412,7 +414,7 @@ export class ControllerModel {
     this.#write(decideDeleteTopics(this.#view, request).records)
   }
 
-  /** acks=all, as the leader sees its ISR; below the least size acks=1, without a promise. */
+  /** Produces with acks=all, or with acks=1 and no guarantee if the ISR is below the minimum. */
   #produce(): void {
     const held = this.#anyPartition()
     if (held === undefined) return
@@ -428,7 +430,7 @@ export class ControllerModel {
     this.#acknowledged.set(key, log)
   }
 
-  /** A leader that does not know yet that it is fenced, and needs nobody for an acknowledgement. */
+  /** A zombie leader that does not know it is fenced and can acknowledge writes on its own. */
   #zombie(): void {
     const held = this.#anyPartition()
     if (held === undefined) return
@@ -440,10 +442,10 @@ export class ControllerModel {
     const { minInsyncReplicas } = new ClusterRules(this.image, this.#settings).of(topic.name)
     const isAlone = partition.leader === -1 && partition.lastKnownElr[0] === leader
     const { eligibleLeaderReplicas, lastKnownElr } = partition
-    // A replica that is suspect since was in its ISR too.
+    // A replica that has since become suspect was also in the leader's ISR.
     const hadOthers = [...eligibleLeaderReplicas, ...lastKnownElr].some((id) => id !== leader)
     const isFenced = this.image.brokers.get(leader)?.isFenced !== false
-    // It led with an ISR of one, and that was enough.
+    // Continue only if it led with an ISR of one and that met the minimum.
     if (!isAlone || hadOthers || !isFenced || minInsyncReplicas > 1) return
     if (!partition.eligibleLeaderReplicas.includes(leader)) return
     const log = [...this.#log(key, leader), this.#nextRecord++]
@@ -458,7 +460,7 @@ export class ControllerModel {
     this.#follow(held, replicas[this.#random.below(replicas.length)]!)
   }
 
-  /** A follower fetches all that its leader has, and is proposed for the ISR. */
+  /** Catches a follower up with its leader and proposes it for the ISR. */
   #follow(held: Held, follower: number): void {
     const { partition, key } = held
     const { leader, isr } = partition
@@ -560,7 +562,7 @@ export class ControllerModel {
     this.#write(decideFailedReplica(this.#view, report).records)
   }
 
-  /** A follower says that its leader lacks records, rightly or not. */
+  /** A follower reports, rightly or not, that its leader is missing records. */
   #object(): void {
     const held = this.#anyPartition()
     if (held === undefined) return
@@ -569,7 +571,7 @@ export class ControllerModel {
     this.#write(decideObjection(this.#view, this.#inEpoch(held, brokerId)).records)
   }
 
-  /** A leader names one that has all of its log. */
+  /** A leader yields to a replica that has its whole log. */
   #giveWay(): void {
     const held = this.#anyPartition()
     if (held === undefined) return
