@@ -76,7 +76,7 @@ class Survivor {
     return this.world.complete(forceQuorum({ ...parts, ...where })).finally(() => this.#host.kill())
   }
 
-  /** Fails disk operation `failsAt` and then cuts the power. Returns false if it never failed. */
+  /** Fails the disk from operation `failsAt`, then cuts the power. True if recovery completed. */
   async recover(failsAt = Number.POSITIVE_INFINITY): Promise<boolean> {
     const host = this.#host
     const { disk, clock, random } = host.boot()

@@ -1,4 +1,4 @@
-/** What holds of every image of the cluster's metadata. For tests and for the simulation. */
+/** Invariants of every metadata image, checked by tests and the simulation. */
 import { assert } from '../../base/assert.ts'
 import type { ClusterRules } from '../cluster-rules.ts'
 import {
@@ -9,7 +9,7 @@ import {
   topicById,
 } from '../image.ts'
 
-/** Throws when the image can't be, by itself or after `before`. */
+/** Throws if the image is invalid, on its own or as a successor of `before`. */
 export function checkImage(image: MetadataImage, before?: MetadataImage): void {
   let count = 0
   for (const topic of image.topics.values()) {
@@ -62,7 +62,7 @@ function checkSuccession(topic: TopicImage, was: PartitionImage, now: PartitionI
   }
 }
 
-/** One change: a replica that has everything goes only when all that stay have it too. */
+/** Checks that a change removes a complete replica only if all remaining ones are in sync. */
 function checkDropped(was: PartitionImage, now: PartitionImage, where: string): void {
   const whole = [...was.isr, ...was.eligibleLeaderReplicas]
   const isDropped = whole.some((id) => !now.replicas.includes(id))
@@ -70,7 +70,7 @@ function checkDropped(was: PartitionImage, now: PartitionImage, where: string): 
   assert(!isDropped || isInSync, `who is wanted is in sync: ${where}`)
 }
 
-/** Throws when a partition has a leader that can't lead, or none though somebody could. */
+/** Throws if a partition has an ineligible leader, or has none although a replica could lead. */
 export function checkLeaders(rules: ClusterRules): void {
   const { image } = rules
   for (const topic of image.topics.values()) {

@@ -1,7 +1,7 @@
 /**
- * For tests: a quorum of one in memory. Records pass through their wire form; commits take a moment
- * of the simulated clock; leadership comes and goes when a test says so. It keeps the promises of
- * `MetadataQuorum` that a decider relies on, and nothing else.
+ * An in-memory, single-voter quorum for tests. Records are encoded and decoded, commits take some
+ * simulated time, and the test controls leadership. It implements only the guarantees of
+ * `MetadataQuorum` that the controller relies on.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -30,9 +30,9 @@ export class MemoryQuorum implements MetadataQuorum {
   leaderId = -1
   leaderEpoch = 0
   nextOffset = 0
-  /** All that was committed, in batches. */
+  /** All committed batches. */
   readonly batches: (readonly MetadataRecord[])[] = []
-  /** Called with each proposal; what it throws refuses the proposal. */
+  /** Called with each proposal. Throwing rejects the proposal. */
   onPropose: ((records: readonly MetadataRecord[]) => void) | undefined
   readonly #nodeId: number
   readonly #clock: Clock
@@ -59,18 +59,18 @@ export class MemoryQuorum implements MetadataQuorum {
     return [{ nodeId: this.#nodeId, directoryId: '', logEndOffset: this.nextOffset }]
   }
 
-  /** A new epoch, which this node leads. */
+  /** Makes this node the leader in a new epoch. */
   lead(): void {
     assert(this.leaderId === -1, 'it did not lead')
     this.leaderEpoch++
     this.leaderId = this.#nodeId
-    // The control record that begins an epoch.
+    // Account for the control record that starts an epoch.
     this.nextOffset++
     this.image = { ...this.image, offset: this.nextOffset - 1, epoch: this.leaderEpoch }
     for (const listener of this.#leadership) listener(true, this.leaderEpoch)
   }
 
-  /** Another node leads, in a higher epoch; what was on its way is lost. */
+  /** Simulates another node becoming leader. In-flight proposals are lost. */
   resign(): void {
     this.leaderId = -1
     this.leaderEpoch++

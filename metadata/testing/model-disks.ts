@@ -1,7 +1,7 @@
 /**
- * For tests: the log directories of one machine of the controller's model. They are taken out, put
- * back, replaced, restored from copies and harmed between its processes; each process concludes and
- * tells what a node would (replica-facts.ts).
+ * The log directories of one machine in the controller model. Between runs they are removed, put
+ * back, replaced, restored from copies or corrupted. Each run reports its replicas as a real node
+ * would (see replica-facts.ts).
  */
 import { assert } from '../../base/assert.ts'
 import type { SimRandom } from '../../base/sim/random.ts'
@@ -15,9 +15,9 @@ export type Log = readonly number[]
 interface Directory {
   readonly id: string
   readonly logs: Map<string, Log>
-  /** How many records checkpoints know to be committed. */
+  /** Number of records in each log that the checkpoint files know to be committed. */
   readonly remembered: Map<string, number>
-  /** The registration of the last run that it took part in; -1: none. */
+  /** Broker epoch of the last run that used the directory, or -1. */
   lastRun: number
 }
 
@@ -31,11 +31,11 @@ export class ModelDisks {
   #copies: Directory[] = []
   #knownIds: ReadonlySet<string> = new Set()
   #goneIds: ReadonlySet<string> = new Set()
-  /** The last run of the machine before this one, as far as anybody knows. */
+  /** Broker epoch of the last known run before this one. */
   #lastRun = -1
-  /** The directories of that run, when the metadata know them. */
+  /** The directories of that run, if the metadata knows them. */
   #lastIds: readonly string[] | undefined
-  /** Logs that are gone, and that the metadata count on -> the leader epoch when that was told. */
+  /** Missing logs that the metadata relies on, with the leader epoch in which each was reported. */
   readonly #awaited = new Map<string, number>()
 
   constructor(random: SimRandom, newId: () => string) {
@@ -56,7 +56,7 @@ export class ModelDisks {
     return this.#present.find(({ logs }) => logs.has(key))?.logs.get(key) ?? NOTHING
   }
 
-  /** It has a replica that can take records. */
+  /** Returns true if the replica is online and can accept records. */
   serves(key: string): boolean {
     return !this.#awaited.has(key)
   }
@@ -71,7 +71,7 @@ export class ModelDisks {
     }
   }
 
-  /** The replica is somebody else's now. */
+  /** Deletes a replica that was reassigned to another broker. */
   drop(key: string): void {
     for (const { logs, remembered } of [...this.#present, ...this.#shelf, ...this.#copies]) {
       logs.delete(key)
@@ -80,7 +80,7 @@ export class ModelDisks {
     this.#awaited.delete(key)
   }
 
-  /** A crash took the end of a log. */
+  /** Truncates a log, as a crash would. */
   cut(key: string, length: number): void {
     for (const { logs } of this.#present) {
       const log = logs.get(key)
@@ -88,21 +88,21 @@ export class ModelDisks {
     }
   }
 
-  /** `committed`: how many records of a log are known to be. */
+  /** `committed` returns how many records of a log are known to be committed. */
   checkpoint(committed: (key: string, log: Log) => number): void {
     for (const { logs, remembered } of this.#present) {
       for (const [key, log] of logs) remembered.set(key, committed(key, log))
     }
   }
 
-  /** All of them are gone for good. */
+  /** Permanently loses all directories. */
   wipe(): void {
     this.#present = [this.#newDirectory()]
     this.#shelf = []
     this.#copies = []
   }
 
-  /** What an operator, or an accident, does to them while no process runs. Returns its name. */
+  /** Applies a random operator action or accident between runs, and returns its name. */
   change(registered: BrokerImage | undefined): string {
     const acts = {
       'take out': () => {
@@ -135,7 +135,7 @@ export class ModelDisks {
     return taken
   }
 
-  /** A copy of the last run can't be told from what that has left; followers object to it. */
+  /** Restores a copy from before the last run. Newer copies are left to follower objections. */
   #restore(registered: BrokerImage | undefined): void {
     const at = this.#copies.findIndex(({ id, lastRun }) => {
       const isKnown = registered !== undefined && lastRun >= 0 && registered.epoch > lastRun
@@ -146,7 +146,7 @@ export class ModelDisks {
       this.#present = this.#present.map((one) => (one.id === copy.id ? copy : one))
   }
 
-  /** Of a log whose checkpoint will know it. */
+  /** Corrupts a log whose checkpoint will reveal the loss. */
   #harm(harm: (logs: Map<string, Log>, key: string, log: Log) => void): void {
     const directory = this.#random.pick(this.#present)
     const known = [...directory.logs].filter(([key, log]) => {
@@ -157,7 +157,7 @@ export class ModelDisks {
     harm(directory.logs, key, log)
   }
 
-  /** A process begins: of two copies of a log the one that took part in the later run counts. */
+  /** Starts a run. Of two copies of a log, the one from the later run wins. */
   begin(registered: BrokerImage | undefined): void {
     this.#lastRun = registered?.epoch ?? Math.max(...this.#present.map(({ lastRun }) => lastRun))
     this.#lastIds = registered?.logDirs
@@ -184,7 +184,7 @@ export class ModelDisks {
     return lastRun >= 0 && this.#lastRun > lastRun
   }
 
-  /** What its process tells, once it is registered. */
+  /** Returns the replica report that the process sends after registering. */
   findings(image: MetadataImage, nodeId: number, isCut: boolean): ReplicaGroup[] {
     const old = this.#present.filter((one) => this.#isOld(one)).map(({ id }) => id)
     const suspectIds = new Set([...this.#goneIds, ...old])
@@ -217,7 +217,7 @@ export class ModelDisks {
     return groups
   }
 
-  /** The controller has heard it. */
+  /** Called once the controller has accepted the report. */
   settle(image: MetadataImage, nodeId: number): void {
     const { epoch } = image.brokers.get(nodeId)!
     for (const directory of this.#present) directory.lastRun = epoch
@@ -233,7 +233,7 @@ export class ModelDisks {
     this.follow(image, nodeId)
   }
 
-  /** Logs that the metadata count on no more, or that are ordered to, begin anew. */
+  /** Restarts missing logs empty once the metadata stops relying on them, or elects them. */
   follow(image: MetadataImage, nodeId: number): void {
     for (const [key, toldIn] of this.#awaited) {
       const [topicId, index] = key.split('/')

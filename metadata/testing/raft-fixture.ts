@@ -1,4 +1,4 @@
-/** For tests: metadata quorums of several nodes in one simulated world, over a network that errs. */
+/** A multi-node metadata quorum for tests, in a simulated world with an unreliable network. */
 import { assert } from '../../base/assert.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { type Message, sizeOf } from '../../raft/messages.ts'
@@ -14,7 +14,7 @@ export interface RaftClusterOptions {
   readonly voterIds?: readonly number[]
   readonly timing?: Partial<RaftTiming>
   readonly quorum?: Partial<Pick<RaftQuorumOptions, 'snapshotBytes' | 'retainedOffsets'>>
-  /** How long after a process has ended the others have proof of it; undefined: never. */
+  /** Delay until peers detect that a process has exited. If undefined, they never do. */
   readonly proofMs?: number
 }
 
@@ -27,18 +27,18 @@ export class RaftCluster {
   readonly world: SimWorld
   readonly fatal: unknown[] = []
   readonly running = new Map<number, Running>()
-  /** Kept with the disk. */
+  /** Each node's directory ID, which lasts as long as its disk. */
   readonly directoryIds = new Map<number, string>()
-  /** What a node takes itself for a part of. */
+  /** The cluster ID that each node believes it has. */
   readonly clusterIds = new Map<number, string>()
-  /** Term -> who led it. */
+  /** The leader of each term. */
   readonly leaders = new Map<number, number>()
-  /** controller.quorum.voters of a node, where it is not that of all. */
+  /** Per-node overrides of `controller.quorum.voters`. */
   readonly listed = new Map<number, readonly number[]>()
   lossProbability = 0
   doubleProbability = 0
   messageCount = 0
-  /** Fatal errors are collected instead of thrown. */
+  /** If true, fatal errors are collected instead of thrown. */
   mayFail = false
   readonly #options: RaftClusterOptions
   readonly #random
@@ -63,7 +63,7 @@ export class RaftCluster {
     return found.quorum
   }
 
-  /** Boots a node on what its disk has. */
+  /** Starts a node from the contents of its disk. */
   async start(id: number): Promise<RaftQuorum> {
     const quorum = this.boot(id)
     await this.world.complete(this.starting(id))
@@ -137,7 +137,7 @@ export class RaftCluster {
     this.running.delete(id)
   }
 
-  /** The disk of a node that does not run is replaced by an empty one. */
+  /** Replaces a stopped node's disk with an empty one. */
   wipe(id: number): void {
     this.host(id).wipe()
     this.directoryIds.delete(id)
@@ -199,7 +199,7 @@ export class RaftCluster {
     for (const other of this.running.keys()) if (other !== id) this.cut(id, other)
   }
 
-  /** The established leader of the highest epoch; undefined when there is none. */
+  /** Returns the established leader with the highest epoch, if any. */
   leader(): { id: number; quorum: RaftQuorum } | undefined {
     let best: { id: number; quorum: RaftQuorum } | undefined
     for (const [id, { quorum }] of this.running) {
@@ -216,7 +216,7 @@ export class RaftCluster {
     return found
   }
 
-  /** All running nodes have the same image, with `offset` at least. */
+  /** Waits for a leader and for all running nodes to reach the same offset, at least `offset`. */
   async converge(offset = 0, limitMs = 20_000): Promise<MetadataImage> {
     const images = () => [...this.running.values()].map(({ quorum }) => quorum.image)
     await this.world.runUntil(() => {

@@ -1,9 +1,9 @@
-/** For tests: records and images made in one line. */
+/** Test helpers that build records and images. */
 import { replay } from '../apply.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../image.ts'
 import type { MetadataRecord, RecordOf } from '../records.ts'
 
-/** 22 characters that name `number`. */
+/** Returns a 22-character ID derived from `number`. */
 export function idOf(number: number): string {
   const bytes = Buffer.alloc(16)
   bytes.writeUInt32BE(number, 12)
@@ -63,7 +63,7 @@ export function brokerRecord(
   }
 }
 
-/** The image after the records, as if they were one batch at the log's end. */
+/** Returns the image after appending the records as one batch. */
 export function imageOf(
   records: readonly MetadataRecord[],
   base: MetadataImage = EMPTY_IMAGE,
