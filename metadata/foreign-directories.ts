@@ -1,7 +1,8 @@
 /**
- * Identifies data directories without writing to them. Odradek uses Kafka's file names and settings,
- * so it is easily pointed at the directories of an Apache Kafka broker, which one write could break.
- * Every command calls this before it creates, locks or changes anything in a data directory.
+ * Identifies data directories without writing to them. Odradek uses Kafka's file names and
+ * settings, so it is easily pointed at the directories of an Apache Kafka broker, which one write
+ * could break. Every command calls this before it creates, locks or changes anything in a data
+ * directory.
  */
 import { parentOf } from '../base/directories.ts'
 import type { Disk } from '../base/disk.ts'

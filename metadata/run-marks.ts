@@ -247,7 +247,7 @@ export class RunMarks {
     return generation
   }
 
-  /** Writes the marks. On a full disk, deletes the old mark, which would otherwise look stale. */
+  /** Writes the marks. On a full disk, empties the old mark, which would otherwise look stale. */
   async #write(markOf: (path: string) => RunMark | undefined): Promise<void> {
     const { disk, directoryIds, logger } = this.#parts
     await Promise.all(
