@@ -70,6 +70,8 @@ export interface Disk {
    */
   open(path: string, mode: 'read' | 'write' | 'new'): DiskFile
   exists(path: string): boolean
+  /** Returns the absolute path without symbolic links. A disk that has no links omits this. */
+  realPath?(path: string): string
   /** Returns the size in bytes. Throws ENOENT if the file is missing. */
   sizeOf(path: string): number
   /** Returns the modification time in milliseconds since 1970. */

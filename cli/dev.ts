@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { RealDisk } from '../base/real/disk.ts'
-import { rejectForeignDirectories } from '../metadata/foreign-directories.ts'
+import { rejectForeignDirectories, rejectForeignLocation } from '../metadata/foreign-directories.ts'
 import { clientLines } from './dev-client-lines.ts'
 import {
   DevNode,
@@ -67,7 +67,10 @@ async function dev(options: DevOptions): Promise<void> {
     expectIdle(root)
     const open = planNodes(root, count, wholeNumber(options.port, '--port'))
     expectShared(Object.keys(flags), open)
-    expectNotForeign([root, ...open.map(({ directory }) => directory)])
+    expectNotForeign(
+      root,
+      open.map(({ directory }) => directory),
+    )
     await expectFree(open)
     const plans = options.secure === true ? secured(root, open) : open
     if (options.secure === true) expectShared(Object.keys(flags), plans)
@@ -80,9 +83,11 @@ async function dev(options: DevOptions): Promise<void> {
 }
 
 /** The nodes check their own directories too, but only after their settings have been written. */
-function expectNotForeign(directories: readonly string[]): void {
+function expectNotForeign(root: string, directories: readonly string[]): void {
   try {
-    rejectForeignDirectories(new RealDisk(), directories)
+    const disk = new RealDisk()
+    rejectForeignLocation(disk, root)
+    rejectForeignDirectories(disk, directories)
   } catch (error) {
     throw asSentence(error)
   }

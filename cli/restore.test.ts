@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
@@ -60,6 +60,20 @@ describe('cli/restore', () => {
     bytes.writeInt32BE(1_000_000, 8)
     writeFileSync(name, Buffer.concat([bytes, encodeBatch([RECORD], { baseOffset: 13 })]))
     assert.match(summaryOf(folder, target), /^orders:0: 2 records, offsets 13 to 13/)
+  })
+
+  it('skips the records below the log start offset, also within a batch', () => {
+    const checkpoint = 'log-start-offset-checkpoint'
+    writeFileSync(join(root, checkpoint), '0\n2\norders 1 99\norders 0 11\n')
+    // The checkpoint next to a quarantined folder describes another log.
+    assert.match(summaryOf(folder, target), /: 3 records, offsets 10 to 13/)
+    const live = join(root, 'orders-0')
+    renameSync(folder, live)
+    const elsewhere = { topic: 'copy', partition: 1 }
+    assert.match(summaryOf(live, elsewhere), /: 2 records, offsets 11 to 13.*\nSkipped 1 deleted/)
+    renameSync(live, folder)
+    writeFileSync(join(folder, checkpoint), '0\n1\norders 0 13\n')
+    assert.match(summaryOf(folder, target), /: 1 records, offsets 13 to 13/)
   })
 
   describe('with transactions', () => {

@@ -3,14 +3,15 @@
  * topic again, behind what it has by now. Nothing in the folder is changed. Only the records that
  * a read_committed consumer would receive are sent.
  */
-import { readdirSync } from 'node:fs'
-import { basename, join, resolve } from 'node:path'
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import type { DiskFile } from '../base/disk.ts'
 import { CorruptionError, UserError } from '../base/errors.ts'
 import { RealDisk } from '../base/real/disk.ts'
 import type { Cluster } from '../kafka/client/cluster.ts'
 import { Producer, type ProducerRecord } from '../kafka/client/producer.ts'
+import { LOG_STARTS, parseOffsets, readChecked } from '../log/checkpoints.ts'
 import { batchSizeAt, LOG_OVERHEAD_BYTES, lastOffsetAt, RECORDS_AT } from '../log/format.ts'
 import { decodeBatch, type LogRecord, readBatchHeader, verifyBatch } from '../log/records.ts'
 import { resync } from '../log/resync.ts'
@@ -23,8 +24,10 @@ interface Selection {
   readonly includeUndecided?: boolean
 }
 
-/** Numbers of records that were left out, by the outcome of their transaction. */
+/** Numbers of records that were left out, by reason. */
 interface Skipped {
+  /** Records below the log start offset. */
+  deleted: number
   aborted: number
   undecided: number
 }
@@ -82,7 +85,7 @@ export function summaryOf(
   { topic, partition }: Target,
   selection: Selection = {},
 ): string {
-  const skipped = { aborted: 0, undecided: 0 }
+  const skipped = { deleted: 0, aborted: 0, undecided: 0 }
   let count = 0
   let first: LogRecord | undefined
   let last: LogRecord | undefined
@@ -104,7 +107,7 @@ export async function restore(
   target: Target,
   selection: Selection = {},
 ): Promise<void> {
-  const skipped = { aborted: 0, undecided: 0 }
+  const skipped = { deleted: 0, aborted: 0, undecided: 0 }
   const { topic, partition } = target
   const { topics } = await cluster.metadata([topic])
   const count = topics[0]?.errorCode === 0 ? topics[0].partitions.length : 0
@@ -132,8 +135,9 @@ export async function restore(
   say(`sent ${sent} records to ${topic}:${partition}${noteOf(skipped)}`)
 }
 
-function noteOf({ aborted, undecided }: Skipped): string {
+function noteOf({ deleted, aborted, undecided }: Skipped): string {
   let note = ''
+  if (deleted > 0) note += `\nSkipped ${deleted} deleted records below the log start offset`
   if (aborted > 0) note += `\nSkipped ${aborted} records of aborted transactions`
   if (undecided > 0) {
     note += `\nSkipped ${undecided} records of transactions that are open or whose marker may be lost`
@@ -145,19 +149,49 @@ function noteOf({ aborted, undecided }: Skipped): string {
 /** In the order of the log. What is damaged is left out, and said. */
 function* recordsOf(folder: string, selection: Selection, skipped: Skipped): Generator<LogRecord> {
   const batches = (isLastPass: boolean) => batchesOf(folder, isLastPass ? say : () => {})
+  segmentsOf(folder) // Reports a missing or unreadable folder.
+  const startOffset = logStartOffsetOf(folder)
   for (const { bytes: batch, outcome } of withOutcomes(batches)) {
-    const { recordCount, baseOffset } = readBatchHeader(batch, 0)
+    const { recordCount, baseOffset, lastOffset } = readBatchHeader(batch, 0)
+    if (lastOffset < startOffset) {
+      skipped.deleted += recordCount
+      continue
+    }
     if (outcome === 'aborted' || (outcome === 'undecided' && selection.includeUndecided !== true)) {
       skipped[outcome] += recordCount
       continue
     }
     try {
-      yield* decodeBatch(batch)
+      for (const record of decodeBatch(batch)) {
+        if (record.offset >= startOffset) yield record
+        else skipped.deleted++
+      }
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error
       say(`the records from offset ${baseOffset} on are damaged, and left out`)
     }
   }
+}
+
+/**
+ * DeleteRecords leaves records in their segment and only advances the log start offset, which is
+ * stored in a checkpoint next to the folder. A quarantined folder contains its own checkpoint,
+ * because the one next to it describes the log that has taken its name.
+ */
+function logStartOffsetOf(folder: string): number {
+  const real = realpathSync(folder)
+  const isInside = existsSync(join(real, LOG_STARTS))
+  const name = basename(real)
+  if (!isInside && !/-\d+$/.test(name)) return 0
+  const path = join(isInside ? real : dirname(real), LOG_STARTS)
+  const stored = readChecked(new RealDisk(), path)
+  if (stored === undefined) return 0
+  // Kafka writes no checksum file.
+  const isTrusted = stored.isIntact || !existsSync(`${path}.sum`)
+  const offsets = isTrusted ? parseOffsets(stored.text.replaceAll('\r\n', '\n')) : undefined
+  if (offsets !== undefined) return (isInside ? [...offsets.values()][0] : offsets.get(name)) ?? 0
+  if (stored.text !== '') say(`${path} is corrupt, so records that were deleted may be included`)
+  return 0
 }
 
 function segmentsOf(folder: string): string[] {

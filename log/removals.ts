@@ -13,6 +13,8 @@ import { isShortage, StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Random } from '../base/random.ts'
 import type { Slots } from './background.ts'
+import { LOG_STARTS, renderOffsets, writeChecked } from './checkpoints.ts'
+import { foreignEvidenceIn, isForeignEntry } from './foreign-files.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { PartitionLog } from './partition-log.ts'
 import { ShortageRetries } from './shortage.ts'
@@ -70,11 +72,13 @@ export class Removals {
         const parent = how.parent ?? this.#parentOf(name, log)
         if (parent === undefined) return
         if (log !== undefined) parent.logCount--
+        const startOffset = log?.logStartOffset ?? parent.logStarts.get(name) ?? 0
         parent.forget(name)
         // Its new name stays, and would count for the next log of this name too.
         if (how.keeps) await this.#saveForgotten(parent)
         const away = await this.#rename(parent, name, how.keeps ? 'stray' : 'delete')
         if (!how.keeps) this.removeLater(parent, away)
+        else if (startOffset > 0) await this.#saveLogStart(away, name, startOffset)
       })
       .finally(() => {
         if (this.#renames.get(key) === renaming) this.#renames.delete(key)
@@ -87,9 +91,26 @@ export class Removals {
     const { disk, directories } = this.#parts
     // Not by asking for it: a disk that ignores letter case would show the log of another topic.
     const isIn = (path: string) => disk.list(path).some((entry) => entry.name === name)
-    return directories.find(({ path }) => {
-      return log === undefined ? isIn(path) : parentOf(log.directory) === path
+    return directories.find((parent) => {
+      if (log !== undefined) return parentOf(log.directory) === parent.path
+      return isIn(parent.path) && foreignEvidenceIn(disk, parent, name) === undefined
     })
+  }
+
+  /** Lets `odradek topic restore` skip the deleted records of a quarantined log. */
+  async #saveLogStart(path: string, name: string, offset: number): Promise<void> {
+    const { disk, logger } = this.#parts
+    try {
+      await writeChecked(disk, `${path}/${LOG_STARTS}`, renderOffsets(new Map([[name, offset]])))
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      logger.warn('Failed to save the log start offset of a quarantined log', {
+        event: 'log.stray_start_not_saved',
+        path,
+        offset,
+        error: error.message,
+      })
+    }
   }
 
   /** Returns the new path. */
@@ -139,17 +160,30 @@ export class Removals {
     this.#removals.set(path, removal)
   }
 
-  /** File by file: a disk that is given a whole directory removes all of them at once. */
+  /**
+   * Removes the files one by one, because removing a whole directory at once stalls other I/O.
+   * Entries that are not part of a log are kept, in a directory whose name ends in `-stray`.
+   */
   async #removeDirectory(path: string): Promise<void> {
-    const { disk } = this.#parts
+    const { disk, logger } = this.#parts
+    if (!disk.exists(path)) return
+    const entries = disk.list(path)
     try {
-      for (const { name, isDirectory } of disk.list(path)) {
-        if (!isDirectory) await disk.remove(`${path}/${name}`, { isGradual: true })
+      for (const entry of entries) {
+        if (!isForeignEntry(entry)) await disk.remove(`${path}/${entry.name}`, { isGradual: true })
       }
     } catch (error) {
       if (!(error instanceof StorageError)) throw error // what is left goes with the directory
     }
-    await disk.removeDirectory(path)
+    const evidence = entries.find(isForeignEntry)?.name
+    if (evidence === undefined) return disk.removeDirectory(path)
+    const kept = path.replace(/-delete$/, '-stray')
+    disk.rename(path, kept)
+    logger.warn('Keeping files that were stored in a deleted log but are not part of it', {
+      event: 'log.foreign_files_kept',
+      path: kept,
+      evidence,
+    })
   }
 
   /** Resolves when nothing is under way. */

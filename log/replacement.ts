@@ -6,9 +6,11 @@
  * Invariant: each step is durable before the next begins, so that a crash leaves the old segments
  * or the new one, never a mixture.
  */
+
 import { assert } from '../base/assert.ts'
 import { Slices } from './background.ts'
 import type { AbortedRange, CleanableSegment, CleanedSegment } from './cleaner.ts'
+import { isForeignEntry } from './foreign-files.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -269,7 +271,8 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
   const { disk } = state.parts
   const swaps: string[] = []
   let isChanged = false
-  for (const name of names) {
+  const own = names.filter((name) => !isForeignEntry({ name, isDirectory: false }))
+  for (const name of own) {
     const isLeftover =
       name.endsWith(CLEANED_SUFFIX) || name.endsWith(DELETED_SUFFIX) || name.endsWith('.tmp')
     if (name.endsWith(LOG_SUFFIX + SWAP_SUFFIX)) swaps.push(name)
@@ -281,7 +284,7 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
     await finishSwap(state, Number(name.slice(0, 20)), names)
     isChanged = true
   }
-  for (const name of names) {
+  for (const name of own) {
     if (!name.endsWith(SWAP_SUFFIX) || swaps.includes(name)) continue
     const path = `${state.directory}/${name}`
     if (!disk.exists(path)) continue

@@ -137,6 +137,33 @@ async function filled(seed: number): Promise<Bench> {
 const NEWEST = new Map([0, 1, 2, 3, 4].map((k) => [`k${k}`, `v${95 + k}`]))
 
 describe('log/store', () => {
+  it('never removes files that are not part of a log', async () => {
+    const bench = await filled(1)
+    const { disk } = bench
+    const put = (path: string) => bench.complete(disk.replaceFile(path, Buffer.from('text')))
+    const namesIn = (path: string) => disk.list(path).map(({ name }) => name)
+    for (const name of ['t-0/saved', 'backup-0']) disk.makeDirectory(`${ROOT}/${name}`)
+    for (const name of ['t-0/saved/a', 't-0/a.tmp', 'backup-0/a']) await put(`${ROOT}/${name}`)
+    await bench.restart('stop')
+    assert.equal(bench.records().length, 100)
+    assert.equal(bench.store.get('backup', 0), undefined)
+    await assert.rejects(bench.create('backup'), { code: 'EEXIST' })
+    for (const topic of ['t', 'backup']) await bench.complete(bench.store.delete(topic, 0))
+    await bench.restart('stop')
+    assert.deepEqual(namesIn(`${ROOT}/backup-0`), ['a'])
+    const stray = namesIn(ROOT).find((name) => name.endsWith('-stray'))
+    assert.deepEqual(namesIn(`${ROOT}/${stray}`), ['a.tmp', 'saved'])
+  })
+
+  it('saves the log start offset in a quarantined log', async () => {
+    const bench = await filled(1)
+    bench.log.advanceLogStart(7)
+    await bench.complete(bench.store.setAside('t', 0))
+    const stray = bench.disk.list(ROOT).find(({ name }) => name.endsWith('-stray'))
+    const saved = bench.disk.readFile(`${ROOT}/${stray?.name}/log-start-offset-checkpoint`)
+    assert.equal(String(saved), '0\n1\nt 0 7\n')
+  })
+
   it('compacts a log by itself, and remembers how far over a restart', async () => {
     const bench = await filled(1)
     assert.equal(bench.records().length, 100)

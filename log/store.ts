@@ -18,6 +18,7 @@ import { Cleaning, type CleaningOptions } from './cleaning-schedule.ts'
 import type { LogConfig } from './config.ts'
 import { type CheckpointKeeper, LogShared } from './files.ts'
 import { FlushSchedule } from './flush-schedule.ts'
+import { ForeignDirectories } from './foreign-files.ts'
 import {
   bytesOfRecords,
   type CopyRank,
@@ -103,6 +104,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #openings: Openings
   /** Logged once, however often they are looked at. */
   readonly #damagedIds = new Set<string>()
+  readonly #foreign: ForeignDirectories
   /** Of the logs that a start has found, by directory. */
   readonly #topicIds = new Map<string, string>()
   /** Bytes of logs that no sync had reached, and that the start has removed, by name. */
@@ -136,6 +138,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#options = options
     this.#parts = options.parts
     this.#directories = directories
+    this.#foreign = new ForeignDirectories(options.parts)
     const { cleaning } = options
     const { clock, logger } = options.parts
     this.#flushes = new FlushSchedule(clock)
@@ -277,7 +280,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const name = `${one.topic}-${one.partition}`
       try {
         const bytes = bytesOfRecords(disk, `${one.parent}/${name}`)
-        await this.#out.takeOut(name, undefined, { keeps: false })
+        const parent = this.#directoryAt(one.parent)
+        await this.#out.takeOut(name, undefined, { keeps: false, parent })
         this.#neverSynced.set(name, bytes)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
@@ -415,7 +419,9 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         const match = NAME.exec(name)
         if (match === null || REMOVED.test(name) || match[1] === METADATA_TOPIC) continue
         const place = { topic: match[1]!, partition: Number(match[2]), parent: path }
-        yield { ...place, topicId: this.#topicIds.get(pathOf(place)) ?? this.#topicIdOf(place) }
+        const topicId = this.#topicIds.get(pathOf(place))
+        if (topicId === undefined && this.#foreign.has(this.#directoryAt(path), name)) continue
+        yield { ...place, topicId: topicId ?? this.#topicIdOf(place) }
       }
     }
   }

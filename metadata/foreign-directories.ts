@@ -8,7 +8,14 @@ import { parentOf } from '../base/directories.ts'
 import type { Disk } from '../base/disk.ts'
 import { UserError } from '../base/errors.ts'
 import { parseProperties } from '../config/properties.ts'
-import { LAST_RUN, RECOVERY_POINTS, WATERMARKS } from '../log/checkpoints.ts'
+import {
+  LAST_RUN,
+  PARTITION_METADATA,
+  parseTopicId,
+  RECOVERY_POINTS,
+  readIfThere,
+  WATERMARKS,
+} from '../log/checkpoints.ts'
 import { isOfKafka, META_PROPERTIES } from './meta-properties.ts'
 import { QUORUM_STATE } from './quorum-state.ts'
 import { METADATA_LOG } from './raft-log.ts'
@@ -37,36 +44,90 @@ const FOREIGN_FILES: readonly Owner[] = [
 const KAFKA_FILES = [META_PROPERTIES, 'bootstrap.checkpoint', RECOVERY_POINTS, WATERMARKS]
 
 /** Checksum files and reserved space, which only Odradek writes. */
-const OWN_FILE = /\.sums?$|^\.reserve-/
+const OWN_FILE = /^\d{20}\.sums$|(-checkpoint|^expiry-time|^tombstones-from)\.sum$|^\.reserve-/
 const PARTITION = /-\d+$/
+const SEGMENT = /^\d{20}\.log$/
+/** Subdirectories that a node would take for its own: logs, deleted logs and state stores. */
+const RESERVED_NAME = /-\d+$|\.[0-9a-f]{32}-delete$|^state$/
 
 /**
- * Throws UserError if one of a node's directories belongs to another product, or would have to be
- * created inside such a directory (Kafka does not start if it finds an unknown subdirectory).
+ * Throws UserError if one of a node's directories belongs to another product, is inside such a
+ * directory, or is new to Odradek and contains data that the node would mistake for its own.
  */
 export function rejectForeignDirectories(disk: Disk, directories: readonly string[]): void {
   for (const directory of directories) {
-    const existing = nearestExisting(disk, directory)
-    if (existing === undefined) continue
-    // A parent may be any directory, even one that cannot be listed: only a broker's is examined.
-    if (existing !== directory && !disk.exists(`${existing}/${META_PROPERTIES}`)) continue
-    const owner = foreignOwnerOf(disk, existing, directories)
-    if (owner === undefined) continue
-    const subject = existing === directory ? directory : `${directory} is inside ${existing}, which`
-    throw new UserError(
-      `${subject} is a data directory of ${owner.product} (it contains ${owner.evidence}). ` +
-        'Odradek cannot use it and has not changed it. Use new, empty directories (log.dirs and ' +
-        'metadata.log.dir, or --data); they need no formatting. To copy the records, see ' +
-        '"Directories of other systems" in docs/operating.md',
+    rejectForeignLocation(disk, directory, directories)
+    if (!disk.exists(directory) || disk.exists(`${directory}/${META_PROPERTIES}`)) continue
+    if (wasUsedByOdradek(disk, directory)) continue
+    const found = disk.list(directory).find(({ name, isDirectory }) => {
+      if (!isDirectory || !RESERVED_NAME.test(name) || name === METADATA_LOG) return false
+      const path = `${directory}/${name}`
+      if (directories.some((own) => `${own}/`.startsWith(`${path}/`))) return false
+      // For Odradek's own logs, a later check explains how to restore meta.properties.
+      return !isOwnLog(disk, path)
+    })
+    if (found === undefined) continue
+    throw rejection(
+      `${directory} is not an Odradek data directory, and a node would mistake its subdirectory ` +
+        `${found.name} for its own data`,
     )
   }
 }
 
-function nearestExisting(disk: Disk, directory: string): string | undefined {
-  for (let path = directory; ; path = parentOf(path)) {
-    if (disk.exists(path)) return path
-    if (path === parentOf(path)) return undefined
+/**
+ * Throws UserError if a directory belongs to another product, is the directory of a partition, or
+ * is inside a Kafka log directory (Kafka does not start if it finds an unknown subdirectory). This
+ * is the whole check for a directory that only holds the data directories of several nodes.
+ */
+export function rejectForeignLocation(
+  disk: Disk,
+  directory: string,
+  all: readonly string[] = [],
+): void {
+  const existing = nearestExisting(disk, directory)
+  if (existing === undefined) return
+  const describe = ({ product, evidence }: Owner) =>
+    `a data directory of ${product} (it contains ${evidence})`
+  const owner = existing === directory ? foreignOwnerOf(disk, directory, all) : undefined
+  if (owner !== undefined) throw rejection(`${directory} is ${describe(owner)}`)
+  // A node that already runs in such a place must still start after an upgrade.
+  if (disk.exists(`${directory}/${LAST_RUN}`)) return
+  const real = disk.realPath?.(existing) ?? existing
+  for (const ancestor of pathsUpFrom(existing === directory ? parentOf(real) : real)) {
+    // An ancestor may be any directory, even one that cannot be listed: only a broker's is examined.
+    if (!disk.exists(`${ancestor}/${META_PROPERTIES}`)) continue
+    const outer = foreignOwnerOf(disk, ancestor, all)
+    if (outer === undefined) continue
+    throw rejection(`${directory} is inside ${ancestor}, which is ${describe(outer)}`)
   }
+  if (existing !== directory) return
+  const file = disk
+    .list(directory)
+    .find(({ name }) => name === PARTITION_METADATA || SEGMENT.test(name))
+  if (file === undefined) return
+  throw rejection(`${directory} is the directory of a partition (it contains ${file.name})`)
+}
+
+function rejection(reason: string): UserError {
+  return new UserError(
+    `${reason}. Odradek cannot use it and has not changed it. Use new, empty directories ` +
+      '(log.dirs and metadata.log.dir, or --data); they need no formatting. To copy the records, ' +
+      'see "Directories of other systems" in docs/operating.md',
+  )
+}
+
+function isOwnLog(disk: Disk, path: string): boolean {
+  const id = readIfThere(disk, `${path}/${PARTITION_METADATA}`)
+  return id !== undefined && parseTopicId(id.toString('utf8')) !== undefined
+}
+
+/** Returns the path and all its ancestors, nearest first. */
+function pathsUpFrom(path: string): string[] {
+  return path === parentOf(path) ? [path] : [path, ...pathsUpFrom(parentOf(path))]
+}
+
+function nearestExisting(disk: Disk, directory: string): string | undefined {
+  return pathsUpFrom(directory).find((path) => disk.exists(path))
 }
 
 function foreignOwnerOf(disk: Disk, directory: string, all: readonly string[]): Owner | undefined {
@@ -114,7 +175,7 @@ function kafkaPartitionIn(disk: Disk, directory: string): string | undefined {
     if (partition === METADATA_LOG) continue
     const names = disk.list(`${directory}/${partition}`).map(({ name }) => name)
     if (names.some((name) => OWN_FILE.test(name))) return undefined
-    if (names.some((name) => /^\d{20}\.log$/.test(name))) found ??= partition
+    if (names.some((name) => SEGMENT.test(name))) found ??= partition
   }
   return found
 }

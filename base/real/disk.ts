@@ -174,6 +174,11 @@ export class RealDisk implements Disk {
     return fs.existsSync(path)
   }
 
+  realPath(path: string): string {
+    const real = attempt(path, 'resolve', () => fs.realpathSync.native(path))
+    return isWindows ? real.replaceAll('\\', '/') : real
+  }
+
   sizeOf(path: string): number {
     return attempt(path, 'stat', () => fs.statSync(path).size)
   }

@@ -203,6 +203,10 @@ export class FaultyDisk implements Disk {
     return new FaultyFile(this.#disk.open(path, mode), this.#orders)
   }
 
+  realPath(path: string): string {
+    return this.#disk.realPath?.(path) ?? path
+  }
+
   exists(path: string): boolean {
     return this.#disk.exists(path)
   }

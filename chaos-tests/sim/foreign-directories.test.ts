@@ -12,6 +12,7 @@ type Files = Readonly<Record<string, string>>
 const IDS = ['cluster.id=MkU3OEVBNTcwNTJENDM2Qg', 'directory.id=AfMHtw0xguSabi9SFvYbRQ']
 const HEADER = '#\n#Sat Dec 26 00:50:33 UTC 2026\n'
 const SEGMENT = '00000000000000000000.log'
+const KAFKA_TOPIC_ID = 'version: 0\ntopic_id: AfMHtw0xguSabi9SFvYbRQ'
 
 // The file names are those that Apache Kafka 4.3.1 leaves behind.
 const FORMATTED: Files = {
@@ -102,6 +103,56 @@ describe('chaos-tests/sim: foreign directories', () => {
   it('does not create a directory inside one of Kafka', async () => {
     const settings = { 'log.dirs': '/disks/other/odradek/1' }
     await assertRejected({ ...FORMATTED, ...LOGS }, settings, 'Apache Kafka')
+  })
+
+  const KAFKA = { ...FORMATTED, ...LOGS, ...METADATA }
+  const below = (name: string, files: Files): Files =>
+    Object.fromEntries(Object.entries(files).map(([path, text]) => [`${name}/${path}`, text]))
+
+  for (const inside of ['odradek', 'odradek/deeper', 'orders-0', '__cluster_metadata-0']) {
+    it(`does not use the existing directory ${inside} inside one of Kafka`, async () => {
+      const files = { ...KAFKA, 'odradek/deeper/README': '' }
+      await assertRejected(files, { 'log.dirs': `/disks/other/${inside}` }, 'is inside')
+    })
+  }
+
+  it('does not use a copy of a partition as a log directory', async () => {
+    await assertRejected({ [SEGMENT]: 'records' }, { 'log.dirs': '/disks/other' }, SEGMENT)
+  })
+
+  for (const name of ['broker-1', 'state', `a-0.${'0a'.repeat(16)}-delete`]) {
+    it(`does not use a new directory that has the subdirectory ${name}`, async () => {
+      const files = { ...below(name, KAFKA), 'go.sum': '' }
+      await assertRejected(files, { 'log.dirs': '/disks/other' }, name)
+    })
+  }
+
+  it('ignores other data that appears in a log directory under the name of a partition', async () => {
+    await withFiles({ README: '' }, { 'log.dirs': '/disks/other' }, async (all) => {
+      await all.start(1)
+      all.kill(1)
+      const added = {
+        'broker-1': KAFKA,
+        'backup-2024': { 'app.log': 'text', 'a.tmp': 'text' },
+        'orders-0': { [SEGMENT]: 'records', 'partition.metadata': KAFKA_TOPIC_ID },
+      }
+      await all.onDisk(1, async (disk) => {
+        for (const [name, files] of Object.entries(added)) {
+          await write(disk, `/disks/other/${name}`, files)
+        }
+      })
+      const contents = () =>
+        Object.keys(added).map((name) => contentsOf(all.node(1).host.disk, `/disks/other/${name}`))
+      const before = contents()
+      await all.start(1)
+      assert.deepEqual(contents(), before)
+    })
+  })
+
+  it('accepts a directory inside one of Kafka in which a node has already run', async () => {
+    await withFiles({ ...KAFKA, 'odradek/last-run': '' }, {}, (all) =>
+      all.onDisk(1, async (disk) => rejectForeignDirectories(disk, ['/disks/other/odradek'])),
+    )
   })
 
   it('starts on a new file system', async () => {

@@ -17,7 +17,7 @@ import { realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { type SimHost, SimWorld } from '../../base/sim/world.ts'
 import { loadSettings } from '../../config/load.ts'
-import { rejectForeignDirectories } from '../../metadata/foreign-directories.ts'
+import { rejectForeignLocation } from '../../metadata/foreign-directories.ts'
 import { newUuid } from '../../metadata/meta-properties.ts'
 import { Node } from '../node.ts'
 import { Bridge } from './bridge.ts'
@@ -84,7 +84,7 @@ export class TestCluster {
     this.#world = new SimWorld(options.seed ?? 1)
     this.#pump = new Pump(this.#world.scheduler, realClock)
     const { directory } = options
-    if (directory !== undefined) rejectForeignDirectories(new RealDisk(), [directory])
+    if (directory !== undefined) rejectForeignLocation(new RealDisk(), directory)
     this.#isOnDisk = directory !== undefined
     const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`)
     const voters = names.map((name, at) => `${at + 1}@${name}:${CLUSTER_PORT}`).join(',')
