@@ -4,27 +4,65 @@
  * to the next, so such a request would be applied to the wrong transaction (KAFKA-17754).
  *
  * A request may be late in two cases: this node has seen the producer on a newer connection, or the
- * connection is older than this node's current turn as coordinator, in which case the producer may
- * have continued on another node. Neither case proves that the request is late, so the connection
- * is closed after the error response. A producer that was still using it reconnects and retries.
+ * producer made progress under another coordinator after the request may have been sent. Neither
+ * case proves that the request is late, so the connection is closed after the error response, and
+ * a producer that was still using it reconnects.
+ *
+ * kafkajs keeps one connection per broker and does not retry most of these errors, but it does
+ * reconnect when an idle connection is closed. So when a coordinator returns and finds that a
+ * producer has made progress, it closes that producer's connection before the next request.
  */
 import type { Clock } from '../base/clock.ts'
-import type { RequestContext } from '../kafka/api/define.ts'
+import type { RequestConnection, RequestContext } from '../kafka/api/define.ts'
 
 export type RequestOrigin = Pick<RequestContext, 'connectionId' | 'connection'>
 
+/**
+ * Summarizes what a producer has written to a coordinator's log. The result changes whenever the
+ * producer makes progress, and is undefined if the log has nothing from it.
+ */
+export type ProgressOf = (producer: string) => string | undefined
+
+/** A period in which another node may have been the coordinator, in monotonic time. */
+interface Absence {
+  readonly resignedMs: number
+  readonly returnedMs: number
+}
+
+interface Leadership {
+  epoch: number
+  /** The end of the previous term, or undefined while this node leads. */
+  resignedMs: number | undefined
+  lastAbsence?: Absence
+  /** The producers' progress during `lastAbsence` has not been checked yet. */
+  isUnchecked?: boolean
+  /** Defined while the coordinator is active. */
+  progressOf?: ProgressOf | undefined
+}
+
+interface Producer {
+  readonly partition: number
+  readonly name: string
+  /** The newest connection on which the producer was seen. */
+  readonly origin: RequestOrigin
+  /** The last absence during which the producer made progress. */
+  overtaken: Absence | undefined
+  /** Its progress when the coordinator was last deactivated. */
+  progress?: string | undefined
+}
+
 /** The least recently seen producers are evicted beyond this limit. */
 const PRODUCERS_MAX = 100_000
+const NEVER = Number.NEGATIVE_INFINITY
 
 export class LateRequestGuard {
   /** Number of rejected requests. */
   rejected = 0
   readonly #clock: Clock
   readonly #producersMax: number
-  /** By partition: the last leader epoch on this node, and when leadership last returned to it. */
-  readonly #terms = new Map<number, { readonly epoch: number; readonly returnedMs: number }>()
-  /** The newest connection ID of each producer, least recently seen first. */
-  readonly #newest = new Map<string, number>()
+  readonly #partitions = new Map<number, Leadership>()
+  /** By partition and name, least recently seen first. */
+  readonly #producers = new Map<string, Producer>()
   /** The highest evicted connection ID, which stands in for every producer without an entry. */
   #evictedId = -1
 
@@ -38,28 +76,82 @@ export class LateRequestGuard {
    * then this one again. That skips at least one leader epoch and cannot happen before epoch 2.
    */
   onLeadership(partition: number, epoch: number): void {
-    const last = this.#terms.get(partition) ?? { epoch: 0, returnedMs: Number.NEGATIVE_INFINITY }
-    const returnedMs = epoch > last.epoch + 1 ? this.#clock.monotonicMs() : last.returnedMs
-    this.#terms.set(partition, { epoch, returnedMs })
+    const leadership = this.#partitions.get(partition) ?? { epoch: 0, resignedMs: NEVER }
+    this.#partitions.set(partition, leadership)
+    if (epoch > leadership.epoch + 1) {
+      const returnedMs = this.#clock.monotonicMs()
+      leadership.lastAbsence = { resignedMs: leadership.resignedMs ?? returnedMs, returnedMs }
+      leadership.isUnchecked = true
+    }
+    leadership.epoch = epoch
+    leadership.resignedMs = undefined
   }
 
-  /** Returns true, and closes the connection after the response, if the request may be late. */
-  rejects(partition: number, producer: string, origin: RequestOrigin): boolean {
-    const { connectionId, connection } = origin
-    const returnedMs = this.#terms.get(partition)?.returnedMs ?? Number.NEGATIVE_INFINITY
-    const isFromEarlierTerm = connection !== undefined && connection.openedMs <= returnedMs
-    if (isFromEarlierTerm || connectionId < (this.#newest.get(producer) ?? this.#evictedId)) {
+  onResignation(partition: number): void {
+    const leadership = this.#partitions.get(partition)
+    if (leadership !== undefined) leadership.resignedMs ??= this.#clock.monotonicMs()
+  }
+
+  /** The coordinator has loaded its log and has not served a request yet. */
+  onActivated(partition: number, progressOf: ProgressOf): void {
+    const leadership = this.#partitions.get(partition)!
+    leadership.progressOf = progressOf
+    if (leadership.isUnchecked !== true) return
+    leadership.isUnchecked = false
+    for (const producer of this.#producers.values()) {
+      if (producer.partition !== partition) continue
+      if (progressOf(producer.name) === producer.progress) continue
+      producer.overtaken = leadership.lastAbsence
+      producer.origin.connection?.closeAfterLateRequest()
+    }
+  }
+
+  /** The coordinator is about to drop its state. */
+  onDeactivated(partition: number): void {
+    const leadership = this.#partitions.get(partition)!
+    for (const producer of this.#producers.values()) {
+      if (producer.partition !== partition) continue
+      producer.progress = leadership.progressOf!(producer.name)
+    }
+    leadership.progressOf = undefined
+  }
+
+  /**
+   * Returns true, and closes the connection after the response, if the request may be late. The
+   * coordinator must be active.
+   */
+  rejects(partition: number, name: string, { connectionId, connection }: RequestOrigin): boolean {
+    const key = `${partition}/${name}`
+    const known = this.#producers.get(key)
+    const overtaken = known === undefined ? this.#assumedAbsence(partition, name) : known.overtaken
+    const newestId = known?.origin.connectionId ?? this.#evictedId
+    if (connectionId < newestId || mayPredate(connection, overtaken)) {
       this.rejected++
       connection?.closeAfterLateRequest()
       return true
     }
-    this.#newest.delete(producer)
-    this.#newest.set(producer, connectionId)
-    if (this.#newest.size > this.#producersMax) {
-      const [oldest, itsConnectionId] = this.#newest.entries().next().value!
-      this.#newest.delete(oldest)
-      this.#evictedId = Math.max(this.#evictedId, itsConnectionId)
+    this.#producers.delete(key)
+    this.#producers.set(key, { partition, name, origin: { connectionId, connection }, overtaken })
+    if (this.#producers.size > this.#producersMax) {
+      const [oldest, { origin }] = this.#producers.entries().next().value!
+      this.#producers.delete(oldest)
+      this.#evictedId = Math.max(this.#evictedId, origin.connectionId)
     }
     return false
   }
+
+  /** If this node has not seen a producer, whatever the log has from it was written elsewhere. */
+  #assumedAbsence(partition: number, name: string): Absence | undefined {
+    const { lastAbsence, progressOf } = this.#partitions.get(partition)!
+    return progressOf!(name) === undefined ? undefined : lastAbsence
+  }
+}
+
+/** Returns true if a request on this connection may have been sent before the absence ended. */
+function mayPredate(connection: RequestConnection | undefined, absence?: Absence): boolean {
+  if (connection === undefined || absence === undefined) return false
+  if (connection.openedMs <= absence.resignedMs) return true
+  // A connection that was opened during the absence normally serves other requests. If none arrived
+  // in time, a client that had not yet heard of the move may have opened it for this request.
+  return connection.openedMs <= absence.returnedMs && connection.firstUsedMs > absence.returnedMs
 }

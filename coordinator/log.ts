@@ -70,6 +70,8 @@ export interface CoordinatorLog {
    * remove even the last records of a log.
    */
   isEmptyFrom(offset: number): boolean
+  /** The offset of the producer's last transaction marker, or -1 if there is none. */
+  lastMarkerOffset?(producerId: number): number
   /** A table from which a load may start. */
   readonly table?: LogTable
 }

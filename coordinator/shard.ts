@@ -85,6 +85,10 @@ export interface ShardParts<S extends StateMachine<R>, R> {
   /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
   makeState(port: ShardPort<R>): S
+  /** Called when the state is loaded, before it serves a request. */
+  onActivated?(partition: number, state: S, log: CoordinatorLog): void
+  /** Called before an active state is dropped. */
+  onDeactivated?(partition: number): void
 }
 
 /** `unloaded`: this node is not the leader. `failed`: it is, but the log cannot be read. */
@@ -449,6 +453,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   /** Ends the term: fails all pending requests and discards the state. */
   #drop(error: number, phase: 'unloaded' | 'loading'): void {
+    if (this.#phase === 'active') this.#parts.onDeactivated?.(this.partition)
     this.#term++
     this.#phase = phase
     const lost = [...this.#inFlight.splice(0), this.#gathered]
@@ -539,6 +544,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     probe.recordsLoaded += records
     probe.loadSeconds.observe(seconds)
     logger.debug('A coordinator is loaded.', { partition: this.partition, records, seconds })
+    this.#parts.onActivated?.(this.partition, this.#state, this.#log!)
     this.#state.activate()
     for (const decide of this.#deferred.splice(0)) this.defer(decide)
   }

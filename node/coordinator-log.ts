@@ -92,6 +92,10 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
     return readBatches(log, offset, limitBytes, log.writtenOffset)
   }
 
+  lastMarkerOffset(producerId: number): number {
+    return this.#partition.lastMarkerOffset(producerId)
+  }
+
   isEmptyFrom(offset: number): boolean {
     return isEmptyFrom(this.#partition.log, offset)
   }

@@ -621,14 +621,14 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'the end of a transaction that comes late ends the next one',
     file: 'coordinator/late-requests.js',
-    find: 'connectionId < (this.#newest.get(producer) ?? this.#evictedId)',
+    find: 'connectionId < newestId',
     replace: 'false',
     faults: FAILOVER,
   },
   {
     name: 'a late request is applied after the coordinator has moved away and back',
     file: 'coordinator/late-requests.js',
-    find: 'connection.openedMs <= returnedMs',
+    find: 'mayPredate(connection, overtaken)',
     replace: 'false',
     test: 'chaos-tests/sim/transaction-edges.test.js',
   },

@@ -206,6 +206,7 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
       assert.equal(await producer.commit(second), NONE)
       assert.equal(await producer.add(second), NONE)
       await lead(all, STATE_TOPIC, 1)
+      assert.equal(first.isOpen, false, 'closed in advance, so that its client sees no error')
       for (const { request, connection } of late) {
         assert.equal(await producer[request](connection), NOT_COORDINATOR, request)
         await all.until('the connection is closed', () => !connection.isOpen)
@@ -213,6 +214,52 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
       const third = await producer.connect(1)
       assert.equal(await producer.produce(third, 0), NONE, 'the transaction is still open')
       assert.equal(await producer.commit(third), NONE)
+    }))
+
+  it('a producer that made no progress elsewhere keeps its connection, as kafkajs needs', () =>
+    play('no progress', async (all) => {
+      const [producer, first] = await RawProducer.start(all)
+      const awayAndBack = async () => {
+        for (const topic of [STATE_TOPIC, OFFSETS_TOPIC]) {
+          for (const nodeId of [2, 1]) await lead(all, topic, nodeId)
+        }
+      }
+      assert.equal(await producer.addOffsets(first), NONE)
+      assert.equal(await producer.commitOffset(first, 10), NONE)
+      await awayAndBack()
+      assert.equal(await producer.commitOffset(first, 20), NONE)
+      assert.equal(await producer.commit(first), NONE)
+      await awayAndBack()
+      assert.equal(await producer.addOffsets(first), NONE)
+      assert.equal(await producer.commitOffset(first, 30), NONE)
+    }))
+
+  it('a connection that is already in use works when the coordinators move to its node', () =>
+    play('one move', async (all) => {
+      const [producer, first] = await RawProducer.start(all)
+      for (const topic of [STATE_TOPIC, OFFSETS_TOPIC]) {
+        for (const nodeId of [2, 1]) await lead(all, topic, nodeId)
+      }
+      const second = await producer.connect(2)
+      assert.equal(await producer.find(second), NONE)
+      assert.equal(await producer.addOffsets(first), NONE)
+      assert.equal(await producer.commitOffset(first, 10), NONE)
+      for (const topic of [STATE_TOPIC, OFFSETS_TOPIC]) await lead(all, topic, 2)
+      assert.equal(await producer.commitOffset(second, 20), NONE)
+      assert.equal(await producer.commit(second), NONE)
+    }))
+
+  it('a late TxnOffsetCommit is not applied after its transaction has committed elsewhere', () =>
+    play('late offsets, committed', async (all) => {
+      const [producer, first] = await RawProducer.start(all)
+      const abandoned = await producer.connect(1)
+      await lead(all, OFFSETS_TOPIC, 2)
+      assert.equal(await producer.addOffsets(first), NONE)
+      assert.equal(await producer.commitOffset(await producer.connect(2), 20), NONE)
+      assert.equal(await producer.commit(first), NONE)
+      assert.equal(await producer.addOffsets(first), NONE)
+      await lead(all, OFFSETS_TOPIC, 1)
+      assert.equal(await producer.commitOffset(abandoned, 10), NOT_COORDINATOR)
     }))
 
   for (const hasMoved of [false, true]) {

@@ -120,6 +120,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       appendTimeoutMs: options.commitTimeoutMs,
       ...(parts.maybe && { maybe: parts.maybe }),
       makeState: (port) => new Groups(groupParts, port),
+      onActivated: (partition, groups, log) => {
+        this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
+      },
+      onDeactivated: (partition) => this.lateRequests.onDeactivated(partition),
     })
   }
 
@@ -133,6 +137,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   onResignation(partition: number): void {
+    this.lateRequests.onResignation(partition)
     this.#runtime.onResignation(partition)
   }
 
@@ -445,6 +450,13 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     assert(keyType === GROUP_KEY, 'handlers refuse other kinds of coordinators')
     return findCoordinators(this.#places, coordinatorKeys, listener)
   }
+}
+
+/** See ProgressOf. A producer's progress consists of its last marker and its pending offsets. */
+function progressOf(producerId: number, groups: Groups, log: CoordinatorLog): string | undefined {
+  const markerOffset = log.lastMarkerOffset?.(producerId) ?? -1
+  const pending = groups.pending.summaryOf(producerId)
+  return markerOffset === -1 && pending === '' ? undefined : `${markerOffset} ${pending}`
 }
 
 /** From this JoinGroup version, the protocol name may be null. */

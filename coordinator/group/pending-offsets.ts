@@ -35,6 +35,12 @@ export class PendingOffsets {
     return this.#byProducer.get(producerId)?.producerEpoch === producerEpoch
   }
 
+  /** Returns a string that differs whenever the producer's pending offsets differ. */
+  summaryOf(producerId: number): string {
+    const offsets = this.#byProducer.get(producerId)?.offsets ?? []
+    return Array.from(offsets, ([key, { record }]) => `${key}=${record.value?.offset}`).join()
+  }
+
   has(place: Place): boolean {
     return this.#counts.size > 0 && this.#counts.has(keyOf(place))
   }

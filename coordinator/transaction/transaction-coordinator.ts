@@ -136,6 +136,10 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       appendTimeoutMs: options.appendTimeoutMs,
       ...(parts.maybe && { maybe: parts.maybe }),
       makeState: (port) => new Transactions(stateParts, port),
+      onActivated: (partition, transactions) => {
+        this.lateRequests.onActivated(partition, (id) => transactions.progressOf(id))
+      },
+      onDeactivated: (partition) => this.lateRequests.onDeactivated(partition),
     })
   }
 
@@ -149,6 +153,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   onResignation(partition: number): void {
+    this.lateRequests.onResignation(partition)
     this.#runtime.onResignation(partition)
   }
 

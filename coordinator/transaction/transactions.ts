@@ -70,6 +70,14 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return this.#byId.get(transactionalId)
   }
 
+  /** See ProgressOf. Completing a prepared transaction is not progress of the producer. */
+  progressOf(transactionalId: string): string | undefined {
+    const found = this.#byId.get(transactionalId)
+    if (found === undefined) return undefined
+    const { producerId, epoch, startedMs, state, updatedMs } = found
+    return `${producerId} ${epoch} ${startedMs} ${state === 'Ongoing' ? updatedMs : 'idle'}`
+  }
+
   all(): IterableIterator<[string, Transaction]> {
     return this.#byId.entries()
   }

@@ -14,6 +14,8 @@ import type { Rights, RightsOf } from './rights.ts'
 export interface RequestConnection {
   /** Monotonic time. */
   readonly openedMs: number
+  /** Monotonic time of the first request other than ApiVersions, or infinity before that. */
+  readonly firstUsedMs: number
   /** Stops reading, and closes the connection once the pending responses are sent. */
   closeAfterLateRequest(): void
 }

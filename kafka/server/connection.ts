@@ -18,7 +18,7 @@ import type { Connection, ConnectionHandler } from '../../base/network.ts'
 import type { Flushable } from '../../base/turn.ts'
 import { type FrameHeader, SIZE_BYTES } from '../../wire/frame.ts'
 import { WireError } from '../../wire/reader.ts'
-import type { Api } from '../api/define.ts'
+import type { Api, RequestConnection } from '../api/define.ts'
 import { ANONYMOUS, type ClientRights } from '../rights.ts'
 import { AnswerQueue } from './answer-queue.ts'
 import type { FetchOwner } from './fetch.ts'
@@ -39,6 +39,22 @@ const STALL_MS_SHORT = 3000
 /** Must be at least the socket's write buffer limit, so that `onDrain` is sure to follow. */
 const CONGESTED_BYTES = 128 * 1024
 
+/** Coordinators keep this handle, so it must not retain a closed connection and its buffers. */
+class ConnectionHandle implements RequestConnection {
+  readonly openedMs: number
+  firstUsedMs = Number.POSITIVE_INFINITY
+  target: KafkaConnection | undefined
+
+  constructor(target: KafkaConnection, openedMs: number) {
+    this.target = target
+    this.openedMs = openedMs
+  }
+
+  closeAfterLateRequest(): void {
+    this.target?.closeAfterLateRequest()
+  }
+}
+
 export class KafkaConnection
   implements ConnectionHandler, Flushable, MemoryWaiter, FrameOwner, ProduceOwner, FetchOwner, Peer
 {
@@ -49,8 +65,7 @@ export class KafkaConnection
   readonly principal: string
   readonly relogin: LoginSession | undefined
   readonly rights: ClientRights
-  readonly openedMs: number
-  readonly requestConnection = this
+  readonly requestConnection: ConnectionHandle
   /** When bytes were last received or sent. */
   activeMs: number
   readonly #connection: Connection
@@ -99,8 +114,8 @@ export class KafkaConnection
       otherBytesMax: parts.options.otherRequestBytesMax,
     })
     this.#answers = new AnswerQueue(parts.probe)
-    this.openedMs = parts.clock.monotonicMs()
-    this.activeMs = this.openedMs
+    this.activeMs = parts.clock.monotonicMs()
+    this.requestConnection = new ConnectionHandle(this, this.activeMs)
     parts.probe.onOpened(this.listener)
   }
 
@@ -127,6 +142,7 @@ export class KafkaConnection
 
   onClose(error: Error | undefined): void {
     this.#isGone = true
+    this.requestConnection.target = undefined
     this.#throttle?.cancel()
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
     this.#frames.close()
@@ -208,6 +224,9 @@ export class KafkaConnection
     const { apiKey, apiVersion } = header
     const api = slow.find(apiKey)
     if (api === undefined) return false
+    if (apiKey !== API_VERSIONS && this.requestConnection.firstUsedMs > this.activeMs) {
+      this.requestConnection.firstUsedMs = this.activeMs
+    }
     if (!api.serves(apiVersion)) {
       if (apiKey !== API_VERSIONS) return false
       const ticket = this.#slowTicket(header, end - start)
