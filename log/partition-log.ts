@@ -437,6 +437,12 @@ export class PartitionLog implements CleanableLog {
     )
   }
 
+  /** Returns the epochs of the producer's open transaction, or undefined if it has none. */
+  openTransactionOf(producerId: number): { epoch: number; coordinatorEpoch: number } | undefined {
+    const producer = this.#state.producers.get(producerId)
+    return producer !== undefined && producer.transactionStart >= 0 ? producer : undefined
+  }
+
   lastMarkerOffset(producerId: number): number {
     return this.#state.producers.get(producerId)?.lastMarkerOffset ?? -1
   }

@@ -2,6 +2,7 @@
  * The coordinators of this node: a kind is one entry of the list. Each leads where a partition of its
  * topic is led, and hears what the others hear.
  */
+
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
 import type { World } from '../base/world.ts'
@@ -15,10 +16,15 @@ import { TRANSACTIONS_TOPIC } from '../coordinator/transaction/records.ts'
 import { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts'
 import { addPartitionsToTxn } from '../kafka/api/24-add-partitions-to-txn.ts'
 import type { Failure } from '../kafka/api/define.ts'
+import type { Admission } from '../kafka/control.ts'
 import type { MetadataDelta } from '../metadata/apply.ts'
 import { allowsTransactions } from '../metadata/features.ts'
 import type { MetadataImage } from '../metadata/image.ts'
-import { COORDINATOR_NOT_AVAILABLE, TRANSACTIONAL_ID_AUTHORIZATION_FAILED } from '../wire/errors.ts'
+import {
+  COORDINATOR_NOT_AVAILABLE,
+  NONE,
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+} from '../wire/errors.ts'
 import type { NodeTopics } from './adapters/topics.ts'
 import type { ClusterMember } from './cluster-member.ts'
 import { PartitionCoordinatorLog } from './coordinator-log.ts'
@@ -81,14 +87,20 @@ export class Coordinators {
     const common = { clock, expiryMs, turn, random, logger, maybe }
     const places = ({ name }: InternalTopic) => new PlacesOfTopic(name, partitions, topics)
     const groupPlaces = places(OFFSETS_TOPIC)
+    const markers = new TransactionMarkers(clock, logger, partitions, (name) =>
+      this.#byTopic.get(name),
+    )
+    const admit = async (admission: Admission) => {
+      const error = await this.transactionCalls.admit(admission)
+      return error === NONE ? markers.abortHanging(admission) : error
+    }
     this.groups = new GroupCoordinator({
       ...common,
       options: groupOptions(settings),
       topics: partitions,
       places: groupPlaces,
-      admit: (admission) => this.transactionCalls.admit(admission),
+      admit,
     })
-    const markers = new TransactionMarkers(clock, partitions, (name) => this.#byTopic.get(name))
     this.transactionCalls = new TransactionCalls({
       self: member.self,
       clock,
@@ -103,7 +115,7 @@ export class Coordinators {
       options: transactionOptions(settings),
       places: places(TRANSACTIONS_TOPIC),
       markers: this.transactionCalls,
-      admit: (admission) => this.transactionCalls.admit(admission),
+      admit,
       writeMarkers: (request) => markers.write(request),
       offsetsOf: async (groupId) => {
         if (groupPlaces.partitionCount() === 0) await groupPlaces.create()

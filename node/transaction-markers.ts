@@ -1,15 +1,18 @@
 /** Markers in the partitions that this node leads: with one a transaction ends there. */
 import type { Clock } from '../base/clock.ts'
+import type { Logger } from '../base/logger.ts'
 import type { Coordinator } from '../coordinator/coordinator.ts'
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
 } from '../kafka/api/27-write-txn-markers.ts'
+import type { Admission } from '../kafka/control.ts'
 import { AppendOutcome } from '../log/partition-log.ts'
 import { encodeMarker, type Marker } from '../log/transactions.ts'
 import {
   INVALID_TOPIC_EXCEPTION,
   NONE,
+  NOT_ENOUGH_REPLICAS,
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../wire/errors.ts'
@@ -18,8 +21,11 @@ import type { Partitions } from './partitions.ts'
 /** Whoever asked asks again then. */
 const REPLICATED_WITHIN_MS = 5000
 
+type Writer = Pick<Admission, 'topic' | 'partition' | 'producerId' | 'producerEpoch'>
+
 export class TransactionMarkers {
   readonly #clock: Clock
+  readonly #logger: Logger
   readonly #partitions: Partitions
   readonly #coordinatorOf: (topic: string) => Coordinator | undefined
   readonly #outcome = new AppendOutcome()
@@ -27,10 +33,12 @@ export class TransactionMarkers {
   /** `coordinatorOf`: who alone writes to the topic. */
   constructor(
     clock: Clock,
+    logger: Logger,
     partitions: Partitions,
     coordinatorOf: (topic: string) => Coordinator | undefined,
   ) {
     this.#clock = clock
+    this.#logger = logger
     this.#partitions = partitions
     this.#coordinatorOf = coordinatorOf
   }
@@ -40,20 +48,63 @@ export class TransactionMarkers {
     const timestampMs = this.#clock.nowMs()
     const answers = markers.map(async (asked) => {
       const { producerId, producerEpoch, coordinatorEpoch } = asked
-      const isAbort = !asked.transactionResult
-      const marker = { producerId, producerEpoch, coordinatorEpoch, timestampMs, isAbort }
+      const marker = { producerId, producerEpoch, coordinatorEpoch, timestampMs }
+      // In transaction version 2, a marker's epoch is one higher than that of its records.
+      const recordsEpoch = asked.transactionVersion >= 2 ? producerEpoch - 1 : producerEpoch
+      const append = (topic: string, partition: number) => {
+        const isAbort =
+          !asked.transactionResult ||
+          this.#findHanging({ topic, partition, producerId, producerEpoch: recordsEpoch }) !==
+            undefined
+        return this.#append(topic, partition, { ...marker, isAbort })
+      }
       const topics = asked.topics.map(async ({ name, partitionIndexes }) => ({
         name,
         partitions: await Promise.all(
           partitionIndexes.map(async (partitionIndex) => ({
             partitionIndex,
-            errorCode: await this.#append(name, partitionIndex, marker),
+            errorCode: await append(name, partitionIndex),
           })),
         ),
       }))
       return { producerId, topics: await Promise.all(topics) }
     })
     return { markers: await Promise.all(answers) }
+  }
+
+  /**
+   * Aborts a transaction of an earlier epoch that is still open in the partition, so that it does not
+   * become part of the one that the coordinator has just verified. Returns 0 or a retriable error.
+   */
+  async abortHanging(writer: Writer): Promise<number> {
+    const hanging = this.#findHanging(writer)
+    if (hanging === undefined) return NONE
+    const error = await this.#append(writer.topic, writer.partition, {
+      producerId: writer.producerId,
+      producerEpoch: hanging.epoch,
+      coordinatorEpoch: hanging.coordinatorEpoch,
+      timestampMs: this.#clock.nowMs(),
+      isAbort: true,
+    })
+    return error === NONE ? NONE : NOT_ENOUGH_REPLICAS
+  }
+
+  /**
+   * A coordinator starts a transaction only after all markers of the previous one are replicated, so
+   * an open transaction of an earlier epoch is one that it has lost. The caller must abort it.
+   */
+  #findHanging({ topic, partition, producerId, producerEpoch }: Writer) {
+    const replica = this.#partitions.find(topic, partition)
+    const open = replica?.isLeader === true ? replica.log.openTransactionOf(producerId) : undefined
+    if (open === undefined || open.epoch >= producerEpoch) return undefined
+    this.#logger.warn('Aborting a hanging transaction because its producer has a newer epoch', {
+      event: 'transaction.hanging_aborted',
+      topic,
+      partition,
+      producerId,
+      producerEpoch: open.epoch,
+    })
+    return open
   }
 
   #append(topic: string, index: number, marker: Marker): Promise<number> | number {

@@ -281,6 +281,37 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
       }))
   }
 
+  for (const writesAgain of [true, false]) {
+    it(`a restarted producer does not commit its hanging transaction (writes: ${writesAgain})`, () =>
+      play('hanging', async (all) => {
+        const [producer, first] = await RawProducer.start(all)
+        const { coordinators, partitions } = all.node(1).running!
+        // Without verification, the partitions get a transaction that no coordinator knows.
+        const calls = coordinators.transactionCalls
+        const { admit } = calls
+        calls.admit = async () => NONE
+        assert.equal(await producer.produce(first, 0), NONE)
+        assert.equal(await producer.commitOffset(first, 77), NONE)
+        calls.admit = admit
+        assert.equal(await producer.init(first), NONE)
+        assert.equal(await producer.add(first), NONE)
+        assert.equal(await producer.addOffsets(first), NONE)
+        if (writesAgain) {
+          assert.equal(await producer.produce(first, 0), NONE)
+          assert.equal(await producer.commitOffset(first, 5), NONE)
+        }
+        assert.equal(await producer.commit(first), NONE)
+        const orders = partitions.find('orders', 0)!
+        assert.equal(orders.lastStableOffset, writesAgain ? 4 : 2)
+        const aborted = orders.abortedTransactions(0, orders.logEndOffset)
+        assert.deepEqual(
+          aborted.map(({ firstOffset }) => firstOffset),
+          [0],
+        )
+        assert.equal(await all.committed('group'), writesAgain ? 5 : 0)
+      }))
+  }
+
   it('transactions start only once transaction.version is finalized', () =>
     play('feature level', async (all) => {
       const setLevel = async (maxVersionLevel: number, upgradeType: number) => {
