@@ -236,7 +236,7 @@ export class ClusterMember {
     const reads = new RangeReads({
       self: this.self,
       peer: (id) => this.mesh.peer(id),
-      find: (topicId, index) => this.#partitions?.findById(topicId, index),
+      copy: (range) => this.#partitions?.copyRange(range),
     })
     this.mesh.server.routeCall(CLUSTER_RANGE, (bytes, identity) => reads.answer(bytes, identity))
     return reads

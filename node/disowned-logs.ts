@@ -175,9 +175,13 @@ export class DisownedLogs {
   endOf(topicId: string, partition: number): LogEnd {
     const key = keyOf(topicId, partition)
     if (this.#unreadable.has(key)) return { ...NO_LOG, state: 'UNREADABLE' }
-    const kept = this.#kept.get(key)
-    const log = kept && this.#parts.store.retired(kept.topic, partition)
+    const log = this.keptLog(topicId, partition)
     return log === undefined ? NO_LOG : endOfLog(log)
+  }
+
+  keptLog(topicId: string, partition: number): PartitionLog | undefined {
+    const kept = this.#kept.get(keyOf(topicId, partition))
+    return kept && this.#parts.store.retired(kept.topic, partition)
   }
 
   /** What is kept may go when the metadata of its partition change. */
@@ -321,6 +325,8 @@ function compare(
 ): 'covered' | 'lacking' | 'unknown' {
   // Another one by now, or one that does not know yet that it leads.
   if (leader.state !== 'LEADING' || leader.leaderEpoch < leaderEpoch) return 'unknown'
+  // The kept log may have the only intact copy of the leader's corrupt range.
+  if (leader.isCorrupt) return 'unknown'
   const isSame = leader.epoch === kept.epoch && leader.endOffset >= kept.endOffset
   // A replica in sync has all that was committed: what it lacks was still on its way.
   const isSuccessor = leader.leaderEpoch === kept.successorEpoch

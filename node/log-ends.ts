@@ -77,6 +77,7 @@ export const NO_LOG: LogEnd = {
   endOffset: 0,
   leaderEpoch: -1,
   highWatermark: 0,
+  isCorrupt: false,
 }
 
 /** Of a log in service. */
@@ -86,7 +87,8 @@ export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   if (!isKnown) return { ...NO_LOG, state: 'UNREADABLE' }
   const state = partition.isLeader ? 'LEADING' : 'STORED'
   if (epoch === NEWEST_EPOCH) return { ...endOfLog(log), state, leaderEpoch, highWatermark }
-  return { state, ...partition.endOffsetForEpoch(epoch), leaderEpoch, highWatermark }
+  const isCorrupt = log.needsRepair
+  return { state, ...partition.endOffsetForEpoch(epoch), leaderEpoch, highWatermark, isCorrupt }
 }
 
 /** Where its last record lies that is whole. */
@@ -94,5 +96,5 @@ export function endOfLog(log: PartitionLog): LogEnd {
   const endOffset = Math.min(log.damage[0]?.fromOffset ?? log.logEndOffset, log.logEndOffset)
   const isEmpty = endOffset <= log.logStartOffset
   const epoch = isEmpty ? -1 : log.epochForOffset(endOffset - 1)
-  return { ...NO_LOG, state: 'STORED', epoch, endOffset }
+  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt: log.needsRepair }
 }

@@ -14,6 +14,7 @@ import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../kafka/bro
 import type { ControllerPort } from '../kafka/control.ts'
 import { Slices, Starts } from '../log/background.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
+import { copyRange, noCopy, type RangeCopy } from '../log/repair/range-copy.ts'
 import type { LogStore } from '../log/store.ts'
 import type { MetadataDelta } from '../metadata/apply.ts'
 import {
@@ -28,6 +29,7 @@ import { RECOVERED } from '../metadata/partition-change.ts'
 import { Fetchers } from '../replication/fetchers.ts'
 import { Partition } from '../replication/partition.ts'
 import type { ReplicationProbe } from '../replication/probe.ts'
+import type { RangeRequest } from '../replication/repair.ts'
 import type { PartitionParts } from '../replication/role.ts'
 import { ReplicaService } from '../replication/service.ts'
 import { TailMemory } from '../replication/tail.ts'
@@ -182,6 +184,8 @@ export class Partitions implements DataPort {
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
       readRange: parts.readRange,
+      brokerIds: () =>
+        [...this.#image.brokers.values()].filter((one) => !one.isFenced).map(({ id }) => id),
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
@@ -326,8 +330,14 @@ export class Partitions implements DataPort {
     }
   }
 
-  findById(topicId: string, index: number): Partition | undefined {
-    return this.#byId.get(topicId)?.partitions[index]
+  /** For another node's repair. A log that was reassigned away serves while it is kept. */
+  async copyRange(range: RangeRequest): Promise<RangeCopy> {
+    const { topicId, partition: index, fromOffset, toOffset } = range
+    const partition = this.#byId.get(topicId)?.partitions[index]
+    if (partition !== undefined) return partition.copyRange(range)
+    const kept = this.#disowned.keptLog(topicId, index)
+    if (kept === undefined || range.isVerifyOnly) return noCopy('UNAVAILABLE')
+    return copyRange(kept, fromOffset, toOffset)
   }
 
   find(topic: string, index: number): Partition | undefined {

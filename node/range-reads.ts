@@ -3,7 +3,6 @@ import { RpcError, type RpcIdentity, type RpcPeer } from '../base/rpc.ts'
 import { noCopy, type RangeCopy } from '../log/repair/range-copy.ts'
 import { ProtocolError, readRangeRequest, readRangeResponse } from '../proto/codecs.ts'
 import { CLUSTER_RANGE } from '../proto/methods.ts'
-import type { Partition } from '../replication/partition.ts'
 import type { RangeRequest } from '../replication/repair.ts'
 import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from './peers/hello.ts'
 
@@ -12,8 +11,8 @@ const TIMEOUT_MS = 3000
 export interface RangeReadsDeps {
   readonly self: SelfIdentity
   peer(nodeId: number): RpcPeer
-  /** Undefined while this node does not host the partition, or is still starting. */
-  find(topicId: string, index: number): Partition | undefined
+  /** Reads from this node's log. Undefined while the node is still starting. */
+  copy(range: RangeRequest): Promise<RangeCopy> | undefined
 }
 
 export class RangeReads {
@@ -42,12 +41,12 @@ export class RangeReads {
 
   /** For PeerServer. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self, find } = this.#deps
+    const { self } = this.#deps
     const { hello, ...range } = readRangeRequest.decode(bytes)
     const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
     // Not 'denied', which the caller takes for a release without this call.
     if (refusal !== undefined) throw new RpcError('unavailable', refusal)
-    const copy = await find(range.topicId, range.partition)?.copyRange(range)
+    const copy = await this.#deps.copy(range)
     return readRangeResponse.encode({
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
       ...(copy ?? noCopy('UNAVAILABLE')),

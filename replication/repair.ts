@@ -44,7 +44,7 @@ export interface RepairOwner {
   onRepaired(): void
 }
 
-type RepairDeps = Pick<PartitionParts, 'clock' | 'logger' | 'probe' | 'readRange'>
+type RepairDeps = Pick<PartitionParts, 'clock' | 'logger' | 'probe' | 'readRange' | 'brokerIds'>
 
 export class Repair {
   readonly #owner: RepairOwner
@@ -103,12 +103,14 @@ export class Repair {
 
   async #attempt(): Promise<void> {
     const owner = this.#owner
-    const { log, isr, skippable } = owner
-    const donors = owner.replicas
+    const { log, isr, replicas, skippable } = owner
+    // A former replica keeps its log while the leader has a corrupt range, so all are asked.
+    const donors = [...new Set([...replicas, ...(this.#deps.brokerIds?.() ?? [])])]
       .filter((nodeId) => nodeId !== this.#nodeId)
       .sort((a, b) => Number(isr.includes(b)) - Number(isr.includes(a)))
       .map((nodeId) => ({
         nodeId,
+        isReplica: replicas.includes(nodeId),
         read: (from: number, to: number) => this.#read(nodeId, from, to, false),
       }))
     const { replacedSegments, incompatibleFrom } = await log.repair({ donors, skippable })

@@ -102,6 +102,8 @@ export interface PartitionParts {
   onYield(partition: Partition, nodeId: number): Promise<boolean>
   /** Reads a range from another node's replica. Never rejects. */
   readRange(nodeId: number, request: RangeRequest): Promise<RangeCopy>
+  /** All brokers that are not fenced. */
+  brokerIds?(): readonly number[]
   /** Something waits: the owner of the sweep makes sure that `expire` is called now and then. */
   onWaiting(partition: Partition): void
   /** The ISR may have to change: the owner makes sure that `watch` is called now and then. */

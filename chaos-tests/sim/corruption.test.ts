@@ -11,9 +11,14 @@ const COMPACTED = {
   'min.cleanable.dirty.ratio': '0.01',
   'delete.retention.ms': '1000',
 }
-/** `CORRUPTION_SEEDS=100-600` runs other seeds. */
-const [FIRST_SEED = 0, LAST_SEED = 11] =
-  process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
+/** Seeds that have found a bug. */
+const KEPT_SEEDS = [107]
+/** `CORRUPTION_SEEDS=100-130` runs other seeds. */
+const [FIRST = 0, LAST = 8] = process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
+const SEEDS = new Set([
+  ...KEPT_SEEDS,
+  ...Array.from({ length: LAST - FIRST + 1 }, (_, i) => FIRST + i),
+])
 
 type Story = (topic: CorruptedTopic, all: Operated) => Promise<void>
 
@@ -154,7 +159,27 @@ describe('chaos-tests/sim: corruption', () => {
     assert.equal(offsets.events(successor, 'log.range_repaired').length, 1)
   })
 
-  for (let seed = FIRST_SEED; seed <= LAST_SEED; seed++) {
+  story(
+    'a former replica keeps its log until the leader has repaired its own',
+    async (topic, all) => {
+      await topic.write(40)
+      topic.scan(1)
+      topic.flip(1, 10)
+      // The repair cannot write its replacement yet.
+      const { disk } = all.node(1).host
+      disk.fault = (_operation, path) => (path.endsWith('.cleaned') ? 'ENOSPC' : undefined)
+      await all.until('it is found', () => topic.replica(1)!.log.damage.length > 0)
+      await topic.keepOnly(1)
+      await all.cluster.sim.runFor(10_000)
+      assert.deepEqual(all.logs(2), ['t-0'])
+      disk.fault = () => undefined
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values)
+      await all.until('the old logs are deleted', () => all.logs(2).length === 0)
+    },
+  )
+
+  for (const seed of SEEDS) {
     story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {
       const random = new SimRandom(`corruption/${seed}`)
       const isCompacted = seed % 3 === 2

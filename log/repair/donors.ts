@@ -17,9 +17,11 @@ import {
 import type { LogState } from '../log-state.ts'
 import type { RangeCopy } from './range-copy.ts'
 
-/** Another replica of the partition. */
+/** Another node that may have a copy of the partition. */
 export interface Donor {
   readonly nodeId: number
+  /** False for a broker that could only have a leftover from a reassignment. */
+  readonly isReplica: boolean
   /** Never rejects: a failure is a state of the copy. */
   read(fromOffset: number, toOffset: number): Promise<RangeCopy>
 }
@@ -34,7 +36,7 @@ export interface Donation {
 export interface Refusal {
   readonly records: undefined
   readonly retryOffset: number
-  /** Every donor has deleted the offset through retention or DeleteRecords. */
+  /** Every other replica has deleted the offset through retention or DeleteRecords. */
   readonly isDeleted: boolean
 }
 
@@ -53,8 +55,8 @@ export class Donors {
     this.#all = donors
   }
 
-  get count(): number {
-    return this.#all.length
+  get replicaCount(): number {
+    return this.#all.filter(({ isReplica }) => isReplica).length
   }
 
   /**
@@ -73,15 +75,15 @@ export class Donors {
     for (const donor of this.#all) {
       if (this.#silent.has(donor)) continue
       const copy = await donor.read(fromOffset, toOffset)
-      if (copy.state === 'UNSUPPORTED') this.isIncompatible = true
+      if (copy.state === 'UNSUPPORTED' && donor.isReplica) this.isIncompatible = true
       if (copy.state === 'UNSUPPORTED' || copy.state === 'UNAVAILABLE') this.#silent.add(donor)
-      if (copy.state === 'DELETED') deletions++
+      if (copy.state === 'DELETED' && donor.isReplica) deletions++
       if (copy.state !== 'INTACT') {
         if (copy.nextOffset > fromOffset) retryOffset = Math.min(retryOffset, copy.nextOffset)
         continue
       }
       if (!this.#isCompatible(copy, range)) {
-        this.isIncompatible ||= isHole
+        this.isIncompatible ||= isHole && donor.isReplica
         continue
       }
       const donation = this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
@@ -93,7 +95,7 @@ export class Donors {
       return donation
     }
     if (gap !== undefined && isHole) return gap
-    return { records: undefined, retryOffset, isDeleted: deletions === this.#all.length }
+    return { records: undefined, retryOffset, isDeleted: deletions === this.replicaCount }
   }
 
   #isCompatible(

@@ -109,7 +109,8 @@ export class LogRepair {
     const isUseful = await rewrite.isUseful()
     // A compaction in progress owns the temporary file names.
     if (!isUseful || state.openReplacements > 0 || this.#work.isClosed) return false
-    const interval = segment.hasGaps ? undefined : state.config.indexIntervalBytes
+    const interval =
+      segment.hasGaps || state.mayHaveGaps ? undefined : state.config.indexIntervalBytes
     const target = new Replacement(state, segment.baseOffset, interval)
     let isStale: boolean
     try {

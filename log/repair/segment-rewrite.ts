@@ -61,7 +61,7 @@ export class SegmentRewrite {
       let offset = Math.max(hole.fromOffset, state.logStartOffset)
       if (offset >= hole.toOffset) {
         // No record is missing, but the neighbours of the bad bytes have to be compared.
-        const isObsolete = hole.toOffset <= state.logStartOffset || donors.count === 0
+        const isObsolete = hole.toOffset <= state.logStartOffset || donors.replicaCount === 0
         if (isObsolete || (await this.#hasDonorFor(hole))) return true
       }
       while (offset < hole.toOffset) {

@@ -353,6 +353,7 @@ export interface LogEnd {
   readonly endOffset: number
   readonly leaderEpoch: number
   readonly highWatermark: number
+  readonly isCorrupt: boolean
 }
 
 export type LogState = 'NONE' | 'UNREADABLE' | 'STORED' | 'LEADING' | 'MISSING'
