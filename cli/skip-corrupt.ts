@@ -52,7 +52,8 @@ async function skip(
     throw new UserError(`Partition ${topic}:${index} does not exist`, EXIT.notFound)
   }
   if (partition.offlineReplicas.length > 0) {
-    say(`Warning: replicas that are offline may have these records: ${partition.offlineReplicas}`)
+    const offline = partition.offlineReplicas.join(',')
+    say(`Nothing is dropped until the offline replicas (${offline}) are back, or reassigned away.`)
   }
   const what = `corrupt records at offsets ${offsets} of ${topic}:${index}`
   await ask(`permanently drop the ${what}?`, yes === true)

@@ -193,7 +193,7 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
 export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
   list(SKIP_RANGES, '', skipRanges, MEDIUM, CLUSTER).is(
-    'Offset ranges that a replica drops if they are corrupt and no reachable replica has an intact ' +
+    'Offset ranges that a replica drops if they are corrupt and no other replica has an intact ' +
       'copy. `odradek partition skip-corrupt` adds to this list.',
   ),
   text('flush', 'group', oneOf('group', 'interval', 'none'), MEDIUM, CLUSTER).is(

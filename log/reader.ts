@@ -111,12 +111,12 @@ export class LogReader {
     if (parts.maybe('log.hints')) this.forgetHints()
     if (parts.maybe('log.indexes')) segments[i]!.unloadIndexes()
     const hint = this.#hintFor(fromOffset)
-    if (hint !== undefined) {
+    // Trailing garbage can leave a hint in a segment that has no further batch.
+    if (hint !== undefined && hint.segment === segments[i]) {
       parts.probe.hintHits++
       hint.segment.load()
       this.#state.shared.window.reset(hint.segment.file.use(), RECORDS_AT)
       hint.segment.walk(hint.position, fromOffset, fromOffset, found)
-      i = segments.indexOf(hint.segment, i)
     } else {
       parts.probe.hintMisses++
       segments[i]!.find(fromOffset, found)

@@ -33,11 +33,17 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   epochs.clear()
   const first = state.segmentIndexOf(state.logStartOffset)
   let damagedBytes = 0
+  // No CRC covers a batch's epoch, so the epoch counts only if the next batch's is not lower.
+  let last = { epoch: -1, baseOffset: -1 }
   for (const segment of state.segments.slice(first)) {
     damagedBytes += await scanIntact(segment, 0, (buffer, at, _end, _position, baseOffset) => {
-      epochs.assign(leaderEpochAt(buffer, at), baseOffset)
+      const epoch = leaderEpochAt(buffer, at)
+      if (epoch < epochs.latest) return
+      epochs.assign(Math.min(last.epoch, epoch), last.baseOffset)
+      last = { epoch, baseOffset }
     })
   }
+  epochs.assign(last.epoch, last.baseOffset)
   epochs.truncateFromStart(state.logStartOffset)
   if (damagedBytes === 0) return
   await noteCut(state, state.cutBytes + damagedBytes)

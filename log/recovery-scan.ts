@@ -286,6 +286,7 @@ class Tail {
   #damaged(fromOffset: number, toOffset: number): void {
     assert(fromOffset <= toOffset, 'damage ends behind its beginning')
     if (!this.#segment.isMissing) this.#state.parts.probe.corruptSegments++
+    this.#segment.mayLackAborts ||= toOffset > this.#savedOffset
     this.#state.corruption.suspect(this.#segment)
   }
 

@@ -8,6 +8,7 @@
  */
 
 import { assert } from '../base/assert.ts'
+import { isShortage } from '../base/errors.ts'
 import { Slices } from './background.ts'
 import type { AbortedRange, CleanableSegment, CleanedSegment } from './cleaner.ts'
 import { isForeignEntry } from './foreign-files.ts'
@@ -23,7 +24,7 @@ import { ensureSnapshots } from './rebuild.ts'
 import { scanIntact } from './scan.ts'
 import { LOG_SUFFIX, type Segment } from './segment.ts'
 import { removeIfThere, snapshotPath, syncFile } from './segment-files.ts'
-import { INDEX_SUFFIXES } from './segment-indexes.ts'
+import { forgetSums, INDEX_SUFFIXES, SUMS_SUFFIX } from './segment-indexes.ts'
 
 /**
  * Each batch gets an index entry: what compaction leaves has gaps, so its offsets need a witness.
@@ -296,8 +297,24 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
     else await removeIfThere(state, path)
     isChanged = true
   }
+  if (swaps.length > 0) vouchForGaps(state)
   if (isChanged) await state.syncNames()
   return isChanged
+}
+
+/** An interrupted swap explains a missing `.sums` file, so the segment's gaps are no loss. */
+function vouchForGaps(state: LogState): void {
+  const { disk } = state.parts
+  const names = disk.list(state.directory).map(({ name }) => name)
+  const logs = names.filter((name) => /^\d{20}\.log$/.test(name)).sort()
+  for (const name of logs.slice(0, -1)) {
+    const segment = state.newSegment(Number(name.slice(0, 20)))
+    try {
+      if (!disk.exists(segment.stem + SUMS_SUFFIX)) forgetSums(segment, disk)
+    } catch (error) {
+      if (!isShortage(error)) throw error // The other replicas are asked instead.
+    }
+  }
 }
 
 async function finishSwap(

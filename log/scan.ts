@@ -123,6 +123,11 @@ export async function scanIntact(
   for (;;) {
     const end = await scanSegment(segment, from, visit)
     if (!end.isDamaged) return damagedBytes
+    if (end.position > from.position) {
+      // The batch may only look wrong because the leader epoch of the one before it is corrupt.
+      from = { position: end.position, offset: end.offset, epoch: -1, allowsGaps: true }
+      continue
+    }
     const next = resync(segment, segment.file.use(), end.position + 1, end.offset)
     damagedBytes += (next?.position ?? segment.writtenBytes) - end.position
     if (next === undefined) return damagedBytes

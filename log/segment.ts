@@ -107,6 +107,8 @@ export class Segment {
   verification: Verification | undefined = undefined
   /** A reader has met a fault that the last verification does not cover. */
   needsVerification = false
+  /** The transaction index was derived from records with a hole. */
+  mayLackAborts = false
   /** Records of transactions whose markers may be in one of the holes. */
   undecided: readonly DamagedRange[] = NONE
   /** How much of each index its file has. */

@@ -292,7 +292,7 @@ describe('node/partitions', () => {
   describe('a replica with records that was moved away', () => {
     const away = { replicas: [2, 3], isr: [2, 3], directories: directories.slice(1) }
     const leading = (endOffset: number, highWatermark: number): LogEnd => {
-      return { state: 'LEADING', epoch: 0, endOffset, leaderEpoch: 9, highWatermark }
+      return { ...NO_LOG, state: 'LEADING', epoch: 0, endOffset, leaderEpoch: 9, highWatermark }
     }
 
     async function moved(seed: number, change: Parameters<typeof partitionChangeRecord>[2] = away) {

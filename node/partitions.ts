@@ -174,18 +174,14 @@ export class Partitions implements DataPort {
       ...(parts.leaseUntilMs && { leaseUntilMs: () => parts.leaseUntilMs!() }),
       ...(parts.leaseMs && { leaseMs: () => parts.leaseMs!() }),
       isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
-      rackOf: (nodeId) =>
-        parts.isRackAware?.() === true
-          ? (this.#image.brokers.get(nodeId)?.rack ?? undefined)
-          : undefined,
+      rackOf: (nodeId) => this.#rackOf(nodeId),
       isEligible: (nodeId) => isEligible(this.#image, nodeId),
       onFailure: (partition) => this.#onFailure(partition),
       onImpairment: (partition, reason) => this.#onImpairment(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
       readRange: parts.readRange,
-      brokerIds: () =>
-        [...this.#image.brokers.values()].filter((one) => !one.isFenced).map(({ id }) => id),
+      brokerIds: () => servingIds(this.#image),
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
@@ -202,6 +198,11 @@ export class Partitions implements DataPort {
       },
       followerThrottles: new FollowerThrottles(() => this.#image),
     })
+  }
+
+  #rackOf(nodeId: number): string | undefined {
+    if (this.#parts.isRackAware?.() !== true) return undefined
+    return this.#image.brokers.get(nodeId)?.rack ?? undefined
   }
 
   #makeEvidence(): ReplicaEvidence {
@@ -703,4 +704,8 @@ const NO_LEADER: LeaderHint = { leaderId: -1, leaderEpoch: -1 }
 function isEligible(image: MetadataImage, nodeId: number): boolean {
   const broker = image.brokers.get(nodeId)
   return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown
+}
+
+function servingIds({ brokers }: MetadataImage): number[] {
+  return [...brokers.values()].filter(({ isFenced }) => !isFenced).map(({ id }) => id)
 }

@@ -15,6 +15,8 @@ import type { PartitionParts, ReplicaState } from './role.ts'
 
 const RETRY_MS = 100
 const RETRY_MAX_MS = 5000
+/** Keeps replicas with the same problem from passing leadership around. */
+const HANDOVER_INTERVAL_MS = 20_000
 
 export interface RangeRequest {
   readonly topicId: string
@@ -53,8 +55,7 @@ export class Repair {
   #backoff: Backoff | undefined
   #timer: Timer | undefined
   #isRunning = false
-  /** Once per incident, so that replicas with the same problem do not pass leadership around. */
-  #hasHandedOver = false
+  #handedOverMs = Number.NEGATIVE_INFINITY
   #hasLoggedFailure = false
 
   constructor(owner: RepairOwner, nodeId: number, deps: RepairDeps) {
@@ -98,7 +99,7 @@ export class Repair {
       this.#isRunning = false
     }
     if (this.#isWanted) this.#schedule(this.#backoff!.next())
-    else this.#hasHandedOver = this.#hasLoggedFailure = false
+    else this.#hasLoggedFailure = false
   }
 
   async #attempt(): Promise<void> {
@@ -165,8 +166,9 @@ export class Repair {
   }
 
   #handOver(): void {
-    if (this.#hasHandedOver || this.#owner.isr.length < 2) return
-    this.#hasHandedOver = true
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (nowMs - this.#handedOverMs < HANDOVER_INTERVAL_MS || this.#owner.isr.length < 2) return
+    this.#handedOverMs = nowMs
     this.#owner.handOver()
   }
 }

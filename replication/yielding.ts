@@ -103,12 +103,13 @@ export class Yielding {
   }
 
   /** As the leader. True: the follower has to wait, and may lead soon. */
-  mustWait(followerId: number, { leaderEpoch, position }: Subscribe): boolean {
+  mustWait(followerId: number, { leaderEpoch, position, fetchOffset }: Subscribe): boolean {
     assert(leaderEpoch === this.#owner.leaderEpoch, 'a follower of this leader')
     if (this.isUnderWay) return true
     const { log } = this.#owner
-    // What is durable there: an end that may be cut does not count.
-    if (this.#hasFollowed || position <= log.logEndOffset) return false
+    // A follower whose start truncated its log reports position 0, but may still have the most.
+    const endOffset = position === 0 ? fetchOffset : position
+    if (this.#hasFollowed || endOffset <= log.logEndOffset) return false
     // It has written since: no other replica has that.
     if (log.latestEpoch === leaderEpoch) return false
     if (this.#epoch !== leaderEpoch) this.#asked.clear()

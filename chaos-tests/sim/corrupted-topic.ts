@@ -8,7 +8,13 @@ import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-co
 import { Consumer } from '../../kafka/client/consumer.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { TransactionalProducer } from '../../kafka/client/transactional-producer.ts'
-import { baseOffsetAt, batchSizeAt, lastOffsetAt } from '../../log/format.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  isControlAt,
+  LEADER_EPOCH_AT,
+  lastOffsetAt,
+} from '../../log/format.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { DATA_DIRECTORY } from './cluster.ts'
 import type { Operated } from './operated.ts'
@@ -163,6 +169,45 @@ export class CorruptedTopic {
   flip(id: number, offset: number): void {
     const { path, position, sizeBytes } = this.#batch(id, offset)
     this.#all.node(id).host.disk.flip(path, position + sizeBytes - 10)
+  }
+
+  /** Flips a bit in a batch's leader epoch, which its CRC does not cover. */
+  flipEpoch(id: number, offset: number): void {
+    const { path, position } = this.#batch(id, offset)
+    this.#all.node(id).host.disk.flip(path, position + LEADER_EPOCH_AT + 3, 3)
+  }
+
+  /** Zeroes a sector that begins after the start of a batch, which looks like a torn write. */
+  zeroSector(id: number, offset: number): void {
+    const { path, position } = this.#batch(id, offset)
+    const from = position + SECTOR_BYTES - (position % SECTOR_BYTES)
+    this.#all.node(id).host.disk.corrupt(path, from, Buffer.alloc(SECTOR_BYTES))
+  }
+
+  flipSums(id: number, offset: number): void {
+    this.#all.node(id).host.disk.flip(this.#batch(id, offset).path.replace('.log', '.sums'), 20)
+  }
+
+  appendGarbage(id: number, offset: number): void {
+    const { path } = this.#batch(id, offset)
+    const { disk } = this.#all.node(id).host
+    const file = disk.open(path, 'write')
+    file.write(Buffer.alloc(300, 0x5a), 0, 300, file.size())
+    file.close()
+  }
+
+  /** The offsets of the transaction markers. */
+  markers(id: number): number[] {
+    const markers = this.#stored.get(id)!.filter(({ path, position }) => {
+      return isControlAt(this.#all.node(id).host.disk.readFile(path), position)
+    })
+    return markers.map(({ baseOffset }) => baseOffset)
+  }
+
+  async writeTombstone(key: string): Promise<void> {
+    const record = { key: Buffer.from(key), value: null, partition: 0 }
+    await this.#all.withClient((client) => new Producer(client).send(this.name, [record]))
+    await this.#roll()
   }
 
   deleteSegment(id: number, offset: number): void {

@@ -22,9 +22,10 @@ const SEEDS = new Set([
 
 type Story = (topic: CorruptedTopic, all: Operated) => Promise<void>
 
-function story(name: string, play: Story, nodes = 3): void {
+function story(name: string, play: Story, nodes = 3, cleanerIds = [1, 2, 3, 4]): void {
   it(name, async () => {
-    const settingsOf = () => ({
+    const settingsOf = (id: number) => ({
+      'log.cleaner.enable': String(cleanerIds.includes(id)),
       'log.cleaner.backoff.ms': '1000',
       'offsets.topic.num.partitions': '2',
       'transaction.state.log.num.partitions': '2',
@@ -178,6 +179,92 @@ describe('chaos-tests/sim: corruption', () => {
       await all.until('the old logs are deleted', () => all.logs(2).length === 0)
     },
   )
+
+  story('garbage after the last batch of a closed segment is harmless', async (topic, all) => {
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) topic.appendGarbage(id, 25)
+    await all.start(...ALL)
+    assert.deepEqual(await topic.read(), topic.values)
+    assert.deepEqual(await topic.read(40), topic.values.slice(40))
+  })
+
+  story('a corrupt epoch is not trusted when the epoch cache is rebuilt', async (topic, all) => {
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      topic.flipEpoch(id, 15 * id)
+      all.node(id).host.disk.flip('/data/t-0/leader-epoch-checkpoint', 2)
+    }
+    await all.start(...ALL)
+    await topic.write(1)
+    assert.deepEqual(await topic.read(), topic.values)
+    await topic.repaired()
+  })
+
+  story(
+    'replicas that have dropped different tombstones repair each other',
+    async (topic, all) => {
+      await topic.configure(COMPACTED)
+      await topic.write(40)
+      await topic.writeTombstone('k5')
+      topic.values.splice(5, 1)
+      while (topic.replica(1)!.log.tombstonesFrom === 0) {
+        await topic.write(4, 2)
+        await all.cluster.sim.runFor(6000)
+      }
+      await topic.stop(ALL, 'clean')
+      topic.flip(1, 10)
+      for (const id of [2, 3]) topic.flip(id, 30)
+      await all.start(...ALL)
+      await topic.repaired()
+      await topic.keepOnly(1)
+      assert.deepEqual(await topic.read(), topic.values)
+    },
+    3,
+    [1],
+  )
+
+  story(
+    'skipping transaction markers changes the outcome of no transaction',
+    async (topic, all) => {
+      await topic.transact(60, new SimRandom('markers'), 1000)
+      await topic.stop(ALL, 'clean')
+      const lost = topic.markers(1).filter((_, i) => i % 3 !== 2)
+      for (const id of ALL) for (const offset of lost) topic.flip(id, offset)
+      await all.start(...ALL)
+      await topic.configure({ 'corrupt.skip.ranges': '0:0-1000' })
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.keepOnly(4)
+      assert.deepEqual(await topic.read(), topic.values, 'a new replica agrees')
+    },
+    4,
+  )
+
+  story(
+    'a corrupt .sums file does not hide a lost segment of a compacted log',
+    async (topic, all) => {
+      await topic.configure({ ...COMPACTED, 'min.cleanable.dirty.ratio': '1' })
+      await topic.write(80)
+      await topic.stop(ALL, 'clean')
+      topic.deleteSegment(1, 25)
+      for (const id of ALL) topic.flipSums(id, 5)
+      await all.start(...ALL)
+      await topic.repaired()
+      await topic.keepOnly(1)
+      assert.deepEqual(await topic.read(), topic.values)
+    },
+  )
+
+  story('if every replica looks torn after a crash, the longest log leads', async (topic, all) => {
+    await topic.write(50, 100)
+    await topic.stop(ALL, 'kill')
+    for (const id of ALL) topic.zeroSector(id, 10 * id)
+    await all.start(...ALL)
+    await topic.repaired()
+    assert.deepEqual((await topic.read()).slice(0, 30), topic.values.slice(0, 30))
+  })
 
   for (const seed of SEEDS) {
     story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {

@@ -91,6 +91,7 @@ export class Corruption {
     segment.verification = verification
     segment.needsVerification = false
     segment.undecided = undecided
+    segment.mayLackAborts ||= segment.isMissing || segment.aborted === undefined
     segment.aborted ??= aborted
     const isNews = this.#suspects?.has(segment) !== true
     this.#suspects ??= new Set()

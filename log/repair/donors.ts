@@ -15,7 +15,10 @@ import {
   RECORDS_AT,
 } from '../format.ts'
 import type { LogState } from '../log-state.ts'
+import type { Segment } from '../segment.ts'
+import { exactCopy } from './exact-copy.ts'
 import type { RangeCopy } from './range-copy.ts'
+import type { Stretch } from './verification.ts'
 
 /** Another node that may have a copy of the partition. */
 export interface Donor {
@@ -38,6 +41,23 @@ export interface Refusal {
   readonly retryOffset: number
   /** Every other replica has deleted the offset through retention or DeleteRecords. */
   readonly isDeleted: boolean
+  /** Every other replica has said that it lacks the offset. */
+  readonly isCertain: boolean
+}
+
+export interface WantedRange {
+  readonly fromOffset: number
+  readonly toOffset: number
+  /** No batch may begin before this offset. */
+  readonly leastOffset: number
+}
+
+/** The hole in which a wanted range begins. */
+export interface WantedHole {
+  readonly segment: Segment
+  readonly hole: Stretch
+  /** The operator has given the records up, so even a differently compacted copy is a gain. */
+  readonly isGivenUp?: boolean
 }
 
 /** The donors during one repair attempt. */
@@ -60,14 +80,10 @@ export class Donors {
   }
 
   /**
-   * The first batches of [fromOffset, toOffset). No batch may begin before `leastOffset`. In a log
-   * that was never compacted, a donor's gap is accepted only for a hole, and only if no other donor
-   * has records there.
+   * The first batches of the range. In a log that was never compacted, a donor's gap is accepted
+   * only for a hole, and only if no other donor has records there.
    */
-  async fetch(
-    range: { fromOffset: number; toOffset: number; leastOffset: number },
-    isHole: boolean,
-  ): Promise<Donation | Refusal> {
+  async fetch(range: WantedRange, wanted: WantedHole | undefined): Promise<Donation | Refusal> {
     const { fromOffset, toOffset } = range
     let retryOffset = toOffset
     let deletions = 0
@@ -82,35 +98,54 @@ export class Donors {
         if (copy.nextOffset > fromOffset) retryOffset = Math.min(retryOffset, copy.nextOffset)
         continue
       }
-      if (!this.#isCompatible(copy, range)) {
-        this.isIncompatible ||= isHole && donor.isReplica
-        continue
-      }
-      const donation = this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
-      if (donation.records.length === 0 && !this.#state.mayHaveGaps) {
+      const donation = this.#usablePart(copy, range, wanted)
+      if (donation === undefined) {
+        this.isIncompatible ||= wanted !== undefined && donor.isReplica
+      } else if (donation.records.length === 0 && !this.#state.mayHaveGaps) {
         if (gap === undefined || donation.nextOffset < gap.nextOffset) gap = donation
-        continue
+      } else {
+        this.usedIds.add(donor.nodeId)
+        return donation
       }
-      this.usedIds.add(donor.nodeId)
-      return donation
     }
-    if (gap !== undefined && isHole) return gap
-    return { records: undefined, retryOffset, isDeleted: deletions === this.replicaCount }
+    const isCertain = ![...this.#silent].some(({ isReplica }) => isReplica)
+    if (gap !== undefined && wanted !== undefined && isCertain) return gap
+    const isDeleted = deletions === this.replicaCount
+    return { records: undefined, retryOffset, isDeleted, isCertain }
   }
 
-  #isCompatible(
+  #usablePart(
     copy: RangeCopy,
-    { fromOffset, toOffset, leastOffset }: Parameters<Donors['fetch']>[0],
-  ): boolean {
-    const { epochs, tombstones } = this.#state
+    range: WantedRange,
+    wanted: WantedHole | undefined,
+  ): Donation | undefined {
+    if (!this.#isSameHistory(copy, range)) return undefined
+    const { fromOffset } = range
+    if (this.#isCompactedAlike(copy, fromOffset)) {
+      return this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
+    }
+    if (wanted === undefined) return undefined
+    const exact = exactCopy(wanted.segment, wanted.hole, copy, fromOffset)
+    if (exact !== undefined || wanted.isGivenUp !== true) return exact
+    return this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
+  }
+
+  /**
+   * Replicas compact independently. If one side has dropped a tombstone or a transaction marker
+   * and the other still has what it deleted, combining the two would bring that data back.
+   */
+  #isCompactedAlike({ tombstonesFrom, nextOffset }: RangeCopy, fromOffset: number): boolean {
+    const own = this.#state.tombstones.from
+    const donorLacks = Math.min(tombstonesFrom, nextOffset)
+    if (donorLacks > fromOffset && own < donorLacks) return false
+    return own <= fromOffset || tombstonesFrom >= own
+  }
+
+  #isSameHistory(copy: RangeCopy, { fromOffset, toOffset, leastOffset }: WantedRange): boolean {
+    const { epochs } = this.#state
     const { records, nextOffset } = copy
     if (nextOffset <= fromOffset || nextOffset > toOffset) return false
     if (copy.epoch !== epochs.at(nextOffset - 1)) return false
-    // Replicas compact independently. If one side has dropped a tombstone or a transaction marker
-    // and the other still has what it deleted, combining the two would bring that data back.
-    const donorLacks = Math.min(copy.tombstonesFrom, nextOffset)
-    if (donorLacks > fromOffset && tombstones.from < donorLacks) return false
-    if (tombstones.from > fromOffset && copy.tombstonesFrom < tombstones.from) return false
     let expected = leastOffset
     for (let at = 0; at < records.length; at += batchSizeAt(records, at)) {
       if (!isIntact(records, at)) return false

@@ -89,7 +89,7 @@ export class LogRepair {
     if (!segment.isMissing || segment !== state.segments[0]) return false
     const fromOffset = state.logStartOffset
     const range = { fromOffset, toOffset: segment.nextOffset, leastOffset: segment.baseOffset }
-    const result = await donors.fetch(range, true)
+    const result = await donors.fetch(range, { segment, hole: segment.holes[0]! })
     if (result.records !== undefined || !result.isDeleted || segment.isGone) return false
     const logStartOffset = Math.max(result.retryOffset, state.logStartOffset)
     state.parts.logger.error('The first records of the log are missing on every replica', {
@@ -129,7 +129,10 @@ export class LogRepair {
     if (!(await this.#work.replace([segment], target, cuts, true))) return false
     const repaired = state.segments[state.segmentIndexOf(segment.baseOffset)]!
     this.#report(holes, rewrite, donors)
-    if (rewrite.unavailable.length > 0) await state.corruption.verify(repaired)
+    if (rewrite.unavailable.length > 0) {
+      repaired.mayLackAborts = segment.mayLackAborts
+      await state.corruption.verify(repaired)
+    }
     if (isStale)
       await this.#work.changeEnd(
         async () => () => state.retries.run(() => rederiveAfter(state, repaired)),
@@ -143,7 +146,7 @@ export class LogRepair {
     target: Replacement,
     rewrite: SegmentRewrite,
   ): Promise<boolean> {
-    const lost = [...rewrite.unavailable, ...rewrite.skipped]
+    const lost = rewrite.unavailable
     target.segment.nextOffset = segment.nextOffset
     const replayed = await replayTransactions(this.#state, target.segment, [])
     if (lost.length > 0) {

@@ -24,7 +24,10 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
     // After the recovery point, a power loss explains missing data.
     if (!segment.isSealed || segment.nextOffset > recoveryPoint) continue
     const sums = storedSums(segment, state.parts.disk)
-    if (sums === undefined) continue
+    if (sums === undefined) {
+      if (state.mayHaveGaps) state.corruption.suspect(segment)
+      continue
+    }
     const { nextOffset } = segment
     if (sums.logBytes > segment.writtenBytes) state.corruption.suspect(segment)
     const isComplete = sums.logBytes === segment.writtenBytes

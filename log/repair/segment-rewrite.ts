@@ -10,7 +10,9 @@ import { scanSegment } from '../scan.ts'
 import type { Segment } from '../segment.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
 import type { Donation, Donors, Refusal } from './donors.ts'
-import type { Stretch, Verification } from './verification.ts'
+import { lostMarkers } from './lost-markers.ts'
+import { replayTransactions } from './transaction-state.ts'
+import { isEndUnproven, type Stretch, type Verification } from './verification.ts'
 
 /** Positions in the offset index have 31 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31 - 2 ** 27
@@ -65,7 +67,7 @@ export class SegmentRewrite {
         if (isObsolete || (await this.#hasDonorFor(hole))) return true
       }
       while (offset < hole.toOffset) {
-        const result = await this.#fetch(offset, hole.toOffset, 0, true)
+        const result = await this.#fetch(offset, hole.toOffset, 0, hole)
         if (result.records !== undefined || this.#skipEnd(offset, result) > offset) return true
         offset = this.#nextChance(offset, result)
       }
@@ -77,7 +79,7 @@ export class SegmentRewrite {
     const { state, segment } = this.#deps
     const fromOffset = Math.max(segment.baseOffset, state.logStartOffset)
     const toOffset = Math.max(hole.toOffset, segment.nextOffset)
-    return (await this.#fetch(fromOffset, toOffset, 0, true)).records !== undefined
+    return (await this.#fetch(fromOffset, toOffset, 0, undefined)).records !== undefined
   }
 
   /** Rejects with StorageError or RewriteAbandoned. */
@@ -91,7 +93,19 @@ export class SegmentRewrite {
       if (isDoubtful[first]) await this.#replace(run)
       else for (const stretch of run) await this.#keep(stretch)
     }
+    // The donors that responded to `isUseful` may have failed since.
+    const { holes } = this.#deps.verification
+    if (holes.every((hole) => this.#isUnchanged(hole))) throw new RewriteAbandoned()
     if (this.#endOffset < this.#deps.segment.nextOffset) target.segment.hasGaps = true
+  }
+
+  #isUnchanged({ fromOffset, toOffset }: Stretch): boolean {
+    let left = 0
+    for (const range of this.unavailable) {
+      const isInside = range.fromOffset >= fromOffset && range.toOffset <= toOffset
+      if (isInside) left += range.toOffset - range.fromOffset
+    }
+    return left > 0 && left === toOffset - fromOffset
   }
 
   /** A misdirected write can leave valid batches of another log next to the bytes it broke. */
@@ -111,6 +125,7 @@ export class SegmentRewrite {
     const { state } = this.#deps
     const endOffset = run.at(-1)!.toOffset
     for (const stretch of run) {
+      const hole = stretch.isHole ? stretch : undefined
       let hasMarked = false
       while (this.#offset < stretch.toOffset) {
         if (this.#offset < state.logStartOffset) {
@@ -118,12 +133,12 @@ export class SegmentRewrite {
           else await this.#keep(stretch, 1)
           continue
         }
-        const result = await this.#fetch(this.#offset, endOffset, this.#endOffset, stretch.isHole)
+        const result = await this.#fetch(this.#offset, endOffset, this.#endOffset, hole)
         if (result.records !== undefined) {
           await this.#write(result.records)
           this.#offset = result.nextOffset
         } else if (!stretch.isHole) await this.#keep(stretch, 1)
-        else if (!this.#skip(result, stretch)) {
+        else if (!(await this.#skip(result, stretch))) {
           await this.#leaveHole(stretch, result, hasMarked)
           hasMarked = true
         }
@@ -131,20 +146,41 @@ export class SegmentRewrite {
     }
   }
 
-  async #fetch(fromOffset: number, toOffset: number, leastOffset: number, isHole: boolean) {
+  async #fetch(
+    fromOffset: number,
+    toOffset: number,
+    leastOffset: number,
+    hole: Stretch | undefined,
+  ) {
     const { state, segment, donors } = this.#deps
     // Only the log start offset can lie inside a batch.
     const least = fromOffset === state.logStartOffset ? leastOffset : fromOffset
     const range = { fromOffset, toOffset, leastOffset: Math.max(least, segment.baseOffset) }
-    const result: Donation | Refusal = await donors.fetch(range, isHole)
+    const isGivenUp = this.#skippableAt(fromOffset) !== undefined
+    const result: Donation | Refusal = await donors.fetch(
+      range,
+      hole && { segment, hole, isGivenUp },
+    )
     this.#checkCurrent()
     return result
   }
 
-  #skipEnd(offset: number, { retryOffset }: Refusal): number {
-    const range = this.#deps.skippable.find((one) => {
-      return one.fromOffset <= offset && offset < one.toOffset
-    })
+  #skippableAt(offset: number): DamagedRange | undefined {
+    return this.#deps.skippable.find((one) => one.fromOffset <= offset && offset < one.toOffset)
+  }
+
+  /** A gap at the end that nothing vouches for. It is accepted if no donor has records there. */
+  #isPossibleGap(offset: number): boolean {
+    const { state, segment, verification } = this.#deps
+    const last = verification.holes.at(-1)!
+    const isAtEnd = last.fromPosition === segment.writtenBytes && offset >= last.fromOffset
+    return isAtEnd && isEndUnproven(state, segment)
+  }
+
+  #skipEnd(offset: number, { retryOffset, isCertain }: Refusal): number {
+    if (!isCertain) return offset
+    if (this.#isPossibleGap(offset)) return retryOffset
+    const range = this.#skippableAt(offset)
     return range === undefined ? offset : Math.min(range.toOffset, retryOffset)
   }
 
@@ -154,12 +190,20 @@ export class SegmentRewrite {
     return Math.min(retryOffset, ...starts.filter((start) => start > offset))
   }
 
-  #skip(refusal: Refusal, hole: Stretch): boolean {
+  async #skip(refusal: Refusal, hole: Stretch): Promise<boolean> {
+    const { state, segment } = this.#deps
     const fromOffset = this.#offset
     const toOffset = Math.min(this.#skipEnd(fromOffset, refusal), hole.toOffset)
     if (toOffset === fromOffset) return false
-    this.skipped.push({ fromOffset, toOffset })
     this.#offset = toOffset
+    if (this.#isPossibleGap(fromOffset)) return true
+    const range = { fromOffset, toOffset }
+    const { producers } = await replayTransactions(state, this.#target.segment, [])
+    this.#checkCurrent()
+    const markers = await lostMarkers(state, segment, range, producers)
+    this.#checkCurrent()
+    await this.#write(markers)
+    this.skipped.push(range)
     return true
   }
 

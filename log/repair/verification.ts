@@ -89,7 +89,15 @@ function hasExpectedEpoch(state: LogState, epoch: number, baseOffset: number): b
 /** Compaction can remove the last records of a segment, but the file keeps its recorded size. */
 function mayEndEarly(state: LogState, segment: Segment): boolean {
   if (!segment.hasGaps || segment.isMissing) return false
+  if (isEndUnproven(state, segment)) return false
   return (storedSums(segment, state.parts.disk)?.logBytes ?? 0) <= segment.writtenBytes
+}
+
+/** Without its `.sums` file, only other replicas can tell a gap at the end from a loss. */
+export function isEndUnproven(state: LogState, segment: Segment): boolean {
+  const isReplica = state.shared.checkpoints !== undefined
+  if (!isReplica || !state.mayHaveGaps || !segment.isSealed || segment.isMissing) return false
+  return storedSums(segment, state.parts.disk) === undefined
 }
 
 class StretchMap {

@@ -1,0 +1,95 @@
+/**
+ * Replaces the transaction markers in a range that is given up. Without its marker, a transaction
+ * would merge with the producer's next one and take on that one's outcome.
+ */
+import {
+  BASE_OFFSET_AT,
+  isControlAt,
+  LEADER_EPOCH_AT,
+  producerIdAt,
+  writeInt32,
+  writeInt64,
+} from '../format.ts'
+import type { DamagedRange, LogState } from '../log-state.ts'
+import { type Producer, Producers } from '../producers.ts'
+import { scanIntact } from '../scan.ts'
+import type { Segment } from '../segment.ts'
+import { loadSnapshot } from '../segment-files.ts'
+import { type AbortedEntry, encodeMarker, readMarker } from '../transactions.ts'
+
+/**
+ * The marker batches to write at the start of `range`, which is in `segment`. `before` is the
+ * producer state at that point. Rejects with StorageError.
+ */
+export async function lostMarkers(
+  state: LogState,
+  segment: Segment,
+  range: DamagedRange,
+  before: Producers,
+): Promise<Buffer> {
+  const open = [...before.values()].filter(({ transactionStart }) => transactionStart >= 0)
+  if (open.length === 0) return Buffer.alloc(0)
+  const later = state.segments.slice(state.segments.indexOf(segment))
+  const committing = await committedNext(later, range.toOffset, open)
+  const atEnd = new Producers()
+  loadSnapshot(state, segment.nextOffset, atEnd)
+  const markers: { producer: Producer; isAbort: boolean }[] = []
+  for (const producer of open.sort((a, b) => a.producerId - b.producerId)) {
+    const { producerId, transactionStart } = producer
+    const aborted = abortOf(later, producer)
+    // Compaction may have removed the first records, so the snapshot's start can be lower.
+    const startAtEnd = atEnd.get(producerId)?.transactionStart ?? -1
+    if (aborted !== undefined) {
+      if (aborted.lastOffset < range.toOffset) markers.push({ producer, isAbort: true })
+    } else if (startAtEnd < 0 || startAtEnd > transactionStart) {
+      // If the transaction index was lost too, the outcome is unknown, and aborting is safer.
+      if (segment.mayLackAborts) markers.push({ producer, isAbort: true })
+      else if (!committing.has(producerId)) markers.push({ producer, isAbort: false })
+    }
+  }
+  const batches = markers.slice(0, range.toOffset - range.fromOffset).map((one, i) => {
+    const { producerId, epoch: producerEpoch, coordinatorEpoch, lastTimestampMs } = one.producer
+    const identity = { producerId, producerEpoch, coordinatorEpoch }
+    const batch = encodeMarker({ ...identity, timestampMs: lastTimestampMs, isAbort: one.isAbort })
+    writeInt64(batch, BASE_OFFSET_AT, range.fromOffset + i)
+    writeInt32(batch, LEADER_EPOCH_AT, state.epochs.at(range.fromOffset + i))
+    return batch
+  })
+  return Buffer.concat(batches)
+}
+
+/** The transaction index entry of the producer's open transaction. */
+function abortOf(segments: readonly Segment[], producer: Producer): AbortedEntry | undefined {
+  const { producerId, transactionStart } = producer
+  for (const segment of segments) {
+    segment.load()
+    const entry = segment.aborted?.find((one) => {
+      const covers = one.firstOffset <= transactionStart && transactionStart < one.lastOffset
+      return one.producerId === producerId && covers
+    })
+    if (entry !== undefined) return entry
+  }
+  return undefined
+}
+
+/** The producers whose first marker from `offset` on is a commit. */
+async function committedNext(
+  segments: readonly Segment[],
+  offset: number,
+  producers: readonly Producer[],
+): Promise<Set<number>> {
+  const awaited = new Set(producers.map(({ producerId }) => producerId))
+  const committing = new Set<number>()
+  for (const segment of segments) {
+    if (awaited.size === 0) break
+    await scanIntact(segment, 0, (buffer, at, end, _position, baseOffset) => {
+      if (baseOffset < offset || !isControlAt(buffer, at)) return false
+      const producerId = producerIdAt(buffer, at)
+      if (awaited.delete(producerId) && readMarker(buffer, at, end)?.isAbort === false) {
+        committing.add(producerId)
+      }
+      return awaited.size === 0
+    })
+  }
+  return committing
+}
