@@ -5,7 +5,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
-import { UserError } from '../../base/errors.ts'
+import { isShortage, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream } from '../../base/rpc.ts'
 import {
@@ -181,6 +181,8 @@ export class BrokerSession {
       answer = await controller.ask(brokerRegistration, this.#parts.registration())
     } catch (error) {
       if (error instanceof NotLeaderError || error instanceof ForwardFailure) return error.message
+      // The controller's disk is full, or it has no file descriptors left.
+      if (isShortage(error)) return error.message
       throw error
     }
     const { errorCode, brokerEpoch = -1 } = answer
