@@ -6,7 +6,12 @@ import { describeQuorum } from '../kafka/api/55-describe-quorum.ts'
 import { describeCluster } from '../kafka/api/60-describe-cluster.ts'
 import { Cluster, check } from '../kafka/client/cluster.ts'
 import { addFeatureCommands } from './features.ts'
-import { healthOfNode, type NodeFinding, type NodeHealth } from './node-health.ts'
+import {
+  healthOfNode,
+  healthOfUnlistedNode,
+  type NodeFinding,
+  type NodeHealth,
+} from './node-health.ts'
 import { type Format, print, printRows, say, yamlOf } from './output.ts'
 import { addRecoverCommand } from './recover.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from './session.ts'
@@ -83,6 +88,7 @@ async function describe(cluster: Cluster) {
     includeClusterAuthorizedOperations: false,
     endpointType: BROKERS,
     includeFencedBrokers: true,
+    includeUnlistedNodes: true,
   })
   check(answer.errorCode, answer.errorMessage ?? 'cluster')
   return answer
@@ -149,9 +155,10 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const mixed = await mixedClusters(cluster)
   // Any further result would describe only one of the clusters, without saying which.
   if (mixed.length > 0) return unhealthy(mixed)
-  const { brokers, controllerId } = await brokersOf(cluster)
+  const { brokers, controllerId, unlistedNodes } = await brokersOf(cluster)
   const { topics } = await cluster.metadata(null)
   const nodes = await Promise.all(brokers.map((broker) => healthOfNode(cluster, broker)))
+  nodes.push(...unlistedNodes.map(healthOfUnlistedNode))
   const partitions = topics.flatMap((topic) => topic.partitions)
   const offline = partitions.filter((one) => one.leaderId < 0).length
   const behind = partitions.filter((one) => one.isrNodes.length < one.replicaNodes.length).length
@@ -181,7 +188,9 @@ function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): str
 export function summaryOf({ isHealthy, problems, nodes }: ClusterHealth): string {
   const old = idsOf(nodes, 'unsupported')
   const denied = idsOf(nodes, 'denied')
+  const unlisted = idsOf(nodes, 'no-listener')
   const gaps = [
+    ...(unlisted !== '' ? [`nodes not checked (they do not have this listener): ${unlisted}`] : []),
     ...(old !== '' ? [`nodes not checked (their release reports no findings): ${old}`] : []),
     ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
   ]

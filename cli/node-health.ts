@@ -21,8 +21,11 @@ export interface NodeFinding {
 
 export interface NodeHealth {
   readonly node: number
-  /** `unsupported`: the node runs a release without findings. `denied`: an ACL is missing. */
-  readonly status: 'checked' | 'unreachable' | 'unsupported' | 'denied'
+  /**
+   * `unsupported`: the node runs a release without findings. `denied`: an ACL is missing.
+   * `no-listener`: the node is alive, but does not have the listener that the client uses.
+   */
+  readonly status: 'checked' | 'unreachable' | 'unsupported' | 'denied' | 'no-listener'
   /** Includes the findings that the node did not list. */
   readonly findingCount: number
   readonly findings: readonly NodeFinding[]
@@ -52,6 +55,12 @@ export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<No
   check(health.errorCode, `health of node ${node}`)
   const findings = health.findings.map((finding) => ({ node, ...finding }))
   return { node, status: 'checked', findingCount: health.findingCount, findings }
+}
+
+/** A node that the client cannot ask is judged by its heartbeats to the controller. */
+export function healthOfUnlistedNode(node: { nodeId: number; isFenced: boolean }): NodeHealth {
+  const status = node.isFenced ? 'unreachable' : 'no-listener'
+  return { node: node.nodeId, status, findingCount: 0, findings: [] }
 }
 
 async function ask(cluster: Cluster, { brokerId: nodeId, host, port }: Broker) {

@@ -100,6 +100,8 @@ export interface ClusterPort {
   readonly controllerId: number
   /** Registered brokers that have an endpoint on `listener`, fenced ones too, by node id. */
   brokers(listener: string): readonly BrokerDescription[]
+  /** The other registered nodes, such as dedicated controllers. */
+  nodesWithout?(listener: string): readonly { nodeId: number; isFenced: boolean }[]
   features(): Features
   health(): NodeHealth
   /** The directories of this node. A null `topics` means all. */

@@ -47,8 +47,8 @@ const KAFKA_FILES = [META_PROPERTIES, 'bootstrap.checkpoint', RECOVERY_POINTS, W
 const OWN_FILE = /^\d{20}\.sums$|(-checkpoint|^expiry-time|^tombstones-from)\.sum$|^\.reserve-/
 const PARTITION = /-\d+$/
 const SEGMENT = /^\d{20}\.log$/
-/** Subdirectories that a node would take for its own: logs, deleted logs and state stores. */
-const RESERVED_NAME = /-\d+$|\.[0-9a-f]{32}-delete$|^state$/
+/** Subdirectories that a node would take for its own: logs, state stores and reserved space. */
+const RESERVED_NAME = /-\d+$|\.[0-9a-f]{32}-delete$|^(state|reserve)$/
 
 /**
  * Throws UserError if one of a node's directories belongs to another product, is inside such a

@@ -242,7 +242,7 @@ const NEVER_GROWS: Refusal = {
 type Growth = CreatePartitionsRequest['topics'][number]
 
 export function decideCreatePartitions(
-  { image }: View,
+  view: View,
   random: Random,
   request: CreatePartitionsRequest,
   mutations = UNLIMITED,
@@ -258,7 +258,7 @@ export function decideCreatePartitions(
     answered.add(growth.name)
     const grown = twice.has(growth.name)
       ? DUPLICATE_NAME
-      : grow(image, random, growth, partitionsLeft)
+      : grow(view, random, growth, partitionsLeft)
     const refusal = 'error' in grown ? grown : mutations.change(grown.length)
     if (refusal !== undefined) {
       const { error: errorCode, message: errorMessage } = refusal
@@ -274,11 +274,12 @@ export function decideCreatePartitions(
 }
 
 function grow(
-  image: MetadataImage,
+  view: View,
   random: Random,
   growth: Growth,
   partitionsLeft: number,
 ): MetadataRecord[] | Refusal {
+  const { image } = view
   const topic = image.topics.get(growth.name)
   if (topic === undefined) return GONE_BY_NAME
   if (INTERNAL_TOPICS.has(growth.name)) return NEVER_GROWS
@@ -297,7 +298,7 @@ function grow(
   }
   const replicationFactor = topic.partitions[0]!.replicas.length
   if (growth.assignments === null) {
-    const placed = placeOn(image, added, replicationFactor, random)
+    const placed = placeOn(view, added, replicationFactor, random)
     return 'error' in placed ? placed : partitionRecords(topic.id, length, placed, image)
   }
   const given = [...growth.assignments].map(({ brokerIds }) => [...brokerIds])

@@ -117,17 +117,25 @@ function placed(asked: NewTopic, context: PlanContext): Assignments | Refusal {
     asked.replicationFactor === -1
       ? settings.number('default.replication.factor')
       : asked.replicationFactor
-  return placeOn(image, count, replicationFactor, random)
+  return placeOn({ image, settings }, count, replicationFactor, random)
 }
 
-/** Chooses brokers for `count` new partitions. */
+/**
+ * Chooses brokers for `count` new partitions. A dedicated controller cannot serve clients, so it is
+ * used only if there are too few other nodes, and then as a fenced broker is: never as the leader.
+ */
 export function placeOn(
-  image: MetadataImage,
+  { image, settings }: Pick<PlanContext, 'image' | 'settings'>,
   count: number,
   replicationFactor: number,
   random: Random,
 ): Assignments | Refusal {
-  const brokers = [...image.brokers.values()].filter((broker) => !isCordoned(broker))
+  const controllerListeners = settings.list('controller.listener.names')
+  const isDedicated = (endpoints: BrokerImage['endpoints']) =>
+    endpoints.length > 0 && endpoints.every(({ name }) => controllerListeners.includes(name))
+  const nodes = [...image.brokers.values()].filter((broker) => !isCordoned(broker))
+  const serving = nodes.filter(({ endpoints }) => !isDedicated(endpoints))
+  const brokers = serving.length >= replicationFactor ? serving : nodes
   const assignments = placeReplicas({
     count,
     replicationFactor,
@@ -136,7 +144,7 @@ export function placeOn(
       id,
       rack,
       host: endpoints[0]?.host ?? null,
-      isFenced: isFenced || isInControlledShutdown,
+      isFenced: isFenced || isInControlledShutdown || isDedicated(endpoints),
     })),
   })
   if (typeof assignments !== 'string') return assignments

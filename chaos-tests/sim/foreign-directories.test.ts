@@ -120,7 +120,7 @@ describe('chaos-tests/sim: foreign directories', () => {
     await assertRejected({ [SEGMENT]: 'records' }, { 'log.dirs': '/disks/other' }, SEGMENT)
   })
 
-  for (const name of ['broker-1', 'state', `a-0.${'0a'.repeat(16)}-delete`]) {
+  for (const name of ['broker-1', 'state', 'reserve', `a-0.${'0a'.repeat(16)}-delete`]) {
     it(`does not use a new directory that has the subdirectory ${name}`, async () => {
       const files = { ...below(name, KAFKA), 'go.sum': '' }
       await assertRejected(files, { 'log.dirs': '/disks/other' }, name)

@@ -27,7 +27,7 @@ Listeners where clients log in ([security](security.md)) have these too:
 `
 
 const TAIL = `
-DescribeCluster has one extension, in tagged field 10000: \`odradek cluster health\` uses it to ask a node for its
+DescribeCluster has one extension, in tagged fields 10000 and 10001: \`odradek cluster health\` uses it to ask a node for its
 [health findings](operating.md#health-findings). Other clients never receive it.
 ## Where Kafka would lose records
 

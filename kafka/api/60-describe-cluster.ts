@@ -1,6 +1,6 @@
 // DescribeCluster, v0-2
 // v1 endpoint type (KIP-919); v2 fenced brokers (KIP-1073)
-// Tag 10000 is an Odradek extension for health findings. Kafka and older nodes ignore it.
+// Tags 10000 and 10001 are Odradek extensions for health checks. Kafka and older nodes ignore them.
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   MISMATCHED_ENDPOINT_TYPE,
@@ -23,12 +23,14 @@ import { defineApi, type HandlerContext } from './define.ts'
 import { controllerAnswer, livenessOf } from './leaders.ts'
 
 const HEALTH_TAG = 10_000
+const UNLISTED_TAG = 10_001
 
 const request = struct({
   includeClusterAuthorizedOperations: bool(),
   endpointType: int8({ since: 1, default: 1 }),
   includeFencedBrokers: bool({ since: 2 }),
   includeHealth: bool({ tag: HEALTH_TAG }),
+  includeUnlistedNodes: bool({ tag: UNLISTED_TAG }),
 })
 
 const response = struct({
@@ -62,6 +64,8 @@ const response = struct({
     },
     { tag: HEALTH_TAG },
   ),
+  /** Registered nodes that are missing from `brokers` because they do not have this listener. */
+  unlistedNodes: array({ nodeId: int32(), isFenced: bool() }, { tag: UNLISTED_TAG }),
 })
 
 /** Endpoint types (KIP-919). */
@@ -110,6 +114,9 @@ export const describeCluster = defineApi({
         context.rights,
         request.includeClusterAuthorizedOperations,
       ),
+      ...(request.includeUnlistedNodes && {
+        unlistedNodes: cluster.nodesWithout?.(context.listener) ?? [],
+      }),
       ...(request.includeHealth && { health: healthOf(context) }),
     }
   },

@@ -62,6 +62,12 @@ export class NodeCluster implements ClusterPort {
     return found.sort((a, b) => a.nodeId - b.nodeId)
   }
 
+  nodesWithout(listener: string): readonly { nodeId: number; isFenced: boolean }[] {
+    return [...this.#partitions.image.brokers.values()]
+      .filter(({ endpoints }) => !endpoints.some(({ name }) => name === listener))
+      .map(({ id, isFenced }) => ({ nodeId: id, isFenced }))
+  }
+
   features(): Features {
     const { features, offset } = this.#partitions.image
     return {
