@@ -36,6 +36,8 @@ export abstract class ReadableReplica implements ReplicaIdentity {
   /** Records that were refused, by error code; 46 stands for duplicates, which are no error. */
   rejections: Map<number, number> | undefined = undefined
   readonly #readers = new Set<DataWaiter>()
+  /** The log's count of segment replacements when the cache was last checked. */
+  #compactions = 0
 
   constructor({ topic, topicId, index, log }: ReplicaIdentity) {
     this.topic = topic
@@ -61,7 +63,8 @@ export abstract class ReadableReplica implements ReplicaIdentity {
   }
 
   #locateInTail(fromOffset: number, upTo: number, plan: ReadPlan): boolean {
-    const { log, tail } = this
+    const { log } = this
+    const tail = this.#currentTail()
     const limit = Math.min(upTo, log.writtenOffset)
     if (fromOffset < log.logStartOffset || fromOffset >= limit) return false
     const firstBatchBytes = tail.bytesFrom(fromOffset, limit, 0)
@@ -76,9 +79,18 @@ export abstract class ReadableReplica implements ReplicaIdentity {
     return true
   }
 
+  /** Compaction removes aborted records and their index entries, so cached copies must go too. */
+  #currentTail(): LogTail {
+    const { compactions } = this.log
+    if (compactions !== this.#compactions) this.tail.clear()
+    this.#compactions = compactions
+    return this.tail
+  }
+
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
-    const { log, tail } = this
+    const { log } = this
     if (plan.isInTail) {
+      const tail = this.#currentTail()
       const bytes = tail.bytesFrom(plan.nextOffset, Math.min(upTo, log.writtenOffset), limitBytes)
       if (bytes > 0 && bytes <= limitBytes) {
         plan.nextOffset = tail.copy(plan.nextOffset, bytes, target, at)

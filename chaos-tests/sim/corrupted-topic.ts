@@ -38,6 +38,8 @@ export class CorruptedTopic {
   readonly values: string[] = []
   /** The faults applied so far, for the message of a failed assertion. */
   readonly faults: string[] = []
+  /** The size of each value. A leader caches batches of 8 KiB and more. */
+  valueBytes = 100
   readonly #all: Operated
   readonly #stored = new Map<number, StoredBatch[]>()
   /** Offset to the nodes that have lost it. */
@@ -71,7 +73,7 @@ export class CorruptedTopic {
   #record(keys: number) {
     const index = this.#written++
     const key = `k${index % keys}`
-    const value = `${key}:${index}:${'x'.repeat(100)}`
+    const value = `${key}:${index}:${'x'.repeat(this.valueBytes)}`
     return { key: Buffer.from(key), value: Buffer.from(value), partition: 0 }
   }
 

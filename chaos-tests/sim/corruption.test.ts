@@ -266,6 +266,23 @@ describe('chaos-tests/sim: corruption', () => {
     assert.deepEqual((await topic.read()).slice(0, 30), topic.values.slice(0, 30))
   })
 
+  story("the leader's cache serves no aborted record after compaction", async (topic, all) => {
+    await topic.configure({ ...COMPACTED, 'delete.retention.ms': '600000' })
+    topic.valueBytes = 9000
+    for (let pass = 0; pass < 3; pass++) {
+      await topic.transact(20, new SimRandom(`cache/${pass}`), 1000)
+      await all.cluster.sim.runFor(8000)
+    }
+    const keys = (values: string[]) => [...latestByKey(values).keys()]
+    // Each offset is tried, because only a read that begins in the cache is served from it.
+    for (let offset = 0; offset < 20; offset++) {
+      const aborted = keys(await topic.read(offset)).filter(
+        (key) => !keys(topic.values).includes(key),
+      )
+      assert.deepEqual(aborted, [])
+    }
+  })
+
   for (const seed of SEEDS) {
     story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {
       const random = new SimRandom(`corruption/${seed}`)
