@@ -20,6 +20,8 @@ const LIMIT_MS = 60_000
 const SENDS = 80
 /** These nodes talk in the clear. */
 const OF_CERTIFICATES = 'odradek_certificate_'
+/** Has a series only while a node has a finding; chaos-tests/sim/health.test.ts covers it. */
+const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 const TOO_LARGE_BYTES = 2_000_000
 
 /** Name and type of each family of the page. */
@@ -106,7 +108,7 @@ describe('deploy/live-metrics', () => {
     process.kill(lastPid, 'SIGKILL')
     const wanted = listed().filter((family) => !family.startsWith(OF_CERTIFICATES))
     assert.ok(wanted.length > 100)
-    const missing = () => wanted.filter((family) => !families.has(family))
+    const missing = () => wanted.filter((family) => !families.has(family) && family !== OF_FINDINGS)
     await eventually('all families', LIMIT_MS, async () => {
       for (const family of await shown(ports.slice(0, -1))) families.add(family)
       return missing().length === 0 ? true : undefined

@@ -96,8 +96,8 @@ function* corruption(replica: Partition): Generator<Symptom> {
       offsets,
       evidence: `Offsets ${offsets} are corrupt or missing in ${log.directory}.`,
       action:
-        'Bring all replicas online, so that an intact copy can repair this one. If none is intact, ' +
-        'restore a backup or give up the records with ' +
+        'The repair is automatic; bring all replicas online so that it can use their copies. Only ' +
+        'if every replica reports the same offsets, restore a backup or give them up with ' +
         `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${listed[0]}\`.`,
     }
   }

@@ -31,7 +31,7 @@ export const KNOWN: readonly Known[] = [
   },
   {
     question: /CreateTopics|DescribeConfigs/,
-    path: /\.configs\.(flush|flush\.policy|http\.|cluster\.id|log\.scrub\.|metrics\.partition\.level|offsets\.table\.)/,
+    path: /\.configs\.(flush|flush\.policy|corrupt\.skip\.ranges|http\.|cluster\.id|log\.scrub\.|metrics\.partition\.level|offsets\.table\.)/,
     kafka: /^absent$/,
     reason: 'settings that Kafka does not have',
   },
