@@ -1,9 +1,9 @@
 /**
- * The write side of one log: batches are checked, given offsets in place, gathered in a lent
- * buffer, and written once a turn; large ones are written at once.
+ * The write path of one log. Batches are validated, assigned offsets, gathered in a pooled buffer
+ * and written once per event loop turn. Large batches are written immediately.
  *
- * Invariants: offsets follow each other without a gap; what a failed write left of a batch is gone
- * from the log's memory at once and from its file before the next append; `source` is never kept.
+ * Invariants: a leader assigns offsets without gaps. The remains of a failed write are removed from
+ * memory immediately, and from the file before the next append. `source` is never retained.
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -39,10 +39,10 @@ import { saveGaps } from './segment-indexes.ts'
 import { TIME_ENTRY_BYTES } from './time-index.ts'
 import { type Marker, readMarker } from './transactions.ts'
 
-/** From here on a copy into the gather buffer costs more than a write of its own. */
+/** From this size on, copying a batch into the gather buffer costs more than a separate write. */
 const DIRECT_BYTES = 32_768
 
-/** What the active segment was when the gather buffer was empty: a failed write goes back to it. */
+/** State of the active segment before the gathered batches. A failed write rolls back to it. */
 interface Mark {
   indexCount: number
   timeCount: number
@@ -57,9 +57,9 @@ export class Appender {
   readonly #state: LogState
   #gather: Buffer | undefined = undefined
   #gathered = 0
-  /** Bytes behind the end of the active file that a failed write may have left. */
+  /** A failed write may have left bytes past the end of the active segment. */
   isTorn = false
-  /** The state of producers has batches that are not in the log. */
+  /** The producer state includes batches that a failed write removed from the log. */
   areProducersWrong = false
   readonly #mark: Mark = {
     indexCount: 0,
@@ -105,7 +105,7 @@ export class Appender {
     rules.compressionType = config.compressionType
   }
 
-  /** Throws StorageError: the batch is then not in the log. */
+  /** Appends one batch as the leader. If this throws StorageError, the batch is not in the log. */
   append(
     source: Buffer,
     start: number,
@@ -116,7 +116,7 @@ export class Appender {
     const state = this.#state
     const { verdict } = state.shared
     if (context.leaderEpoch < state.epochs.latest) {
-      // No CRC covers the epoch of a batch, so damage may have put one there that never was.
+      // The CRC does not cover a batch's epoch, so the log's latest epoch may be a corrupt value.
       throw new StorageError('UNKNOWN', state.directory, 'append, below its latest epoch, to')
     }
     const isClient = context.origin === 'client'
@@ -215,7 +215,10 @@ export class Appender {
     if (!shared.verdict.isControl) producers.replay(this.#batch, firstOffset, lastOffset, nowMs)
   }
 
-  /** Batches of a leader, with their offsets and epochs. Throws CorruptionError, StorageError. */
+  /**
+   * Appends fetched batches, keeping their offsets and epochs. Throws CorruptionError or
+   * StorageError.
+   */
   appendAsFollower(source: Buffer, start: number, end: number): void {
     const state = this.#state
     const nowMs = state.parts.clock.nowMs()
@@ -243,7 +246,7 @@ export class Appender {
     }
   }
 
-  /** Before the gap itself is written: see makeGapsDurable. */
+  /** Records that the segment has an offset gap, before the gap is written. See makeGapsDurable. */
   #noteGap(): void {
     const { active, parts } = this.#state
     active.hasGaps = true
@@ -252,7 +255,7 @@ export class Appender {
     this.#state.isDirectoryDirty = true
   }
 
-  /** The batch is at the end of the log when this returns; when it throws, it is not. */
+  /** Adds the batch to the end of the log. If this throws, the batch was not added. */
   #put(
     source: Buffer,
     at: number,
@@ -316,7 +319,9 @@ export class Appender {
     mark.hasProducers = false
   }
 
-  /** Gathered bytes to the page cache. Throws StorageError: they are then out of the log again. */
+  /**
+   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   */
   write(): void {
     if (this.#gathered === 0) return
     const state = this.#state
@@ -341,7 +346,7 @@ export class Appender {
       this.#withRoom(() => makeFile(this.#state, active))
     }
     try {
-      // All of it again: over what the try before has left.
+      // A retry writes the whole range again, overwriting the previous attempt.
       this.#withRoom(() => active.file.use().write(source, start, end, active.writtenBytes))
     } catch (error) {
       this.isTorn = true
@@ -353,7 +358,7 @@ export class Appender {
     parts.probe.writtenBytes += end - start
   }
 
-  /** On a full disk `run` is repeated for as long as the owner of the log gives up room for it. */
+  /** Retries `run` on a full disk for as long as the log's owner can free space. */
   #withRoom(run: () => void): void {
     for (;;) {
       try {
@@ -389,7 +394,7 @@ export class Appender {
     if (mark.hasProducers) this.areProducersWrong = true
   }
 
-  /** Drops what is gathered without writing it: the log is going away. */
+  /** Discards the gathered batches without writing them, because the log is being abandoned. */
   abandon(): void {
     if (this.#gathered > 0) this.#dropGathered()
   }
@@ -398,7 +403,7 @@ export class Appender {
     return this.isTorn || this.areProducersWrong
   }
 
-  /** Takes away what failed writes left. Under the log's lock. Throws StorageError. */
+  /** Cleans up after failed writes. The caller holds the log's lock. Throws StorageError. */
   async repair(): Promise<void> {
     const state = this.#state
     const { active } = state
@@ -436,7 +441,7 @@ export class Appender {
     return ageMs > rollAfterMs(config, topic, active.baseOffset)
   }
 
-  /** Ends the active segment, begins the next at the end of the log. Throws StorageError. */
+  /** Closes the active segment and starts a new one at the log end offset. Throws StorageError. */
   roll(nowMs: number): void {
     const state = this.#state
     this.write()
@@ -445,9 +450,9 @@ export class Appender {
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')
     assert(state.writtenOffset === state.logEndOffset, 'a snapshot is of written records')
-    // Without it a start reads more.
+    // The snapshot is optional: without it, recovery replays more of the log.
     if (!state.parts.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
-    // Whatever fails up to the new file leaves the old segment active, and no file behind.
+    // A failure before the new file exists leaves the old segment active and no stray file.
     old.saveSealed()
     const fresh = state.newSegment(state.logEndOffset)
     fresh.startEmpty(nowMs)
@@ -482,7 +487,7 @@ function faultOf(
   return undefined
 }
 
-/** The error code for an append that met this: 56; anything else is a mistake in the program. */
+/** Maps a StorageError to KAFKA_STORAGE_ERROR. Any other error is a bug and is rethrown. */
 export function storageErrorCode(error: unknown): number {
   if (!(error instanceof StorageError)) throw error
   return KAFKA_STORAGE_ERROR

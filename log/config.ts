@@ -1,15 +1,13 @@
-/** The settings of one topic's logs, as values. Replaced as a whole, never changed in place. */
+/** The log settings of one topic. The object is replaced as a whole and never mutated. */
 
 export interface LogConfig {
   readonly segmentBytes: number
   readonly segmentMs: number
   /**
-   * At most this much is taken off `segmentMs`, so that logs made together do not roll together.
+   * Maximum jitter subtracted from `segmentMs`, so that logs created together do not roll together.
    */
   readonly segmentJitterMs: number
-  /**
-   * An offset index of this size makes the segment roll; a time index may have half as much again.
-   */
+  /** The segment rolls when its offset index or its time index reaches this size. */
   readonly segmentIndexBytes: number
   readonly indexIntervalBytes: number
   /** -1 = no limit. */
@@ -28,11 +26,11 @@ export interface LogConfig {
   readonly timestampAfterMaxMs: number
   readonly compressionType: 'producer' | 'uncompressed' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
   readonly fileDeleteDelayMs: number
-  /** Accepted and ignored: the end of a segment is where its file ends. */
+  /** Accepted but ignored, because a segment's file size defines where the segment ends. */
   readonly preallocate: boolean
   /**
-   * 'group': the owner syncs before it acknowledges. 'interval': every `flushMs`. 'none': write-
-   * back only.
+   * The fsync policy. 'group': the log's owner fsyncs before it acknowledges (group commit).
+   * 'interval': fsync every `flushMs`. 'none': rely on write-back and background fsyncs.
    */
   readonly flush: 'group' | 'interval' | 'none'
   readonly flushMs: number

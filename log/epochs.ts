@@ -1,8 +1,9 @@
 /**
- * Which leader epoch wrote which offsets: Kafka's `leader-epoch-checkpoint`. Decides where a
- * follower cuts (KIP-101, KIP-279), and which epoch a stored batch must carry.
+ * The leader epoch cache, stored in Kafka's `leader-epoch-checkpoint` format. It maps offsets to
+ * epochs, which determines where a follower truncates (KIP-101, KIP-279) and which epoch a stored
+ * batch must carry.
  *
- * Invariant: epochs and start offsets rise strictly.
+ * Invariant: epochs and start offsets are strictly increasing.
  */
 import { assert } from '../base/assert.ts'
 import { parseTable, renderTable } from './checkpoints.ts'
@@ -25,7 +26,7 @@ export class LeaderEpochs {
    * The first offset whose epoch is not in the saved file; undefined when the file is up to date.
    */
   #unsavedFrom: number | undefined = undefined
-  /** The same of what is being written. */
+  /** The value that `#unsavedFrom` had when the save in progress began. */
   #savingFrom: number | undefined = undefined
 
   get latest(): number {
@@ -42,12 +43,10 @@ export class LeaderEpochs {
     return saving === undefined ? unsaved : Math.min(saving, unsaved ?? saving)
   }
 
-  /**
-   * Records from `startOffset` on are of `epoch`. Nothing changes when the latest is at least that.
-   */
+  /** Starts `epoch` at `startOffset`. Does nothing unless it is newer than the latest epoch. */
   assign(epoch: number, startOffset: number): void {
     if (epoch <= this.latest || epoch < 0) return
-    // Entries without records: a leader that never wrote in its epoch.
+    // Drop the entries of leaders that wrote no records in their epoch.
     this.#dropFrom(startOffset)
     this.#entries.push({ epoch, startOffset })
     this.#markUnsaved(startOffset)
@@ -55,7 +54,7 @@ export class LeaderEpochs {
     assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'epochs rise')
   }
 
-  /** -1 when not known. */
+  /** The epoch of the record at `offset`, or -1 if it is unknown. */
   at(offset: number): number {
     for (let i = this.#entries.length - 1; i >= 0; i--) {
       if (this.#entries[i]!.startOffset <= offset) return this.#entries[i]!.epoch
@@ -63,15 +62,15 @@ export class LeaderEpochs {
     return -1
   }
 
-  /** The largest epoch at or below the requested one, and where it ends. */
+  /** Returns the largest epoch at or below the requested one, and its end offset. */
   endOf(requestedEpoch: number, logEndOffset: number): EpochEnd {
     if (requestedEpoch < 0 || this.#entries.length === 0) return UNKNOWN
     if (requestedEpoch === this.latest) return { epoch: requestedEpoch, endOffset: logEndOffset }
-    // An epoch that this log has not seen: the asker must look further.
+    // This log has not seen the requested epoch, so it cannot tell where it ends.
     if (requestedEpoch > this.latest) return UNKNOWN
     const higher = this.#entries.findIndex((entry) => entry.epoch > requestedEpoch)
     assert(higher >= 0, 'a higher epoch exists')
-    // Before the first known epoch: everything of it is gone, it ended where the first begins.
+    // An epoch older than all known ones has no records left. It ends where the first one starts.
     const epoch = higher === 0 ? requestedEpoch : this.#entries[higher - 1]!.epoch
     return { epoch, endOffset: this.#entries[higher]!.startOffset }
   }
@@ -82,7 +81,7 @@ export class LeaderEpochs {
     if (this.#entries.length !== before) this.#markUnsaved(endOffset)
   }
 
-  /** The epoch that holds the new start stays, from there on. */
+  /** Drops entries below the new log start offset. The epoch that contains it now starts there. */
   truncateFromStart(startOffset: number): void {
     const kept = this.#entries.filter((entry) => entry.startOffset > startOffset)
     if (kept.length === this.#entries.length) return
@@ -97,12 +96,12 @@ export class LeaderEpochs {
     this.#entries = []
   }
 
-  /** The file as Kafka writes it. */
+  /** Encodes the entries in Kafka's checkpoint file format. */
   encode(): string {
     return renderTable(this.#entries.map(({ epoch, startOffset }) => `${epoch} ${startOffset}`))
   }
 
-  /** What to write; later changes are not in it. Ends with `endSave`. */
+  /** Returns the current file contents to write. Must be followed by `endSave`. */
   beginSave(): string {
     assert(this.#savingFrom === undefined, 'one save at a time')
     this.#savingFrom = this.#unsavedFrom
@@ -116,12 +115,12 @@ export class LeaderEpochs {
     if (!isSaved && from !== undefined) this.#markUnsaved(from)
   }
 
-  /** The entries are those of the file. */
+  /** Records that the entries match the file. */
   markSaved(): void {
     this.#unsavedFrom = undefined
   }
 
-  /** False, and empty, when the text is not a table of rising epochs. */
+  /** Loads a checkpoint file. If it is invalid, returns false and leaves the cache empty. */
   decode(text: string): boolean {
     this.#entries = []
     const rows = parseTable(text)

@@ -1,9 +1,11 @@
 /**
- * A sync that failed leaves pages that every reader sees and the device does not have: the system
- * counts them as clean, so a later sync passes over them. The log is out of service then, but a new
- * process would find the records in the page cache and take them for durable. So a file is left
- * beside them, which is never synced: it lasts exactly as long as the page cache does. Where a
- * start finds it, the suspect bytes are written again.
+ * Recovery from a failed fsync. The kernel marks the affected pages clean although they never
+ * reached the device, so readers still see them and later fsyncs skip them. The log goes offline,
+ * but a restarted process would find the records in the page cache and assume they are durable.
+ *
+ * To prevent that, a marker file is created in the log directory. It is never fsynced, because it
+ * only needs to last as long as the page cache. If recovery finds it, the suspect bytes are
+ * rewritten.
  */
 import { StorageError } from '../base/errors.ts'
 import type { LogState } from './log-state.ts'
@@ -12,7 +14,7 @@ import { removeIfThere } from './segment-files.ts'
 const NAME = 'sync-failed'
 const CHUNK_BYTES = 65_536
 
-/** Leaves the file, where the disk takes it. */
+/** Creates the marker file, if the disk allows it. */
 export function noteFailedSync(state: LogState): void {
   const { disk, logger } = state.parts
   try {
@@ -30,7 +32,7 @@ export function hasFailedSync(state: LogState): boolean {
   return state.parts.disk.exists(pathOf(state))
 }
 
-/** Makes bytes dirty again, from `position` in the segment at `first` on. The caller syncs them. */
+/** Rewrites the log from `position` in segment `first` to dirty its pages. The caller fsyncs. */
 export function writeAgain(state: LogState, first: number, position: number): void {
   const { disk, logger } = state.parts
   let from = position
@@ -54,7 +56,7 @@ export function writeAgain(state: LogState, first: number, position: number): vo
   logger.warn('A sync had failed: what followed is written again.', { ...state.fields(), bytes })
 }
 
-/** All is durable now. */
+/** Removes the marker file once the rewritten bytes are durable. */
 export async function forgetFailedSync(state: LogState): Promise<void> {
   await removeIfThere(state, pathOf(state))
 }

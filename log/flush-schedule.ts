@@ -1,14 +1,14 @@
 /**
- * When logs are synced for which no request waits: `flush=interval` after its `flushMs`, any
- * other after a minute. One timer for all logs of a node.
+ * Schedules the fsyncs that no request waits for: after `flushMs` with `flush=interval`, and
+ * otherwise after a minute. All logs of a node share one timer.
  *
- * Invariant: a log with unsynced records is in the schedule, or its sync is under way.
+ * Invariant: a log with unsynced records is either in the schedule or being synced.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 
-/** Of the thread pool's 16: for the others records wait. */
+/** Uses half of the thread pool's 16 threads, leaving the rest for I/O that requests wait for. */
 const PARALLEL_MAX = 8
 
 export interface Flushable {
@@ -31,7 +31,7 @@ export class FlushSchedule {
     return this.#dueMs.size
   }
 
-  /** `dueMs` is monotonic time. A log that is there already keeps the earlier of the two. */
+  /** `dueMs` is monotonic time. A log that is already scheduled keeps the earlier deadline. */
   add(log: Flushable, dueMs: number): void {
     if (this.#isClosed) return
     const earlier = Math.min(dueMs, this.#dueMs.get(log) ?? dueMs)
@@ -60,7 +60,7 @@ export class FlushSchedule {
     })
   }
 
-  /** A few at once; each that ends starts the next. */
+  /** Starts the due fsyncs, up to PARALLEL_MAX concurrently. Each completion starts the next. */
   #startDue(): void {
     if (this.#isClosed) return
     const nowMs = this.#clock.monotonicMs()

@@ -1,9 +1,9 @@
 /**
- * What one log is made of. PartitionLog owns it; opening, reading and compaction are written
- * apart, over this.
+ * The mutable state of one log. PartitionLog owns it and shares it with the modules for recovery,
+ * reading and compaction.
  *
- * Invariants: segments lie in offset order, the last one is active; logStartOffset <=
- * syncedOffset or the log is new there; syncedOffset <= writtenOffset <= logEndOffset.
+ * Invariants: segments are in offset order and the last one is active; logStartOffset <=
+ * syncedOffset, unless the log has just begun there; syncedOffset <= writtenOffset <= logEndOffset.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -20,20 +20,20 @@ import { Segment } from './segment.ts'
 import { type FullDiskGate, ShortageRetries } from './shortage.ts'
 import { Tombstones } from './tombstones.ts'
 
-/** The parts of a World that a log needs, and what it shares with others. */
+/** A log's dependencies: a subset of World, plus the resources it shares with other logs. */
 export interface LogParts {
   readonly disk: Disk
   readonly clock: Clock
   readonly logger: Logger
   readonly probe: LogProbe
   maybe(name: string): boolean
-  /** As World. */
+  /** See `World.spendYoung`. */
   spendYoung?(bytes: number): void
-  /** Asked when the disk is full: true when a write may be tried again, at once. */
+  /** Called when the disk is full. Returns true if the write can be retried immediately. */
   makeRoom?(): boolean
   /** Shared by the logs of one log directory. The metadata log has none. */
   readonly gate?: FullDiskGate
-  /** A log that is opened alone makes its own. */
+  /** Resources shared between logs. A standalone log creates its own. */
   readonly shared?: LogShared
 }
 
@@ -42,42 +42,45 @@ export interface LogOptions {
   readonly topic: string
   readonly partition: number
   readonly config: LogConfig
-  /** Offset below which all was durable; -1 when not known. */
+  /** The offset below which everything was durable, or -1 if it is unknown. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
   readonly isCleanShutdown: boolean
-  /** As the cleaner's checkpoint has it; 0 when the log was never compacted. */
+  /** The offset in the cleaner checkpoint, or 0 if the log was never compacted. */
   readonly compactedTo?: number
-  /** `logStartOffset` was durable before any segment went: one that is missing was lost. */
+  /**
+   * `logStartOffset` is made durable before segments are deleted, so a missing segment was lost.
+   */
   readonly areStartsKept?: boolean
-  /** It is never compacted: a missing offset is damage, whatever stands beside the records. */
+  /**
+   * The log is never compacted, so an offset gap is corruption whatever its auxiliary files say.
+   */
   readonly isContinuous?: boolean
-  /** This process has tried before, and a sync may have failed: what follows is written again. */
+  /** An fsync may have failed in an earlier attempt to open the log, so the tail is rewritten. */
   readonly hasFailedSync?: boolean
-  /** As of a new log; absent when that is known to be done. */
+  /** See `NewLogOptions.makeDurable`. Absent if the directory is known to be durable. */
   readonly makeDurable?: () => Promise<void>
   readonly parts: LogParts
 }
 
-/** For a log whose directory was made just now, and is empty. */
+/** Options for a log in a newly created, empty directory. */
 export interface NewLogOptions {
   readonly directory: string
   readonly topic: string
   readonly partition: number
   readonly config: LogConfig
   readonly parts: LogParts
-  /** Of a log in its place, which had no durable record: as `cutBytes`. */
+  /** Size of a discarded predecessor that had no durable record. Reported as `cutBytes`. */
   readonly lostBytes?: number
   /**
-   * Makes the directory itself durable, with what was put in it. Called before records count as
-   * durable.
+   * Makes the directory and its contents durable. Called before any record is considered durable.
    */
   makeDurable(): Promise<void>
 }
 
 /**
- * Records in [fromOffset, toOffset) that were durable, and are lost or can't be read. With none in
- * it: bytes that are no record lie between two.
+ * Records in [fromOffset, toOffset) that were durable but are now lost or unreadable. An empty
+ * range means that there are garbage bytes between two batches.
  */
 export interface DamagedRange {
   readonly fromOffset: number
@@ -100,32 +103,32 @@ export class LogState {
   logEndOffset = 0
   writtenOffset = 0
   syncedOffset = 0
-  /** As the checkpoint has it, durably: a start after a crash scans from here. */
+  /** The durably checkpointed recovery point. Recovery after a crash scans from here. */
   savedRecoveryPoint = 0
-  /** As the checkpoint has it, durably: no start after a crash finds records before it. */
+  /** The durably checkpointed log start offset. Records below it do not reappear after a crash. */
   savedLogStart = 0
-  /** The start found no segment with the first records. */
+  /** Recovery found no segment that contains the first records. */
   isFrontLost = false
   readonly corruption = new Corruption(this)
   /** The cleaner's checkpoint had an offset for this log when it was opened. */
   wasCompacted = false
   /** Replacement segments that are being written, by compaction or by a repair. */
   openReplacements = 0
-  /** As PartitionLog. */
+  /** See `PartitionLog.cutBytes`. */
   cutBytes = 0
-  /** Names were made or removed since the directory was synced. */
+  /** Files were created or removed since the directory was last fsynced. */
   isDirectoryDirty = false
-  /** How often its end was cut: what was read before that may be of another history. */
+  /** Number of truncations. Data read before a truncation may belong to a divergent history. */
   cuts = 0
-  /** How often compacted segments took the place of others. */
+  /** Number of times that compacted segments have replaced others. */
   compactions = 0
   /** Offset of the newest snapshot file. */
   snapshotOffset = -1
-  /** Of the snapshot files that a checkpoint has made, rising: they go when newer ones serve. */
+  /** Offsets of snapshots written by checkpoints, ascending. They are deleted once superseded. */
   looseSnapshots: number[] = []
-  /** The directory itself may not last yet: this changes that. */
+  /** Makes the log directory itself durable. Undefined once that is done. */
   makeDurable: (() => Promise<void>) | undefined = undefined
-  /** The newest that is under way. */
+  /** The most recent directory fsync in flight. */
   #nameSync: Promise<void> | undefined = undefined
 
   constructor(options: Omit<NewLogOptions, 'makeDurable'>, shared: LogShared) {
@@ -151,7 +154,7 @@ export class LogState {
     return new Segment(this.directory, baseOffset, parts, file)
   }
 
-  /** Compaction can explain a missing offset. */
+  /** Whether compaction can explain a missing offset. */
   get mayHaveGaps(): boolean {
     return this.config.isCompacted || this.wasCompacted || this.tombstones.from > 0
   }
@@ -159,7 +162,7 @@ export class LogState {
   /** Index of the last segment whose base is at or below the offset; 0 when there is none. */
   segmentIndexOf(offset: number): number {
     const { segments } = this
-    // Readers are mostly near the end.
+    // Most reads are near the end of the log.
     let low = 0
     let high = segments.length
     if (high > 0 && segments[high - 1]!.baseOffset <= offset) return high - 1
@@ -171,7 +174,7 @@ export class LogState {
     return Math.max(0, low - 1)
   }
 
-  /** Nothing is in its directory that a start would miss. */
+  /** The log is new and empty, so nothing is lost if its directory does not survive a crash. */
   get isUntouched(): boolean {
     return this.makeDurable !== undefined && this.logEndOffset === 0 && this.active.isEmpty
   }
@@ -182,7 +185,9 @@ export class LogState {
     return bytes
   }
 
-  /** Names made, removed or changed so far last from now on. Rejects with StorageError. */
+  /**
+   * Fsyncs the directory to persist created, removed and renamed files. Rejects with StorageError.
+   */
   async syncNames(): Promise<void> {
     this.isDirectoryDirty = false
     const sync = this.#syncDirectory()
@@ -204,17 +209,17 @@ export class LogState {
     this.makeDurable = undefined
   }
 
-  /** No name may be lost: none is new, and no sync of them is under way. */
+  /** Whether all directory entries are durable: none has changed and no fsync is in flight. */
   get areNamesDurable(): boolean {
     return !this.isDirectoryDirty && this.#nameSync === undefined
   }
 
-  /** The same as `syncNames`, or the end of one under way that covers all names there are. */
+  /** Like `syncNames`, but only waits for the fsync in flight if that covers all changes. */
   async settleNames(): Promise<void> {
     await (this.isDirectoryDirty ? this.syncNames() : this.#nameSync)
   }
 
-  /** Lets go of its files, which may have been written to. */
+  /** Closes the segment files, even if they have unsynced writes. */
   release(): void {
     for (const segment of this.segments) {
       segment.isGone = true

@@ -1,9 +1,9 @@
 /**
- * One partition's records on disk: the calls that replicas, handlers and maintenance make. What
- * waits for the disk is in `log-work.ts`.
+ * The on-disk log of one partition, as used by replicas, request handlers and maintenance tasks.
+ * Operations that wait for the disk are in `log-work.ts`.
  *
- * Invariants: offsets below `syncedOffset` survive a power loss; what is served passed its checks
- * in the very bytes that leave.
+ * Invariants: offsets below `syncedOffset` survive a power loss. Reads validate the same bytes that
+ * are then sent.
  */
 import { assert } from '../base/assert.ts'
 import { isShortage, StorageError } from '../base/errors.ts'
@@ -66,14 +66,14 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Opens the log in its directory, which is made when missing. After an unclean stop what lies
-   * behind the recovery point is checked, and cut at the first unfinished batch.
+   * Opens the log, creating its directory if necessary. After an unclean shutdown, the records past
+   * the recovery point are validated and the log is truncated at the first incomplete batch.
    */
   static async open(options: LogOptions): Promise<PartitionLog> {
     return new PartitionLog(await openState(options))
   }
 
-  /** A log without records in a directory that was made just now. Costs no look at the disk. */
+  /** Creates an empty log in a newly created directory, without reading the disk. */
   static create(options: NewLogOptions): PartitionLog {
     return new PartitionLog(newState(options))
   }
@@ -98,61 +98,61 @@ export class PartitionLog implements CleanableLog {
     return this.#state.logStartOffset
   }
 
-  /** Next offset to be given; may be ahead of the page cache. */
+  /** The next offset to assign. It may be ahead of `writtenOffset`. */
   get logEndOffset(): number {
     return this.#state.logEndOffset
   }
 
-  /** Everything below is in the page cache. */
+  /** All records below this offset have been written to the page cache. */
   get writtenOffset(): number {
     return this.#state.writtenOffset
   }
 
-  /** Everything below survives a power loss. */
+  /** All records below this offset have been fsynced and survive a power loss. */
   get syncedOffset(): number {
     return this.#state.syncedOffset
   }
 
-  /** Written to the newest segment, and not durable. */
+  /** Bytes written to the active segment but not fsynced yet. */
   get unsyncedBytes(): number {
     const { active } = this.#state
     return active.writtenBytes - active.syncedBytes
   }
 
-  /** A power loss does not take the log itself, nor the id of its topic. */
+  /** Whether the log's directory and its topic ID would survive a power loss. */
   get isLasting(): boolean {
     return this.#state.makeDurable === undefined
   }
 
-  /** For the checkpoint: below it, what stands beside the records is durable too. */
+  /** The offset to checkpoint: below it, the indexes and other auxiliary files are durable too. */
   get recoveryPoint(): number {
     return recoveryPointOf(this.#state)
   }
 
-  /** The end is being cut or repaired: its checkpoints must not be raised. */
+  /** A truncation or repair is in progress, so the log's checkpoints must not advance. */
   get isEndChanging(): boolean {
     return this.#work.isEndChanging
   }
 
-  /** The checkpoint with this recovery point is durable. */
+  /** Called once a checkpoint with this recovery point is durable. */
   recoveryPointSaved(offset: number): void {
     assert(offset <= this.#state.syncedOffset, 'a recovery point is durable')
     this.#state.savedRecoveryPoint = offset
   }
 
-  /** No start after a crash finds records before it; `logStartOffset` may be ahead of it. */
+  /** The durable log start offset, which survives a crash. `logStartOffset` may be ahead of it. */
   get savedLogStart(): number {
     return this.#state.savedLogStart
   }
 
-  /** The checkpoint with this start is durable. */
+  /** Called once a checkpoint with this log start offset is durable. */
   logStartSaved(offset: number): void {
     const state = this.#state
     state.savedLogStart = Math.max(state.savedLogStart, Math.min(offset, state.logStartOffset))
   }
 
   /**
-   * Makes `logStartOffset` durable, unless the end of the log is being changed. Rejects with
+   * Makes `logStartOffset` durable, unless a truncation or repair is in progress. Rejects with
    * StorageError.
    */
   async saveLogStart(): Promise<void> {
@@ -162,18 +162,18 @@ export class PartitionLog implements CleanableLog {
       const isSaved = (await shared.checkpoints?.saveStart(directory, logStartOffset)) ?? true
       if (isSaved && !this.isEndChanging) this.logStartSaved(logStartOffset)
     } catch (error) {
-      // Segments before the start may go soon: that makes room.
+      // Report the shortage: deleting the segments below the log start offset would free space.
       if (isShortage(error)) this.#state.parts.probe.fullDiskRefusals++
       throw error
     }
   }
 
-  /** As `Tombstones`. */
+  /** See `Tombstones.from`. */
   get tombstonesFrom(): number {
     return this.#state.tombstones.from
   }
 
-  /** The log is empty, and will be filled from one that has this `tombstonesFrom`. */
+  /** Adopts the `tombstonesFrom` of the log from which this empty log will be replicated. */
   adoptTombstonesFrom(offset: number): void {
     assert(this.logStartOffset === this.logEndOffset, 'nothing is here that could be outdated')
     this.#state.tombstones.adopt(offset)
@@ -185,14 +185,14 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * End of what read_committed may see: below the watermark, and below each transaction that is
-   * open or whose marker is not below the watermark.
+   * The last stable offset (LSO), which limits read_committed consumers. It is at most the high
+   * watermark, and precedes every transaction that is open or whose marker is not yet committed.
    */
   lastStableOffset(highWatermark: number): number {
     const { producers, logStartOffset } = this.#state
     const undecided = producers.firstUndecidedOffset(highWatermark)
     if (undecided === undefined) return highWatermark
-    // DeleteRecords may have taken the first records of an open transaction.
+    // DeleteRecords may have removed the first records of an open transaction.
     return Math.min(Math.max(undecided, logStartOffset), highWatermark)
   }
 
@@ -205,12 +205,12 @@ export class PartitionLog implements CleanableLog {
     return this.#state.epochs.latest
   }
 
-  /** The next checkpoint writes them. */
+  /** Whether the leader epoch cache has changes for the next checkpoint to write. */
   get hasUnsavedEpochs(): boolean {
     return this.#state.epochs.unsavedFrom !== undefined
   }
 
-  /** A write or sync failed for good. */
+  /** Whether a write or fsync has failed permanently. */
   get isFailed(): boolean {
     return this.#work.failure !== undefined
   }
@@ -253,21 +253,21 @@ export class PartitionLog implements CleanableLog {
     return new LogRepair(this.#state, this.#work).run(options)
   }
 
-  /** The log is or was compacted. */
+  /** Whether the log is or was compacted, which makes offset gaps legitimate. */
   get mayHaveGaps(): boolean {
     return this.#state.mayHaveGaps
   }
 
   /**
-   * Bytes that this start cut off the end as an unfinished write, or one before it that was not
-   * reported. Damage in the last records, above the recovery point, looks the same. Or damaged
-   * bytes, without which the epochs of the log are not known.
+   * Bytes that recovery truncated as an incomplete write, at this startup or at an earlier one that
+   * was never reported. Corruption above the recovery point is indistinguishable from such a write.
+   * Also counts corrupt bytes that were dropped because their leader epochs are unknown.
    */
   get cutBytes(): number {
     return this.#state.cutBytes
   }
 
-  /** Its first records are gone, and were not deleted: a follower fetches them from its leader. */
+  /** The first records were lost rather than deleted. A follower refetches them from the leader. */
   get isFrontLost(): boolean {
     return this.#state.isFrontLost
   }
@@ -277,21 +277,21 @@ export class PartitionLog implements CleanableLog {
     return this.#state.segments[0]!.isMissing
   }
 
-  /** What is there is all that there is. */
+  /** Accepts the loss of the first records and clears `isFrontLost`. */
   acceptStart(): void {
     this.#state.isFrontLost = false
   }
 
-  /** All has been done that `cutBytes` asks for. */
+  /** Resets `cutBytes` once the truncation has been handled. */
   async forgetCut(): Promise<void> {
     this.#state.cutBytes = 0
     await removeNote(this.#state)
   }
 
   /**
-   * Leader append of the one batch in source[start, end): checked, deduplicated, given offsets and
-   * the epoch. Nothing of `source` is kept; large batches may get their header fields in place.
-   * Never throws for bad input; the outcome has Kafka's error code.
+   * Appends the single batch in source[start, end) as the leader: validates it, deduplicates it
+   * (idempotence) and assigns its offsets and leader epoch. `source` is not retained, but a large
+   * batch's header may be updated in place. Invalid input never throws; it sets `outcome.error`.
    */
   append(
     source: Buffer,
@@ -316,8 +316,8 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Follower append of whole batches with offsets and epochs, the first at or behind the end of the
-   * log. Throws CorruptionError for bytes that can't follow, StorageError.
+   * Appends whole fetched batches, which must start at or after the log end offset. Throws
+   * CorruptionError if they are invalid or cannot follow the log, and StorageError if I/O fails.
    */
   appendAsFollower(source: Buffer, start: number, end: number): void {
     const appender = this.#work.writable()
@@ -333,15 +333,17 @@ export class PartitionLog implements CleanableLog {
     }
   }
 
-  /** Gathered bytes to the page cache, in one write. Throws StorageError: they are then gone. */
+  /**
+   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   */
   write(): void {
     this.#work.write()
   }
 
   /**
-   * Makes durable what is written; resolves with the offset below which all is. Rejects with
-   * StorageError: the log is then out of service, since a failed fsync is never tried again. A
-   * shortage of disk space or file descriptors only delays it.
+   * Fsyncs the written records and resolves with `syncedOffset`. A StorageError takes the log
+   * offline, because a failed fsync is never retried. A shortage of disk space or file descriptors
+   * only delays the sync.
    */
   async sync(): Promise<number> {
     await this.#work.sync()
@@ -349,8 +351,9 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Where to read from: the batch that holds `fromOffset`, or the next one. plan.error 1 outside
-   * of [logStartOffset, logEndOffset], 2 in damaged bytes, 56 when the file can't be read.
+   * Finds the batch that contains `fromOffset`, or the next one. Sets `plan.error` to
+   * OFFSET_OUT_OF_RANGE outside [logStartOffset, logEndOffset], CORRUPT_MESSAGE in a corrupt range,
+   * and KAFKA_STORAGE_ERROR if the file cannot be read.
    */
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
     assert(!this.isClosed, 'a closed log is not read')
@@ -358,7 +361,7 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Where the batch begins that holds `logStartOffset`: at it, or before it after DeleteRecords.
+   * Base offset of the batch that contains `logStartOffset`. DeleteRecords can make them differ.
    */
   firstBatchOffset(): number {
     assert(!this.isClosed, 'a closed log is not read')
@@ -366,10 +369,10 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Whole batches below `upTo` into target[at, at + limitBytes), checked; returns their bytes and
-   * moves the plan on. To have the first batch whatever its size, give at least
-   * `plan.firstBatchBytes`. A damaged batch ends the copy before it; when it is the first, throws
-   * CorruptionError. Throws StorageError.
+   * Copies whole, validated batches below `upTo` into target[at, at + limitBytes), advances the
+   * plan and returns the byte count. The first batch fits only if `limitBytes` is at least
+   * `plan.firstBatchBytes`. The copy stops before a corrupt batch, or throws CorruptionError if
+   * that is the first batch. Also throws StorageError.
    */
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
     assert(at + limitBytes <= target.length, 'the target has the room')
@@ -378,14 +381,14 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * At most `limitBytes` of what `locate` has found, to the end of a batch, as the index says: no
-   * record is read. Less than 1: not known.
+   * Uses only the index to find how many of the located bytes, up to `limitBytes`, form whole
+   * batches. A result below 1 means that the index cannot tell.
    */
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
     return this.isClosed ? 0 : this.#reader.wholeBytes(plan, upTo, limitBytes)
   }
 
-  /** The same through the thread pool, from one segment. */
+  /** Like `copy`, but reads on the thread pool and from one segment only. */
   copyAsync(
     plan: ReadPlan,
     upTo: number,
@@ -398,27 +401,30 @@ export class PartitionLog implements CleanableLog {
     return this.#reader.copyAsync(plan, upTo, target, at, limitBytes)
   }
 
-  /** The first record below `upTo` that is not older. */
+  /** Finds the first record below `upTo` whose timestamp is at least `timestampMs`. */
   offsetForTimestamp(timestampMs: number, upTo: number): Promise<FoundOffset | undefined> {
     return searchTime(this.#state, timestampMs, upTo)
   }
 
-  /** The first of the youngest records below `upTo`. */
+  /** Finds the first record with the largest timestamp below `upTo`. */
   maxTimestamp(upTo: number): Promise<FoundOffset | undefined> {
     return searchMaxTimestamp(this.#state, upTo)
   }
 
-  /** KIP-101, KIP-279: end offset of the largest epoch at or below; -1, -1 when not known. */
+  /**
+   * End offset of the largest leader epoch at or below the requested one (KIP-101, KIP-279). Both
+   * fields are -1 if it is unknown.
+   */
   endOffsetForEpoch(requestedEpoch: number): EpochEnd {
     return this.#state.epochs.endOf(requestedEpoch, this.#state.logEndOffset)
   }
 
-  /** -1 when not known. */
+  /** The leader epoch of the record at `offset`, or -1 if it is unknown. */
   epochForOffset(offset: number): number {
     return this.#state.epochs.at(offset)
   }
 
-  /** For a fetch of [fromOffset, toOffset) with read_committed. Throws CorruptionError. */
+  /** Aborted transactions for a read_committed fetch of the range. Throws CorruptionError. */
   abortedTransactions(fromOffset: number, toOffset: number): AbortedTransaction[] {
     return this.abortedRanges(fromOffset, toOffset).map(({ producerId, firstOffset }) => ({
       producerId,
@@ -463,8 +469,8 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * DeleteRecords: earlier records are out of the log now, their segments go with `maintain`. That
-   * a crash does not bring them back takes `saveLogStart`.
+   * Advances the log start offset for DeleteRecords. `maintain` deletes the segments later. The
+   * change survives a crash only after `saveLogStart`.
    */
   advanceLogStart(offset: number): void {
     const state = this.#state
@@ -475,9 +481,9 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * What to keep of a log that is damaged at `offset`, or was cut there, when another has its
-   * records: batches right before it may not be its own, though they are whole. Throws
-   * StorageError.
+   * The offset to truncate to if the log is corrupt at `offset`, or recovery truncated it there,
+   * and another replica has the records. Valid batches just before it may be misdirected writes
+   * from another log. Throws StorageError.
    */
   trustedEnd(offset: number): number {
     assert(offset >= this.logStartOffset && offset <= this.logEndOffset, 'an offset of the log')
@@ -485,9 +491,9 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Drops the batch that holds `offset` and all behind it: the log ends behind the batch before it,
-   * perhaps below a gap. Appends are refused meanwhile. An epoch of which there is no record goes
-   * in any case: a leader may not know it.
+   * Removes the batch that contains `offset` and all later ones. The log then ends after the
+   * previous batch, possibly below an offset gap. Appends are rejected meanwhile. Trailing epochs
+   * without records are always removed, because the leader may not know them.
    */
   async truncateTo(offset: number): Promise<void> {
     const { logStartOffset, logEndOffset, epochs } = this.#state
@@ -500,16 +506,17 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Before a cut: copies the batch that holds `offset`, and all behind it, into a folder beside the
-   * log. Undefined when the log closes or `goesOn` returns false. Rejects with StorageError, ENOSPC
-   * without having begun; the log goes on. Retention and compaction wait meanwhile.
+   * Quarantines records before a truncation: copies the batch that contains `offset` and all later
+   * ones to a directory next to the log. Retention and compaction wait meanwhile. Returns undefined
+   * if the log closes or `goesOn` returns false. A StorageError leaves the log usable; too little
+   * free space is reported as ENOSPC before the copy starts.
    */
   copyAside(offset: number, goesOn: () => boolean): Promise<AsideCopy | undefined> {
     assert(offset >= this.logStartOffset && offset < this.logEndOffset, 'there is something')
     return this.#work.copyAside(offset, goesOn)
   }
 
-  /** Empties the log; it goes on at `offset`. */
+  /** Removes all records and restarts the log at `offset`. */
   async truncateFullyAndStartAt(offset: number): Promise<void> {
     await this.#changeEnd(() => prepareFullTruncation(this.#state, offset))
   }
@@ -524,8 +531,8 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Retention, roll by time, indexes to make again. Rejects with StorageError;
-   * when that is no passing matter, the log is then out of service.
+   * Applies retention, rolls the active segment by age and rebuilds indexes. Rejects with
+   * StorageError, which takes the log offline unless the error is transient.
    */
   async maintain(nowMs: number, highWatermark: number): Promise<void> {
     if (this.isClosed || this.isFailed) return
@@ -533,7 +540,7 @@ export class PartitionLog implements CleanableLog {
     await this.#work.maintain(nowMs)
   }
 
-  /** What retention and compaction may touch ends there. */
+  /** Records the high watermark, which is the upper limit for retention and compaction. */
   noteHighWatermark(highWatermark: number): void {
     this.#work.highWatermark = Math.min(highWatermark, this.#state.writtenOffset)
   }
@@ -551,32 +558,36 @@ export class PartitionLog implements CleanableLog {
     this.#work.updateConfig()
   }
 
-  /** Saves what stands beside the records: `recoveryPoint` moves on. Throws StorageError. */
+  /**
+   * Saves the indexes and other auxiliary files to advance `recoveryPoint`. Throws StorageError.
+   */
   checkpoint(): Promise<void> {
     return this.#work.checkpoint()
   }
 
-  /** Writes, syncs, saves all that a quick start needs. Rejects with StorageError. */
+  /** Writes, fsyncs and saves everything needed for a fast restart. Rejects with StorageError. */
   close(): Promise<void> {
     return this.#work.close()
   }
 
-  /** Lets go of files and timers at once, saves nothing: the directory goes, or the log failed. */
+  /** Releases files and timers immediately without saving. Used for deleted and failed logs. */
   abandon(): void {
     this.#work.abandon()
   }
 
-  /** Resolves when no operation on its files is under way; after `abandon` none will be. */
+  /** Resolves when no file operation is in flight. After `abandon`, no new one starts. */
   settled(): Promise<void> {
     return this.#work.settled()
   }
 
-  /** Offsets at which damage begins in closed segments. Rejects with StorageError. */
+  /**
+   * Verifies closed segments and yields the start of each corruption. Rejects with StorageError.
+   */
   scrub(pace: ScrubPace): AsyncGenerator<number> {
     return scrubSegments(this.#state, pace)
   }
 
-  /** Rises before compaction changes what a reader finds; of this process. */
+  /** An in-memory counter that is incremented before compaction changes what readers see. */
   get compactions(): number {
     return this.#state.compactions
   }
@@ -585,14 +596,14 @@ export class PartitionLog implements CleanableLog {
     return this.#state.cuts
   }
 
-  // What compaction sees.
+  // The offset below which the log may be compacted.
 
   cleanableLimit(): number {
     const { active, savedRecoveryPoint } = this.#state
     const stable = this.lastStableOffset(this.#work.highWatermark)
     // Compaction would make a hole look like a gap, so it waits for the repair.
     if (this.needsRepair) return this.logStartOffset
-    // What a start would scan must be without gaps.
+    // Stay below the recovery point, because recovery expects no gaps in the range it scans.
     return Math.min(stable, active.baseOffset, savedRecoveryPoint)
   }
 
@@ -616,7 +627,7 @@ export class PartitionLog implements CleanableLog {
     return lastOfProducersOf(this.#state)
   }
 
-  /** Throws StorageError: also when the log has gone. */
+  /** Starts a compacted replacement segment. Throws StorageError, also if the log is closed. */
   startCleaned(baseOffset: number): CleanedSegment {
     if (this.isClosed) throw new StorageError('ENOENT', this.directory, 'compact')
     return new Replacement(this.#state, baseOffset)

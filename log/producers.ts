@@ -1,10 +1,10 @@
 /**
- * What one log knows of its producers: the last five batches of each (KIP-98, KIP-360), its epoch,
- * and its open transaction. Made from the batches alone: replaying the log gives the same state,
- * and a snapshot file only saves time.
+ * Producer state of one log, for idempotence and transactions: each producer's last five batches
+ * (KIP-98, KIP-360), epoch and open transaction. The state is derived only from the batches, so
+ * replaying the log reproduces it, and a snapshot file only saves time.
  *
- * Invariant: a batch that was appended once is recognised while it is among the last five of its
- * producer; sequences of one producer and epoch have no gap.
+ * Invariants: a retried batch is recognised as a duplicate while it is among its producer's last
+ * five. The sequence numbers of one producer and epoch have no gaps.
  */
 import { assert } from '../base/assert.ts'
 import {
@@ -40,11 +40,11 @@ export class Producer {
   readonly producerId: number
   epoch = -1
   coordinatorEpoch = -1
-  /** As Kafka keeps it: the largest timestamp of its last batch. */
+  /** The largest timestamp in the producer's last batch, as in Kafka. */
   lastTimestampMs = -1
-  /** When this process last had a batch of it: a producer that writes old timestamps stays. */
+  /** When this process last saw the producer, so that old record timestamps do not expire it. */
   seenMs: number
-  /** Where its last transaction ended, as far as this process has seen it; -1 not known. */
+  /** Offset of the producer's last transaction marker seen by this process, or -1. */
   lastMarkerOffset = -1
   /** First offset of its open transaction; -1 when there is none. */
   transactionStart = -1
@@ -74,7 +74,7 @@ export interface EndedTransaction {
   readonly isAborted: boolean
 }
 
-/** One data batch, as the checks and the replay see it. Reused by the log. */
+/** The header fields of a data batch that validation and replay need. The log reuses the object. */
 export interface ProducerBatch {
   producerId: number
   producerEpoch: number
@@ -96,7 +96,7 @@ export class Producers {
   #byId = new Map<number, Producer>()
   /** Open transactions in the order of their first offsets. */
   #open = new Map<number, Producer>()
-  /** Ended ones whose marker may lie above the watermark, in the order of their markers. */
+  /** Ended transactions whose markers may be above the high watermark, in marker order. */
   #undecided: EndedTransaction[] = []
 
   get size(): number {
@@ -117,7 +117,7 @@ export class Producers {
     return undefined
   }
 
-  /** A transaction whose marker is not below the watermark still counts as open for readers. */
+  /** First offset of the oldest transaction that is open or whose marker is not yet committed. */
   firstUndecidedOffset(highWatermark: number): number | undefined {
     this.forgetDecided(highWatermark)
     let first = this.firstOpenOffset
@@ -153,7 +153,7 @@ export class Producers {
     this.#undecided = kept.concat(rebuilt.#undecided)
   }
 
-  /** The cached batch with these sequences: this one was appended before. */
+  /** Returns the cached batch with the same sequence numbers if `batch` is a duplicate. */
   findDuplicate(batch: ProducerBatch): CachedBatch | undefined {
     const producer = this.#byId.get(batch.producerId)
     if (producer === undefined || producer.epoch !== batch.producerEpoch) return undefined
@@ -166,7 +166,7 @@ export class Producers {
     return undefined
   }
 
-  /** May this batch follow? Kafka error code. Sequences are the client's matter only. */
+  /** Validates a batch and returns a Kafka error code. Sequences are checked only for clients. */
   check(batch: ProducerBatch, isClient: boolean): number {
     const producer = this.#byId.get(batch.producerId)
     if (producer === undefined) return NONE // its state went with retention
@@ -179,8 +179,8 @@ export class Producers {
         if (batch.baseSequence !== expected) return OUT_OF_ORDER_SEQUENCE_NUMBER
       }
     }
-    // Transactional batches of a new epoch pass, as in Kafka: before they come here the coordinator
-    // has let them wait for the marker of the old one.
+    // As in Kafka, transactional batches of a new epoch are accepted: the coordinator has already
+    // made them wait for the previous epoch's marker.
     if (producer.transactionStart >= 0 && !batch.isTransactional) return INVALID_TXN_STATE
     return NONE
   }
@@ -193,7 +193,7 @@ export class Producers {
     return NONE
   }
 
-  /** A data batch is in the log. No checks: the log is right. */
+  /** Applies a data batch that is already in the log, and therefore does not validate it. */
   replay(batch: ProducerBatch, firstOffset: number, lastOffset: number, nowMs: number): void {
     assert(batch.producerId >= 0 && lastOffset >= firstOffset)
     const producer = this.#enter(batch.producerId, batch.producerEpoch, nowMs)
@@ -216,7 +216,7 @@ export class Producers {
     }
   }
 
-  /** A commit or abort marker is in the log. Undefined when no transaction was open. */
+  /** Applies a commit or abort marker. Returns undefined if no transaction was open. */
   replayMarker(
     marker: {
       producerId: number
@@ -243,7 +243,7 @@ export class Producers {
     return ended
   }
 
-  /** Drops those without a batch for so long, unless a transaction is open. Returns how many. */
+  /** Removes idle producers that have no open transaction, and returns how many were removed. */
   expire(nowMs: number, expirationMs: number): number {
     let expired = 0
     for (const producer of this.#byId.values()) {
@@ -262,16 +262,13 @@ export class Producers {
     this.#undecided = []
   }
 
-  /**
-   * From a snapshot: offsets rise with each producer's batches, transactions are entered in order
-   * by `order`.
-   */
+  /** Adds a producer from a snapshot. Call `orderTransactions` after the last one. */
   restore(producer: Producer): void {
     assert(!this.#byId.has(producer.producerId), 'a snapshot names a producer once')
     this.#byId.set(producer.producerId, producer)
   }
 
-  /** After all `restore`. */
+  /** Rebuilds the ordered map of open transactions after all producers have been restored. */
   orderTransactions(): void {
     const open = [...this.#byId.values()].filter((producer) => producer.transactionStart >= 0)
     open.sort((a, b) => a.transactionStart - b.transactionStart)
@@ -295,8 +292,8 @@ export class Producers {
 }
 
 /**
- * How a stored batch changes the state of producers: the same for replicas, starts and repairs.
- * Returns the entry for the aborted-transaction index, when the batch is an abort marker.
+ * Applies a stored batch to the producer state. Used by followers, recovery and repair. For an
+ * abort marker, returns the entry for the aborted transaction index.
  */
 export function replayBatch(
   producers: Producers,

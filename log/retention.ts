@@ -1,23 +1,23 @@
-/** Rules of time and size for segments: which may go, and when a new one begins. Pure. */
+/** Pure functions that decide when segments are deleted by retention and when they roll. */
 import { assert } from '../base/assert.ts'
 import type { LogConfig } from './config.ts'
 
 export interface SegmentFacts {
   readonly baseOffset: number
-  /** First offset behind the segment. */
+  /** First offset after the segment. */
   readonly nextOffset: number
   readonly sizeBytes: number
-  /** Largest timestamp of its records, or the file's last change when it has none. */
+  /** Largest record timestamp, or the file's modification time if there is none. */
   readonly largestTimestampMs: number
 }
 
-/** compaction: what several segments held is in one. */
+/** `compaction` means that several segments were merged into one. */
 export type DeletionReason = 'time' | 'size' | 'start_offset' | 'compaction'
 
 /**
- * Why each of the oldest segments goes, up to the first that stays. The active one (the last) goes
- * when all its records are too old, or no byte is to be kept: the log then begins a new one first.
- * Never beyond the watermark.
+ * Returns a deletion reason for each of the oldest segments, up to the first one that is retained.
+ * Nothing above the high watermark is deleted. The active segment expires if all its records are
+ * too old or `retentionBytes` is 0; the log then rolls before deleting it.
  */
 export function expiredSegments(
   segments: readonly SegmentFacts[],
@@ -47,8 +47,8 @@ export function expiredSegments(
 }
 
 /**
- * `segmentMs` less a jitter that is fixed for this segment. What compaction must reach in time has
- * to be closed in time.
+ * The age at which a segment rolls: `segmentMs` minus a jitter that is fixed per segment.
+ * `maxCompactionLagMs` also limits it, because only closed segments can be compacted.
  */
 export function rollAfterMs(config: LogConfig, topic: string, baseOffset: number): number {
   const { segmentMs, segmentJitterMs, isCompacted, maxCompactionLagMs } = config

@@ -1,8 +1,9 @@
 /**
- * Makes durable what was written to one log, and measures how long records have waited for it.
+ * Fsyncs one log and tracks how long its records have been waiting for an fsync.
  *
- * Invariants: `syncedOffset` moves only behind a sync that began after the records were written.
- * While records wait, either their owner syncs (`flush=group`) or the log is in the schedule.
+ * Invariants: `syncedOffset` advances only after an fsync that began after the records were
+ * written. While there are unsynced records, either the log's owner syncs them (group commit,
+ * `flush=group`) or the log is in the flush schedule.
  */
 import { assert } from '../base/assert.ts'
 import { allOf } from './background.ts'
@@ -11,9 +12,9 @@ import type { LogState } from './log-state.ts'
 import type { Segment } from './segment.ts'
 import { makeGapsDurable } from './segment-files.ts'
 
-/** Write-back is kept flowing: a sync in the background per so many bytes, whatever the policy. */
+/** Under every flush policy, this many unsynced bytes start a background fsync. */
 const BACKGROUND_SYNC_BYTES = 16_777_216
-/** No record waits longer than this for a sync, whatever the policy. */
+/** Maximum time that a record waits for an fsync, under every flush policy. */
 const SYNC_AT_LEAST_MS = 60_000
 
 export class Syncer {
@@ -27,7 +28,7 @@ export class Syncer {
     this.#log = log
   }
 
-  /** After a write. True when so much waits that a sync should begin now. */
+  /** Called after a write. Returns true if enough data is unsynced to start an fsync now. */
   noteWritten(): boolean {
     const { active, config, parts, syncedOffset, writtenOffset } = this.#state
     if (syncedOffset === writtenOffset) return false
@@ -39,7 +40,9 @@ export class Syncer {
     return isLong || writtenOffset - syncedOffset >= config.flushMessages
   }
 
-  /** Puts the log in the schedule when records wait. Also when the settings changed. */
+  /**
+   * Adds the log to the flush schedule if it has unsynced records. Also called on config changes.
+   */
   schedule(): void {
     if (this.#unsyncedSinceMs < 0 || this.#state.config.flush === 'group') return
     this.#state.shared.flushes?.add(this.#log, this.#unsyncedSinceMs + this.#limitMs)
@@ -50,14 +53,15 @@ export class Syncer {
     return flush === 'interval' ? Math.min(flushMs, SYNC_AT_LEAST_MS) : SYNC_AT_LEAST_MS
   }
 
-  /** For logs that are in no schedule. */
+  /** Whether an fsync is overdue. Used for logs that are not in a flush schedule. */
   isDue(): boolean {
     if (this.#unsyncedSinceMs < 0) return false
     return this.#state.parts.clock.monotonicMs() - this.#unsyncedSinceMs >= this.#limitMs
   }
 
-  /** One at a time, beside no change of the log's end. Rejects with StorageError, after which
-   * it is tried again only if the error is a shortage.
+  /**
+   * Fsyncs the written records. Must not overlap with another sync or with a truncation. Rejects
+   * with StorageError, and may be retried only if disk space or file descriptors ran out.
    */
   async sync(): Promise<void> {
     const { shared } = this.#state

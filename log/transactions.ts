@@ -1,6 +1,6 @@
 /**
- * Aborted transactions of one segment: Kafka's `.txnindex`, entries of 34 bytes in the order of
- * their markers; and how a commit or abort marker is read from its batch.
+ * Encodes and decodes commit and abort markers, and a segment's aborted transaction index (Kafka's
+ * `.txnindex`), which has 34-byte entries in marker order.
  */
 import { assert } from '../base/assert.ts'
 import {
@@ -26,9 +26,9 @@ const VERSION = 0
 export interface AbortedEntry {
   readonly producerId: number
   readonly firstOffset: number
-  /** Of the marker. */
+  /** Offset of the abort marker. */
   readonly lastOffset: number
-  /** When the marker was written: all below was decided. */
+  /** The last stable offset when the marker was written. */
   readonly lastStableOffset: number
 }
 
@@ -47,7 +47,7 @@ export function encodeAborted(entries: readonly AbortedEntry[]): Buffer {
   return bytes
 }
 
-/** Undefined when the bytes are no list of entries with rising markers. */
+/** Returns undefined unless the bytes are valid entries with increasing marker offsets. */
 export function decodeAborted(bytes: Buffer): AbortedEntry[] | undefined {
   if (bytes.length % ABORTED_ENTRY_BYTES !== 0) return undefined
   const entries: AbortedEntry[] = []
@@ -80,7 +80,7 @@ export interface Marker {
 
 const CONTROL_VERSION = 0
 
-/** A control batch of one marker, as Kafka writes it. */
+/** Encodes a control batch that contains one marker, in Kafka's format. */
 export function encodeMarker(marker: Marker): Buffer {
   const { producerId, producerEpoch, coordinatorEpoch, timestampMs, isAbort } = marker
   const key = Buffer.allocUnsafe(4)
@@ -97,7 +97,7 @@ export function encodeMarker(marker: Marker): Buffer {
   })
 }
 
-/** The marker in the control batch of source[start, end); undefined when it is of another kind. */
+/** Reads the marker in source[start, end). Returns undefined for other kinds of control batch. */
 export function readMarker(source: Buffer, start: number, end: number): Marker | undefined {
   const producerId = producerIdAt(source, start)
   if (producerId < 0) return undefined

@@ -1,8 +1,8 @@
 /**
- * Cutting the end of a log: a follower's, when a new leader's log differs.
+ * Log truncation, which a follower needs when its log diverges from a new leader's.
  *
- * Invariant: the recovery point is lowered durably before anything is removed, and what was removed
- * is gone durably before the log is written again. Else a crash could mix old and new records.
+ * Invariants: the recovery point is lowered durably before anything is removed, and the removal is
+ * durable before the log is written again. Otherwise a crash could mix old and new records.
  */
 import { assert } from '../base/assert.ts'
 import { isShortage } from '../base/errors.ts'
@@ -22,12 +22,12 @@ import {
 } from './segment-files.ts'
 import { forgetSaved } from './segment-indexes.ts'
 
-/** What a device puts in a wrong place is a block, or the few that it writes at once. */
+/** Assumed maximum size of a misdirected write: one block, or the few a device writes together. */
 export const MISPLACED_BYTES = 64 * 1024
 
 /**
- * Where a log that is damaged at `offset`, or was cut there, is sure to be its own: whole batches
- * before it may be what a device should have written to another log, and pass every check.
+ * Returns the offset up to which a log that is corrupt or truncated at `offset` can be trusted. The
+ * batches just before it may be misdirected writes from another log, which pass every check.
  */
 export function trustedEnd(state: LogState, offset: number): number {
   const { logStartOffset } = state
@@ -50,14 +50,14 @@ export type Truncation = () => Promise<void>
  * records unchanged, so the caller may release the lock and try again later.
  */
 export async function prepareTruncation(state: LogState, offset: number): Promise<Truncation> {
-  // Retention may have passed by while this waited for the lock.
+  // Retention may have deleted the segment while this call waited for the lock.
   if (offset < state.segments[0]!.baseOffset) return prepareFullTruncation(state, offset)
   const found = new Found()
   const i = state.segmentIndexOf(offset)
   const segment = state.segments[i]!
   segment.load()
   segment.find(offset, found)
-  // Behind the last batch of a segment, or in damaged bytes: from there on.
+  // The offset may be past the segment's last batch, or inside a corrupt range.
   const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
   const endOffset = found.endBefore
   assert(endOffset <= offset, 'a truncation keeps nothing behind its offset')
@@ -106,7 +106,7 @@ async function truncateSegment(
   await settle(state, endOffset)
 }
 
-/** The segment is active again, and its indexes are written as a whole next time. */
+/** Updates the truncated segment, which is active again. Its next save rewrites the indexes. */
 function shorten(segment: Segment, position: number, endOffset: number): void {
   const index = segment.index!
   const time = segment.timeIndex!
@@ -139,8 +139,8 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   state.segments = [fresh]
   state.logStartOffset = state.logEndOffset = state.writtenOffset = state.syncedOffset = offset
   state.epochs.clear()
-  // The oldest first: a start after a crash drops what has no predecessors, so all is there or
-  // nothing. Without checkpoints it can't know that, and finds the beginning of the log.
+  // Delete the oldest segment first: recovery drops segments whose predecessors are missing, so a
+  // crash leaves all or nothing. Without checkpoints it cannot tell, so a prefix must remain.
   const order = state.shared.checkpoints === undefined ? old.toReversed() : old
   for (const [i, segment] of order.entries()) {
     await retries.run(() => removeSegment(state, segment))
@@ -160,7 +160,7 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
 
 async function lowerCheckpoints(state: LogState, offset: number): Promise<void> {
   await state.shared.checkpoints?.lower(state.directory, offset)
-  // Only now: a checkpoint that was on its way may have raised it meanwhile.
+  // Lower these only now, because a checkpoint in flight may have raised them in the meantime.
   state.savedRecoveryPoint = Math.min(state.savedRecoveryPoint, offset)
   state.savedLogStart = Math.min(state.savedLogStart, offset)
 }
