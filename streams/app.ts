@@ -1,5 +1,5 @@
 /**
- * `odradek/streams`: programs that process records as they come.
+ * `odradek/streams`: a stream processing library modeled on Kafka Streams.
  *
  *     const shop = app('shop', (t) => {
  *       t.each('spending', orders, { state: json<number>() }, (order, { state }) => ...)
@@ -36,11 +36,11 @@ export type { EachFunction, EachOptions, RecordContext, State } from './step.ts'
 export type { Topic } from './topic.ts'
 export { topic } from './topic.ts'
 
-/** What an application is made of. */
+/** Declares the topology of an application. */
 export interface Builder {
   /**
-   * Calls a function for each record of a topic: those of one key in order, one at a time.
-   * `name` names its state: it stays the same from release to release.
+   * Calls a function for each record of a topic. Records with the same key are processed in order,
+   * one at a time. `name` identifies the state store and must not change between releases.
    */
   each<K, V, S = never>(
     name: string,
@@ -48,67 +48,77 @@ export interface Builder {
     options: EachOptions<S>,
     run: EachFunction<K, V, S>,
   ): void
-  /** The records of a topic, for operators. Those without a value are left out. */
+  /** Reads a topic as a stream (a KStream). Records with a null value are dropped. */
   stream<K, V>(from: Topic<K, V>, options?: StreamOptions): Stream<K, V>
-  /** The latest value of each key of a topic. `name` names the copy that is kept of it. */
+  /** Reads a topic as a table of the latest value per key (a KTable). `name` names its store. */
   table<K, V>(name: string, from: Topic<K, V>, options?: StreamOptions): Table<K, V>
 }
 
 export interface Login {
   readonly user: string
   readonly password: string
-  /** Default: 'SCRAM-SHA-512'. 'PLAIN' sends the password itself: use it with TLS only. */
+  /**
+   * Default: 'SCRAM-SHA-512'. 'PLAIN' sends the password in clear text, so use it only with TLS.
+   */
   readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
 }
 
 export interface StartOptions {
-  /** 'HOST:PORT' of one broker or more, by comma. */
+  /** The bootstrap servers as 'HOST:PORT', in an array or separated by commas. */
   readonly brokers: string | readonly string[]
-  /** Connects by TLS. True: trusts the authorities that Node knows; `ca`: these, in PEM. */
+  /**
+   * Enables TLS. `true` trusts Node's default CAs; `ca` gives the CA certificates to trust (PEM).
+   */
   readonly tls?: boolean | { readonly ca: string | Buffer }
-  /** For brokers that ask for one (SASL). */
+  /** SASL credentials, for brokers that require authentication. */
   readonly login?: Login
   /**
-   * Whether what a killed process was about to write may be written again. Default: 'exactly-once'.
+   * The processing guarantee. With 'at-least-once', results may be written again after a crash.
+   * Default: 'exactly-once'.
    */
   readonly guarantee?: 'exactly-once' | 'at-least-once'
-  /** How often results are written. Default: 100 ms. */
+  /** The commit interval, which determines how often results are written. Default: 100 ms. */
   readonly commitEvery?: Duration
-  /** After so long without a sign of life others take over its work. Default: 10 s. */
+  /**
+   * How long an instance may miss heartbeats before its partitions are reassigned. Default: 10 s.
+   */
   readonly sessionTimeout?: Duration
   /**
-   * The directory below which state lies on this machine, also that of other applications. Default:
+   * The root directory for local state stores, which several applications can share. Default:
    * `~/.cache/odradek/streams`.
    */
   readonly state?: string
-  /** Takes what there is to say, a sentence each. Default: the standard error stream. */
+  /** Receives each log message. By default, messages go to standard error. */
   readonly log?: (line: string) => void
 }
 
 export interface Running<R = unknown> {
-  /** The tables that the program returned, to be asked while they change. */
+  /** Interactive queries on the tables that the `build` function returned. */
   readonly stores: StoresOf<R>
-  /** Its figures, in the text format of Prometheus. */
+  /** Returns the application's metrics in the Prometheus text format. */
   metrics(): Promise<string>
-  /** Resolves when it is closed, and rejects when it had to end by itself. */
+  /** Resolves when the application is closed, and rejects if it stops because of an error. */
   readonly finished: Promise<void>
-  /** Commits what is finished, and leaves its share to others at once. */
+  /** Commits finished work and leaves the group, so that its partitions are reassigned promptly. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }
 
 export interface App<R = unknown> extends Definition {
-  /** What the program's function has returned. */
+  /** The return value of the `build` function. */
   readonly made: R
-  /** What feeds what: as text, or as a diagram in Mermaid. */
+  /** Describes the topology as text or as a Mermaid diagram. */
   describe(format?: 'text' | 'mermaid'): string
-  /** Resolves when it processes records. */
+  /** Starts an instance of the application. Resolves once it is processing records. */
   start(options: StartOptions): Promise<Running<R>>
 }
 
 const CONCURRENCY = 16
 
-/** `name` is also that of its consumer group: processes of one name share the work. */
+/**
+ * Defines an application. `name` is also its consumer group ID, so instances with the same name
+ * share the input partitions.
+ */
 export function app<R>(name: string, build: (t: Builder) => R): App<R> {
   checkTopicName(name)
   const steps: Step[] = []
@@ -134,14 +144,17 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
     made,
     describe: (format) => describe(definition, format),
     start: async (options) => {
-      // The client is most of the code: whoever only declares or tests an application needs none.
+      // Load the Kafka client lazily: it is most of the code, and tests do not need it.
       const { start } = await import('./start.ts')
       return start(definition, made, options)
     },
   }
 }
 
-/** A function may take long for a record that operators have long passed. */
+/**
+ * Rejects a topic that is read by both `each` and operators. A handler may still be working on a
+ * record that the operators passed long ago.
+ */
 function checkReaders(app: string, steps: readonly Step[], parts: readonly Part[]): void {
   const read = new Set(
     parts.flatMap(({ sources }) => sources.map(({ source }) => source!.topic.name)),

@@ -1,15 +1,15 @@
-/** How keys and values are written in a topic, and what JSON can't keep. */
+/** Codecs (serdes) for keys and values, and types that reject what JSON cannot represent. */
 import { bytesOf, textOf } from './partition.ts'
 
 export interface Codec<T> {
-  /** For messages: 'json'. */
+  /** The name used in error messages, such as 'json'. */
   readonly name: string
   encode(value: T): Uint8Array
-  /** Throws when the bytes are something else. */
+  /** Throws if the bytes are not a valid encoding. */
   decode(bytes: Buffer): T
 }
 
-/** T as JSON gives it back, with `never` in place of what it does not keep. */
+/** T after a JSON round trip, with `never` in place of the parts that JSON does not preserve. */
 export type Jsonable<T> = unknown extends T
   ? T
   : T extends string | number | boolean | null
@@ -29,44 +29,44 @@ type NotInJson =
   | ReadonlyMap<unknown, unknown>
   | ReadonlySet<unknown>
 
-/** No argument, or one that nobody can give: its type is the message. */
+/** Requires an impossible argument if T is not JSON-safe. Its type is the compiler's message. */
 type OnlyJson<T> = [T] extends [Jsonable<T>]
   ? []
   : [error: 'JSON does not keep all of this type (a Date, a Map, a bigint): give a codec of yours']
 
-/** A codec has to be given where JSON would not keep all of T. */
+/** Makes the codec argument mandatory if JSON does not preserve all of T. */
 export type NeedsCodec<T> = [T] extends [Jsonable<T>] ? [codec?: Codec<T>] : [codec: Codec<T>]
 
 /**
- * The value in bytes[start, end). Throws as `decode` does. Most values need no buffer of their own:
- * those of the codecs here, unless somebody has made another one of them.
+ * Decodes the value in bytes[start, end), and throws like `decode`. Codecs that use the built-in
+ * JSON or string decoder take a fast path that does not allocate a Buffer.
  */
 export function decodeAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: number): T {
   const decode: unknown = codec.decode
   if (decode === decodeJson) return JSON.parse(bytes.toString('utf8', start, end)) as T
   if (decode === decodeString) {
     const text = bytes.toString('utf8', start, end)
-    // It stands for what is no text, or is a part of it.
+    // U+FFFD may mean invalid UTF-8, so leave that case to the strict decoder.
     if (!text.includes('\ufffd')) return text as T
   }
   return codec.decode(bytes.subarray(start, end))
 }
 
-/** A value as stores keep it, a character a byte. ASCII is that already, and needs no buffer. */
+/** Encodes a value in the stores' format, one character per byte. ASCII JSON needs no Buffer. */
 export function encodeText<T>(codec: Codec<T>, value: T): string {
   if (codec.encode !== encodeJson) return textOf(codec.encode(value))
   const text = jsonOf(value)
   return NOT_ASCII.test(text) ? textOf(Buffer.from(text)) : text
 }
 
-/** The way back. Throws as `decode` does. */
+/** The inverse of `encodeText`. Throws like `decode`. */
 export function decodeText<T>(codec: Codec<T>, text: string): T {
   if (codec.decode === decodeJson && !NOT_ASCII.test(text)) return JSON.parse(text) as T
   return codec.decode(bytesOf(text))
 }
 
 function jsonOf(value: unknown): string {
-  // Counts and sums: the same text, in a fraction of the time.
+  // Fast path for counts and sums: String() gives the same text as JSON.stringify().
   if (Number.isFinite(value)) return String(value)
   const text: string | undefined = JSON.stringify(value)
   if (text === undefined) throw new TypeError(`JSON has no word for ${String(value)}`)
@@ -84,10 +84,10 @@ export const string: Codec<string> = {
   decode: decodeString,
 }
 
-/** Refuses what is no text, where `toString` would put a replacement character. */
+/** Throws on invalid UTF-8, where `toString` would insert a replacement character. */
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Text in JSON. What is in a topic is believed to be a T: nothing checks it. */
+/** Returns a JSON codec. Decoded values are assumed to be of type T and are not validated. */
 export function json<T>(..._: OnlyJson<T>): Codec<T> {
   return {
     name: 'json',

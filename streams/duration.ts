@@ -1,4 +1,4 @@
-/** Lengths of time as people write them: '30s', or a number of milliseconds. */
+/** A duration is a string with a unit, such as '30s', or a number of milliseconds. */
 import { UserError } from '../base/errors.ts'
 
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
@@ -11,7 +11,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 }
 
-/** Throws UserError. */
+/** Converts a duration to milliseconds. Throws UserError if it is malformed. */
 export function durationMs(duration: Duration): number {
   const [, count, unit = 'ms'] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(String(duration)) ?? []
   if (count !== undefined) return Number(count) * UNITS_MS[unit]!

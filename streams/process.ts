@@ -1,4 +1,4 @@
-/** What an application needs of the process that it is a part of. */
+/** Access to the host process: standard error, the cache directory, the host name and signals. */
 
 import { homedir, hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,17 +9,16 @@ export function sayOnStandardError(line: string): void {
   process.stderr.write(`${line}\n`)
 }
 
-/** For what may be deleted at any time. */
+/** Returns the directory for data that can safely be deleted at any time. */
 export function cacheDirectory(): string {
   return join(process.env['XDG_CACHE_HOME'] || join(home(), '.cache'), 'odradek/streams')
 }
 
-/** Of this machine, or container. */
 export function hostName(): string {
   return hostname()
 }
 
-/** A process in a container may be of a user that the system does not know. */
+/** Falls back to the temporary directory, since a container's user may have no passwd entry. */
 function home(): string {
   try {
     return homedir()
@@ -29,8 +28,9 @@ function home(): string {
 }
 
 /**
- * Closes before the process ends by a signal, so that others need not wait for the session to end.
- * A program that handles the signal itself decides when it ends. Returns what undoes this.
+ * Calls `close` on SIGINT or SIGTERM, so that the group can rebalance without waiting for the
+ * session timeout. The process then exits, unless the program has its own handler for the signal.
+ * Returns a function that removes the handlers.
  */
 export function onSignals(close: () => Promise<void>): () => void {
   let isClosing = false
@@ -39,7 +39,7 @@ export function onSignals(close: () => Promise<void>): () => void {
     if (process.listenerCount(signal) === 0) process.kill(process.pid, signal)
   }
   const onSignal = (signal: NodeJS.Signals) => {
-    // The second time whoever sends it is tired of waiting.
+    // A second signal stops waiting for the graceful shutdown.
     if (isClosing) return end(signal)
     isClosing = true
     void close().finally(() => end(signal))

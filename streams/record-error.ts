@@ -1,21 +1,21 @@
-/** Records that can't be processed: what is said of them, and how they are set aside. */
+/** Errors for records that cannot be processed, and the dead-letter records made from them. */
 import { UserError } from '../base/errors.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
 import type { Output } from './partition.ts'
 import type { Step } from './step.ts'
 
-/** Another try would read the same bytes. */
+/** A deserialization error. It is not retried, because a retry would read the same bytes. */
 export class Unreadable extends Error {
   override readonly name = 'Unreadable'
 }
 
-/** It has none, or one that would end all windows. */
+/** The record has no timestamp, or one so far in the future that it would close every window. */
 export class BadTime extends Unreadable {}
 
-/** State can't be read: that is no fault of the record at hand, which is not set aside. */
+/** Stored state cannot be decoded. The current record is not at fault and is not dead-lettered. */
 export class UnreadableState extends UserError {}
 
-/** Who reads: a function, or an application. */
+/** The handler or application that read the record. */
 type Reader = Pick<Step, 'name' | 'from'>
 
 export class RecordError extends Error {
@@ -35,7 +35,7 @@ export class RecordError extends Error {
   }
 }
 
-/** For a step without a topic for such records. */
+/** Returns advice for the user when a record fails and no dead-letter topic is configured. */
 export function whatToDo({ step, cause }: RecordError): string {
   const aside = `or let such records go to a topic of their own: { dead: '${step.from.name}-dead' }`
   if (cause instanceof BadTime) {
@@ -47,7 +47,7 @@ export function whatToDo({ step, cause }: RecordError): string {
         `Mend the function, ${aside}`
 }
 
-/** The record as it was, with headers as Kafka Streams writes them (KIP-1034). */
+/** Returns the original record with the error headers that Kafka Streams adds (KIP-1034). */
 export function deadLetter(topic: string, record: ConsumedRecord, error: RecordError): Output {
   const cause = error.cause instanceof Error ? error.cause : new Error(String(error.cause))
   const about = {

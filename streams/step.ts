@@ -1,22 +1,22 @@
-/** What an application does with the records of a topic, as it was declared. */
+/** The definition of an application, and the types of its `each` handlers (steps). */
 import type { RecordHeader } from '../log/records.ts'
 import type { Codec } from './codec.ts'
 import type { Part } from './flow/graph.ts'
 import type { Topic } from './topic.ts'
 
-/** What was kept for the key of the record at hand. */
+/** The state stored for the key of the current record. */
 export interface State<S> {
-  /** A copy: what is changed in it counts once it is set. */
+  /** Returns a copy of the state. Changes to the copy take effect only when passed to `set`. */
   get(): S | undefined
   set(value: S): void
   delete(): void
 }
 
-/** What a function is given beside the value of a record. */
+/** The context that a handler receives along with the record's value. */
 export interface RecordContext<K, S> {
   readonly key: K
   readonly state: State<S>
-  /** Writes a record to a topic, once the function has returned; not at all when it throws. */
+  /** Produces a record after the handler returns. Nothing is produced if the handler throws. */
   readonly send: <K2, V2>(to: Topic<K2, V2>, key: K2, value: V2) => void
   readonly topic: string
   readonly partition: number
@@ -26,22 +26,24 @@ export interface RecordContext<K, S> {
 }
 
 export interface EachOptions<S> {
-  /** Keeps a value for each key. */
+  /** Enables a per-key state store, whose values are encoded with this codec. */
   readonly state?: Codec<S>
-  /** How often a record is tried in all, with growing pauses in between. Default: 1. */
+  /**
+   * The maximum number of attempts per record, with increasing backoff between them. Default: 1.
+   */
   readonly tries?: number
   /**
-   * The topic for records that can't be read, or failed each time. Without it the application ends
-   * at such a record.
+   * The dead-letter topic for records that cannot be decoded or that fail every attempt. Without
+   * one, such a record stops the application.
    */
   readonly dead?: string
-  /** How many keys are worked on at a time. Default: 16. */
+  /** The maximum number of keys processed concurrently. Default: 16. */
   readonly concurrency?: number
 }
 
 export type EachFunction<K, V, S> = (value: V, context: RecordContext<K, S>) => void | Promise<void>
 
-/** One `each`, whatever its types. */
+/** One `each` declaration, with its type parameters erased. */
 export interface Step {
   readonly name: string
   readonly from: Topic<unknown, unknown>
@@ -53,14 +55,14 @@ export interface Step {
 }
 
 export interface Definition {
-  /** Also the name of its consumer group. */
+  /** The application name, which is also the consumer group ID. */
   readonly name: string
   readonly steps: readonly Step[]
-  /** Its operators, in parts that hang together. */
+  /** The operators, grouped into sub-topologies. */
   readonly parts: readonly Part[]
 }
 
-/** The topics that it reads: those of its own too. */
+/** Returns the topics that the application reads, including its repartition topics. */
 export function inputsOf({ steps, parts }: Definition): string[] {
   return [...new Set([...steps.map(({ from }) => from.name), ...parts.flatMap(sourcesOf)])]
 }
@@ -69,12 +71,12 @@ export function sourcesOf({ sources }: Part): string[] {
   return sources.map(({ source }) => source!.topic.name)
 }
 
-/** Where Kafka Streams keeps the changes of a store. */
+/** Returns the name of a store's changelog topic, following the Kafka Streams convention. */
 export function changelogOf(app: string, step: string): string {
   return `${app}-${step}-changelog`
 }
 
-/** A function, or the application for its operators, and a topic that it reads. */
+/** An input topic and the name of its reader: a handler or, for operators, the application. */
 export interface Reader {
   readonly name: string
   readonly topic: string

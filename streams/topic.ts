@@ -1,15 +1,15 @@
-/** A topic with the types of its records. */
+/** A topic name together with the codecs for its keys and values. */
 import { UserError } from '../base/errors.ts'
 import type { Codec } from './codec.ts'
 
 export interface Topic<K, V> {
   readonly name: string
-  /** Undefined: keys are not looked at, and what is sent has none. */
+  /** If undefined, keys are ignored when reading and records are produced without a key. */
   readonly key: Codec<K> | undefined
   readonly value: Codec<V>
 }
 
-/** A topic that takes such records; it may take others too. */
+/** A topic to which records of these types can be written. Its own types may be wider. */
 export interface Target<K, V> {
   readonly name: string
   readonly key: { readonly encode: (key: K) => Uint8Array } | undefined

@@ -1,6 +1,6 @@
 /**
- * All that an application does with records: the functions of `each`, and operators. Each topic is
- * read by one of the two.
+ * A common interface to the two kinds of record processing: `each` handlers and operators. Each
+ * input topic is read by only one kind.
  */
 import type { Clock } from '../base/clock.ts'
 import type { ConsumedRecord, FetchedBatches } from '../kafka/client/fetched-batches.ts'
@@ -16,33 +16,33 @@ import { Activity } from './watchdog/activity.ts'
 
 export interface WorkParts {
   readonly clock: Clock
-  /** Each change of a row is a result, and not only the last one before a commit. */
+  /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
-  /** One sentence for whoever runs the application. */
+  /** Logs a message for the user. */
   readonly say: (line: string) => void
-  /** Results may be ready to leave. */
+  /** Called when results may be ready to commit. */
   readonly onFinished: () => void
-  /** A record can be neither processed nor set aside: the application has to end. */
+  /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
   readonly onFailure: (error: Error) => void
   readonly partitionCount: (topic: string) => number
-  /** An operator leaves a record out. */
+  /** Called when an operator drops a record. */
   readonly onDrop: (node: Node, reason: DropReason) => void
 }
 
-/** What both kinds have of a partition that they read. */
+/** The state of an input partition that is common to handlers and operators. */
 export interface OpenPartition {
   readonly topic: string
   readonly index: number
-  /** Records that were read, and whose results have not left. */
+  /** The number of fetched records whose results have not yet been taken for a commit. */
   readonly size: number
   readonly readTo: number
-  /** What there was to read when the partition was last asked. */
+  /** The partition's end offset as of the last fetch. */
   readonly endOffset: number
   readonly committedTo: number
   passTo(offset: number, endOffset: number): void
 }
 
-/** By name: what functions keep, and what operators keep. No two have one name. */
+/** The state stores of handlers and operators, by name. Names are unique across both kinds. */
 export type Stores = ReadonlyMap<string, CommittedStore | LoadedStore>
 
 export class Work {
@@ -50,7 +50,7 @@ export class Work {
   readonly activity: Activity
   readonly #engine: Engine
   readonly #tasks: Tasks
-  /** Topics of operators. */
+  /** The topics that operators read. */
   readonly #flowing: ReadonlySet<string>
 
   constructor(app: Definition, parts: WorkParts) {
@@ -74,7 +74,7 @@ export class Work {
     return this.#engine.slow
   }
 
-  /** A function runs, or waits for its next try. */
+  /** Whether a handler call is running or waiting for a retry. */
   get hasCalls(): boolean {
     return this.#engine.hasCalls
   }
@@ -92,29 +92,29 @@ export class Work {
     else this.#engine.open(place, stores as ReadonlyMap<string, CommittedStore>)
   }
 
-  /** Forgets a partition, and those that are processed together with it. */
+  /** Drops a partition, along with the other partitions of its task. */
   drop(place: Place): void {
     if (this.isFlowing(place)) this.#tasks.drop(place)
     else this.#engine.drop(this.#engine.partition(place)!)
   }
 
-  /** The log has other records from `offset` on than were read before. */
+  /** Handles log truncation: the records from `offset` on differ from those fetched earlier. */
   rewind(place: Place, offset: number): void {
     if (this.isFlowing(place)) this.#tasks.rewind(place, offset)
     else this.#engine.rewind(this.#engine.partition(place)!, offset)
   }
 
-  /** For a function, or several. */
+  /** Queues a record for the handlers that read its topic. */
   addRecord(record: ConsumedRecord): void {
     this.#engine.add(record)
   }
 
-  /** For operators, which read one record after the other. Gives how many there are. */
+  /** Queues batches for operators, which decode them lazily. Returns the number of records. */
   addBatches(batches: FetchedBatches): number {
     return this.#tasks.add(batches)
   }
 
-  /** Of all partitions. Undefined when there is nothing new. */
+  /** Takes the finished results of all partitions, or returns undefined if there are none. */
   take(): Batch | undefined {
     const each = this.#engine.take()
     const flow = this.#tasks.take()
@@ -130,7 +130,7 @@ export class Work {
     }
   }
 
-  /** Functions that run go on; no other begins. */
+  /** Stops starting new work. Running handler calls continue. */
   pause(): void {
     this.#engine.pause()
     this.#tasks.pause()
@@ -141,19 +141,21 @@ export class Work {
     this.#tasks.resume()
   }
 
-  /** Operators process all that they can, at once. */
+  /** Synchronously runs the operators on every record that can be processed. */
   finishOperators(): void {
     this.#tasks.finishAll()
   }
 
-  /** Resolves when nothing runs: what is left waits for its next try, or for earlier records. */
+  /**
+   * Resolves when nothing is running. Remaining records wait for a retry or for earlier records.
+   */
   async idle(): Promise<void> {
     await Promise.all([this.#engine.idle(), this.#tasks.idle()])
   }
 
   /**
-   * Begins nothing more of these partitions, which will be dropped. Resolves when nothing runs for
-   * them.
+   * Stops starting work on partitions that are about to be dropped. Resolves when their running
+   * calls have finished.
    */
   async finish(places: readonly Place[]): Promise<void> {
     const open = places.filter((place) => this.partition(place) !== undefined)
@@ -162,7 +164,7 @@ export class Work {
     await this.#engine.finish(partitions)
   }
 
-  /** What a function keeps in memory, by key: encoded, as of now. */
+  /** Returns the encoded contents of a handler's in-memory store, including uncommitted changes. */
   stateOf(step: string): Map<string, string> {
     const state = new Map<string, string>()
     for (const { stores } of this.#engine.partitions) {
@@ -176,14 +178,14 @@ export class Work {
     return state
   }
 
-  /** Nothing that is under way counts any more. */
+  /** Stops processing and discards the results of work in progress. */
   close(): void {
     this.#engine.close()
     this.#tasks.close()
     this.queries.close()
   }
 
-  /** Whether a topic is read by operators. */
+  /** Whether a topic is read by operators rather than by handlers. */
   isFlowing({ topic }: { readonly topic: string }): boolean {
     return this.#flowing.has(topic)
   }

@@ -1,8 +1,8 @@
 /**
- * The entries of a store that a task works with: decoded, with what is not committed yet. Behind
- * them lies what was committed.
+ * A task's write-back cache of decoded store entries, including uncommitted changes, in front of
+ * the committed store.
  *
- * Invariant: an entry leaves memory only when the committed store has the same.
+ * Invariant: an entry is evicted only when the committed store holds the same value.
  */
 import { type Codec, decodeText, encodeText, string } from '../codec.ts'
 import { bytesOf, textOf } from '../partition.ts'
@@ -12,27 +12,27 @@ import type { Store } from './graph.ts'
 import { CLOCK_KEY } from './layout.ts'
 import type { Undoable, UndoLog } from './undo.ts'
 
-/** Entries in memory; beyond it those that were not used lately go. */
+/** The number of cached entries above which those not used recently are evicted. */
 const CELLS_MAX = 50_000
 const CELLS_KEPT = 40_000
 
-/** How records become one value. */
+/** An aggregation function. */
 export interface Fold {
-  /** For the first record of a key: undefined when `add` begins by itself. */
+  /** Returns the initial aggregate, or undefined if `add` handles the first record itself. */
   readonly init: () => unknown
-  /** Null or undefined: nothing is left, and the next record is a first one. */
+  /** Returning null or undefined deletes the aggregate, so the next record starts a new one. */
   readonly add: (sum: unknown, value: unknown, key: unknown) => unknown
 }
 
-/** One entry. `value` undefined: there is none. */
+/** A cached entry. Its `value` is undefined if the key does not exist. */
 export class Cell implements Undoable {
   readonly key: unknown
   readonly group: Group
   value: unknown
   timestampMs: number
-  /** It differs from what was committed, or is being committed. */
+  /** Whether the entry is dirty: it has changed since it was last taken for a commit. */
   isChanged = false
-  /** Known from its first commit on. */
+  /** The encoded key, which is computed at the entry's first commit. */
   storeKey: string | undefined
   #serial = -1
   #valueBefore: unknown
@@ -46,7 +46,7 @@ export class Cell implements Undoable {
     this.timestampMs = timestampMs
   }
 
-  /** Before its first change by a record. */
+  /** Saves the entry in the undo log before the current record first changes it. */
   keep(log: UndoLog): void {
     if (this.#serial === log.serial) return
     this.#serial = log.serial
@@ -63,12 +63,12 @@ export class Cell implements Undoable {
   }
 }
 
-/** Entries whose keys in the store begin with the same text: those of one window, or all. */
+/** The entries that share a key prefix in the store: one window, or a whole table. */
 export class Group {
   readonly prefix: string
   readonly startMs: number
   readonly cells = new Map<unknown, Cell>()
-  /** All its entries are in memory, and stay there. */
+  /** Whether all of the group's entries are cached. If so, they are never evicted. */
   isWhole = false
 
   constructor(prefix: string, startMs: number) {
@@ -77,17 +77,17 @@ export class Group {
   }
 }
 
-/** Of one entry, to be committed. */
+/** A change to one entry that is waiting to be committed. */
 export interface Change {
   readonly key: unknown
-  /** Undefined: it is gone. */
+  /** Undefined if the entry was deleted. */
   readonly value: unknown
   readonly timestampMs: number
   readonly storeKey: string
   readonly kept: Kept | null
 }
 
-/** Keeps how far time went on while no record came. */
+/** Creates the change that persists how far stream time advanced while the input was idle. */
 export function clockChange(nowMs: number): Change {
   const kept = { value: '', timestampMs: nowMs }
   return { key: undefined, value: undefined, timestampMs: nowMs, storeKey: CLOCK_KEY, kept }
@@ -124,7 +124,7 @@ export class Cells {
     this.#changed.push(cell)
   }
 
-  /** Its time is that of the latest record in it. */
+  /** Adds a record to an aggregate, whose timestamp is the highest among its records. */
   add(cell: Cell, fold: Fold, value: unknown, timestampMs: number): void {
     const isFirst = cell.value === undefined
     const sum = fold.add(isFirst ? fold.init() : cell.value, value, cell.key)
@@ -132,7 +132,7 @@ export class Cells {
     this.set(cell, sum ?? undefined, latestMs)
   }
 
-  /** An entry that was read from the committed store. */
+  /** Caches an entry that was read from the committed store. */
   put(group: Group, keyText: string, kept: Kept): Cell {
     const key = this.#store.key.decode(bytesOf(keyText))
     const cell = new Cell(group, key, decoded(this.#store, kept.value), kept.timestampMs)
@@ -142,8 +142,8 @@ export class Cells {
   }
 
   /**
-   * What was changed since the last call, in the order of the first change. `keyOf` gives the key
-   * by which others know an entry.
+   * Returns the entries changed since the last call, in order of first change. `keyOf` returns the
+   * key that downstream operators see.
    */
   take(keyOf: (cell: Cell) => unknown): Change[] {
     const taken: Change[] = []
@@ -160,7 +160,7 @@ export class Cells {
     return taken
   }
 
-  /** Those of a group, in the order of their keys' bytes. */
+  /** Returns a group's entries sorted by encoded key. */
   inOrder(group: Group): Cell[] {
     const rows = [...group.cells.values()].map((cell) => {
       return [textOf(this.#store.key.encode(cell.key)), cell] as const
@@ -168,7 +168,7 @@ export class Cells {
     return rows.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, cell]) => cell)
   }
 
-  /** All that was taken is committed: memory may forget it. */
+  /** Evicts clean entries if the cache is full. Everything taken must have been committed. */
   trim(groups: Iterable<Group>): void {
     if (this.#size <= CELLS_MAX) return
     for (const group of groups) {
@@ -182,7 +182,7 @@ export class Cells {
     }
   }
 
-  /** The group is gone, with all in it. */
+  /** Accounts for the removal of a group and all its entries. */
   forget(group: Group): void {
     this.#size -= group.cells.size
   }

@@ -1,44 +1,46 @@
-/** What an operator is given in one task. */
+/** The interfaces between an operator and the task that runs it. */
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Change } from './cells.ts'
 import type { Node, Store } from './graph.ts'
 import type { UndoLog } from './undo.ts'
 
-/** A store as it is opened: what lies on disk, and what of it is needed in memory. */
+/** A newly opened store: its committed state and the entries that must be in memory. */
 export interface LoadedStore {
   readonly committed: CommittedStore
-  /** Those of windows that are not over. */
+  /** The entries of windows that are still open. */
   readonly entries: readonly (readonly [key: string, kept: Kept])[]
-  /** The highest time that its operator has seen; -1: none. */
+  /** The operator's stream time (the highest timestamp seen), or -1 if there is none yet. */
   readonly timeMs: number
 }
 
-/** What an operator keeps in a task. */
+/** The state of a stateful operator in one task. */
 export interface Keeper {
-  /** What has changed since the last call. Results that wait for a commit go on now. */
+  /**
+   * Returns the changes since the last call, and forwards updates that were held for the commit.
+   */
   take(): readonly Change[]
-  /** What was taken last is committed. */
+  /** Called when the changes from the last `take` have been committed. */
   onCommitted(): void
-  /** The row of a key; undefined: there is none. */
+  /** Returns the value for a key, or undefined if there is none. */
   find(key: unknown): unknown
-  /** No record comes: time goes on all the same, and ends windows. */
+  /** Advances stream time while the input is idle, which may close windows. */
   pass?(toMs: number): void
 }
 
 export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped'
 
 export interface TaskContext {
-  /** Which partition of its inputs. */
+  /** The number of the input partition that this task processes. */
   readonly partition: number
   readonly undo: UndoLog
   readonly isEager: boolean
-  /** Writes a record with the next commit. */
+  /** Produces a record as part of the next commit. */
   send(topic: string, record: ProducerRecord): void
   load(store: Store): LoadedStore
-  /** Once, while it opens. */
+  /** Registers an operator's state. Called once, while the operator opens. */
   keep(node: Node, keeper: Keeper): void
   keeperOf(node: Node): Keeper
-  /** Counts a record that an operator leaves out. */
+  /** Counts a record that an operator drops. */
   drop(node: Node, reason: DropReason): void
 }

@@ -1,10 +1,10 @@
-/** The operators of an application as a person reads them: text, or a diagram in Mermaid. */
+/** Describes the topology of an application as text or as a Mermaid diagram. */
 import type { Definition } from '../step.ts'
 import type { Node } from './graph.ts'
 
 export type Format = 'text' | 'mermaid'
 
-/** What a box of the diagram holds, and where records go from there. */
+/** A node of the diagram, which represents a topic or an operator. */
 interface Box {
   readonly id: string
   readonly label: string
@@ -14,7 +14,7 @@ interface Box {
 interface Arrow {
   readonly from: string
   readonly to: string
-  /** 'final', or the branch of a `split`. */
+  /** The name of the output, such as 'final' or a branch of `split`. */
   readonly label: string
 }
 

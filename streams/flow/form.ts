@@ -1,9 +1,10 @@
 /**
- * What a store is: a table, windows of one length, or sessions. A release that keeps another form
- * under an old name would add to sums that mean something else.
+ * Detects an incompatible change to a store's form: table, fixed-size windows or sessions. A
+ * release that reused a store name for another form would add to aggregates with another meaning.
  *
- * Windows and sessions say their form in a header of the first change of each commit; compaction
- * leaves at least the last of these. A table is known by keys that have no time.
+ * Window and session stores write their form in a header on the first changelog record of each
+ * commit, and compaction retains at least the last of these. A table is recognized by keys that
+ * contain no timestamp.
  */
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
@@ -14,11 +15,11 @@ import { storeKey } from './layout.ts'
 
 export type StoreForm = Pick<Store, 'name' | 'changelog' | 'kind' | 'sizeMs' | 'isCopy'>
 
-/** The state of a function. */
+/** The form of the state store of an `each` handler. */
 export const TABLE = { kind: 'table', sizeMs: 0, isCopy: false } as const
 const HEADER = 'odradek.form'
 
-/** These words lie in changelogs: they can't be changed. */
+/** These strings are stored in changelogs and must not change. */
 function formOf({ kind, sizeMs }: StoreForm): string {
   if (kind === 'window') return `windows of ${sizeMs} ms`
   return kind === 'session' ? 'sessions' : 'a table'

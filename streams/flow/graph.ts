@@ -1,48 +1,50 @@
 /**
- * The operators of an application as they were declared: what feeds what, and how each is opened in
- * a task. A task is one partition of all that hangs together without a topic in between.
+ * The topology: the declared operators, their connections, and how each is opened in a task. A task
+ * runs one partition of a sub-topology, which is a set of directly connected operators.
  */
 import type { Codec } from '../codec.ts'
 import type { Topic } from '../topic.ts'
 import type { TaskContext } from './context.ts'
 
-/** Takes a record on. Never waits. */
+/** Passes a record to an operator synchronously. */
 export type Forward = (key: unknown, value: unknown, timestampMs: number) => void
 
-/** One output of a node: 'results', of windows also 'final' and 'late', of `split` its branches. */
+/** An output of a node: 'results', 'final' or 'late' for windows, or a branch name for `split`. */
 export interface Edge {
   readonly node: Node
   readonly port: string
 }
 
-/** Who takes what a node gives; undefined: nobody. */
+/** Returns the downstream receiver of an output, or undefined if the output is unused. */
 export type Outputs = (port: string) => Forward | undefined
 
 export interface Node {
-  /** As in the program: 'filter'. */
+  /** The operator's name in the DSL, such as 'filter'. */
   readonly kind: string
-  /** Of what it keeps, or of the topic that it reads or writes. */
+  /** The name of the node's store, or of the topic that it reads or writes. */
   readonly name?: string
   readonly inputs: readonly Edge[]
-  /** The tables that it looks into. */
+  /** The tables that the node joins against. */
   readonly reads?: readonly Node[]
   readonly source?: Source
   readonly store?: Store
-  /** The topic that it writes to. */
+  /** The topic that the node writes to. */
   readonly sink?: Sink
-  /** Gives what takes its input in one task. */
+  /** Instantiates the operator in a task and returns the function that receives its input. */
   open(task: TaskContext, out: Outputs): Forward
 }
 
 export interface Source {
   readonly topic: Topic<unknown, unknown>
-  /** The topic is the application's own, between two of its parts: `keyBy` writes it. */
+  /** Whether this is an internal repartition topic, written by `keyBy`. */
   readonly isOwn: boolean
-  /** For records that can't be processed. Undefined: the application ends there. */
+  /** The dead-letter topic. If undefined, a record that fails stops the application. */
   readonly dead: string | undefined
-  /** A record that is further ahead of the clock is taken for a mistake. */
+  /** A timestamp that is further ahead of the wall clock than this is treated as invalid. */
   readonly maxAheadMs: number
-  /** After so long without a record time goes on with the clock. Undefined: it stands still. */
+  /**
+   * After this long without a record, stream time follows the wall clock. Undefined means never.
+   */
   readonly idleMs: number | undefined
 }
 
@@ -58,31 +60,31 @@ export interface Store {
   readonly name: string
   readonly key: Codec<unknown>
   readonly value: Codec<unknown>
-  /** Of a window of one length; 0 otherwise. */
+  /** The size of a fixed-size window, or 0 for other kinds of store. */
   readonly sizeMs: number
-  /** How far behind the newest window another one may still take records; 0 for tables. */
+  /** How far behind the newest window another window may still be open, or 0 for tables. */
   readonly openMs: number
-  /** One record can join sessions that lie no further apart; 0 for others. */
+  /** The largest distance between two sessions that one record can merge, or 0 for other stores. */
   readonly reachMs: number
-  /** How long windows are kept. Undefined: for ever. */
+  /** How long windows are retained. Undefined means forever. */
   readonly retentionMs: number | undefined
-  /** The topic of its changes. */
+  /** The name of the changelog topic. */
   readonly changelog: string
-  /** The partition of an entry follows from its key; not when windows are the keys. */
+  /** Whether an entry's partition can be computed from its key. False if the keys are windows. */
   readonly isPlaced: boolean
-  /** That topic is one that the application reads: others write it. */
+  /** Whether the changelog is an input topic, which this application reads but does not write. */
   readonly isCopy: boolean
 }
 
-/** What hangs together: its inputs have to lie in one process. */
+/** A sub-topology: connected operators whose inputs must be processed by the same instance. */
 export interface Part {
-  /** In the order of their declaration: what feeds comes first. */
+  /** The nodes in declaration order, so upstream nodes come first. */
   readonly nodes: readonly Node[]
   readonly sources: readonly Node[]
   readonly stores: readonly Node[]
 }
 
-/** Cuts the graph where a topic of its own lies in between. */
+/** Splits the topology into sub-topologies at its repartition topics. */
 export function partsOf(nodes: readonly Node[]): Part[] {
   const part = new Map<Node, Node[]>()
   for (const node of nodes) {
@@ -90,7 +92,7 @@ export function partsOf(nodes: readonly Node[]): Part[] {
     for (const feeding of [...node.inputs.map((edge) => edge.node), ...(node.reads ?? [])]) {
       const other = part.get(feeding)!
       if (other === own) continue
-      // Into the older one, so that parts stand in the order of their first node.
+      // Merge into the older group, so that sub-topologies are ordered by their first node.
       for (const moved of own) part.set(moved, other)
       other.push(...own)
       own = other

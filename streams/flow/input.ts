@@ -1,7 +1,7 @@
 /**
- * One partition of a topic that a task reads, record by record.
+ * A cursor over the fetched records of one input partition of a task.
  *
- * Invariant: the record at hand is the first that was not processed.
+ * Invariant: the current record is the first one that has not been processed.
  */
 import {
   BatchReader,
@@ -18,17 +18,17 @@ export class Input {
   readonly index: number
   readonly node: Node
   readonly source: Source
-  /** As Activity knows it. */
+  /** The index of this input's reader in `Activity`. */
   readonly reader: number
-  /** Before it everything was taken in. */
+  /** All records before this offset have been fetched. */
   readTo: number
-  /** What the topic had when it was last read. */
+  /** The partition's end offset as of the last fetch. */
   endOffset = 0
-  /** As of the last `take`. */
+  /** The offset to commit, as of the last `take`. */
   committedTo: number
-  /** Processed since the last `take`. */
+  /** The number of records processed since the last `take`. */
   doneCount = 0
-  /** Of the record at hand; -1: there is none. */
+  /** The offset of the current record, or -1 if there is none. */
   offset = -1
   timestampMs = -1
   readonly rules = new KeyRules()
@@ -53,19 +53,19 @@ export class Input {
     return this.offset !== -1
   }
 
-  /** Records that were read, and whose results have not left. */
+  /** The number of fetched records whose results have not yet been taken for a commit. */
   get size(): number {
     let count = this.doneCount + (this.hasRecord ? 1 : 0) + (this.#reader?.left ?? 0)
     for (const { left } of this.#waiting) count += left
     return count
   }
 
-  /** Where reading would go on if nothing after it had been processed. */
+  /** The offset of the first unprocessed record, where a restart would resume. */
   get nextOffset(): number {
     return this.hasRecord ? this.offset : this.readTo
   }
 
-  /** Gives how many records there are. Throws CorruptionError. */
+  /** Queues fetched batches and returns their number of records. Throws CorruptionError. */
   add(batches: FetchedBatches): number {
     const reader = new BatchReader(batches)
     const count = reader.left
@@ -87,7 +87,7 @@ export class Input {
     this.readTo = offset
   }
 
-  /** The record at hand is done with. Throws CorruptionError. */
+  /** Marks the current record as processed and moves to the next. Throws CorruptionError. */
   shift(): void {
     this.doneCount++
     this.#next()
@@ -98,20 +98,20 @@ export class Input {
     return keyLength === -1 ? null : bytes.subarray(keyStart, keyStart + keyLength)
   }
 
-  /** Throws Unreadable. */
+  /** Decodes the current record's key. Throws Unreadable. */
   key(codec: Codec<unknown>): unknown {
     const { bytes, keyStart, keyLength } = this.#reader!
     return this.#decoded(codec, 'key', bytes, keyStart, keyLength)
   }
 
-  /** Null: it has none. Throws Unreadable. */
+  /** Decodes the current record's value, which may be null. Throws Unreadable. */
   value(codec: Codec<unknown>): unknown {
     const { bytes, valueStart, valueLength } = this.#reader!
     if (valueLength === -1) return null
     return this.#decoded(codec, 'value', bytes, valueStart, valueLength)
   }
 
-  /** The record at hand, as others know it. */
+  /** Returns the current record as a ConsumedRecord. */
   record(): ConsumedRecord {
     return this.#reader!.record()
   }

@@ -1,12 +1,12 @@
 /**
- * By which rule the keys of a topic were given their partitions: Java's clients, and ours, go by
- * murmur2, librdkafka by CRC-32 unless it is told otherwise. Records of one key meet only where
- * both topics follow one rule; they would pass each other without a word.
+ * Infers which partitioner wrote a topic. The Java client and ours hash keys with murmur2, whereas
+ * librdkafka defaults to CRC-32. Topics are co-partitioned only if they use the same partitioner;
+ * otherwise joins would silently miss matches.
  */
 import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { textOf } from '../partition.ts'
 
-/** So many keys tell the rule: few of them lie right by chance. */
+/** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const KEYS = 12
 const RULES = [
   { name: 'murmur2', partitionOf: partitionForKey },
@@ -15,7 +15,7 @@ const RULES = [
 
 export class KeyRules {
   readonly #keys = new Set<string>()
-  /** Those that no key has broken yet. */
+  /** The partitioners that are consistent with every key seen so far. */
   #rules = RULES
 
   look(key: Uint8Array, partition: number, count: number): void {
@@ -24,17 +24,17 @@ export class KeyRules {
     this.#rules = this.#rules.filter(({ partitionOf }) => partitionOf(key, count) === partition)
   }
 
-  /** Enough was seen. */
+  /** Whether enough keys have been sampled. */
   get isKnown(): boolean {
     return this.#keys.size >= KEYS
   }
 
-  /** Undefined: none of those that are known here, and who chose it knows why. */
+  /** The inferred partitioner, or undefined for a custom one, which is assumed to be deliberate. */
   get name(): string | undefined {
     return this.#rules[0]?.name
   }
 
-  /** Whether keys of both may meet. */
+  /** Whether the two topics may use the same partitioner. */
   agreesWith(other: KeyRules): boolean {
     if (!this.isKnown || !other.isKnown) return true
     if (this.#rules.length === 0 && other.#rules.length === 0) return true
@@ -44,7 +44,7 @@ export class KeyRules {
 
 const CRC32_POLYNOMIAL = 0xedb88320
 
-/** For a few keys: no table. */
+/** Computes CRC-32 without a lookup table, since only a few keys are hashed. */
 function crc32(bytes: Uint8Array): number {
   let crc = -1
   for (const byte of bytes) {

@@ -1,12 +1,13 @@
 /**
- * Keys of windows: in changelogs as Kafka Streams writes them (the record's key first), in stores
- * by time, so that old windows go with one call. All as text, a character a byte.
+ * The encoding of windowed keys. Changelogs use the Kafka Streams layout, with the record key
+ * first. Local stores put the time first, so that one range deletion removes expired windows. All
+ * keys are strings with one character per byte.
  */
 import { bytesOf } from '../partition.ts'
 import type { StoreKind } from './graph.ts'
 
 const TIME_BYTES = 8
-/** Of a window's key in a changelog, after its time: always 0 for aggregates. */
+/** The sequence number after the timestamp in a changelog key. It is always 0 for aggregates. */
 const SEQUENCE = '\0\0\0\0'
 
 export function timeText(ms: number): string {
@@ -20,20 +21,20 @@ export function timeAt(text: string, at: number): number {
 }
 
 /**
- * The key under which a store keeps how far its time went on while no record came: after all
- * others. In a changelog it is a window that Kafka Streams finds long over, and forgets.
+ * The key under which a store records how far stream time advanced while idle. It sorts after all
+ * other keys. In the changelog it looks like a long-expired window, which Kafka Streams discards.
  */
 export const CLOCK_KEY = '\xff'
 const CLOCK_IN_CHANGELOG = `${timeText(0)}\0\0\0\x01`
 
-/** How many characters of a key in the store tell the window. */
+/** The length of the prefix that identifies the window in a store key. */
 export const PREFIX: Readonly<Record<StoreKind, number>> = {
   table: 0,
   window: TIME_BYTES,
   session: 2 * TIME_BYTES,
 }
 
-/** Of a session by its end, then its start. */
+/** Converts a store key to a changelog key. A session is encoded as its end, then its start. */
 export function changelogKey(kind: StoreKind, storeKey: string): string {
   if (storeKey === CLOCK_KEY) return CLOCK_IN_CHANGELOG
   const window = storeKey.slice(0, PREFIX[kind])
@@ -41,14 +42,16 @@ export function changelogKey(kind: StoreKind, storeKey: string): string {
   return kind === 'window' ? key + window + SEQUENCE : key + window
 }
 
-/** Undefined: Kafka Streams wrote no such key. */
+/**
+ * Converts a changelog key to a store key. Returns undefined if it is not in the expected layout.
+ */
 export function storeKey(kind: StoreKind, inChangelog: string): string | undefined {
   if (kind === 'table') return inChangelog
   if (inChangelog === CLOCK_IN_CHANGELOG) return CLOCK_KEY
   const tail = kind === 'window' ? SEQUENCE : ''
   const at = inChangelog.length - PREFIX[kind] - tail.length
   if (at < 0 || !inChangelog.endsWith(tail)) return undefined
-  // The highest byte of a time.
+  // The most significant byte of a valid timestamp is zero.
   if (inChangelog[at] !== '\0') return undefined
   return inChangelog.slice(at, at + PREFIX[kind]) + inChangelog.slice(0, at)
 }

@@ -1,4 +1,4 @@
-/** Reads of a store what its operator has to know before the first record. */
+/** Loads the store entries that an operator needs before it processes its first record. */
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { LoadedStore } from './context.ts'
 import type { Store } from './graph.ts'
@@ -11,7 +11,7 @@ export async function loadStore(store: Store, committed: CommittedStore): Promis
   if (newest === undefined) return { committed, entries: [], timeMs: -1 }
   const fromMs = Math.max(0, timeAt(newest[0], 0) - store.openMs)
   const entries: Entry[] = []
-  // Of those in the newest window one has the highest time that was seen.
+  // The highest timestamp seen is in one of the entries of the newest window.
   let timeMs = committed.get(CLOCK_KEY)?.timestampMs ?? -1
   const range = { from: timeText(fromMs), to: CLOCK_KEY }
   for await (const entry of committed.entries(range)) {
@@ -23,14 +23,14 @@ export async function loadStore(store: Store, committed: CommittedStore): Promis
   return { committed, entries: [...earlier, ...entries], timeMs }
 }
 
-/** Sessions that ended before, and that a record may still join to one of `entries`. */
+/** Finds earlier sessions that a record could still merge with one of `entries`. */
 async function neighbours(
   { reachMs }: Store,
   committed: CommittedStore,
   entries: readonly Entry[],
   endMs: number,
 ): Promise<Entry[]> {
-  /** By key: where the first session begins that may become a part of one that is not over. */
+  /** For each key, the start of the earliest session that could merge into an open one. */
   const startsMs = new Map<string, number>()
   const note = ([storeKey]: Entry) => {
     const key = storeKey.slice(PREFIX.session)
@@ -47,7 +47,7 @@ async function neighbours(
     const range: Entry[] = []
     const bounds = { from: timeText(fromMs), to: timeText(toMs) }
     for await (const entry of committed.entries(bounds)) range.push(entry)
-    // The latest first: it may bring an earlier one within reach.
+    // Check the latest first, because it may bring an earlier session within reach.
     const near = range.reverse().filter((entry) => {
       const startMs = startsMs.get(entry[0].slice(PREFIX.session))
       const isNear = startMs !== undefined && timeAt(entry[0], 0) + reachMs >= startMs

@@ -1,4 +1,4 @@
-/** Operators that keep nothing. */
+/** Stateless operators. */
 import type { Codec } from '../codec.ts'
 import type { Topic } from '../topic.ts'
 import type { Edge, Forward, Node, Source } from './graph.ts'
@@ -14,7 +14,7 @@ export function source(from: Source): Node {
     open(task, out) {
       const forward = out('results') ?? nobody
       return (key, value, timestampMs) => {
-        // What `keyBy` writes may delete a key further on.
+        // Tombstones in a repartition topic are kept, since they may delete a key downstream.
         if (value === null && !from.isOwn) task.drop(node, 'null_value')
         else forward(key, value, timestampMs)
       }
@@ -44,7 +44,7 @@ export function flatMap(
   })
 }
 
-/** Gives each record to the first branch that takes it, by name, or to `rest`. */
+/** Routes each record to the first named branch whose predicate matches, or else to `rest`. */
 export function split(
   input: Edge,
   branches: readonly (readonly [name: string, test: (value: unknown, key: unknown) => boolean])[],
@@ -71,7 +71,7 @@ function plain(kind: string, input: Edge, make: (forward: Forward) => Forward): 
   return { kind, inputs: [input], open: (_, out) => make(out('results') ?? nobody) }
 }
 
-/** Writes to a topic; `keyOf` gives another key than that of the stream. */
+/** Creates a node that writes to a topic. `keyOf`, if given, replaces the record key. */
 export function sink(
   input: Edge,
   to: Topic<unknown, unknown>,

@@ -1,4 +1,4 @@
-/** What a program asks of its tables while they change: rows as of the last commit. */
+/** Interactive queries on a running application's tables. They see rows as of the last commit. */
 import { UserError } from '../../base/errors.ts'
 import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { bytesOf, textOf } from '../partition.ts'
@@ -15,31 +15,33 @@ export interface Row<K, V> {
 }
 
 interface Asked<K, V, U> {
-  /** The rows of the partitions that this process has. */
+  /** Iterates over the rows in the partitions assigned to this instance. */
   entries(): AsyncIterable<Row<K, V>>
   /**
-   * The rows that change from now on, once committed. Whoever takes them slowly gets the latest
-   * value of each. Ends with the application.
+   * Yields rows as their changes are committed, from now until the application closes. A slow
+   * reader receives only the latest value of each row.
    */
   watch(): AsyncIterable<Row<K, U>>
 }
 
 export interface TableRows<K, V> extends Asked<K, V, V | null> {
-  /** Throws when another process has the key. */
+  /** Returns the value for a key. Throws if the key's partition is not on this instance. */
   get(key: K): Promise<V | undefined>
 }
 
 export interface WindowRows<K, A> extends Asked<Windowed<K>, A, A> {
-  /** Throws when another process has the key. */
+  /** Returns the aggregate of one window. Throws if the key's partition is not on this instance. */
   get(key: K, startMs: number): Promise<A | undefined>
 }
 
 export interface SessionRows<K, A> extends Asked<Windowed<K>, A, A | null> {
-  /** In the order of time. Throws when another process has the key. */
+  /** Returns a key's sessions in time order. Throws if its partition is not on this instance. */
   get(key: K): Promise<Row<Windowed<K>, A>[]>
 }
 
-/** What `running.stores` has: the tables that the program returned, by their names there. */
+/**
+ * The type of `running.stores`: the tables that `build` returned, under the same property names.
+ */
 export type StoresOf<R> = R extends object
   ? { readonly [P in keyof R as R[P] extends { readonly name: string } ? P : never]: RowsOf<R[P]> }
   : object
@@ -53,9 +55,9 @@ type RowsOf<T> =
         ? TableRows<K, V>
         : never
 
-/** Where the partitions of a store lie. */
+/** Locates the partitions of a store. */
 export interface Places {
-  /** Of those that this process has. */
+  /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
   partitionCount(store: Store): number
 }
@@ -77,7 +79,7 @@ export class Queries {
     this.#places = places
   }
 
-  /** Of what a program's function has returned. */
+  /** Creates a query interface for each table in the return value of `build`. */
   storesOf<R>(made: R): StoresOf<R> {
     const stores = Object.entries(made ?? {}).flatMap(([name, one]) => {
       return isKept(one) ? [[name, this.#rows(nodeOf(one).store!)]] : []
@@ -90,7 +92,7 @@ export class Queries {
       if (watcher.store !== store) continue
       for (const { key, value, storeKey } of changes) {
         if (storeKey === CLOCK_KEY) continue
-        // The latest change comes last.
+        // Delete before setting, so that the map stays ordered by latest change.
         watcher.waiting.delete(storeKey)
         watcher.waiting.set(storeKey, { key, value: value ?? null })
       }
@@ -133,7 +135,7 @@ export class Queries {
     return found
   }
 
-  /** Where the rows of a key lie: in one partition, or in any that this process has. */
+  /** Returns the local stores that may hold a key: one if its partition is known, otherwise all. */
   #homesOf(store: Store, key: string): readonly CommittedStore[] {
     const here = this.#places.committed(store)
     if (!store.isPlaced) return here.map(({ rows }) => rows)

@@ -1,6 +1,7 @@
 /**
- * Sessions: the records of a key as long as no gap lies between them. A record that comes between
- * two sessions makes them one. Those that may still change are in memory.
+ * Session window aggregation. A session groups the records of a key until an inactivity gap, and a
+ * record that falls between two sessions can merge them. Sessions that can still change are held in
+ * memory.
  */
 import { Heap } from '../../base/heap.ts'
 import { bytesOf, textOf } from '../partition.ts'
@@ -19,12 +20,12 @@ export interface SessionFold extends Fold {
 
 interface Session {
   readonly key: unknown
-  /** The key's bytes, as text. */
+  /** The encoded key, one character per byte. */
   readonly id: string
   readonly startMs: number
   readonly endMs: number
   readonly value: unknown
-  /** It is in the committed store, or on its way there. */
+  /** Whether the session is in the committed store or is being committed. */
   isStored: boolean
 }
 
@@ -33,7 +34,7 @@ interface End {
   readonly id: string
 }
 
-/** What a record has changed, as it was before. */
+/** The state needed to undo the current record's changes. */
 interface Before {
   readonly rows: (readonly [id: string, row: readonly Session[] | undefined])[]
   readonly changes: number
@@ -41,7 +42,7 @@ interface Before {
 }
 
 const NONE: readonly Session[] = []
-/** A part of the retention: deleting costs the same for one session and for many. */
+/** Expired sessions are deleted in bulk, in steps of this fraction of the retention period. */
 const DROPPED_AT_ONCE = 1 / 24
 
 class Sessions implements Keeper, Undoable {
@@ -50,23 +51,23 @@ class Sessions implements Keeper, Undoable {
   readonly #undo: UndoLog
   readonly #loaded: LoadedStore
   readonly #time: OperatorTime
-  /** Sessions that ended before it are over. */
+  /** Sessions that ended before this time are closed. */
   readonly #overMs: OperatorTime
   readonly #isEager: boolean
   readonly #results: Forward | undefined
   readonly #final: Forward | undefined
-  /** By the key's bytes, in the order of time. A row is replaced, never changed. */
+  /** Each encoded key's sessions in time order. The arrays are replaced, never mutated. */
   readonly #live = new Map<string, readonly Session[]>()
-  /** What came and went since the last commit, in order. */
+  /** The sessions added and removed since the last commit, in order. */
   #changes: { readonly session: Session; readonly isGone: boolean }[] = []
-  /** When to look at a key: not after the first end of its sessions. */
+  /** When to check each key next, which is no later than the earliest end of its sessions. */
   readonly #ends = new Heap<End>((a, b) => a.endMs < b.endMs)
   readonly #nextEnd = new Map<string, number>()
-  /** Sessions that are over: in memory while a record may still join them to others. */
+  /** Closed sessions, which stay in memory while a record could still merge them with others. */
   readonly #over = new Heap<End>((a, b) => a.endMs < b.endMs)
   #before: Before = { rows: [], changes: 0, popped: [] }
   #serial = -1
-  /** Time went on without a record: that has to be kept. */
+  /** Whether stream time advanced without a record and must be persisted. */
   #isClockNew = false
   #oldestMs = 0
 
@@ -84,7 +85,7 @@ class Sessions implements Keeper, Undoable {
     for (const [key, kept] of entries) this.#put(key, kept)
   }
 
-  /** False when the record came after its session was over. */
+  /** Adds a record. Returns false if it is late, meaning that its session has already closed. */
   add(fold: SessionFold, key: unknown, value: unknown, timestampMs: number): boolean {
     const { gapMs } = this.#windows
     this.#time.advance(timestampMs)
@@ -183,7 +184,7 @@ class Sessions implements Keeper, Undoable {
   #replace(row: readonly Session[], near: readonly Session[], session: Session): void {
     const { id, endMs } = session
     this.#keep().rows.push([id, this.#live.get(id)])
-    // As Kafka Streams has it: also when what follows is as long, unless it is a moment.
+    // Like Kafka Streams, emit tombstones even for unchanged bounds, unless the length is zero.
     const isTold = this.#isEager && session.startMs !== endMs
     for (const one of near) {
       this.#changes.push({ session: one, isGone: true })
@@ -207,12 +208,12 @@ class Sessions implements Keeper, Undoable {
     this.#ends.push({ id, endMs })
   }
 
-  /** A session that ended before it takes no more records. */
+  /** Returns the time before which a session must have ended to be closed. */
   #limitMs(nowMs = this.#time.nowMs): number {
     return nowMs - this.#windows.graceMs - this.#windows.gapMs
   }
 
-  /** Gives the sessions that are over since the last time, in the order of their ends. */
+  /** Emits the sessions that have closed since the last call, ordered by end time. */
   #end(): void {
     const beforeMs = this.#overMs.nowMs
     const limitMs = this.#limitMs()
@@ -257,8 +258,8 @@ class Sessions implements Keeper, Undoable {
 }
 
 /**
- * How many of the first sessions of a row no record can join to later ones: those lie further away
- * than `reachMs`, and will, since they end no earlier than `farMs`.
+ * Counts the leading sessions that can never be merged with later ones: they end before `farMs`,
+ * which bounds the end of any future session, and the next one is more than `reachMs` away.
  */
 function countApart(row: readonly Session[], farMs: number, reachMs: number): number {
   let count = 0

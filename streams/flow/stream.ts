@@ -1,6 +1,6 @@
 /**
- * The operators as a program writes them. Types flow from the topics through each of them; what
- * can't work does not compile.
+ * The streams DSL. Key and value types are inferred from the topics through each operator, so that
+ * invalid combinations do not compile.
  */
 import { UserError } from '../../base/errors.ts'
 import { type Codec, json, type NeedsCodec } from '../codec.ts'
@@ -15,18 +15,18 @@ import { aggregateTimeWindows } from './time-windows.ts'
 import type { Late, SessionWindows, TimeWindows, Windowed } from './windows.ts'
 
 export interface Sum<K, V, A> {
-  /** Before the first record of a key. */
+  /** Returns the initial aggregate, before the first record of a key. */
   init(): A
-  /** What is given is never changed: return a new value. */
+  /** Returns the new aggregate. It must not mutate its arguments. */
   add(sum: A, value: V, key: K): A
 }
 
 export interface SessionSum<K, V, A> extends Sum<K, V, A> {
-  /** Of two sessions that a record has made one. */
+  /** Combines the aggregates of two sessions that a record has merged. */
   merge(a: A, b: A, key: K): A
 }
 
-/** Records of a key: what is kept by key can't be had of a topic that is read without keys. */
+/** Makes keyed operators a compile error on a stream that is read without keys. */
 type Keyed<K, T> = [K] extends [null] ? never : T
 
 export interface Stream<K, V> {
@@ -34,14 +34,14 @@ export interface Stream<K, V> {
   filter(keep: (value: V, key: K) => boolean): Stream<K, V>
   map<W>(change: (value: V, key: K) => W): Stream<K, W>
   flatMap<W>(change: (value: V, key: K) => Iterable<W>): Stream<K, W>
-  /** Each record goes to the first branch that takes it, and to `rest` if none does. */
+  /** Routes each record to the first branch whose predicate matches, or else to `rest`. */
   split<const B extends Branches<K, V>>(
     branches: B,
   ): { readonly [P in keyof B | 'rest']: Stream<K, V> }
   merge(other: Stream<K, V>): Stream<K, V>
   /**
-   * Gives each record another key, and brings those of one key together by way of a topic called
-   * `name`.
+   * Changes the key of each record and repartitions the stream by the new key. `name` is used in
+   * the name of the repartition topic.
    */
   keyBy<K2>(
     name: string,
@@ -49,10 +49,10 @@ export interface Stream<K, V> {
     key: Codec<K2>,
     ...value: NeedsCodec<V>
   ): Stream<K2, V>
-  /** Writes to a topic, by another key if `keyOf` gives one. A null value deletes the key there. */
+  /** Writes to a topic, with the key from `keyOf` if given. A null value is a tombstone. */
   to(topic: Target<K, Exclude<V, null>> | Target<null, Exclude<V, null>>): void
   to<K2>(topic: Target<K2, Exclude<V, null>>, keyOf: (value: V, key: K) => K2): void
-  /** With the row of the record's key. Records without one go no further. */
+  /** An inner stream-table join on the record's key. Records with no matching row are dropped. */
   lookup<W, R>(
     this: Keyed<K, Stream<K, V>>,
     table: Table<K, W>,
@@ -70,7 +70,7 @@ export interface Stream<K, V> {
     add: (sum: V, value: V, key: K) => V,
     ...codec: NeedsCodec<V>
   ): Table<K, V>
-  /** `name` names what is kept: it stays the same from release to release. */
+  /** Aggregates by key. `name` identifies the state store and must not change between releases. */
   aggregate<A>(
     this: Keyed<K, Stream<K, V>>,
     name: string,
@@ -107,47 +107,47 @@ export interface SessionStream<K, V> {
   ): SessionTable<K, V, A>
 }
 
-/** A value for each key. */
+/** A table that holds the latest value for each key, like a KTable. */
 export interface Table<K, V> {
   readonly name: string
-  /** Its rows as they change: the last change of each before a commit. */
+  /** The stream of updates. Only the last update of each row before a commit is emitted. */
   updates(): Stream<K, V | null>
-  /** Only for types: there is no such thing. */
+  /** Exists only for type inference and is undefined at run time. */
   readonly row?: (key: K) => V
 }
 
 interface Windows<K, V, A, U> {
   readonly name: string
-  /** Results so far, as they change: the last change of each before a commit. */
+  /** The stream of intermediate results: the last update of each window and key before a commit. */
   updates(): Stream<Windowed<K>, U>
-  /** Each result once, when its window is over. */
+  /** Emits each result once, when its window closes. */
   final(): Stream<Windowed<K>, A>
-  /** The records that came after their window was over. */
+  /** The stream of late records, which arrived after their window had closed. */
   late(): Stream<K, Late<V>>
-  /** Only for types: there is no such thing. */
+  /** Exists only for type inference and is undefined at run time. */
   readonly row?: (key: K) => A
 }
 
 export interface WindowedTable<K, V, A> extends Windows<K, V, A, A> {
-  /** Only for types: there is no such thing. */
+  /** Exists only for type inference and is undefined at run time. */
   readonly kind?: 'time'
 }
 
-/** Of `updates()`, null stands for a session that has become a part of a longer one. */
+/** In `updates()`, a null value marks a session that has been merged into a longer one. */
 export interface SessionTable<K, V, A> extends Windows<K, V, A, A | null> {
-  /** Only for types: there is no such thing. */
+  /** Exists only for type inference and is undefined at run time. */
   readonly kind?: 'session'
 }
 
 export interface StreamOptions {
   /**
-   * The topic for records that can't be read or processed. Without it the application ends at such
-   * a record.
+   * The dead-letter topic for records that cannot be decoded or processed. Without one, such a
+   * record stops the application.
    */
   readonly dead?: string
   /**
-   * After so long without a record, time goes on with the clock, this far behind it: the last
-   * windows end too. Default: they wait for the next record.
+   * After this long without a record, stream time follows the wall clock, lagging by this duration,
+   * so that the last windows close. By default, they stay open until the next record arrives.
    */
   readonly idle?: Duration
 }
@@ -158,7 +158,7 @@ const FOR_EVER = { sizeMs: 0, openMs: 0, reachMs: 0, retentionMs: undefined }
 type AnyStream = Stream<unknown, unknown>
 type AnyCodec = Codec<unknown>
 
-/** Takes down what a program declares. */
+/** Builds the topology from the operators that a program declares. */
 export class Flow {
   readonly #app: string
   readonly nodes: Node[] = []
@@ -200,7 +200,7 @@ export class Flow {
     return node
   }
 
-  /** `value` undefined: made by a function, and in JSON wherever it has to be written. */
+  /** `value` is undefined for values computed by a user function, which are written as JSON. */
   #streamOf(node: Node, key: AnyCodec | undefined, value?: AnyCodec, port = 'results'): AnyStream {
     const from: Edge = { node, port }
     const next = (made: Node) => this.#streamOf(this.#add(made), key)
@@ -226,7 +226,7 @@ export class Flow {
           }),
         )
       },
-      // With itself it is what it was, as in Kafka Streams.
+      // Merging a stream with itself does not duplicate records, as in Kafka Streams.
       merge: (other: AnyStream) => same(merge([...new Set([from, edgeOf(other)])])),
       keyBy: (name: string, keyOf: Change, newKey: AnyCodec, codec = value ?? plainJson) => {
         const topic = { name: `${this.#app}-${name}-repartition`, key: newKey, value: codec }
@@ -260,7 +260,7 @@ export class Flow {
     return stream as unknown as AnyStream
   }
 
-  /** The three ways to add up: they differ in what they begin with. */
+  /** Builds `count`, `reduce` and `aggregate`, which differ in their initial value. */
   #sums<T>(make: (name: string, fold: SessionFold, codec: AnyCodec) => T, value?: AnyCodec) {
     return {
       count: (name: string) => make(name, COUNT, plainJson),
@@ -316,7 +316,7 @@ const COUNT: SessionFold = {
   merge: (a, b) => (a as number) + (b as number),
 }
 
-/** Where streams and tables come from: not for programs. */
+/** Maps streams and tables to their place in the topology without exposing it to user code. */
 const edges = new WeakMap<object, Edge>()
 const kept = new WeakSet<object>()
 
@@ -326,12 +326,12 @@ function edgeOf(made: object): Edge {
   throw new UserError('a stream or a table comes from the t of the same application')
 }
 
-/** Of a table, for those who ask it. */
+/** Returns the topology node of a table, for interactive queries. */
 export function nodeOf(table: object): Node {
   return edgeOf(table).node
 }
 
-/** Whether it can be asked: a table, or windows. */
+/** Whether a value is a queryable table, windowed or not. */
 export function isKept(made: unknown): made is { readonly name: string } {
   return typeof made === 'object' && made !== null && kept.has(made)
 }
@@ -342,7 +342,7 @@ function sourceOf(topic: Topic<unknown, unknown>, isOwn: boolean, options: Strea
   return { topic, isOwn, dead: options.dead, maxAheadMs: HOUR_MS, idleMs }
 }
 
-/** That of the topic from which its records come. */
+/** Returns the `idle` setting of the source topic that feeds a node. */
 function idleOf({ source: from, inputs }: Node): number | undefined {
   if (from !== undefined) return from.idleMs
   return inputs.map(({ node }) => idleOf(node)).find((idleMs) => idleMs !== undefined)

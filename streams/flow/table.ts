@@ -1,9 +1,9 @@
-/** Tables: a value for each key, from a topic or added up from records. */
+/** Table operators: tables read from a topic, aggregations by key, and stream-table joins. */
 import { Cells, type Change, type Fold, Group } from './cells.ts'
 import type { Keeper, TaskContext } from './context.ts'
 import type { Edge, Forward, Node, Source, Store } from './graph.ts'
 
-/** To those who take what a table gives: null in place of a row that is gone. */
+/** Forwards changes downstream, with a null value (a tombstone) for each deleted row. */
 export function forwardAll(changes: readonly Change[], results: Forward | undefined): void {
   if (results === undefined) return
   for (const { key, value, timestampMs } of changes) results(key, value ?? null, timestampMs)
@@ -47,7 +47,7 @@ class Rows implements Keeper {
   }
 }
 
-/** Adds up the records of each key. */
+/** Creates a node that aggregates records by key. */
 export function aggregate(input: Edge, store: Store, fold: Fold): Node {
   const node: Node = {
     kind: 'aggregate',
@@ -66,7 +66,7 @@ export function aggregate(input: Edge, store: Store, fold: Fold): Node {
   return node
 }
 
-/** The latest value of each key of a topic. */
+/** Creates a node that materializes the latest value of each key in a topic. */
 export function tableOf(source: Source, store: Store): Node {
   const node: Node = {
     kind: 'table',
@@ -83,7 +83,7 @@ export function tableOf(source: Source, store: Store): Node {
   return node
 }
 
-/** Puts the row of a record's key beside it. `isLeft`: also when there is none. */
+/** Creates a stream-table join. With `isLeft`, records with no matching row are also forwarded. */
 export function lookup(
   input: Edge,
   table: Node,

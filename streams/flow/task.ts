@@ -1,8 +1,8 @@
 /**
- * One partition of a part of the application: takes its records in the order of their time, and
- * gathers what they make until the next commit.
+ * A task runs one partition of a sub-topology. It processes records in timestamp order and buffers
+ * their results until the next commit.
  *
- * Invariant: a record that can't be processed to its end leaves nothing.
+ * Invariant: a record that fails partway leaves no state changes and no output.
  */
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../kafka/client/consumer.ts'
@@ -30,7 +30,7 @@ export interface TaskParts {
   readonly partitionCount: (topic: string) => number
 }
 
-/** What a failing record is told about. */
+/** A record that failed, with its input partition and the cause. */
 export interface Failure {
   readonly input: Input
   readonly record: ConsumedRecord
@@ -40,7 +40,7 @@ export interface Failure {
 export interface Taken {
   readonly store: Store
   readonly changes: readonly Change[]
-  /** Of the topic that it is a copy of. */
+  /** For a table read from a topic, the offset up to which the store reflects that topic. */
   readonly copiedTo: number | undefined
 }
 
@@ -56,9 +56,9 @@ export class Task implements TaskContext {
   readonly #entrances = new Map<Node, Forward>()
   readonly #formHeaders: ReadonlyMap<Store, ConsumedRecord['headers']>
   #outputs: Output[] = []
-  /** Monotonic: since when there is no record to process. */
+  /** The monotonic time since which there has been no record to process. */
   #restingSinceMs: number | undefined
-  /** When the clock was last looked at: for records that are not ahead of it. */
+  /** The cached wall-clock time, which suffices to validate timestamps that are not ahead of it. */
   #nowMs = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -78,13 +78,13 @@ export class Task implements TaskContext {
     this.#open(part)
   }
 
-  /** Who takes is opened before who gives. */
+  /** Opens downstream operators first, so that no record is emitted into a closed one. */
   #open({ nodes }: Part): void {
     const open = (node: Node): Forward => {
       const known = this.#entrances.get(node)
       if (known !== undefined) return known
       const forward = node.open(this, (port) => {
-        // `updates()` twice, and merged, are each record twice.
+        // Merging two `updates()` streams of one table delivers each record twice.
         const takers = nodes.flatMap((taker) => {
           const edges = taker.inputs.filter((edge) => edge.node === node && edge.port === port)
           return edges.map(() => taker)
@@ -117,7 +117,7 @@ export class Task implements TaskContext {
     this.#outputs.push({ topic, record })
   }
 
-  /** Processes the next record. False when there is none, or an earlier one may be on its way. */
+  /** Processes the next record. Returns false if there is none or an earlier one may yet arrive. */
   step(): boolean | Failure {
     const input = this.#next()
     if (input === undefined) {
@@ -141,12 +141,12 @@ export class Task implements TaskContext {
     return true
   }
 
-  /** Something was made that is not taken yet. */
+  /** Whether there is output that has not been taken yet. */
   get hasOutputs(): boolean {
     return this.#outputs.length > 0
   }
 
-  /** Lets time go on where no record has come for long. Throws what operators throw. */
+  /** Advances stream time if the inputs have been idle long enough. Operator errors propagate. */
   passTime(nowMs: number, wallMs: number): void {
     const { idleMs } = this.inputs.find(({ source }) => source.idleMs !== undefined)?.source ?? {}
     if (idleMs === undefined || nowMs - (this.#restingSinceMs ?? nowMs) < idleMs) return
@@ -158,11 +158,11 @@ export class Task implements TaskContext {
     for (const node of this.#storing) this.keeperOf(node).pass?.(wallMs - idleMs)
   }
 
-  /** What was made since the last call. Throws what operators throw that wait for a commit. */
+  /** Takes the output and changes since the last call. Errors from flushed operators propagate. */
   take(): { readonly outputs: readonly Output[]; readonly stores: readonly Taken[] } {
     this.undo.begin()
     const stores: Taken[] = []
-    // Who gives comes before who takes: what a commit sends on is a part of it.
+    // Flush upstream stores first, so that the updates they forward are part of this commit.
     for (const node of this.#storing) {
       const store = node.store!
       const changes = this.keeperOf(node).take()
@@ -197,7 +197,9 @@ export class Task implements TaskContext {
     }
   }
 
-  /** The earliest of the records at hand; none while a partition may have an earlier one. */
+  /**
+   * Picks the input with the earliest record. Picks none while an empty input is lagging.
+   */
   #next(): Input | undefined {
     let next: Input | undefined
     let nextMs = Number.POSITIVE_INFINITY
@@ -230,7 +232,7 @@ export class Task implements TaskContext {
     this.#entrances.get(node)!(key, value, timestampMs)
   }
 
-  /** Throws UserError when keys of its topics do not meet. */
+  /** Throws UserError if the input topics were written with different partitioners. */
   #checkRules(input: Input): void {
     const key = input.keyBytes
     if (input.source.isOwn || key === null) return

@@ -1,6 +1,6 @@
 /**
- * Runs the operators of an application over the partitions that this process has. It touches no
- * broker: the application (`run.ts`) and the test driver both use it.
+ * Runs the tasks for the partitions assigned to this instance. This module does not contact
+ * brokers, so both the runtime (`run.ts`) and the test driver use it.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
@@ -20,33 +20,33 @@ import { type Failure, type Taken, Task } from './task.ts'
 export interface TasksParts {
   readonly clock: Clock
   readonly activity: Activity
-  /** Each change of a row is a result, and not only the last one before a commit. */
+  /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
-  /** One sentence for whoever runs the application. */
+  /** Logs a message for the user. */
   readonly say: (line: string) => void
-  /** Results may be ready to leave. */
+  /** Called when results may be ready to commit. */
   readonly onFinished: () => void
-  /** A record can be neither processed nor set aside: the application has to end. */
+  /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
   readonly onFailure: (error: Error) => void
   readonly onDrop: (node: Node, reason: DropReason) => void
   readonly partitionCount: (topic: string) => number
-  /** What the last commit has changed, for those who watch. */
+  /** Reports the changes of the last commit to `watch()` queries. */
   readonly onChange: (store: Store, changes: readonly Change[]) => void
 }
 
-/** Whether partitions are idle. */
+/** The interval between checks for idle partitions. */
 const LOOK_EVERY_MS = 1000
-/** In one turn of the event loop. */
+/** The processing time allowed in one turn of the event loop. */
 const TURN_MS = 10
 const RECORDS_BETWEEN_LOOKS = 32
 
-/** The partitions of one part with one index: a task once all of them are open. */
+/** A sub-topology's input partitions with the same number. They form a task once all are open. */
 interface Slot {
   readonly part: Part
   readonly inputs: Input[]
   readonly loaded: Map<string, LoadedStore>
   task: Task | undefined
-  /** 'stopped': a record failed, and those before it count. 'broken': nothing more is committed. */
+  /** When 'stopped', results so far are still committed. When 'broken', nothing more is. */
   state: 'running' | 'stopped' | 'broken'
 }
 
@@ -59,7 +59,7 @@ export class Tasks {
   readonly #slots = new Map<string, Slot>()
   readonly #inputs = new PlaceMap<Input>()
   #watch: Timer | undefined
-  /** Records that were processed. */
+  /** The number of records processed. */
   #stepCount = 0
   #isPaused = false
   #isScheduled = false
@@ -90,7 +90,7 @@ export class Tasks {
     slot.inputs.push(input)
     for (const [name, store] of loaded) slot.loaded.set(name, store)
     if (slot.inputs.length < slot.part.sources.length) return
-    // In the order of their declaration: it decides between records of one time.
+    // Sort by declaration order, which breaks ties between records with equal timestamps.
     slot.inputs.sort(
       (a, b) => slot.part.sources.indexOf(a.node) - slot.part.sources.indexOf(b.node),
     )
@@ -104,7 +104,7 @@ export class Tasks {
     })
   }
 
-  /** Forgets the whole task: its partitions are processed together. */
+  /** Drops the whole task that a partition belongs to, since its inputs are processed together. */
   drop(place: Place): void {
     const { slot, key } = this.#slotOf(place)
     for (const input of slot.inputs) this.#inputs.set(input.topic, input.index, undefined)
@@ -112,7 +112,7 @@ export class Tasks {
     for (const { committed } of slot.loaded.values()) void committed.close()
   }
 
-  /** What this process has of a store. */
+  /** Returns the partitions of a store that this instance hosts. */
   committed({ name }: Store): { partition: number; rows: CommittedStore }[] {
     return [...this.#slots.values()].flatMap(({ task, loaded }) => {
       const store = loaded.get(name)
@@ -121,19 +121,19 @@ export class Tasks {
     })
   }
 
-  /** The log has other records from there on than were read before. */
+  /** Handles log truncation: the records from `offset` on differ from those fetched earlier. */
   rewind(place: Place, offset: number): void {
     this.partition(place)!.rewind(offset)
   }
 
-  /** Gives how many records there are. Throws CorruptionError. */
+  /** Queues fetched batches and returns their number of records. Throws CorruptionError. */
   add(batches: FetchedBatches): number {
     const count = this.partition(batches)?.add(batches) ?? 0
     this.#schedule()
     return count
   }
 
-  /** Of all partitions. Undefined when there is nothing new. */
+  /** Takes the results of all tasks, or returns undefined if there are none. */
   take(): Batch | undefined {
     const outputs: Output[] = []
     const positions: (Place & { offset: number })[] = []
@@ -151,7 +151,7 @@ export class Tasks {
         this.#break(slot, cause)
         continue
       }
-      // With results that no record has made: they too count only while the partition is ours.
+      // Commit offsets even if no input moved, so that the output is fenced if we lose the task.
       for (const { topic, index, committedTo } of moved.length === 0 ? inputs : moved) {
         positions.push({ topic, partition: index, offset: committedTo })
       }
@@ -174,18 +174,18 @@ export class Tasks {
     this.#schedule()
   }
 
-  /** Begins nothing more of a partition, which will be dropped. */
+  /** Stops processing a partition that is about to be dropped. */
   finish(place: Place): void {
     const { slot } = this.#slotOf(place)
     if (slot.state === 'running') slot.state = 'stopped'
   }
 
-  /** Processes all records that can be, at once: for whoever has nothing else to do. */
+  /** Synchronously processes every available record, without yielding to the event loop. */
   finishAll(): void {
     while (!this.#isClosed && !this.#turn());
   }
 
-  /** Resolves when all records that can be processed are. */
+  /** Resolves when every record that can be processed has been processed. */
   idle(): Promise<void> {
     return new Promise((resolve) => {
       this.#idle.push(resolve)
@@ -203,7 +203,7 @@ export class Tasks {
     this.#tellIdle()
   }
 
-  /** Time goes on where no record comes. */
+  /** Periodically advances the stream time of idle tasks. */
   #look(): void {
     this.#watch = this.#parts.clock.after(LOOK_EVERY_MS, () => this.#look())
     const { clock, onFinished } = this.#parts
@@ -243,7 +243,7 @@ export class Tasks {
     })
   }
 
-  /** False when there is more to do. */
+  /** Processes records for one time slice. Returns false if work remains. */
   #turn(): boolean {
     if (this.#isPaused) return true
     const untilMs = this.#parts.clock.monotonicMs() + TURN_MS
@@ -253,7 +253,7 @@ export class Tasks {
       try {
         isDone = this.#work(slot, untilMs)
       } catch (cause) {
-        // What was read is damaged, though its checksum fits.
+        // The fetched batch is malformed although its checksum is valid.
         this.#break(slot, cause)
       }
       if (!isDone) break
@@ -262,7 +262,7 @@ export class Tasks {
     return isDone
   }
 
-  /** False when the time is over. */
+  /** Runs one task. Returns false if the time slice ran out. */
   #work(slot: Slot, untilMs: number): boolean {
     while (slot.task !== undefined && slot.state === 'running') {
       const done = slot.task.step()

@@ -1,6 +1,6 @@
 /**
- * Windows of one length: each adds up the records of its time, by key. It is over, and takes no
- * more, when a record comes that lies `grace` behind its end.
+ * Aggregation by key over fixed-size (tumbling and hopping) windows. A window closes, and accepts
+ * no more records, when stream time passes its end plus the grace period.
  */
 import { Cells, type Change, clockChange, type Fold, Group } from './cells.ts'
 import type { Keeper, LoadedStore, TaskContext } from './context.ts'
@@ -10,7 +10,7 @@ import { forwardAll } from './table.ts'
 import { OperatorTime } from './undo.ts'
 import { firstStartMs, type TimeWindows, type Windowed } from './windows.ts'
 
-/** A part of the retention: deleting costs the same for one window and for many. */
+/** Expired windows are deleted in bulk, in steps of this fraction of the retention period. */
 const DROPPED_AT_ONCE = 1 / 24
 
 class Windows implements Keeper {
@@ -19,14 +19,14 @@ class Windows implements Keeper {
   readonly #loaded: LoadedStore
   readonly #groups = new Map<number, Group>()
   readonly #time: OperatorTime
-  /** The start of the newest window that is over, -1: none. */
+  /** The start of the newest closed window, or -1 if there is none. */
   readonly #over: OperatorTime
   readonly #isEager: boolean
   readonly #results: Forward | undefined
   readonly #final: Forward | undefined
-  /** Time went on without a record: that has to be kept. */
+  /** Whether stream time advanced without a record and must be persisted. */
   #isClockNew = false
-  /** Of what the committed store still has. */
+  /** The lower bound of the window start times that remain in the committed store. */
   #oldestMs = 0
 
   constructor(task: TaskContext, store: Store, windows: TimeWindows, out: Outputs) {
@@ -44,7 +44,7 @@ class Windows implements Keeper {
     }
   }
 
-  /** False for windows that are over: they are told one by one. */
+  /** Adds a record to its open windows, and calls `onLate` for each one that has closed. */
   add(
     fold: Fold,
     record: { readonly key: unknown; readonly value: unknown; readonly timestampMs: number },
@@ -130,7 +130,7 @@ class Windows implements Keeper {
     return lastMs < 0 ? -1 : Math.floor(lastMs / advanceMs) * advanceMs
   }
 
-  /** Gives the results of the windows that are over since the last time, in their order. */
+  /** Emits the final results of the windows that have closed since the last call, in order. */
   #end(lastMs: number): void {
     const beforeMs = this.#over.nowMs
     this.#over.advance(lastMs)

@@ -1,12 +1,12 @@
 /**
- * The topics of the operators: how many partitions each part has, and those that the application
- * keeps for itself.
+ * Determines the partition count of each sub-topology and the internal topics (changelog and
+ * repartition topics) that the operators need.
  */
 import { UserError } from '../../base/errors.ts'
 import type { Definition } from '../step.ts'
 import type { Part, Store } from './graph.ts'
 
-/** A topic that the application makes if it isn't there. */
+/** An internal topic, which the application creates if it does not exist. */
 export interface OwnTopic {
   readonly name: string
   readonly partitions: number
@@ -14,12 +14,12 @@ export interface OwnTopic {
 }
 
 const DAY_MS = 86_400_000
-/** Records stay until they are processed. */
+/** Repartition topics have unlimited retention; their records are purged once processed. */
 const BETWEEN = { 'cleanup.policy': 'delete', 'retention.ms': '-1' }
 
 /**
- * `countOf` gives how many partitions a topic of others has. Throws a sentence when records of one
- * key could not meet.
+ * Lists the internal topics. `countOf` returns the partition count of an external topic. Throws if
+ * the inputs of a sub-topology are not co-partitioned.
  */
 export function ownTopics(app: Definition, countOf: (topic: string) => number): OwnTopic[] {
   return app.parts.flatMap((part) => {
@@ -36,12 +36,14 @@ export function ownTopics(app: Definition, countOf: (topic: string) => number): 
   })
 }
 
-/** Those of its topics, or as many as the most of what feeds it has. */
+/**
+ * Returns the partition count of a part's external input, or else the maximum among upstream parts.
+ */
 function partitionsOf(
   app: Definition,
   part: Part,
   countOf: (topic: string) => number,
-  /** A part may feed itself, or one that feeds it. */
+  /** The sub-topologies already visited, since the topology may contain cycles. */
   passed: readonly Part[] = [],
 ): number {
   const topics = part.sources.map(({ source }) => source!)

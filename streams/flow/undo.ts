@@ -1,14 +1,14 @@
-/** What the record at hand has changed, so that nothing is left of one that fails half way. */
+/** An undo log that rolls back the current record's changes if it fails partway. */
 
 export interface Undoable {
   undo(): void
 }
 
 export class UndoLog {
-  /** Of the record at hand: what was kept under it need not be kept again. */
+  /** Identifies the current record, so that each object is saved only once per record. */
   serial = 0
   readonly #changed: Undoable[] = []
-  /** So many of them count: the array is used again for each record. */
+  /** The number of valid entries in `#changed`, which is reused for every record. */
   #count = 0
 
   begin(): void {
@@ -16,7 +16,7 @@ export class UndoLog {
     this.#count = 0
   }
 
-  /** Each thing once a record, before its first change. */
+  /** Registers an object. Call this once per record, before the object's first change. */
   add(changed: Undoable): void {
     this.#changed[this.#count++] = changed
   }
@@ -27,8 +27,8 @@ export class UndoLog {
 }
 
 /**
- * How far an operator is in time: the highest timestamp that it has seen. It may also be behind the
- * last record of its input, since others may read the same.
+ * An operator's stream time: the highest timestamp that it has seen. This may lag behind the last
+ * record of the input partition, which other operators may also read.
  */
 export class OperatorTime implements Undoable {
   readonly #log: UndoLog
@@ -41,7 +41,7 @@ export class OperatorTime implements Undoable {
     this.#nowMs = nowMs
   }
 
-  /** -1: nothing was seen yet. */
+  /** The stream time, or -1 before the first record. */
   get nowMs(): number {
     return this.#nowMs
   }

@@ -1,18 +1,18 @@
-/** Windows of time: which of them a record falls into, and when they are over. */
+/** Window definitions: tumbling, hopping and session windows. */
 import { UserError } from '../../base/errors.ts'
 import { type Duration, durationMs } from '../duration.ts'
 
-/** Of one length, one after the other or overlapping; each begins at a multiple of `advanceMs`. */
+/** Fixed-size windows, tumbling or hopping. Each starts at a multiple of `advanceMs`. */
 export interface TimeWindows {
   readonly kind: 'time'
   readonly sizeMs: number
   readonly advanceMs: number
-  /** How late a record may come, counted in the time of the records. */
+  /** The grace period for out-of-order records, measured in stream time. */
   readonly graceMs: number
   readonly retentionMs: number
 }
 
-/** As long as records of a key come without a longer gap. */
+/** Windows that group the records of a key until a period of inactivity exceeds `gapMs`. */
 export interface SessionWindows {
   readonly kind: 'session'
   readonly gapMs: number
@@ -20,15 +20,15 @@ export interface SessionWindows {
   readonly retentionMs: number
 }
 
-/** The key of a result: of whom, and when. */
+/** The key of a windowed result: the record key and the window bounds. */
 export interface Windowed<K> {
   readonly key: K
   readonly startMs: number
-  /** Exclusive; of a session: the time of its last record. */
+  /** Exclusive for time windows. For a session, this is the timestamp of its last record. */
   readonly endMs: number
 }
 
-/** A record that came after its window was over. */
+/** A record that arrived after its window had closed. */
 export interface Late<V> {
   readonly value: V
   readonly startMs: number
@@ -37,22 +37,22 @@ export interface Late<V> {
 
 export interface Grace {
   /**
-   * How long after its end a window still takes records: '0s' when they come in order. Time is that
-   * of the records.
+   * How long after its end a window still accepts records, measured in stream time (record
+   * timestamps). Use '0s' if records arrive in order.
    */
   readonly grace: Duration
-  /** How long a result can be asked for. Default: a day, and at least until the window is over. */
+  /** How long results can be queried. Default: one day, or until the window closes if later. */
   readonly retention?: Duration
 }
 
 const RETENTION_MS = 86_400_000
 
-/** One after the other: '1m' counts by the minute. */
+/** Defines fixed-size windows that do not overlap. For example, '1m' aggregates by the minute. */
 export function tumbling(size: Duration, options: Grace): TimeWindows {
   return hopping(size, { ...options, every: size })
 }
 
-/** One begins `every` so often, and each record is in all that are open at its time. */
+/** Defines overlapping windows that start at intervals of `every`. A record can be in several. */
 export function hopping(
   size: Duration,
   options: Grace & { readonly every: Duration },
@@ -68,7 +68,7 @@ export function hopping(
   return { kind: 'time', sizeMs, advanceMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
 }
 
-/** Ends when nothing came for the length of `gap`. */
+/** Defines session windows, which end when a key has had no records for `gap`. */
 export function session(gap: Duration, options: Grace): SessionWindows {
   const gapMs = wholeMs('the gap of a session', gap, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
@@ -90,7 +90,7 @@ function wholeMs(what: string, duration: Duration, leastMs: number): number {
   )
 }
 
-/** The start of the first window that a time lies in. */
+/** Returns the start of the earliest window that contains a timestamp. */
 export function firstStartMs({ sizeMs, advanceMs }: TimeWindows, timeMs: number): number {
   return Math.floor(Math.max(0, timeMs - sizeMs + advanceMs) / advanceMs) * advanceMs
 }

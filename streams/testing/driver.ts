@@ -1,13 +1,12 @@
 /**
- * `odradek/streams/testing`: an application without a cluster, in virtual time, for any runner of
- * tests.
+ * `odradek/streams/testing`: runs an application without a cluster, in virtual time, like the
+ * TopologyTestDriver of Kafka Streams. It works with any test runner.
  *
  *     const d = driver(shop)
  *     await d.send(orders, 'ann', { user: 'ann', amount: 1000 })
  *     assert.deepEqual(d.read(vips), [{ key: 'ann', value: { spent: 1000 } }])
  *
- * It is the engine of the real application over topics in memory. What is finished is committed at
- * once.
+ * The driver runs the production engine on in-memory topics and commits results immediately.
  */
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord, FetchedBatches } from '../../kafka/client/fetched-batches.ts'
@@ -29,11 +28,11 @@ import { type Stores, Work } from '../work.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
 export interface DriverOptions {
-  /** Each change of a row is a result. Default: the last one before a commit. */
+  /** Emit every update of a row. By default, only the last update before each commit is emitted. */
   readonly everyUpdate?: boolean
-  /** Of each topic. Default: 3. */
+  /** The number of partitions in each topic. Default: 3. */
   readonly partitions?: number
-  /** The time at the beginning, in milliseconds since 1970. Default: 0. */
+  /** The initial virtual time, in milliseconds since the epoch. Default: 0. */
   readonly startMs?: number
 }
 
@@ -48,7 +47,7 @@ export interface WrittenRecord<K, V> extends KeyValue<K, V> {
 }
 
 const PARTITIONS = 3
-/** An async function that waits for nothing needs no turn of the event loop, which costs more. */
+/** Microtasks to wait for a handler before falling back to a slower turn of the event loop. */
 const MICROTASKS_MAX = 8
 const NO_HEADERS: ConsumedRecord['headers'] = []
 
@@ -57,15 +56,15 @@ export function driver<R>(app: App<R>, options: DriverOptions = {}): Driver<R> {
 }
 
 export class Driver<R = unknown> {
-  /** What the application said, a sentence each. */
+  /** The messages that the application has logged. */
   readonly log: string[] = []
   #app: App<R>
   readonly #isEager: boolean
   readonly #partitions: number
   readonly #clock: VirtualClock
-  /** By name, in the order in which they were written. */
+  /** The records of each topic, in the order in which they were written. */
   readonly #topics = new Map<string, ConsumedRecord[]>()
-  /** The offset of the next record. */
+  /** The end offset of each partition. */
   readonly #ends = new PlaceMap<number>()
   readonly #read = new Map<string, number>()
   readonly #committed = new PlaceMap<number>()
@@ -74,7 +73,7 @@ export class Driver<R = unknown> {
   #ready: Promise<void>
   #failure: Error | undefined
 
-  /** Use `driver`. */
+  /** Call `driver()` instead of this constructor. */
   constructor(app: App<R>, options: DriverOptions) {
     this.#app = app
     this.#isEager = options.everyUpdate ?? false
@@ -84,14 +83,14 @@ export class Driver<R = unknown> {
     this.#ready = this.#open()
   }
 
-  /** The tables that the program returned. */
+  /** Interactive queries on the tables that the `build` function returned. */
   get stores(): StoresOf<R> {
     return this.#work.queries.storesOf(this.#app.made)
   }
 
   /**
-   * Writes a record, and resolves when no function runs: what is left waits for its next try.
-   * Rejects when the application has to end. `timestampMs` is now if it isn't given.
+   * Writes a record and resolves when no handler is running, although some may be waiting for a
+   * retry. Rejects if the application fails. `timestampMs` defaults to the current virtual time.
    */
   async send<K, V>(
     topic: Topic<K, V>,
@@ -109,12 +108,12 @@ export class Driver<R = unknown> {
     await this.#settle()
   }
 
-  /** What was written to a topic since the last call. */
+  /** Returns the records written to a topic since it was last read. */
   read<K, V>(topic: Topic<K, V>): KeyValue<K, V>[] {
     return this.readRecords(topic).map(({ key, value }) => ({ key, value }))
   }
 
-  /** The same, with times and partitions. */
+  /** Like `read`, but includes timestamps and partitions. */
   readRecords<K, V>({
     name,
     key: keyCodec,
@@ -131,7 +130,7 @@ export class Driver<R = unknown> {
     }))
   }
 
-  /** Lets time pass, and what is due in it happen. */
+  /** Advances virtual time and runs the timers that become due. */
   async advance(duration: Duration): Promise<void> {
     await this.#ready
     const untilMs = this.#clock.monotonicMs() + durationMs(duration)
@@ -139,7 +138,7 @@ export class Driver<R = unknown> {
     while (this.#clock.step(untilMs))
   }
 
-  /** The state of a function by key, as of now. */
+  /** Returns the current state of an `each` handler, by key. */
   store<S = unknown, K = string>(name: string): ReadonlyMap<K, S> {
     const step = this.#app.steps.find((one) => one.name === name)
     const { state } = step ?? {}
@@ -155,14 +154,14 @@ export class Driver<R = unknown> {
     return found
   }
 
-  /** Ends the application in order, and starts it again on what it has written. */
+  /** Shuts the application down cleanly and restarts it from its committed offsets and state. */
   async restart(): Promise<void> {
     await this.#ready
     await this.#settle()
     await this.crash()
   }
 
-  /** Ends the application in order, and starts another release of it on what it has written. */
+  /** Shuts the application down cleanly and starts a new version on the same offsets and state. */
   async upgrade<N>(app: App<N>): Promise<Driver<N>> {
     await this.#ready
     await this.#settle()
@@ -172,7 +171,7 @@ export class Driver<R = unknown> {
     return upgraded
   }
 
-  /** The same as `kill -9`: what has not finished begins anew. */
+  /** Simulates `kill -9` and a restart. Unfinished records are processed again. */
   async crash(): Promise<void> {
     await this.#ready
     this.#work.close()
@@ -197,7 +196,7 @@ export class Driver<R = unknown> {
     })
   }
 
-  /** The functions of `each` can be asked for their state at once. */
+  /** Opens handler partitions synchronously, so that their state can be queried immediately. */
   async #open(): Promise<void> {
     const { steps, parts } = this.#app
     for (const topic of new Set(steps.map(({ from }) => from.name))) {
@@ -287,7 +286,7 @@ export class Driver<R = unknown> {
     else this.#work.addRecord(record)
   }
 
-  /** Until nothing runs, and nothing that was written has to be read. */
+  /** Processes and commits until nothing is running and no written record remains unread. */
   async #settle(): Promise<void> {
     for (;;) {
       const work = this.#work
@@ -311,7 +310,7 @@ function bufferOf(bytes: Uint8Array | null): Buffer | null {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** As a leader would give it. */
+/** Wraps a record in a batch, as a fetch response would deliver it. */
 function batchOf(record: ConsumedRecord): FetchedBatches {
   const { topic, partition, offset } = record
   const source = encodeBatch([record], { baseOffset: offset })

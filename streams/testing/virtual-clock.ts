@@ -1,4 +1,4 @@
-/** Time that moves when a test says so. */
+/** A clock that advances only when a test tells it to. */
 import type { Clock, Timer } from '../../base/clock.ts'
 
 interface Due {
@@ -33,7 +33,9 @@ export class VirtualClock implements Clock {
     setImmediate(run)
   }
 
-  /** Moves on to the next timer, at most to `untilMs`; false when none is due by then. */
+  /**
+   * Advances to the next timer and runs it. If none is due by `untilMs`, stops there with false.
+   */
   step(untilMs: number): boolean {
     let next: Due | undefined
     for (const due of this.#timers) {
