@@ -1,4 +1,4 @@
-/** The broker port, as this node fills it: each subject has its own file. */
+/** Implements the Broker port for this node by combining the adapters in node/adapters. */
 import type { Disk } from '../base/disk.ts'
 import type { Settings } from '../config/settings.ts'
 import type { Broker, DataPort } from '../kafka/broker.ts'

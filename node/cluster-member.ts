@@ -1,7 +1,7 @@
 /**
- * This node among the others: the mesh of its links, the metadata quorum over it, the controller
- * wherever it is, and the broker's registration. All of it runs before a client is served, and ends
- * after the last one is gone.
+ * This node's cluster membership: the connections to other nodes, the metadata quorum, the
+ * controller client and the broker registration. All of these start before the first client is
+ * served and stop after the last one has disconnected.
  */
 import type { Logger } from '../base/logger.ts'
 import type { World } from '../base/world.ts'
@@ -46,47 +46,47 @@ export interface ClusterMemberParts {
   readonly settings: Settings
   readonly logger: Logger
   readonly claim: Claim
-  /** Of `sasl.first.users`. */
+  /** The users in `sasl.first.users`. */
   readonly firstUsers: readonly NewUser[]
-  /** Of a cluster, whatever its directories have now. */
+  /** Whether this node has belonged to a cluster before, whatever its directories hold now. */
   readonly wasMember: boolean
-  /** New at each start. */
+  /** Changes on every start. */
   readonly incarnationId: string
-  /** As LogStore. */
+  /** Whether the file system ignores case; see LogStore. */
   readonly ignoresCase: boolean
-  /** As ClusterTime has it. */
+  /** The last known cluster time; see ClusterTime. */
   readonly lastTimeMs: number | undefined
-  /** For whoever asks how this node is. */
+  /** The node's lifecycle state, for status requests. */
   state(): string
   onFatal(error: unknown): void
 }
 
 const LOOK_FOR_COMPANY_MS = 50
-/** A quorum that has no leader for so long has lost its majority, most likely. */
+/** A quorum that has had no leader for this long has most likely lost its majority. */
 const WITHOUT_CONTROLLER_MS = 3000
 
 export class ClusterMember {
   readonly self: SelfIdentity
   readonly mesh: Mesh
   readonly quorum: RaftQuorum
-  /** Decides while this node leads the quorum. */
+  /** Active while this node leads the quorum. */
   readonly controller: Controller
-  /** Undefined: nothing is checked. */
+  /** Undefined if authorization is disabled. */
   readonly rights: NodeRights | undefined
   readonly users: NodeUsers
-  /** This broker and the controller. */
+  /** This broker's registration and heartbeats. */
   readonly session: BrokerSession
-  /** What this node and others have of partitions. */
+  /** Queries the log end offsets on this and other nodes. */
   readonly logEnds: LogEnds
   readonly rangeReads: RangeReads
-  /** Where clients can connect; known before the session starts. */
+  /** The client listeners. Set before the session starts. */
   endpoints: readonly Endpoint[] = []
   readonly #parts: ClusterMemberParts
   readonly #vault: (() => Vault) | undefined
   #partitions: Partitions | undefined
-  /** For traffic between nodes; undefined without a listener for it. */
+  /** The port for traffic between nodes; undefined if there is no controller listener. */
   #port: number | undefined
-  /** As of the last image in which one was changed: they are asked for all the time. */
+  /** Cached until the configs in the image change, because settings are read very often. */
   #settings: { readonly configs: MetadataImage['configs']; readonly current: Settings } | undefined
 
   constructor(parts: ClusterMemberParts) {
@@ -98,7 +98,7 @@ export class ClusterMember {
       directoryId: claim.directoryIds.get(claim.metadataDirectory)!,
       incarnationId: parts.incarnationId,
       clusterId: () => this.quorum.image.clusterId ?? claim.clusterId,
-      // The image is loaded when others have said hello already.
+      // Other nodes may have sent their hello before the image is loaded.
       isNew: () => !parts.wasMember && this.quorum.image.clusterId === undefined,
     }
     this.self = self
@@ -142,7 +142,7 @@ export class ClusterMember {
     this.mesh.join({ quorum, controller, state: () => parts.state() })
     this.session = this.mesh.openSession({
       registration: () => this.#registration(),
-      // No directory is given up as a whole: each replica that fails is told (replica-failures.ts).
+      // Whole directories never go offline; replica-failures.ts reports each failed replica.
       offlineDirectoryIds: () => [],
       heartbeatMs: settings.number('broker.heartbeat.interval.ms'),
       sessionTimeoutMs: settings.number('broker.session.timeout.ms'),
@@ -151,12 +151,12 @@ export class ClusterMember {
     })
   }
 
-  /** The controller for whoever needs it here. */
+  /** The client through which this node reaches the active controller. */
   get client(): ControllerClient {
     return this.mesh.controller
   }
 
-  /** Listens, and takes part in the quorum. */
+  /** Opens the controller listener and joins the quorum. */
   async start(): Promise<void> {
     const listener = this.#parts.settings.controllerListener
     if (listener !== undefined) {
@@ -167,7 +167,7 @@ export class ClusterMember {
     this.controller.start()
   }
 
-  /** The settings with what was changed while nodes run. */
+  /** Returns the settings with dynamic overrides applied. */
   settings(): Settings {
     const { settings } = this.#parts
     const { image } = this.quorum
@@ -181,15 +181,15 @@ export class ClusterMember {
     return this.#settings.current
   }
 
-  /** Of this process; -1 until the image has its registration. */
+  /** Returns this process's broker epoch, or -1 until the image contains its registration. */
   brokerEpoch(image: MetadataImage): number {
     const broker = image.brokers.get(this.self.nodeId)
     return broker?.incarnationId === this.self.incarnationId ? broker.epoch : -1
   }
 
   /**
-   * Moves all that this node leads to others (controlled shutdown). False when that was not done in
-   * time, or when nobody is left who could lead.
+   * Moves leadership of all partitions to other brokers (controlled shutdown). Returns false on a
+   * timeout, or if no other broker could take over.
    */
   async handOverPartitions(timeoutMs: number): Promise<boolean> {
     if (!this.#hasCompany()) return false
@@ -203,7 +203,7 @@ export class ClusterMember {
     return false
   }
 
-  /** Whatever comes first, and no timer is left behind. */
+  /** Waits for `work` or the time limit, whichever comes first, and leaves no timer behind. */
   #atMost(work: Promise<unknown>, limitMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const timer = this.#parts.world.clock.after(limitMs, resolve)
@@ -212,16 +212,14 @@ export class ClusterMember {
     })
   }
 
-  /** False when nobody has led the quorum for longer than an election takes. */
+  /** False if the quorum has had no leader for longer than an election takes. */
   hasController(): boolean {
     const nowMs = this.#parts.world.clock.monotonicMs()
     const { leaderlessSinceMs = nowMs } = this.quorum
     return nowMs - leaderlessSinceMs <= WITHOUT_CONTROLLER_MS
   }
 
-  /**
-   * Is there another broker, which lives, and a controller that could give it what this one leads?
-   */
+  /** Whether there is another live broker, and a controller that could move leadership to it. */
   #hasCompany(): boolean {
     const { quorum, mesh, self } = this
     if (!this.hasController()) return false
@@ -231,7 +229,9 @@ export class ClusterMember {
     return false
   }
 
-  /** Served from the start: a node that denies the call is taken for an older release. */
+  /**
+   * Served from the start, because a node that denies the call is assumed to be an older release.
+   */
   #serveRangeReads(): RangeReads {
     const reads = new RangeReads({
       self: this.self,
@@ -242,7 +242,7 @@ export class ClusterMember {
     return reads
   }
 
-  /** Streams of replicas, from now on in both directions. */
+  /** Starts serving replication streams and log end queries. */
   serveReplicas(partitions: Partitions): void {
     this.#partitions = partitions
     const { server } = this.mesh
@@ -289,7 +289,7 @@ export class ClusterMember {
     })
   }
 
-  /** The quorum does not have to notice that its leader is gone. */
+  /** Transfers quorum leadership, so that the other voters need not wait for a timeout. */
   async #handOver(): Promise<void> {
     const { quorum, mesh, self } = this
     if (quorum.leaderId !== self.nodeId) return
@@ -302,7 +302,7 @@ export class ClusterMember {
     try {
       await quorum.transferLeadership(best.nodeId)
     } catch (error) {
-      // The other one may be on its way out too: this node ends all the same.
+      // The other voter may be shutting down too. This node stops regardless.
       const known = [QuorumTimeoutError, NotLeaderError, ProposalRefusedError]
       if (!known.some((kind) => error instanceof kind)) throw error
       this.#parts.logger.info('Another node will lead the quorum once this one is missed.')
@@ -322,7 +322,7 @@ export class ClusterMember {
     })
   }
 
-  /** What clients are told: real ports in place of 0, a name in place of "all addresses". */
+  /** The advertised listeners, with port 0 and an empty host replaced by usable values. */
   #advertised(): (Endpoint & { securityProtocol: number })[] {
     const { settings } = this.#parts
     return settings.advertisedListeners.map(({ name, host, port }) => {
@@ -337,7 +337,7 @@ export class ClusterMember {
     })
   }
 
-  /** Where other nodes reach this one. */
+  /** The address at which other nodes reach this one. */
   #ownAddress(): Endpoint[] {
     const { settings } = this.#parts
     const listener = settings.controllerListener

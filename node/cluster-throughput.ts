@@ -1,7 +1,7 @@
 /**
- * P(t) of the whole cluster: each node knows the rates of the partitions that it leads, and the
- * node that serves a request asks the others. The total is the sum of the partitions that are
- * listed, and of no others: nodes that did not answer in time are named.
+ * Throughput of the whole cluster. Each node knows the rates of the partitions that it leads, and
+ * the node that serves a request asks the others. The total covers exactly the listed partitions;
+ * nodes that did not respond in time are reported separately.
  */
 import { RpcError, type RpcIdentity, type RpcPeer } from '../base/rpc.ts'
 import type { MetadataImage } from '../metadata/image.ts'
@@ -11,7 +11,7 @@ import { CLUSTER_THROUGHPUT } from '../proto/methods.ts'
 import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from './peers/hello.ts'
 import type { PartitionRate, Throughput, ThroughputMeter } from './throughput.ts'
 
-/** A page does not wait for a node that hangs. */
+/** Limits how long a stalled node can delay an HTTP response. */
 const ANSWER_WITHIN_MS = 1000
 
 export interface ClusterThroughputParts {
@@ -22,7 +22,7 @@ export interface ClusterThroughputParts {
 }
 
 export interface ThroughputOfCluster extends Throughput {
-  /** Nodes that should have answered; what they lead is not in these figures. */
+  /** Nodes that did not respond. The partitions that they lead are missing from the result. */
   readonly unheard: readonly number[]
 }
 
@@ -34,7 +34,7 @@ export class ClusterThroughput {
     this.#parts = parts
   }
 
-  /** Does not reject. Calls that come while the nodes are being asked share the answer. */
+  /** Never rejects. Concurrent calls share one result. */
   read(): Promise<ThroughputOfCluster> {
     this.#underWay ??= this.#read().finally(() => {
       this.#underWay = undefined
@@ -42,7 +42,7 @@ export class ClusterThroughput {
     return this.#underWay
   }
 
-  /** For PeerServer: this node's part. Rejects nodes of another cluster with RpcError. */
+  /** Returns this node's rates to a peer. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, meter } = this.#parts
     const { hello } = throughputRequest.decode(bytes)
@@ -100,7 +100,7 @@ export class ClusterThroughput {
   }
 }
 
-/** Just after a leadership has moved, two nodes may tell of one partition: its leader counts. */
+/** Just after a leader change, two nodes may report one partition. Keeps the leader's report. */
 function onceEach(rates: readonly PartitionRate[], image: MetadataImage): PartitionRate[] {
   const found = new Map<string, PartitionRate>()
   for (const rate of rates) {

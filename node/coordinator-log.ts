@@ -1,8 +1,8 @@
 /**
- * A partition of an internal topic, as its coordinator uses it in one leader epoch.
+ * A partition of an internal topic, as its coordinator uses it during one leader epoch.
  *
- * Invariant: in another epoch nothing is appended through it, even where this node leads again: the
- * coordinator that holds it has not replayed what came in between.
+ * Invariant: nothing is appended through this object in another epoch, even if this node leads
+ * again, because its coordinator has not replayed the records written in between.
  */
 import { assert } from '../base/assert.ts'
 import type { AppendResult, CoordinatorLog, LogTable } from '../coordinator/log.ts'
@@ -26,7 +26,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
   readonly table?: LogTable
   readonly #partition: Partition
   readonly #outcome = new AppendOutcome()
-  /** By slot, in order. */
+  /** Appends that wait for replication, keyed by slot, in append order. */
   readonly #waiting = new Map<number, Waiting>()
   #nextSlot = 0
 
@@ -78,8 +78,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
     const waiting = this.#waiting.get(slot)
     assert(waiting !== undefined, 'a wait is answered once')
     if (error === NOT_ENOUGH_REPLICAS_AFTER_APPEND) {
-      // The records are in the log, and count when there are enough replicas again: a coordinator
-      // that forgot them now would contradict what it reads later.
+      // The records are in the log and will be committed once there are enough replicas again. A
+      // coordinator that discarded them now would contradict what it replays later.
       this.#partition.awaitReplication(waiting.lastOffset, Number.POSITIVE_INFINITY, this, slot)
       return
     }
@@ -101,7 +101,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
   }
 }
 
-/** As CoordinatorLog has it. */
+/** See `CoordinatorLog.isEmptyFrom`. */
 export function isEmptyFrom(log: PartitionLog, offset: number): boolean {
   if (log.writtenOffset < log.logEndOffset) return false
   const plan = new ReadPlan()
@@ -112,8 +112,8 @@ export function isEmptyFrom(log: PartitionLog, offset: number): boolean {
 const NOTHING = Buffer.alloc(0)
 
 /**
- * Whole batches that end below `upTo`, as CoordinatorLog reads them. Rejects with
- * CoordinatorReadError, StorageError, CorruptionError.
+ * Reads whole batches that end below `upTo`, for `CoordinatorLog.read`. Rejects with
+ * CoordinatorReadError, StorageError or CorruptionError.
  */
 export async function readBatches(
   log: PartitionLog,
@@ -130,7 +130,7 @@ export async function readBatches(
   return target.subarray(0, sizeBytes)
 }
 
-/** The partition's log can't be read at the offset; `code` is Kafka's. */
+/** The partition's log cannot be read at the offset. `code` is a Kafka error code. */
 export class CoordinatorReadError extends Error {
   override readonly name = 'CoordinatorReadError'
   readonly code: number

@@ -1,10 +1,9 @@
 /**
- * Drives the table of one log through a random history: appends, tombstones, compaction, deletions
- * from both ends, topics made anew, crashes of process and power, and a store that loses and
- * damages what it holds. A load that begins with the table has to give what a load of the whole log
- * gives.
+ * Model test for the table of one log. It runs a random history of appends, tombstones, compaction,
+ * truncation at both ends, topic re-creation, process crashes, power loss, and loss or corruption
+ * in the store. Loading from the table must give the same state as replaying the whole log.
  *
- * Everything follows from the seed.
+ * The seed determines the whole run.
  */
 import assert from 'node:assert/strict'
 import { SILENT } from '../base/logger.ts'
@@ -39,7 +38,7 @@ const CONFIG: LogConfig = {
 
 export class TableModel {
   readonly trace: string[] = []
-  /** Loads that a table was good for, and mismatches by reason, over all lives. */
+  /** Counts of loads that used a table, and of mismatches by reason, across all restarts. */
   readonly reached = new Map<string, number>()
   readonly #random: SimRandom
   readonly #scheduler = new Scheduler()
@@ -66,7 +65,7 @@ export class TableModel {
   async run(lives: number): Promise<void> {
     for (let life = 0; life < lives; life++) {
       await this.#open()
-      // A load drops a table with a mismatch: some mismatches come about only while none is under way.
+      // A load drops a mismatched table, so some mismatches arise only while no load is running.
       if (this.#random.chance(0.3)) await this.#compare()
       for (let step = this.#random.between(5, 50); step > 0; step--) {
         await this.#step()
@@ -126,8 +125,8 @@ export class TableModel {
   }
 
   /**
-   * Another leader has another history. Not below what may be compacted: what later records stood
-   * for is then missing in the log, while the table may still have it.
+   * Truncates as if a new leader's log had diverged. Stays above the range that may be compacted:
+   * otherwise the log would lack superseded records that the table may still have.
    */
   async #cut(isNewEpoch = true): Promise<void> {
     const log = this.#log
@@ -187,7 +186,7 @@ export class TableModel {
     assert.deepEqual(short, whole)
   }
 
-  /** What a coordinator would have. */
+  /** Returns the state that a coordinator would load. */
   async #load(table: LogTable | undefined): Promise<Map<string, string>> {
     const log = this.#log
     const state = new Map<string, string>()
@@ -229,7 +228,7 @@ export class TableModel {
     if (found === undefined) await this.#create()
     else this.#log = found
     this.#highWatermark = Math.min(this.#highWatermark, this.#log.logEndOffset)
-    // One replica alone may go on in its epoch, even where damage has cost it the end of its log.
+    // A sole replica may continue in its epoch, even if corruption has truncated its log.
     const goesOn = this.#random.chance(0.5)
     if (!goesOn) this.#epoch++
     else if (this.#random.chance(0.5)) await this.#cut(false)
@@ -242,7 +241,7 @@ export class TableModel {
       minBytes: this.#random.pick([0, 0, 0, 1000]),
       logs: () => [new ReplicaTableLog(this.#log, this.#topicId, () => this.#highWatermark)],
     })
-    // Else the table falls behind, and compaction passes its end.
+    // If it is not started, the table falls behind and compaction passes its end.
     if (this.#random.chance(0.7)) this.#tables.start()
   }
 

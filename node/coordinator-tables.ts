@@ -1,4 +1,4 @@
-/** The tables of this node's replicas of coordinators' topics: where they lie, what they follow. */
+/** Sets up the tables for this node's replicas of coordinator topics. */
 import { CorruptionError, StorageError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import type { World } from '../base/world.ts'
@@ -12,7 +12,7 @@ import type { Partition } from '../replication/partition.ts'
 import { CoordinatorReadError, readBatches } from './coordinator-log.ts'
 import type { Partitions } from './partitions.ts'
 
-/** Beside the logs; may be removed while the node is stopped. */
+/** Stored next to the logs. Safe to delete while the node is stopped. */
 const DIRECTORY = 'state'
 
 export function coordinatorTables(options: {
@@ -46,7 +46,7 @@ export function tableLog(partition: Partition, topic: InternalTopic): TableLog {
   return new ReplicaTableLog(log, topicId, () => partition.highWatermark, topic.keyOf)
 }
 
-/** One replica, leader or not. */
+/** Presents a leader or follower replica as the log that a table follows. */
 export class ReplicaTableLog implements TableLog {
   readonly name: string
   readonly topicId: string

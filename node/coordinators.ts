@@ -1,6 +1,6 @@
 /**
- * The coordinators of this node: a kind is one entry of the list. Each leads where a partition of its
- * topic is led, and hears what the others hear.
+ * The group and transaction coordinators of this node. Each is active for the partitions of its
+ * internal topic that this node leads, and all receive the same leadership and metadata events.
  */
 
 import type { Logger } from '../base/logger.ts'
@@ -47,7 +47,7 @@ export interface CoordinatorsParts {
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch'>
 }
 
-/** What a node that asks this one for another is, to the coordinator. */
+/** The request context for calls that another node makes on behalf of a client. */
 const OF_NODE = { apiVersion: addPartitionsToTxn.versions[1], connectionId: -1 }
 
 /**
@@ -81,7 +81,7 @@ export class Coordinators {
   constructor(parts: CoordinatorsParts) {
     const { world, turn, settings, logger, partitions, topics, member } = parts
     const { random, maybe } = world
-    // What is stored for groups and transactions expires by the cluster's time.
+    // Stored group and transaction state expires by cluster time.
     const clock = member.mesh.time.asClock()
     const expiryMs = () => member.mesh.time.expiryMs()
     const common = { clock, expiryMs, turn, random, logger, maybe }
@@ -132,7 +132,7 @@ export class Coordinators {
     this.tables = coordinatorTables({ world, settings, logger, partitions, internalTopics })
   }
 
-  /** Undefined: not a coordinator's. */
+  /** Returns undefined if the topic does not belong to a coordinator. */
   topic(name: string): InternalTopic | undefined {
     return this.#byTopic.get(name)?.topic
   }
@@ -142,7 +142,7 @@ export class Coordinators {
     return this.#byTopic.get(topic)?.phase(partition)
   }
 
-  /** Before replicas are hosted, so that no leadership is missed. */
+  /** Must be called before replicas are hosted, so that no leadership change is missed. */
   follow(partitions: Partitions): void {
     partitions.addLeadershipListener({
       onLeading: (partition) => {

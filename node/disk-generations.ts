@@ -1,9 +1,9 @@
 /**
- * While records are written, and at an orderly stop, the disks of this node count on, and the
- * controller hears of it: an older copy that somebody puts back is known by its smaller number
- * (metadata/run-marks.ts).
+ * Increments the generation number of this node's log directories while records are written and on
+ * a clean shutdown, and reports it to the controller. A directory restored from an older copy is
+ * detected by its lower generation (see metadata/run-marks.ts).
  *
- * Invariant: the number that the controller hears is durable in each log directory.
+ * Invariant: a generation is durable in every log directory before it is reported.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -12,9 +12,9 @@ import { noteDiskGeneration } from '../metadata/replica-apis.ts'
 import type { RunMarks } from '../metadata/run-marks.ts'
 import { NONE } from '../wire/errors.ts'
 
-/** After a kill, a copy that lacks only what was written since then is not found out. */
+/** After a crash, a restored copy that lacks only the last interval's writes goes undetected. */
 const COUNT_ON_MS = 5000
-/** A node that stops waits no longer: with the others on their way out too, nobody may answer. */
+/** Limits the final report at shutdown: if all nodes are stopping, there may be no controller. */
 const LAST_WORD_MS = 500
 
 export interface DiskGenerationsParts {
@@ -23,9 +23,9 @@ export interface DiskGenerationsParts {
   readonly logger: Logger
   readonly marks: Pick<RunMarks, 'countOn'>
   readonly controller: ControllerPort
-  /** Of this node's registration; -1 while it has none. */
+  /** This node's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
-  /** Grows with what is written to logs. */
+  /** Total bytes written to the logs. */
   writtenBytes(): number
 }
 
@@ -49,7 +49,7 @@ export class DiskGenerations {
     })
   }
 
-  /** When no log is written to any more. Resolves when nothing is written here either. */
+  /** Call after the last write to any log. Resolves when the generation is written too. */
   async close(): Promise<void> {
     this.#isStopping = true
     this.#timer?.cancel()

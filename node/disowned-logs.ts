@@ -1,10 +1,10 @@
 /**
- * What becomes of logs that the metadata do not give to this node: those that a start found, and
- * those of replicas that went elsewhere or whose topic was deleted.
+ * Handles logs that the metadata does not assign to this node: those found at startup, those of
+ * reassigned replicas, and those of deleted topics.
  *
- * Invariants: a log that others have now is deleted only when all of them are in sync, and their
- * leader has committed what it has; a log of a topic that is not known only when the metadata say
- * that the topic was deleted. Else they may be older than the log, which is kept.
+ * Invariants: a reassigned log is deleted only when all new replicas are in sync and their leader
+ * has committed its records. The log of an unknown topic is deleted only if the metadata records
+ * the topic's deletion. Otherwise the metadata may be older than the log, so the log is kept.
  */
 import { Backoff } from '../base/backoff.ts'
 import type { Clock, Timer } from '../base/clock.ts'
@@ -17,10 +17,10 @@ import type { MetadataDelta } from '../metadata/apply.ts'
 import { type MetadataImage, type PartitionImage, topicById } from '../metadata/image.ts'
 import { endOfLog, type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
 
-/** Leaders are asked again after a time that doubles; at once when the metadata change. */
+/** Leaders are polled with exponential backoff, and immediately when the metadata changes. */
 const ASK_AGAIN_MS = 50
 const ASK_AGAIN_MAX_MS = 30_000
-/** After so long a person should know of it. */
+/** A warning is logged for a log that has been kept this long. */
 const SAID_AFTER_MS = 300_000
 
 export interface DisownedLogsParts {
@@ -28,31 +28,31 @@ export interface DisownedLogsParts {
   readonly store: LogStore
   readonly clock: Clock
   readonly logger: Logger
-  /** The latest. */
+  /** Returns the latest metadata image. */
   image(): MetadataImage
-  /** This node has a replica with the log of that partition. */
+  /** Whether a replica on this node uses the partition's log. */
   isHosted(topicId: string, partition: number): boolean
   isClosed(): boolean
-  /** What another node has; undefined: it does not say. */
+  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
   ask(nodeId: number, questions: readonly LogQuestion[]): Promise<readonly LogEnd[] | undefined>
 }
 
-/** What a replica that was here until now knows of its log. */
+/** What a replica knew about its log when it was removed from this node. */
 export interface Departure {
-  /** Nothing behind it was acknowledged to anybody. */
+  /** No record at or after this offset was acknowledged. */
   readonly endOffset: number
-  /** All below it was, for sure. */
+  /** All records below this offset are known to be committed. */
   readonly committedEnd: number
-  /** Of the leader that took over, if it was in sync; -1: not known. */
+  /** The epoch of the leader that took over, if it was in sync; -1 if unknown. */
   readonly successorEpoch: number
 }
 
-/** A log that stays until others have what it has. */
+/** A log that is kept until the new replicas have its records. */
 interface KeptLog extends Departure {
   readonly topic: string
   readonly topicId: string
   readonly partition: number
-  /** Of the record before `endOffset`. */
+  /** The leader epoch of the record before `endOffset`. */
   readonly epoch: number
   readonly sinceMs: number
   isSaid: boolean
@@ -60,13 +60,13 @@ interface KeptLog extends Departure {
 
 export class DisownedLogs {
   readonly #parts: DisownedLogsParts
-  /** The logs that a start found; none any more when strays have been removed. */
+  /** The logs found at startup. Empty once stray logs have been removed. */
   #found: ListedLog[] = []
-  /** Their topic ids, by directory name, until strays are removed. */
+  /** Topic IDs of those logs by directory name, until stray logs are removed. */
   readonly #topicIds = new Map<string, string>()
-  /** By topic id and index. */
+  /** Keyed by topic ID and partition index. */
   readonly #kept = new Map<string, KeptLog>()
-  /** Others are to have them, and they could not be opened. */
+  /** Reassigned logs that could not be opened. */
   readonly #unreadable = new Set<string>()
   #deleted: { readonly list: readonly string[]; readonly ids: ReadonlySet<string> } = {
     list: [],
@@ -80,12 +80,12 @@ export class DisownedLogs {
     this.#parts = parts
   }
 
-  /** Logs that wait until others have what they have. */
+  /** Number of logs that wait for the new replicas to catch up. */
   get keptCount(): number {
     return this.#kept.size
   }
 
-  /** Before any log is made: what the store has listed. */
+  /** Records the logs that the store found. Must be called before any log is created. */
   look(): void {
     this.#found = this.#parts.store.listed()
     for (const { topic, partition, topicId } of this.#found) {
@@ -93,15 +93,15 @@ export class DisownedLogs {
     }
   }
 
-  /** The log on disk is that of another topic of this name. */
+  /** Whether the log on disk belongs to another topic with the same name. */
   isOfAnother(topic: { readonly name: string; readonly id: string }, partition: number): boolean {
     const found = this.#topicIds.get(`${topic.name}-${partition}`)
     return found !== undefined && found !== topic.id
   }
 
   /**
-   * Logs of which the image knows nothing. Not before this process is registered: until then the
-   * image may be older than the logs, and not have the topic yet.
+   * Removes logs that the image does not assign to this node. Must wait until this process is
+   * registered: until then the image may be older than the logs and lack their topics.
    */
   async removeStrays(): Promise<void> {
     const { nodeId, logger, store } = this.#parts
@@ -110,11 +110,11 @@ export class DisownedLogs {
       if (slices.isOver()) await slices.rest()
       const image = this.#parts.image()
       const named = image.topics.get(topic)
-      // Names of topics stay: with the id of another one it is the file that is wrong.
+      // Topics are never renamed, so if the ID belongs to another topic, the file is wrong.
       const owner = found === undefined ? undefined : topicById(image, found)
       const topicId = owner === undefined || owner.name === topic ? found : undefined
       const isOurs = named?.partitions[partition]?.replicas.includes(nodeId) === true
-      // Without its id a log can't be told from one of an earlier topic of that name: keep it.
+      // Without an ID, the log cannot be told from that of an earlier topic of this name. Keep it.
       if (isOurs && (topicId === undefined || topicId === named?.id)) continue
       if (topicId !== undefined && this.#parts.isHosted(topicId, partition)) continue
       if (this.#parts.isClosed()) return
@@ -130,7 +130,7 @@ export class DisownedLogs {
     this.#topicIds.clear()
   }
 
-  /** The metadata say so. */
+  /** Whether the metadata records the topic's deletion. */
   #isDeleted(topicId: string): boolean {
     const { deletedTopicIds } = this.#parts.image()
     if (this.#deleted.list !== deletedTopicIds) {
@@ -139,7 +139,7 @@ export class DisownedLogs {
     return this.#deleted.ids.has(topicId)
   }
 
-  /** Other nodes are to have the partition. */
+  /** Retires the log of a partition that was reassigned to other nodes. */
   async leave(topicId: string, log: PartitionLog, departure?: Departure): Promise<void> {
     const { clock, store } = this.#parts
     const { topic, partition, logStartOffset } = log
@@ -158,7 +158,7 @@ export class DisownedLogs {
     this.#askSoon()
   }
 
-  /** The partition is this node's again: its log goes on, if it is still there. */
+  /** Reinstates the kept log, if any, of a partition that is assigned to this node again. */
   takeBack(topicId: string, partition: number): void {
     const key = keyOf(topicId, partition)
     const kept = this.#kept.get(key)
@@ -171,7 +171,7 @@ export class DisownedLogs {
     return this.#kept.has(keyOf(topicId, partition))
   }
 
-  /** For other nodes that ask. */
+  /** Handles another node's log end query. */
   endOf(topicId: string, partition: number): LogEnd {
     const key = keyOf(topicId, partition)
     if (this.#unreadable.has(key)) return { ...NO_LOG, state: 'UNREADABLE' }
@@ -184,7 +184,7 @@ export class DisownedLogs {
     return kept && this.#parts.store.retired(kept.topic, partition)
   }
 
-  /** What is kept may go when the metadata of its partition change. */
+  /** Checks kept logs again when the metadata of their partitions changes. */
   apply({ changedPartitions }: MetadataDelta): void {
     if (this.#kept.size === 0 || changedPartitions.size === 0) return
     const isNews = ({ topicId, partition }: KeptLog) =>
@@ -230,7 +230,7 @@ export class DisownedLogs {
     for (const [at, kept] of logs.entries()) {
       const { topic, topicId, partition, endOffset } = kept
       if (this.#parts.isClosed()) return
-      // It may have come back to this node meanwhile, or its topic be gone.
+      // In the meantime, the partition may have returned to this node or been deleted.
       if (this.#kept.get(keyOf(topicId, partition)) !== kept) continue
       const image = this.#imageOf(kept)
       const end = ends?.[at]
@@ -264,7 +264,7 @@ export class DisownedLogs {
     logger.warn(message, { topic, partition, leader, isr, replicas })
   }
 
-  /** `deleted`: the metadata say so; `missing`: these metadata do not have it. */
+  /** `why` is 'deleted' if the metadata records a deletion, 'missing' if it lacks the topic. */
   onTopicGone(
     topic: { readonly name: string; readonly id: string },
     partition: number,
@@ -291,7 +291,7 @@ export class DisownedLogs {
     return this.#letGo(topic, partition, store.setAside(topic, partition))
   }
 
-  /** A disk that refuses is no reason to end: what is left of the log, the next start removes. */
+  /** A storage error is not fatal here: the next start removes what is left of the log. */
   async #letGo(topic: string, partition: number, removal: Promise<void>): Promise<void> {
     try {
       await removal
@@ -305,30 +305,30 @@ export class DisownedLogs {
     }
   }
 
-  /** An answer that comes later changes nothing. */
+  /** Responses that arrive after this call are ignored. */
   close(): void {
     this.#timer?.cancel()
   }
 }
 
-/** The replicas that the metadata want are those that there are, and all are in sync. */
+/** Whether the partition has a leader, no reassignment in progress, and a full ISR. */
 function isWhole({ leader, isr, replicas, addingReplicas, removingReplicas }: PartitionImage) {
   const isSettled = addingReplicas.length === 0 && removingReplicas.length === 0
   return leader >= 0 && isSettled && isr.length === replicas.length
 }
 
-/** Does a leader have all that a log has? Its in-sync replicas have all below its watermark. */
+/** Checks whether the leader has all of a kept log. Its ISR has all below the high watermark. */
 function compare(
   kept: Pick<KeptLog, 'epoch' | keyof Departure>,
   leader: LogEnd,
   leaderEpoch: number,
 ): 'covered' | 'lacking' | 'unknown' {
-  // Another one by now, or one that does not know yet that it leads.
+  // Leadership has moved, or the node does not know yet that it leads.
   if (leader.state !== 'LEADING' || leader.leaderEpoch < leaderEpoch) return 'unknown'
   // The kept log may have the only intact copy of the leader's corrupt range.
   if (leader.isCorrupt) return 'unknown'
   const isSame = leader.epoch === kept.epoch && leader.endOffset >= kept.endOffset
-  // A replica in sync has all that was committed: what it lacks was still on its way.
+  // An in-sync successor has all committed records, so anything it lacks was uncommitted.
   const isSuccessor = leader.leaderEpoch === kept.successorEpoch
   if (!isSame && !(isSuccessor && leader.endOffset >= kept.committedEnd)) return 'lacking'
   const wanted = Math.min(kept.endOffset, leader.endOffset)

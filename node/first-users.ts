@@ -1,6 +1,6 @@
 /**
- * The users of `sasl.first.users`, in the form that Kafka's `kafka-storage format --add-scram` takes:
- * `SCRAM-SHA-512=[name=alice,password=secret]`, with `iterations` and `salt` (base64) where wanted.
+ * Parses `sasl.first.users`, which has the format of Kafka's `kafka-storage format --add-scram`:
+ * `SCRAM-SHA-512=[name=alice,password=secret]`, with optional `iterations` and `salt` (base64).
  */
 import { UserError } from '../base/errors.ts'
 import type { Random } from '../base/random.ts'
@@ -18,7 +18,7 @@ const SETTING = 'sasl.first.users'
 const ONE = /\s*([\w-]+)=\[([^\]]*)\]\s*(?:,|$)/y
 const FIELD = /^\s*(name|password|iterations|salt)\s*=\s*(?:"([^"]*)"|(.*?))\s*$/
 
-/** Throws UserError, which never has the text of the setting: passwords are in it. */
+/** Throws UserError. The message never quotes the setting, because it contains passwords. */
 export async function firstUsers(text: string, random: Random): Promise<NewUser[]> {
   const users: NewUser[] = []
   const pattern = new RegExp(ONE)

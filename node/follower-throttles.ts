@@ -1,7 +1,8 @@
 /**
- * What a follower may be sent while it catches up (KIP-73): `follower.replication.throttled.rate` of
- * its broker, for the replicas in `follower.replication.throttled.replicas`. The leaders keep to it,
- * since they know the settings and what is sent: each has an equal share.
+ * Throttles followers that are catching up (KIP-73). The follower's
+ * `follower.replication.throttled.rate` applies to the replicas listed in
+ * `follower.replication.throttled.replicas`. The leaders enforce the rate, since they know both the
+ * settings and the bytes sent; each leader gets an equal share.
  */
 import { type MetadataImage, overridesOf, parseConfigKey, RESOURCE } from '../metadata/image.ts'
 
@@ -14,9 +15,9 @@ const names = (replicas: readonly string[], index: number, nodeId: number): bool
 export class FollowerThrottles {
   readonly #current: () => MetadataImage
   #image: MetadataImage | undefined
-  /** By topic. */
+  /** Throttled replicas by topic. */
   #replicas: ReadonlyMap<string, readonly string[]> = new Map()
-  /** By follower. */
+  /** Cached rates by follower ID. */
   readonly #rates = new Map<number, number>()
 
   constructor(image: () => MetadataImage) {
@@ -29,7 +30,7 @@ export class FollowerThrottles {
     return names(this.#replicas.get(topic) ?? [], index, followerId)
   }
 
-  /** Bytes a second that this node may send it. */
+  /** Returns the bytes per second that this node may send to the follower. */
   rateOf(followerId: number): number {
     const image = this.#look()
     let rate = this.#rates.get(followerId)
@@ -52,7 +53,7 @@ export class FollowerThrottles {
     return image
   }
 
-  /** From whom it catches up with such replicas. */
+  /** Returns the leaders from which the follower is catching up on throttled replicas. */
   #leadersOf(image: MetadataImage, followerId: number): ReadonlySet<number> {
     const leaders = new Set<number>()
     for (const [topic, throttled] of this.#replicas) {

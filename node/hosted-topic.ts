@@ -1,4 +1,4 @@
-/** A topic of which this node knows, with the replicas that it hosts. */
+/** A topic known to this node, with the replicas that the node hosts. */
 import type { TopicPort } from '../kafka/broker.ts'
 import type { LogConfig } from '../log/config.ts'
 import type { DamagedRange } from '../log/log-state.ts'
@@ -19,7 +19,7 @@ export class HostedTopic implements TopicPort {
   readonly id: string
   readonly isInternal: boolean
   partitionCount = 0
-  /** In force now. */
+  /** The settings currently in effect. */
   settings: TopicSettings
   readonly partitions: (Partition | undefined)[] = []
   isRemoved = false

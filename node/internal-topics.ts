@@ -1,16 +1,14 @@
-/**
- * Topics that are made on demand: those of coordinators, and those that clients ask for by name.
- */
+/** Automatic creation of internal topics and of topics that clients request by name. */
 import type { Settings } from '../config/settings.ts'
 import type { CoordinatorPlaces, InternalTopic } from '../coordinator/coordinator.ts'
 import type { AutoCreation, NodeTopics } from './adapters/topics.ts'
 import type { Partitions } from './partitions.ts'
 
-/** How topics are made without other settings. */
+/** Returns the sizes and configs for automatically created topics. */
 export function autoCreation(
   settings: Settings,
   options: {
-    /** Of those that are registered. */
+    /** Number of registered brokers. */
     brokerCount(): number
     internalTopic(name: string): InternalTopic | undefined
   },
@@ -32,9 +30,9 @@ export function autoCreation(
 }
 
 /**
- * A cluster of one node can hold one copy, whatever the default for three says. Nodes that are to
- * be there count: while they start, the topic waits for them rather than have fewer copies for
- * good.
+ * Caps the replication factor at the cluster size, so that a single node works with the default of
+ * three. Voters that have not started yet are counted: the topic waits for them instead of being
+ * created with too few replicas.
  */
 function replicasOf(topic: InternalTopic, settings: Settings, brokerCount: number): number {
   const expected = Math.max(1, settings.voters.length, brokerCount)
@@ -52,7 +50,7 @@ function configsOf(
     { name: 'segment.bytes', value: String(settings.number(topic.settings.segmentBytes)) },
     { name: 'max.message.bytes', value: String(topic.maxMessageBytes) },
   ]
-  // What is committed survives the loss of any one node, also while another is away.
+  // Committed records survive the loss of any one node, even while another is offline.
   const isSafe = replicasOf(topic, settings, brokerCount) >= 3
   const minimum = topic.settings.minInsyncReplicas
   const value = minimum === undefined ? '2' : String(settings.number(minimum))

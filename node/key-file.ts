@@ -1,4 +1,4 @@
-/** The keys of `secrets.key.file`, read again when the file has changed. */
+/** The keys in `secrets.key.file`, reloaded when the file changes. */
 import type { Clock } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
 import { UserError } from '../base/errors.ts'
@@ -14,7 +14,7 @@ export class KeyFile {
   #modifiedMs: number
   #lookedAtMs: number
 
-  /** Throws UserError. */
+  /** Throws UserError if the file is missing or invalid. */
   constructor(
     path: string,
     parts: { readonly disk: Disk; readonly clock: Clock; readonly logger: Logger },
@@ -29,7 +29,7 @@ export class KeyFile {
     this.#lookedAtMs = parts.clock.monotonicMs()
   }
 
-  /** A file that can't be read leaves the keys that were there. */
+  /** Keeps the previous keys if the file cannot be read. */
   current(): Vault {
     const { clock, disk, logger } = this.#parts
     const nowMs = clock.monotonicMs()

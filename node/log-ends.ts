@@ -1,7 +1,6 @@
 /**
- * Questions between nodes about their logs: where one ends, and whether it leads. A node that keeps
- * a log which the metadata give to others asks their leader; after a recovery the controller asks
- * all.
+ * The call with which nodes ask each other where a log ends and whether the node leads it. A node
+ * that keeps a reassigned log asks the new leader; after a recovery, the controller asks all nodes.
  */
 import { RpcError, type RpcIdentity, type RpcPeer } from '../base/rpc.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
@@ -14,15 +13,15 @@ import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from './peers/hello.t
 export type { LogEnd, LogQuestion } from '../proto/generated/messages.ts'
 
 const ANSWER_WITHIN_MS = 2000
-/** Of one call. */
+/** Maximum number of logs per call. */
 const QUESTIONS_MAX = 5000
-/** The end of the log, whatever its epoch. */
+/** Asks for the log end offset, regardless of the epoch. */
 export const NEWEST_EPOCH = -1
 
 export interface LogEndsParts {
   readonly self: SelfIdentity
   peer(nodeId: number): RpcPeer
-  /** Of this node. */
+  /** Looks up a log on this node. */
   answer(question: LogQuestion): LogEnd
 }
 
@@ -33,7 +32,7 @@ export class LogEnds {
     this.#parts = parts
   }
 
-  /** In the order of the questions; undefined: it did not answer, or its release can't. */
+  /** Returns results in request order; undefined if the node does not respond or lacks the call. */
   async ask(
     nodeId: number,
     questions: readonly LogQuestion[],
@@ -57,7 +56,7 @@ export class LogEnds {
     return ends
   }
 
-  /** For PeerServer. Rejects nodes of another cluster with RpcError. */
+  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#parts
     const { hello, logs } = logEndsRequest.decode(bytes)
@@ -80,7 +79,7 @@ export const NO_LOG: LogEnd = {
   isCorrupt: false,
 }
 
-/** Of a log in service. */
+/** Returns the log end of a hosted replica. */
 export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   const { log, leaderEpoch, highWatermark } = partition
   const isKnown = partition.state === 'leading' || partition.state === 'following'
@@ -91,7 +90,7 @@ export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   return { state, ...partition.endOffsetForEpoch(epoch), leaderEpoch, highWatermark, isCorrupt }
 }
 
-/** Where its last record lies that is whole. */
+/** Returns the end of the log's intact prefix. */
 export function endOfLog(log: PartitionLog): LogEnd {
   const endOffset = Math.min(log.damage[0]?.fromOffset ?? log.logEndOffset, log.logEndOffset)
   const isEmpty = endOffset <= log.logStartOffset

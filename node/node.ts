@@ -1,10 +1,10 @@
 /**
- * One node, put together: the composition root. Everything from outside comes with the World; what
- * starts here is stopped here, in the opposite order.
+ * The composition root of a node. All external dependencies come from the World. Components are
+ * stopped in the reverse order of their start.
  *
- * A start: directories are claimed; the node takes part in the metadata quorum until it knows all
- * that is committed there; logs are opened and replicas hosted; clients are listened to; the broker
- * registers, and serves once the controller lets it in.
+ * At startup, the node claims its directories, joins the metadata quorum and catches up with it,
+ * opens its logs and hosts its replicas, opens the client listeners, and registers as a broker. It
+ * serves clients once the controller unfences it.
  */
 
 import type { Clock, Timer } from '../base/clock.ts'
@@ -73,7 +73,7 @@ import { VERSION } from './version.ts'
 
 const SAMPLE_MS = 1000
 const CLEANING_MS_MIN = 100
-/** How often a start says what it waits for: another thing, and the same again. */
+/** How often startup logs what it is waiting for: a new reason, and an unchanged one. */
 const WAITING_LOG_MS = 5000
 const WAITING_STILL_MS = 60_000
 const LOOK_AGAIN_MS = 20
@@ -88,7 +88,7 @@ interface NodeParts {
   readonly store: LogStore
   readonly member: ClusterMember
   readonly identity: Identity
-  /** Of a metadata directory of its own. */
+  /** Held if the metadata log has a separate directory. */
   readonly metadataLock: DiskLock | undefined
   readonly marks: RunMarks
   readonly descriptors: DescriptorBudget
@@ -118,7 +118,7 @@ export class Node {
     const { world, settings, logger, store, member, identity } = parts
     const { random } = world
     const { quorum, client } = member
-    // The time of the cluster: a wrong clock here is in no record.
+    // Use cluster time, so that a wrong local clock does not end up in any record.
     const clock = member.mesh.time.asClock()
     const { nodeId } = settings
     this.#parts = parts
@@ -221,8 +221,9 @@ export class Node {
   }
 
   /**
-   * Starts a node and resolves when clients can use it. `onFatal` is called when it can't go on (a
-   * failed sync of the metadata log): end the process. Throws UserError for what a person can mend.
+   * Starts a node and resolves when clients can use it. `onFatal` is called on an unrecoverable
+   * error, such as a failed fsync of the metadata log, and must end the process. Throws UserError
+   * for problems that an operator can fix.
    */
   static async start(
     world: World,
@@ -311,7 +312,7 @@ export class Node {
     return this.coordinators.tables
   }
 
-  /** Where clients can connect: real ports, also where the settings had 0. */
+  /** The client listeners, with the bound port where the settings specify 0. */
   get endpoints(): readonly Endpoint[] {
     return this.#parts.member.endpoints
   }
@@ -320,17 +321,17 @@ export class Node {
     return this.#parts.member.quorum
   }
 
-  /** Figures of the group of the metadata log. */
+  /** Raft metrics of the metadata log. */
   get raftProbe(): RaftProbe {
     return this.quorum.raftProbe
   }
 
-  /** Elections of leaders that this node held as the controller, by kind. */
+  /** Partition leader elections that this node has held as the controller, by kind. */
   get elections(): Readonly<Record<ElectionKind, number>> {
     return this.#parts.member.controller.elections.counts
   }
 
-  /** How long clients were told to wait, by quota. */
+  /** Total time for which clients were throttled, by quota. */
   get throttledSeconds(): Readonly<Record<string, number>> {
     const { mutationQuotas } = this.#parts.member.controller
     return { ...this.server.quotas.throttledSeconds, controller: mutationQuotas.throttledSeconds }
@@ -344,7 +345,7 @@ export class Node {
     const { settings, store, member, marks } = this.#parts
     const { partitions } = this
     this.coordinators.follow(partitions)
-    // What is applied while the replicas are hosted waits until they are.
+    // Metadata changes are queued until the initial replicas are hosted.
     const waiting: { image: MetadataImage; delta: MetadataDelta }[] = []
     let isHosted = false
     member.quorum.onApplied((image, delta) => {
@@ -375,7 +376,7 @@ export class Node {
     await member.session.start()
     await partitions.settled()
     const isHeard = await partitions.reportReplicas()
-    // The image may be behind, or have another process with this node's id.
+    // The image may be stale, or contain another process with this node's ID.
     const { image } = member.quorum
     const registered =
       member.brokerEpoch(image) < 0 ? undefined : image.brokers.get(settings.nodeId)
@@ -402,7 +403,7 @@ export class Node {
     this.coordinators.apply(delta)
   }
 
-  /** What clients may use. */
+  /** Applies client quotas and connection limits. */
   #applyLimits({ quotas, configs }: MetadataImage): void {
     const known = this.#limitsOf
     if (quotas !== known?.quotas) this.server.quotas.set(new QuotaTable(quotas.entries()))
@@ -413,9 +414,8 @@ export class Node {
   }
 
   /**
-   * The first half of a controlled shutdown: other nodes lead what this one led. The node answers
-   * until it is stopped, and leads nothing from then on. False when not everything was moved in
-   * time.
+   * The first half of a controlled shutdown: moves leadership to other nodes. The node keeps
+   * responding until it is stopped, but leads nothing. Returns false if the move timed out.
    */
   async drain(timeoutMs: number): Promise<boolean> {
     const isDone = await this.#parts.member.handOverPartitions(timeoutMs)
@@ -426,7 +426,7 @@ export class Node {
     return isDone
   }
 
-  /** Controlled shutdown: answers leave, logs are synced and marked clean, locks are let go. */
+  /** Controlled shutdown: sends responses, fsyncs logs and marks them clean, releases locks. */
   async stop(): Promise<void> {
     if (this.state === 'stopped' || this.state === 'draining') return
     this.state = 'draining'
@@ -469,7 +469,7 @@ const LAST_END = {
   crashed: 'it crashed, or was killed',
 } as const
 
-/** The one line of a start that says what starts here. */
+/** Logs the version, the configuration file and the data directories at startup. */
 function sayStart(logger: Logger, settings: Settings, store: LogStore): void {
   const { origin, notes, logDirectories: data } = settings
   logger.info('The node starts.', {
@@ -481,7 +481,7 @@ function sayStart(logger: Logger, settings: Settings, store: LogStore): void {
   for (const note of notes) logger.info(note)
 }
 
-/** Runs before the first write, including locks. Throws UserError unless all are new or this node's. */
+/** Runs before any write or lock. Throws UserError unless each directory is new or this node's. */
 function identifyDirectories({ disk }: World, settings: Settings): void {
   const all = [...new Set([...settings.logDirectories, settings.metadataDirectory])]
   const clusterId = settings.optionalText('cluster.id') ?? undefined
@@ -489,7 +489,7 @@ function identifyDirectories({ disk }: World, settings: Settings): void {
   checkOwners(disk, all, { nodeId: settings.nodeId, clusterId })
 }
 
-/** Whose the directories are, and where the metadata log lies. Throws UserError. */
+/** Claims the directories and locates the metadata log. Throws UserError. */
 async function claimAll(world: World, settings: Settings, logger: Logger, store: LogStore) {
   const { disk, random, clock, maybe } = world
   const { nodeId, logDirectories: directories, metadataDirectory: wanted } = settings
@@ -510,7 +510,7 @@ async function claimAll(world: World, settings: Settings, logger: Logger, store:
   return { claim, wasMember }
 }
 
-/** Of the log directories, before a log is opened, and before this process is registered. */
+/** Reads the log directories' run marks, before any log is opened or the broker registers. */
 function marksOf({ disk }: World, logger: Logger, member: ClusterMember, claim: Claim): RunMarks {
   const { nodeId, incarnationId } = member.self
   const paths = [...claim.directoryIds].filter(([, id]) => claim.logDirectoryIds.includes(id))
@@ -518,7 +518,7 @@ function marksOf({ disk }: World, logger: Logger, member: ClusterMember, claim: 
   return new RunMarks(parts, member.quorum.image)
 }
 
-/** Which of two copies of a log is newer. The metadata know where it lay in the last run. */
+/** Ranks duplicate copies of a log by recency. The metadata has its directory of the last run. */
 function rankOf(copy: ListedLog, image: MetadataImage, nodeId: number, marks: RunMarks): number[] {
   const topic = image.topics.get(copy.topic)
   const partition = topic?.partitions[copy.partition]
@@ -533,8 +533,8 @@ function settingsOf(topic: string, member: ClusterMember) {
 }
 
 /**
- * Waits until this node knows everything that was committed before now, and the id of its cluster:
- * what is on its own disk alone may be old, and would name logs strays that are none.
+ * Waits until this node has applied all metadata committed so far and knows its cluster ID. The
+ * local metadata may be stale, and would make valid logs look like strays.
  */
 async function joinCluster(
   { clock, disk }: World,
@@ -565,7 +565,7 @@ async function joinCluster(
   }
 }
 
-/** There is news of the metadata; or, since that may not come, it is time to ask again. */
+/** Resolves when metadata is applied, or after a short delay in case none arrives. */
 function whenMoved(clock: Clock, quorum: MetadataQuorum): Promise<void> {
   return new Promise((resolve) => {
     const over = () => {

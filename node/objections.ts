@@ -1,7 +1,7 @@
 /**
- * What followers here say of leaders that lack committed records, told to the controller until it
- * has decided: a replica waits for that before it cuts anything, however long there is no
- * controller.
+ * Reports followers' objections to leaders that lack committed records, and retries until the
+ * controller decides. A replica does not truncate before that decision, however long the controller
+ * is unavailable.
  */
 import { assert } from '../base/assert.ts'
 import { Backoff } from '../base/backoff.ts'
@@ -20,13 +20,13 @@ import { ForwardFailure } from './peers/controller-client.ts'
 
 const ASK_AGAIN_MS = 200
 const ASK_AGAIN_MAX_MS = 5000
-/** Under way together: the controller writes them as one batch. */
+/** Requests sent concurrently, so that the controller can write them as one batch. */
 const AT_ONCE = 64
-/** A controller that refuses the question so often is of a release that does not know it. */
+/** After this many rejections, the controller is assumed to be a release without this request. */
 const UNKNOWN_MAX = 3
 const SAY_AGAIN_MS = 60_000
 
-/** True: the leader stays, in this epoch. False: that is over. */
+/** Maps final error codes to true if the leader stays, or false if the epoch has ended. */
 const VERDICTS: ReadonlyMap<number, boolean> = new Map([
   [ELECTION_NOT_NEEDED, true],
   [NONE, false],
@@ -35,7 +35,7 @@ const VERDICTS: ReadonlyMap<number, boolean> = new Map([
   [UNKNOWN_TOPIC_OR_PARTITION, false],
 ])
 
-/** A replica that follows. */
+/** The follower replica that objects. */
 export interface Objector {
   readonly topicId: string
   readonly index: number
@@ -53,13 +53,13 @@ export interface ObjectionsParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly controller: ControllerPort
-  /** Of this node's registration; -1 while it has none, and can't tell anything. */
+  /** This node's broker epoch, or -1 while it is not registered and cannot send reports. */
   brokerEpoch(): number
 }
 
 export class Objections {
   readonly #parts: ObjectionsParts
-  /** The latest of each replica. */
+  /** The latest objection of each replica. */
   readonly #waiting = new Map<string, Waiting>()
   #timer: Timer | undefined
   readonly #backoff = new Backoff(ASK_AGAIN_MS, ASK_AGAIN_MAX_MS)
@@ -72,7 +72,7 @@ export class Objections {
     this.#parts = parts
   }
 
-  /** True when the controller has no better leader in this epoch; false when that is over. */
+  /** Resolves to true if the controller has no better leader, or false if the epoch has ended. */
   object({ topicId, index: partitionIndex, leaderEpoch }: Objector): Promise<boolean> {
     assert(leaderEpoch >= 0, 'a follower knows an epoch')
     const objected = { topicId, partitionIndex, leaderEpoch }
@@ -116,7 +116,7 @@ export class Objections {
     await Promise.all(Array.from({ length: AT_ONCE }, worker))
   }
 
-  /** Undefined: it is not decided. */
+  /** Returns undefined if the controller has not decided yet. */
   async #askOne(waiting: Waiting): Promise<boolean | undefined> {
     const { nodeId: brokerId, controller, logger } = this.#parts
     const { objected } = waiting

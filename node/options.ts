@@ -1,4 +1,4 @@
-/** The settings, as the server and the coordinators take them. */
+/** Converts settings into options for the Kafka server and the coordinators. */
 import type { Settings } from '../config/settings.ts'
 import { countsByAddress } from '../config/validators.ts'
 import { DEFAULT_GROUP_OPTIONS, type GroupOptions } from '../coordinator/group/options.ts'
@@ -30,7 +30,7 @@ export function serverOptions(settings: Settings): Partial<ServerOptions> {
   }
 }
 
-/** Of clients; they may change while the node runs. */
+/** Limits on client connections. They can be changed at runtime. */
 export const connectionLimits = (settings: Settings): ConnectionLimits => ({
   connectionsMax: settings.number('max.connections'),
   connectionsPerAddressMax: settings.number('max.connections.per.ip'),

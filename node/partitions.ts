@@ -1,9 +1,9 @@
 /**
- * The partitions that this node hosts: follows the metadata image, makes and removes logs, and
- * tells each replica its leader. Handlers look partitions up here.
+ * The partitions that this node hosts. Follows the metadata image, creates and deletes logs, and
+ * tells each replica who its leader is. Request handlers look up partitions here.
  *
- * The image changes at once, logs take a moment: a partition whose log is not there yet is
- * undefined in its topic's list, and `settled` resolves when all are.
+ * The image changes immediately, but logs are created asynchronously. A partition is undefined in
+ * its topic's list until its log exists; `settled` resolves when all logs do.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
@@ -45,17 +45,17 @@ import { ReplicaFailures } from './replica-failures.ts'
 import { ControllerIsr } from './replica-isr.ts'
 import { Yields } from './yields.ts'
 
-/** A small port to node/peers: streams of nodes that have proved their identity. */
+/** The interface to node/peers: replication streams between authenticated nodes. */
 export type ReplicaPeers = ReplicaTransport
 
-/** How often produce requests that wait too long are looked for. */
+/** How often delayed produce requests (Kafka's purgatory) are checked for timeouts. */
 const SWEEP_MS = 25
-/** How often in-sync sets that may have to change are looked at. */
+/** How often partitions are checked for ISR changes. */
 const WATCH_MS = 250
 /** How often logs are created again after a shortage of disk space or file descriptors. */
 const CREATE_RETRY_MS = 1000
 
-/** Hears of each partition that this node begins or ceases to lead. */
+/** Notified when this node gains or loses leadership of a partition. */
 export interface LeadershipListener {
   onLeading(partition: Partition): void
   onResigned(topic: string, index: number): void
@@ -69,29 +69,30 @@ export interface PartitionsParts {
   readonly logger: Logger
   readonly probe: ReplicationProbe
   settingsOf(topic: string): TopicSettings
-  /** Streams to the nodes that lead what is followed here. */
+  /** Opens streams to the leaders of the partitions that this node follows. */
   readonly peers: ReplicaPeers
   readonly controller: ControllerPort
   readonly directories: DirectoryFacts
-  /** `replica.lag.time.max.ms`, as it is now. */
+  /** The current value of `replica.lag.time.max.ms`. */
   lagMaxMs(): number
-  /** What another node has of some partitions; undefined: it does not say. */
+  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
   askLogEnds(
     nodeId: number,
     questions: readonly LogQuestion[],
   ): Promise<readonly LogEnd[] | undefined>
   readonly readRange: PartitionParts['readRange']
-  /** `leader.replication.throttled.rate`, as it is now; undefined: no limit. */
+  /** The current value of `leader.replication.throttled.rate`; undefined means no limit. */
   throttleRate?(): number | undefined
-  /** Readers are sent to replicas in their rack (KIP-392). */
+  /** Whether consumers are directed to a replica in their own rack (KIP-392). */
   isRackAware?(): boolean
-  /** See `PartitionParts`: how long this node is sure to lead what it leads. */
+  /** When this node's leadership lease expires; see `PartitionParts`. */
   leaseUntilMs?(): number
-  /** `broker.session.timeout.ms`: no lease of another node lasts longer. */
+  /** `broker.session.timeout.ms`, the upper bound on any other node's lease. */
   leaseMs?(): number
   /**
-   * The broker epoch of this process; -1 until the image has its registration. What the image says
-   * before that is of an earlier process: its records may be lost, so nothing is led in its epochs.
+   * The broker epoch of this process, or -1 until the image contains its registration. Earlier
+   * images describe a previous process whose records may be lost, so its leader epochs are not
+   * reused.
    */
   brokerEpoch(image: MetadataImage): number
 }
@@ -107,17 +108,15 @@ export class Partitions implements DataPort {
   readonly #failures: ReplicaFailures
   readonly #objections: Objections
   readonly #yields: Yields
-  /** Takes the streams of this node's followers. */
+  /** Accepts replication streams from this node's followers. */
   readonly service: ReplicaService
   readonly #work = new Set<Promise<void>>()
   readonly #listeners: LeadershipListener[] = []
   #image: MetadataImage
   #brokerEpoch = -1
-  /**
-   * What goes on with a log, by the name of its directory: topics of one name follow each other.
-   */
+  /** Pending log operations by directory name, which successive topics of one name share. */
   readonly #busy = new Map<string, Promise<void>>()
-  /** Of logs to be made or deleted: one change of the image may ask for thousands. */
+  /** Paces log creation and deletion, since one metadata change may affect thousands of logs. */
   readonly #starts: Starts
   readonly #disowned: DisownedLogs
   readonly #evidence: ReplicaEvidence
@@ -127,7 +126,7 @@ export class Partitions implements DataPort {
   readonly #uncreated = new Map<string, { hosted: HostedTopic; index: number; epoch: number }>()
   #createRetry: Timer | undefined
   #hasStarted = false
-  /** The controller has heard of all replicas that were here at the start. */
+  /** Whether the replicas found at startup have been reported to the controller. */
   #isReported = false
   #isClosed = false
 
@@ -223,7 +222,7 @@ export class Partitions implements DataPort {
     this.#listeners.push(listener)
   }
 
-  /** Hosts what the image says, with the logs that the store has opened. Strays are removed. */
+  /** Hosts the image's replicas, using the logs that the store has opened. Removes stray logs. */
   async start(): Promise<void> {
     this.#parts.store.onOpened((log) => this.#onLogOpened(log))
     this.#disowned.look()
@@ -238,7 +237,7 @@ export class Partitions implements DataPort {
     if (this.#brokerEpoch >= 0) this.#track(this.#removeStrays())
   }
 
-  /** The next image. Called in the order of the metadata log. */
+  /** Applies the next image. Called in the order of the metadata log. */
   apply(image: MetadataImage, delta: MetadataDelta): void {
     if (this.#isClosed) return
     this.#image = image
@@ -267,7 +266,7 @@ export class Partitions implements DataPort {
     for (const nodeId of delta.changedBrokers) this.#fetchers.reconnect(nodeId)
   }
 
-  /** Once this process is registered it may lead: whatever it held back is looked at again. */
+  /** Once this process is registered it may lead, so all deferred work is resumed. */
   #register(): void {
     const before = this.#brokerEpoch
     this.#brokerEpoch = this.#parts.brokerEpoch(this.#image)
@@ -280,7 +279,7 @@ export class Partitions implements DataPort {
     this.#track(this.#updateAll())
   }
 
-  /** Thousands take several turns of the loop; the image may change meanwhile. */
+  /** Yields to the event loop between slices, so the image may change during the update. */
   async #updateAll(): Promise<void> {
     const slices = new Slices(this.#parts.clock)
     for (const [id, hosted] of this.#byId) {
@@ -293,13 +292,13 @@ export class Partitions implements DataPort {
     }
   }
 
-  /** The names of logs that this node is not to have are free then: what waits for them goes on. */
+  /** Removes stray logs, then creates the logs that were waiting for their directory names. */
   async #removeStrays(): Promise<void> {
     await this.#disowned.removeStrays()
     if (!this.#isClosed) await this.#updateAll()
   }
 
-  /** Resolves when every log that the image asks for is there (or has failed). */
+  /** Resolves when every log in the image has been opened or has failed to open. */
   async settled(): Promise<void> {
     while (this.#work.size > 0) await Promise.all(this.#work)
   }
@@ -346,9 +345,9 @@ export class Partitions implements DataPort {
   }
 
   /**
-   * Tells the controller, while this broker is fenced still, which replicas lack records that they
-   * had, and where each lies. Resolves when the logs that follow from that are there; false when
-   * the controller did not hear it.
+   * Reports to the controller, while this broker is still fenced, which replicas have lost records
+   * and which directory holds each replica. Resolves when the resulting logs exist, to false if the
+   * controller did not receive the report.
    */
   async reportReplicas(): Promise<boolean> {
     const isHeard = await this.#evidence.tell()
@@ -365,7 +364,7 @@ export class Partitions implements DataPort {
     return isHeard
   }
 
-  /** The broker was unregistered: it is another one for the metadata. */
+  /** Reports again after the broker was unregistered, since the metadata treats it as new. */
   async #reportAgain(): Promise<void> {
     try {
       await this.reportReplicas()
@@ -376,7 +375,7 @@ export class Partitions implements DataPort {
     }
   }
 
-  /** What this node has of a partition, whether or not the metadata give it to it. */
+  /** Returns the end of this node's log of a partition, even if it is not assigned here. */
   endOfLog({ topicId, partition: index, epoch }: LogQuestion): LogEnd {
     const hosted = this.#byId.get(topicId)
     const partition = hosted?.partitions[index]
@@ -387,12 +386,12 @@ export class Partitions implements DataPort {
     return { ...NO_LOG, state: isMissing ? 'MISSING' : 'UNREADABLE' }
   }
 
-  /** Logs that other nodes are to have, and that are here until they do. */
+  /** Number of reassigned logs that are kept until the new replicas catch up. */
   get movedAway(): number {
     return this.#disowned.keptCount
   }
 
-  /** Ends waiting requests. The logs are the store's to close. */
+  /** Completes waiting requests. The store closes the logs. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#createRetry?.cancel()
@@ -437,7 +436,7 @@ export class Partitions implements DataPort {
     this.#work.add(tracked)
   }
 
-  /** What is done with one partition's log follows each other: it may be left and come back. */
+  /** Serializes operations on one log, since a partition may be moved away and back. */
   #queue(hosted: HostedTopic, index: number, run: () => Promise<void>): void {
     const name = `${hosted.name}-${index}`
     const before = this.#busy.get(name)
@@ -449,7 +448,7 @@ export class Partitions implements DataPort {
     this.#track(queued)
   }
 
-  /** Undefined: this node is to have no replica of it, by the latest image. */
+  /** Returns undefined if the latest image assigns no replica of the partition to this node. */
   #imageOf(hosted: HostedTopic, index: number): PartitionImage | undefined {
     if (hosted.isRemoved || this.#isClosed) return undefined
     const image = this.#image.topics.get(hosted.name)?.partitions[index]
@@ -461,7 +460,7 @@ export class Partitions implements DataPort {
     const { store, nodeId } = this.#parts
     if (hosted.partitions[index] !== undefined) return
     if (this.#imageOf(hosted, index) === undefined) return
-    // The next image will tell which of them is gone.
+    // A later image will show which of the two topics was deleted.
     if (this.#disowned.isOfAnother(hosted, index)) return
     this.#disowned.takeBack(hosted.id, index)
     if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return
@@ -469,7 +468,7 @@ export class Partitions implements DataPort {
     if (log === undefined) return
     const image = this.#imageOf(hosted, index)
     if (image === undefined) {
-      // When its topic is gone, the log goes next.
+      // If the topic was deleted, the log's removal is already queued.
       if (!this.#isClosed && !hosted.isRemoved) await this.#disowned.leave(hosted.id, log)
       return
     }
@@ -509,7 +508,7 @@ export class Partitions implements DataPort {
         error: error.message,
       })
       const image = this.#imageOf(hosted, index)
-      // No other replica could lead: it stays this node's until its log is there.
+      // No other replica could lead, so this node keeps the partition until its log opens.
       if (store.isAwaited(topic, index) && image?.isr.length === 1) return undefined
       const leaderEpoch = image?.leaderEpoch ?? -1
       const reason = store.isAwaited(topic, index) ? 'full' : 'storage'
@@ -552,14 +551,14 @@ export class Partitions implements DataPort {
     }
   }
 
-  /** Its log could not be opened at the start, and is there now. */
+  /** Called when a log that could not be opened at startup has been opened. */
   #onLogOpened({ topic, partition: index }: PartitionLog): void {
     const hosted = this.#byName.get(topic)
     if (hosted === undefined || this.#isClosed) return
     this.#queue(hosted, index, () => this.#open(hosted, index))
   }
 
-  /** The replica is another node's now. */
+  /** Stops hosting a replica that was reassigned to another node. */
   #drop(hosted: HostedTopic, partition: Partition): void {
     const { index, log } = partition
     const departure = this.#departureOf(hosted, partition)
@@ -571,7 +570,7 @@ export class Partitions implements DataPort {
   #departureOf(hosted: HostedTopic, partition: Partition): Departure {
     const { log, leader, highWatermark, watermark, partitionEpoch } = partition
     const next = this.#image.topics.get(hosted.name)?.partitions[partition.index]
-    // One change has done it all: an election from outside the ISR would show in it.
+    // Clean only if this was a single change, in which an unclean election would be visible.
     const isClean =
       next?.partitionEpoch === partitionEpoch + 1 && next.leaderRecoveryState === RECOVERED
     const successorEpoch = isClean ? next.leaderEpoch : -1
@@ -579,7 +578,7 @@ export class Partitions implements DataPort {
     if (leader === undefined) {
       return { endOffset: log.logEndOffset, committedEnd, successorEpoch }
     }
-    // A leader acknowledges nothing above its watermark; before its epoch others may have.
+    // A leader acknowledges nothing above its high watermark, but earlier leaders may have.
     const endOffset = Math.max(highWatermark, leader.startOffset)
     return { endOffset, committedEnd, successorEpoch }
   }
@@ -612,10 +611,10 @@ export class Partitions implements DataPort {
   }
 
   /**
-   * What an earlier process of this node led may have lost its unsynced end since, of which
-   * followers may have a part: led again in the same epoch, there would be two logs of one epoch. A
-   * partition that had one replica then had no followers; those that a move has added since follow
-   * this process.
+   * A previous process of this node may have lost the unsynced tail of a log that followers have
+   * partly copied. Leading again in the same epoch would produce two different logs for one epoch.
+   * A partition that had a single replica then had no followers; any that a reassignment has added
+   * since follow this process.
    */
   #mayLead({ topicId, index }: Partition, image: PartitionImage): boolean {
     if (this.#brokerEpoch < 0) return false
@@ -625,7 +624,7 @@ export class Partitions implements DataPort {
     return isNew || known.replicas.length === 1
   }
 
-  /** `ledEpoch`: in which this node has led until now, else -1. */
+  /** `ledEpoch` is the epoch in which this node led until now, or -1 if it was not the leader. */
   #onRole(partition: Partition, ledEpoch: number): void {
     const { topic, index } = partition
     const isSame = partition.isLeader && partition.leaderEpoch === ledEpoch
@@ -661,7 +660,7 @@ export class Partitions implements DataPort {
     for (const { index, replicas } of topic.partitions) {
       const partition = hosted.partitions[index]
       if (partition !== undefined) this.#retire(partition)
-      // One whose log could not be opened leaves a directory all the same.
+      // A log that could not be opened still has a directory to remove.
       else if (!replicas.includes(this.#parts.nodeId) && !this.#hasLog(hosted, index)) continue
       else if (this.#disowned.isOfAnother(hosted, index)) continue
       this.#queue(hosted, index, async () => {
@@ -671,7 +670,7 @@ export class Partitions implements DataPort {
     }
   }
 
-  /** Of a partition that is not this node's: one that is kept, or about to be. */
+  /** Whether the log of a partition that is not assigned here is kept, or is about to be. */
   #hasLog({ id, name }: HostedTopic, index: number): boolean {
     return this.#disowned.isKept(id, index) || this.#busy.has(`${name}-${index}`)
   }
@@ -700,7 +699,7 @@ export class Partitions implements DataPort {
 
 const NO_LEADER: LeaderHint = { leaderId: -1, leaderEpoch: -1 }
 
-/** The controller would refuse others. */
+/** Whether the controller would accept this broker into an ISR. */
 function isEligible(image: MetadataImage, nodeId: number): boolean {
   const broker = image.brokers.get(nodeId)
   return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown

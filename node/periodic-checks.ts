@@ -1,16 +1,16 @@
 /**
- * Looks at those that asked for it every so often, until each has had enough. One timer for all of
- * them, and none while there is nothing to check.
+ * Checks registered items periodically until each one is done. All items share one timer, which
+ * runs only while there is something to check.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 
-/** Of the loop's time. */
+/** Maximum time for which the checks block the event loop. */
 const SLICE_MS = 5
 
 export interface PeriodicChecksOptions<T> {
   readonly clock: Clock
   readonly everyMs: number
-  /** False: it need not be looked at any more. */
+  /** Checks one item. Returns false if it needs no further checks. */
   readonly look: (item: T, nowMs: number) => boolean
 }
 
@@ -43,7 +43,7 @@ export class PeriodicChecks<T> {
     this.#timer = clock.after(everyMs, () => this.#look(this.#items.values()))
   }
 
-  /** Thousands take more than one turn of the loop. */
+  /** Yields to the event loop between slices, since there may be thousands of items. */
   #look(items: Iterator<T, undefined>): void {
     if (this.#isClosed) return
     const { clock, look } = this.#options

@@ -1,6 +1,4 @@
-/**
- * Ids of producers, each given once: this node gets them in blocks from the controller (KIP-98).
- */
+/** Hands out unique producer IDs from blocks that the controller allocates (KIP-98). */
 import type { AllocateProducerIdsResponse } from '../kafka/api/67-allocate-producer-ids.ts'
 import { NotLeaderError } from '../metadata/quorum.ts'
 import { NONE } from '../wire/errors.ts'
@@ -15,7 +13,7 @@ export class ProducerIds {
     this.#allocate = allocate
   }
 
-  /** Undefined: the controller can't be asked now. */
+  /** Returns undefined if the controller is unavailable. */
   async take(): Promise<number | undefined> {
     try {
       while (this.#next >= this.#end) await this.#refill()

@@ -1,9 +1,9 @@
 /**
- * What this node knows of its own replicas, and what it tells the controller of them: before it is
- * unfenced, which lack records that they had; and in which log directory each lies.
+ * Reports the state of this node's replicas to the controller: which have lost records (before the
+ * broker is unfenced), and which log directory holds each one.
  *
- * Invariant: a log that is gone is not made anew while the metadata count on its records. Either
- * another replica has them too, or it is waited for, until an operator orders that it begins anew.
+ * Invariant: a missing log is not recreated while the metadata relies on its records. Either
+ * another replica has them, or the partition waits until an operator forces it to start empty.
  */
 import { type Clock, delay, type Timer } from '../base/clock.ts'
 import { parentOf } from '../base/directories.ts'
@@ -34,14 +34,14 @@ import { type Failure, failureReport } from './replica-failures.ts'
 
 /** The log directories of this process; see RunMarks. */
 export interface DirectoryFacts {
-  /** By path. */
+  /** Directory IDs by path. */
   readonly ids: ReadonlyMap<string, string>
-  /** This node had later logs there, or went on without it. */
+  /** Whether the directory is stale: this node had newer logs there, or has run without it. */
   isOld(path: string): boolean
   wasAway(path: string): boolean
-  /** Of directories that the node had, and has no more. */
+  /** IDs of directories that the node used to have. */
   readonly goneIds: ReadonlySet<string>
-  /** With those that are old. */
+  /** The IDs in `goneIds`, plus those of stale directories. */
   readonly suspectIds: ReadonlySet<string>
 }
 
@@ -52,9 +52,9 @@ export interface ReplicaEvidenceParts {
   readonly store: LogStore
   readonly directories: DirectoryFacts
   readonly controller: ControllerPort
-  /** The latest. */
+  /** Returns the latest metadata image. */
   image(): MetadataImage
-  /** Of this process; -1 while it is not registered. */
+  /** This process's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
   find(topicId: string, index: number): Partition | undefined
 }
@@ -62,29 +62,29 @@ export interface ReplicaEvidenceParts {
 interface Finding {
   readonly topic: TopicImage
   readonly image: PartitionImage
-  /** Undefined when its log is gone. */
+  /** Undefined if the log is missing. */
   readonly replica: Partition | undefined
   readonly state: ReplicaState
-  /** Where it lies, or lay; '' not known. */
+  /** The directory that holds or held the log; '' if unknown. */
   readonly directoryId: string
 }
 
-/** New logs are told of together. */
+/** Delay for batching the reports of new logs. */
 const PLACES_AFTER_MS = 300
 const TELL_AGAIN_MS = 200
-/** Then the broker serves all the same. */
+/** After this many failed attempts, the broker starts serving anyway. */
 const TRIES_MAX = 30
-/** A controller of an earlier release is told of one replica at a time. */
+/** Concurrent requests to an older controller, which takes one replica per request. */
 const AT_ONCE = 64
-/** Named in a line of the log. */
+/** Maximum number of partitions named in one log line. */
 const NAMED_MAX = 20
 
 export class ReplicaEvidence {
   readonly #parts: ReplicaEvidenceParts
   readonly #directoryIds: ReadonlySet<string>
-  /** Missing replicas of which the controller has heard -> the leader epoch by then. */
+  /** Maps each missing replica that has been reported to its leader epoch at that time. */
   readonly #told = new Map<string, number>()
-  /** In a directory of which the metadata do not know yet. */
+  /** Replicas whose directory is not recorded in the metadata yet. */
   readonly #unplaced = new Set<Partition>()
   #timer: Timer | undefined
   #isClosed = false
@@ -99,21 +99,21 @@ export class ReplicaEvidence {
     return { nodeId, directoryIds: this.#directoryIds, suspectIds: directories.suspectIds }
   }
 
-  /** Its log is gone, and the metadata count on what was in it. */
+  /** Whether the log is missing while the metadata relies on its records. */
   isAwaited(topic: { readonly id: string; readonly name: string }, image: PartitionImage): boolean {
     const { nodeId, store } = this.#parts
     if (store.get(topic.name, image.index) !== undefined) return false
     const toldIn = this.#told.get(`${topic.id}/${image.index}`)
     const isRemembered = toldIn !== undefined || store.isMissing(topic.name, image.index)
     if (!isLogGone(image, this.#facts, isRemembered)) return false
-    // Out of service as it is, only an order makes it leader.
+    // The replica is offline, so only an operator's election can have made it the leader.
     const isOrdered = toldIn !== undefined && image.leader === nodeId && image.leaderEpoch > toldIn
     return !isOrdered
   }
 
   /**
-   * Tells the controller what it can't know: nothing, when all is well. The broker is registered,
-   * and fenced still. True when it was heard, false when that took too long.
+   * Reports the findings, if any, to the controller while the broker is registered but still
+   * fenced. Returns false if the controller did not accept the report in time.
    */
   async tell(): Promise<boolean> {
     const { clock, logger } = this.#parts
@@ -134,7 +134,7 @@ export class ReplicaEvidence {
     return true
   }
 
-  /** By the metadata. */
+  /** Whether the metadata places this node's replica in the directory. */
   #isIn(image: PartitionImage, directoryId: string): boolean {
     return knownDirectory(image, this.#parts.nodeId) === directoryId
   }
@@ -154,7 +154,7 @@ export class ReplicaEvidence {
     return findings
   }
 
-  /** A log that could not be opened is no absence: that is told where it failed. */
+  /** A log that could not be opened is not missing; that failure is reported where it occurs. */
   #absence(topic: TopicImage, image: PartitionImage): Finding | undefined {
     if (!this.isAwaited(topic, image)) return undefined
     const [gone = ''] = this.#parts.directories.goneIds
@@ -183,7 +183,7 @@ export class ReplicaEvidence {
     })
   }
 
-  /** Why it has to be tried again; undefined when the controller has heard it. */
+  /** Returns the reason for a retry, or undefined if the controller accepted the report. */
   async #tryTelling(findings: readonly Finding[]): Promise<string | undefined> {
     const { controller, nodeId: brokerId } = this.#parts
     const brokerEpoch = this.#parts.brokerEpoch()
@@ -201,13 +201,13 @@ export class ReplicaEvidence {
     }
   }
 
-  /** To a controller of an earlier release. */
+  /** Fallback for a controller of an earlier release. */
   async #tellOneByOne(findings: readonly Finding[]): Promise<string | undefined> {
     const waiting = findings.filter(({ state }) => state !== 'whole')
     const worker = async () => {
       for (let one = waiting.pop(); one !== undefined; one = waiting.pop()) {
         await this.#tellOne(one, one.state === 'cut' ? 'damaged' : 'dropping')
-        // No other replica has everything: none is to lead.
+        // No other replica has all the records, so none may lead.
         if (one.state === 'missing' && this.#isStillCounted(one))
           await this.#tellOne(one, 'storage')
       }
@@ -274,7 +274,7 @@ export class ReplicaEvidence {
     this.#parts.logger[level](message, { count: findings.length, partitions: names.join(',') })
   }
 
-  /** The log of this replica is new, or was found, since the controller was told. */
+  /** Schedules a directory report for a log that was created or found after the first report. */
   place(replica: Partition, image: PartitionImage): void {
     const id = this.#parts.directories.ids.get(parentOf(replica.log.directory))
     if (id === undefined || this.#isIn(image, id)) return
@@ -292,7 +292,7 @@ export class ReplicaEvidence {
     })
   }
 
-  /** One that is not heard is told again by the next start. */
+  /** If this report fails, it is repeated at the next start. */
   async #tellPlaces(): Promise<void> {
     const replicas = [...this.#unplaced].filter(({ state }) => state !== 'closed')
     this.#unplaced.clear()
@@ -323,7 +323,7 @@ const WAITS =
   'Put the directory back and restart this node; or give the records up: ' +
   'odradek partition elect --unclean TOPIC:PARTITION'
 
-/** Of one topic together, and not too many at once. */
+/** Groups findings by topic, state and directory, and splits them into reports of limited size. */
 function* inReports(findings: readonly Finding[]): Generator<ReplicaGroup[]> {
   for (let at = 0; at < findings.length; at += REPORT_REPLICAS_MAX) {
     const groups = new Map<string, ReplicaGroup & { partitionIndexes: number[] }>()

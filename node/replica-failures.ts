@@ -1,7 +1,7 @@
 /**
- * Replicas of this node that failed, told to the controller until it has heard of each: it takes them
- * out of the ISR and gives their leadership to others. A leader that can't write must not wait for
- * its followers to notice.
+ * Reports failed replicas to the controller and retries until each is acknowledged. The controller
+ * removes them from the ISR and moves their leadership. A leader that cannot write must not wait
+ * for its followers to notice.
  */
 import { assert } from '../base/assert.ts'
 import { Backoff } from '../base/backoff.ts'
@@ -18,10 +18,10 @@ import {
 
 const TELL_AGAIN_MS = 400
 const TELL_AGAIN_MAX_MS = 5000
-/** Under way together: the controller writes them as one batch. */
+/** Requests sent concurrently, so that the controller can write them as one batch. */
 const AT_ONCE = 64
 
-/** After these there is nothing more to tell. */
+/** Error codes after which a report is not retried. */
 const HEARD: ReadonlySet<number> = new Set([
   NONE,
   FENCED_LEADER_EPOCH, // the image with the newer epoch brings the next report
@@ -29,7 +29,7 @@ const HEARD: ReadonlySet<number> = new Set([
   UNKNOWN_TOPIC_OR_PARTITION,
 ])
 
-/** What is told of one replica. */
+/** The report for one replica. */
 export interface Failure extends Pick<FailedReplica, 'topicId' | 'partitionIndex' | 'leaderEpoch'> {
   readonly reason: 'storage' | 'full' | 'damaged' | 'dropping'
 }
@@ -44,13 +44,13 @@ export interface ReplicaFailuresParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly controller: ControllerPort
-  /** Of this node's registration; -1 while it has none, and can't tell anything. */
+  /** This node's broker epoch, or -1 while it is not registered and cannot send reports. */
   brokerEpoch(): number
 }
 
 export class ReplicaFailures {
   readonly #parts: ReplicaFailuresParts
-  /** The latest of each replica. */
+  /** The latest report of each replica. */
   readonly #waiting = new Map<string, Waiting>()
   #timer: Timer | undefined
   readonly #backoff = new Backoff(TELL_AGAIN_MS, TELL_AGAIN_MAX_MS)
@@ -61,7 +61,9 @@ export class ReplicaFailures {
     this.#parts = parts
   }
 
-  /** True when the controller has heard it in this leader epoch; false when that is over. */
+  /**
+   * Resolves to true if the controller accepted it in this leader epoch, false if that has ended.
+   */
   report(failure: Failure): Promise<boolean> {
     assert(failure.leaderEpoch >= -1, 'a replica has heard of an epoch, or of none')
     const key = keyOf(failure)
@@ -72,7 +74,7 @@ export class ReplicaFailures {
     })
   }
 
-  /** Now: this node has been registered, say. */
+  /** Sends pending reports immediately, for example after this node has registered. */
   tell(): void {
     if (this.#isTelling || this.#isClosed || this.#waiting.size === 0) return
     if (this.#parts.brokerEpoch() < 0) return
@@ -135,7 +137,7 @@ function keyOf({ topicId, partitionIndex }: Failure): string {
   return `${topicId}/${partitionIndex}`
 }
 
-/** The broker epoch is that of its registration. */
+/** Builds the request. `brokerEpoch` is the epoch of the broker's registration. */
 export function failureReport(
   { reason, ...where }: Failure,
   brokerId: number,

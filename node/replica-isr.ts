@@ -1,7 +1,7 @@
 /**
- * Changes of in-sync sets on their way to the controller: all that a turn of the loop brings in one
- * AlterPartition request (56), one request at a time, so that a node that lost a follower asks
- * once for all its partitions.
+ * Sends ISR changes to the controller. Changes from one event loop turn are batched into one
+ * AlterPartition request, with one request in flight at a time, so a node that loses a follower
+ * does not send a request per partition.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -11,7 +11,7 @@ import type { ControllerPort } from '../kafka/control.ts'
 import { type IsrChange, type IsrPort, type IsrVerdict, sayLeaving } from '../replication/isr.ts'
 import { REQUEST_TIMED_OUT } from '../wire/errors.ts'
 
-/** Decided, and applied by each node, in one turn of its loop. */
+/** Limited because the controller and every node process a request in one event loop turn. */
 const CHANGES_PER_REQUEST = 250
 const RECOVERED = 0
 
@@ -20,7 +20,7 @@ export interface ControllerIsrParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly controller: ControllerPort
-  /** Of this node's registration. */
+  /** This node's broker epoch. */
   brokerEpoch(): number
 }
 
@@ -72,7 +72,7 @@ export class ControllerIsr implements IsrPort {
     try {
       const answer = await this.#parts.controller.ask(alterPartition, this.#request(changes))
       if (answer.errorCode !== 0) {
-        // A stale broker epoch, say, which passes with the next image.
+        // For example a stale broker epoch, which the next image corrects.
         return changes.map(() => refused(REQUEST_TIMED_OUT))
       }
       const found = new Map<string, IsrVerdict>()
@@ -87,7 +87,7 @@ export class ControllerIsr implements IsrPort {
         ({ topicId, index }) => found.get(`${topicId}/${index}`) ?? refused(REQUEST_TIMED_OUT),
       )
     } catch (error) {
-      // No controller that answers: whether it was changed is not known, so it is asked again.
+      // Without a response the outcome is unknown, so the change is retried.
       this.#parts.logger.debug('The controller did not answer a change of in-sync sets.', {
         error: error instanceof Error ? error.message : String(error),
       })

@@ -1,14 +1,13 @@
 /**
- * P(t) = sum of P_i(t): how much flows into each partition that this node leads, and in all. Rates
- * are taken over the last ten seconds, or since the partition is led here; the totals of the last
- * quarter of an hour are kept.
+ * Measures the inbound rate of each partition that this node leads, and their total. Rates cover
+ * the last ten seconds, or the time since this node became leader. Totals are kept for 15 minutes.
  */
 import { assert } from '../base/assert.ts'
 
 const WINDOW_SECONDS = 10
 const HISTORY_SECONDS = 15 * 60
 
-/** A partition that lies here. Its counters begin at 0 and grow while this node leads it. */
+/** A hosted partition. Its counters start at 0 and grow while this node leads it. */
 export interface Flow {
   readonly topic: string
   readonly index: number
@@ -28,15 +27,15 @@ export interface PartitionRate {
 export interface Throughput {
   readonly total: { readonly recordsPerSecond: number; readonly bytesPerSecond: number }
   readonly partitions: readonly PartitionRate[]
-  /** One entry a second, oldest first. */
+  /** One entry per second, oldest first. */
   readonly history: readonly { readonly atMs: number; readonly recordsPerSecond: number }[]
 }
 
 class Track {
-  // Plain arrays: typed ones of this size lie outside the heap, and thousands are slow to make.
+  // Plain arrays: typed arrays of this size are allocated off-heap, which is slow for thousands.
   readonly records = new Array<number>(WINDOW_SECONDS + 1).fill(0)
   readonly bytes = new Array<number>(WINDOW_SECONDS + 1).fill(0)
-  /** How many of the newest samples the rate is taken over; 0 while another node leads. */
+  /** Number of recent samples that the rate covers; 0 while another node leads. */
   steps = 0
   lastSeen = 0
 }
@@ -53,8 +52,8 @@ export class ThroughputMeter {
   }
 
   /**
-   * Once a second, with all partitions that lie here: of those that others lead the counts are
-   * known too, so that what comes in the first second of a leader is seen.
+   * Call once per second with all hosted partitions. Followers are sampled too, so that the first
+   * second after a leader change is measured.
    */
   sample(flows: Iterable<Flow>, monotonicMs: number, nowMs: number): void {
     const slot = this.#samples % this.#times.length
@@ -70,7 +69,7 @@ export class ThroughputMeter {
       }
       track.records[slot] = flow.recordsIn
       track.bytes[slot] = flow.bytesIn
-      // What was not there at the last sample had 0 then, as a new track has.
+      // A partition absent from the last sample had counters of 0, just like a new track.
       track.steps = flow.isLeader ? Math.min(track.steps + 1, WINDOW_SECONDS, this.#samples - 1) : 0
       track.lastSeen = this.#samples
       recordsPerSecond += this.#rate(track, track.records)

@@ -1,4 +1,4 @@
-/** What checks the tokens of clients, as the settings say; undefined where none are taken. */
+/** Creates the verifier for OAUTHBEARER tokens; undefined if the mechanism is not configured. */
 import type { World } from '../base/world.ts'
 import type { Settings } from '../config/settings.ts'
 import { TokenVerifier } from '../security/tokens.ts'

@@ -1,10 +1,12 @@
 /**
- * What nodes ask each other for the sake of transactions: the leader of a partition asks the
- * coordinator whether the partition takes part, and the coordinator tells the leaders how it ended.
+ * Transaction calls between nodes. A partition leader asks the coordinator whether the partition
+ * belongs to a transaction, and the coordinator sends the commit or abort markers to the leaders.
  *
- * Invariants: a marker is asked for until its partition has it, or is gone, or another coordinator has
- * taken over; one that comes late is not written, since the next transaction may be open by then; a
- * coordinator knows of each partition that it adds, so one that it does not know is gone.
+ * Invariants:
+ * - A marker is retried until it is written, its partition is deleted, or another coordinator takes
+ *   over.
+ * - A late marker is not written, since the next transaction may be open by then.
+ * - A coordinator adds only partitions that it knows, so an unknown one has been deleted.
  */
 import { Backoff } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
@@ -58,7 +60,7 @@ const RETRY_FIRST_MS = 20
 const RETRY_MAX_MS = 1000
 /** A marker that has been failing for this long is reported. Failovers take less time. */
 const STALLED_AFTER_MS = 30_000
-/** Of one call: the rest waits for the next. */
+/** Maximum markers per call. The rest wait for the next call. */
 const MARKERS_MAX = 2000
 const NO_ORDER = { sequence: 0, leaderEpochs: [] }
 
@@ -68,9 +70,9 @@ export interface TransactionCallsParts {
   readonly logger: Logger
   readonly partitions: Pick<Partitions, 'topic' | 'leader'>
   peer(nodeId: number): RpcPeer
-  /** This node's coordinator. */
+  /** Calls this node's transaction coordinator. */
   addPartitions(transaction: AddedTransaction): Promise<number>
-  /** This node's partitions. */
+  /** Writes markers to this node's partitions. */
   writeMarkers(request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>
 }
 
@@ -81,14 +83,14 @@ interface Ending {
   remaining: number
 }
 
-/** One partition that is to have a marker. */
+/** A marker that has yet to be written to one partition. */
 interface Telling {
   readonly ending: Ending
   readonly topic: string
   readonly index: number
-  /** Of the leader that is asked. */
+  /** The epoch of the leader to which the marker is sent. */
   leaderEpoch: number
-  /** None before the first call that failed. */
+  /** Undefined until a call has failed. */
   backoff?: Backoff
   /** Monotonic time of the first failure. */
   failingSinceMs?: number
@@ -98,11 +100,11 @@ export class TransactionCalls implements MarkerWriter {
   failed = 0
   readonly #parts: TransactionCallsParts
   readonly #stalled = new Set<Telling>()
-  /** What waits for the next call, by node. There is an entry while a call is under way. */
+  /** Markers waiting for the next call, by node. A node has an entry while a call is in flight. */
   readonly #waiting = new Map<number, Telling[]>()
   readonly #timers: Timers
   #sequence = 0
-  /** The newest call with markers of each node. */
+  /** The latest marker call received from each node. */
   readonly #newest = new Map<
     number,
     { readonly incarnationId: string; readonly sequence: number }
@@ -131,7 +133,7 @@ export class TransactionCalls implements MarkerWriter {
     switch (error) {
       case TRANSACTION_ABORTABLE:
         return knowsAbortable ? error : INVALID_TXN_STATE
-      // Not all clients try again for these: for NOT_ENOUGH_REPLICAS they do, at the same node.
+      // Not all clients retry these errors, but all retry NOT_ENOUGH_REPLICAS on the same node.
       case CONCURRENT_TRANSACTIONS:
         return adds ? error : NOT_ENOUGH_REPLICAS
       case PRODUCER_FENCED: // is not for answers about records
@@ -241,7 +243,7 @@ export class TransactionCalls implements MarkerWriter {
     this.#timers.set(again, telling.backoff.next())
   }
 
-  /** One call at a time: what comes meanwhile goes together. */
+  /** Keeps one call in flight per node, and batches the markers that arrive in the meantime. */
   async #serve(nodeId: number): Promise<void> {
     await Promise.resolve() // all partitions of a transaction are in the first call
     for (;;) {
@@ -267,14 +269,14 @@ export class TransactionCalls implements MarkerWriter {
           })
     tellings.forEach((telling, i) => {
       const errorCode = answer?.markers[i]?.topics[0]?.partitions[0]?.errorCode ?? NETWORK_EXCEPTION
-      // A producer of a later epoch has written there: the partition has known for long.
+      // INVALID_PRODUCER_EPOCH: a later epoch has written there, so the transaction has ended.
       if (errorCode === NONE || errorCode === INVALID_PRODUCER_EPOCH) this.#finish(telling)
       else if (errorCode === INVALID_TOPIC_EXCEPTION) this.#skip(telling, errorCode)
       else this.#tellLater(telling, errorCode)
     })
   }
 
-  /** Undefined: no answer. */
+  /** Returns undefined if the node does not respond. */
   async #call<Q extends Struct, S extends Struct>(
     nodeId: number,
     api: Api<Q, S>,
@@ -297,7 +299,7 @@ export class TransactionCalls implements MarkerWriter {
     }
   }
 
-  /** For PeerServer. Rejects with RpcError who is of another cluster. */
+  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#parts
     const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
@@ -351,7 +353,7 @@ export class TransactionCalls implements MarkerWriter {
     return encodeResponse(addPartitionsToTxn, version, response)
   }
 
-  /** Refuses those for a partition that had another leader when they were sent. */
+  /** Rejects markers for partitions whose leader epoch differs from the one they were sent for. */
   async #writeMarkers(
     { markers }: WriteTxnMarkersRequest,
     leaderEpochs: readonly number[],
@@ -370,7 +372,7 @@ export class TransactionCalls implements MarkerWriter {
     }
   }
 
-  /** The metadata here may be older than those of the node that asks. */
+  /** Whether all partitions exist in the local metadata, which may be older than the caller's. */
   #isKnown({ topics }: AddedTransaction): boolean {
     return topics.every(({ name, partitions }) => {
       const count = this.#parts.partitions.topic(name)?.partitionCount ?? 0

@@ -1,4 +1,4 @@
-/** Markers in the partitions that this node leads: with one a transaction ends there. */
+/** Writes commit and abort markers to the partitions that this node leads. */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Coordinator } from '../coordinator/coordinator.ts'
@@ -18,7 +18,7 @@ import {
 } from '../wire/errors.ts'
 import type { Partitions } from './partitions.ts'
 
-/** Whoever asked asks again then. */
+/** The sender retries after this timeout. */
 const REPLICATED_WITHIN_MS = 5000
 
 type Writer = Pick<Admission, 'topic' | 'partition' | 'producerId' | 'producerEpoch'>
@@ -30,7 +30,7 @@ export class TransactionMarkers {
   readonly #coordinatorOf: (topic: string) => Coordinator | undefined
   readonly #outcome = new AppendOutcome()
 
-  /** `coordinatorOf`: who alone writes to the topic. */
+  /** `coordinatorOf` returns the coordinator that is the only writer of a topic, if any. */
   constructor(
     clock: Clock,
     logger: Logger,
@@ -43,7 +43,7 @@ export class TransactionMarkers {
     this.#coordinatorOf = coordinatorOf
   }
 
-  /** Answers in the order of the request, when all are replicated or refused. */
+  /** Responds in request order, once every marker is replicated or rejected. */
   async write({ markers }: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse> {
     const timestampMs = this.#clock.nowMs()
     const answers = markers.map(async (asked) => {

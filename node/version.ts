@@ -1,13 +1,13 @@
-/** What this program is: its release, its commit, and the command that runs it. */
+/** The program's version, commit and entry point. */
 import { readFileSync } from 'node:fs'
 
-/** The release, as package.json has it; a test holds the two together. */
+/** The version in package.json. A test checks that the two match. */
 export const VERSION = '0.1.0'
 
-/** The commit of which this was made. The build of the package writes it; else empty. */
+/** The commit that this package was built from. Empty outside a package build. */
 export const REVISION = readRevision()
 
-/** What the command `odradek` runs, to start another process of it. */
+/** The script behind the `odradek` command, for starting another process. */
 export const PROGRAM = new URL('odradek.cjs', import.meta.url)
 
 function readRevision(): string {

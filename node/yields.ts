@@ -1,6 +1,6 @@
 /**
- * Leaders here that give way to a follower with more records (replication/yielding.ts): the follower
- * is asked whether its log holds all of the leader's, and the controller has it lead.
+ * Hands leadership to a follower that has more records (see replication/yielding.ts). Checks that
+ * the follower's log contains all of the leader's, then asks the controller to elect it.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -12,12 +12,12 @@ import { type LogEnd, type LogQuestion, NEWEST_EPOCH } from './log-ends.ts'
 import { ForwardFailure } from './peers/controller-client.ts'
 
 const AGAIN_MS = 100
-/** A node that starts serves soon after its followers have spoken. */
+/** How long to retry: a starting node is unfenced soon after its replicas begin to fetch. */
 const WITHIN_MS = 10_000
-/** Under way together: the controller writes them as one batch. */
+/** Requests sent concurrently, so that the controller can write them as one batch. */
 const AT_ONCE = 64
 
-/** A replica that leads. */
+/** The leader replica that yields. */
 export interface Yielded {
   readonly topic: string
   readonly topicId: string
@@ -39,7 +39,7 @@ export interface YieldsParts {
   readonly logger: Logger
   readonly controller: ControllerPort
   brokerEpoch(): number
-  /** Undefined: it does not say. */
+  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
   askLogEnds(
     nodeId: number,
     questions: readonly LogQuestion[],
@@ -48,9 +48,9 @@ export interface YieldsParts {
 
 export class Yields {
   readonly #parts: YieldsParts
-  /** By follower, of this turn of the loop. */
+  /** Requests of the current event loop turn, by follower ID. */
   #waiting = new Map<number, Waiting[]>()
-  /** Between two attempts -> what goes on then. */
+  /** Maps each retry timer to the function that resumes the attempt. */
   readonly #pauses = new Map<Timer, () => void>()
   #isClosed = false
 
@@ -58,7 +58,9 @@ export class Yields {
     this.#parts = parts
   }
 
-  /** True when the leader epoch is over; false: it leads on. */
+  /**
+   * Resolves to true if the leader epoch has ended, or false if this replica remains the leader.
+   */
   yieldTo(partition: Yielded, followerId: number): Promise<boolean> {
     return new Promise((resolve) => {
       if (this.#waiting.size === 0) this.#parts.clock.soon(() => this.#ask())
@@ -150,7 +152,7 @@ export class Yields {
   }
 }
 
-/** Both logs have the epoch of the last record here, so they agree up to there. */
+/** If both logs contain the epoch of the local last record, they agree up to that record. */
 function holdsAllOf({ latestEpoch, logEndOffset }: PartitionLog, other: LogEnd): boolean {
   if (other.state === 'NONE' || other.state === 'UNREADABLE') return false
   const isSameEpoch = latestEpoch < 0 || other.epoch === latestEpoch

@@ -1,4 +1,4 @@
-/** What clients see of the cluster: nodes, features, directories. */
+/** Describes the cluster to clients: brokers, features and log directories. */
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type {
@@ -41,7 +41,7 @@ export class NodeCluster implements ClusterPort {
     this.#health = parts.health
   }
 
-  /** Every node passes admin requests on, so each names itself. */
+  /** Every node forwards admin requests, so each reports itself as the controller. */
   get controllerId(): number {
     return this.#quorum.leaderId === -1 ? -1 : this.nodeId
   }
@@ -93,7 +93,7 @@ export class NodeCluster implements ClusterPort {
     return { errorCode: 0, results }
   }
 
-  /** `wanted` null: all partitions. */
+  /** Describes one log directory. If `wanted` is null, all partitions are included. */
   async #describe(logDir: string, wanted: ReadonlyMap<string, ReadonlySet<number>> | null) {
     const topics = new Map<string, { partitionIndex: number; sizeBytes: number; lag: number }[]>()
     for (const partition of this.#partitions.all()) {
@@ -134,7 +134,7 @@ export class NodeCluster implements ClusterPort {
   }
 }
 
-/** By topic; null: all. */
+/** Returns the requested partitions by topic, or null for all partitions. */
 function wantedPartitions({ topics }: DescribeLogDirsRequest): Map<string, Set<number>> | null {
   if (topics === null) return null
   const wanted = new Map<string, Set<number>>()

@@ -1,4 +1,4 @@
-/** Settings over the wire, from tables and image. */
+/** Serves DescribeConfigs and ListConfigResources from the settings and the metadata image. */
 import {
   describeBroker,
   describeClientMetrics,
@@ -73,7 +73,7 @@ export class NodeConfigs implements ConfigsPort {
     return describeClientMetrics(overrides, this.#settings(), keys)
   }
 
-  /** Why the resource can't be looked at. */
+  /** Returns the error if the resource cannot be described. */
   #refusal(type: number, name: string): Refusal | undefined {
     const invalid = (errorMessage: string) => ({ errorCode: INVALID_REQUEST, errorMessage })
     switch (type) {

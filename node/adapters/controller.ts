@@ -1,6 +1,6 @@
 /**
- * The controller for clients: after an answer this node has the change, and a controller that can't
- * be reached becomes one of Kafka's error codes.
+ * Forwards client requests to the controller. This node has applied a change by the time it
+ * responds, and an unreachable controller is reported with a Kafka error code.
  */
 import { StorageError } from '../../base/errors.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
@@ -21,7 +21,7 @@ import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Partitions } from '../partitions.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 
-/** After these this node may have logs to make, or to remove. */
+/** Requests after which this node may have logs to create or delete. */
 const TOPIC_CHANGES: ReadonlySet<number> = new Set([
   createTopics.key,
   deleteTopics.key,
@@ -37,7 +37,7 @@ export class NodeController implements ControllerPort {
     this.#partitions = partitions
   }
 
-  /** Rejects with Unavailable when there is no answer. */
+  /** Rejects with Unavailable if the controller does not respond. */
   async ask<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     request: Infer<Q>,
@@ -56,7 +56,7 @@ export class NodeController implements ControllerPort {
   }
 }
 
-/** Undefined: a fault of ours. */
+/** Returns undefined for an unexpected error, which indicates a bug. */
 function errorCodeOf(error: unknown): number | undefined {
   if (error instanceof NotLeaderError) return REQUEST_TIMED_OUT
   if (error instanceof StorageError) return KAFKA_STORAGE_ERROR

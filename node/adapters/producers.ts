@@ -1,4 +1,4 @@
-/** Ids for producers without transactions, and the producers of each partition (KIP-664). */
+/** Allocates IDs for idempotent producers, and serves DescribeProducers (KIP-664). */
 import type { InitProducerIdResponse } from '../../kafka/api/22-init-producer-id.ts'
 import type {
   DescribeProducersRequest,
@@ -47,7 +47,7 @@ export class NodeProducers implements ProducersPort {
     if (topic === undefined || partitionIndex >= topic.partitionCount) {
       return refusal(partitionIndex, UNKNOWN_TOPIC_OR_PARTITION)
     }
-    // A follower knows its own log's: `kafka-transactions describe-producers --broker-id` asks one.
+    // Followers respond too: `kafka-transactions describe-producers --broker-id` may ask one.
     if (partition === undefined) return refusal(partitionIndex, NOT_LEADER_OR_FOLLOWER)
     return {
       partitionIndex,

@@ -1,4 +1,4 @@
-/** What clients may use, as the metadata of this node have it. */
+/** Describes client quotas from this node's metadata. */
 import type {
   DescribeQuotasRequest,
   DescribeQuotasResponse,

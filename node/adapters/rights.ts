@@ -1,6 +1,6 @@
 /**
- * What clients may do, by the ACLs in this node's metadata. They are put in order when somebody
- * asks and they have changed since: no check is ever older than the image.
+ * Authorizes clients with the ACLs in this node's metadata. The authorizer is updated lazily before
+ * each check, so a check never uses ACLs older than the image.
  */
 import type { DescribeAclsRequest, DescribeAclsResponse } from '../../kafka/api/29-describe-acls.ts'
 import type { RightsPort } from '../../kafka/control.ts'

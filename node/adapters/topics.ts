@@ -1,4 +1,4 @@
-/** Topics as clients see them, made where one is missing; records that they delete. */
+/** Describes topics to clients, creates missing ones automatically, and serves DeleteRecords. */
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import type {
   DeleteRecordsRequest,
@@ -32,7 +32,7 @@ import type { Partitions } from '../partitions.ts'
 
 export interface AutoCreation {
   readonly isEnabled: boolean
-  /** Internal topics have sizes of their own. */
+  /** Internal topics have their own partition count and replication factor. */
   sizeOf(topic: string): { partitions: number; replicas: number }
   configsOf(topic: string): readonly { name: string; value: string }[]
 }
@@ -77,7 +77,7 @@ export class NodeTopics implements TopicsPort {
     return this.create(context, names)
   }
 
-  /** Makes the topics that are missing, whatever the setting for clients says. */
+  /** Creates the missing topics, regardless of `auto.create.topics.enable`. */
   async create(
     caller: Caller | undefined,
     names: readonly string[],
@@ -100,7 +100,7 @@ export class NodeTopics implements TopicsPort {
     return new Map(
       answer.topics.map(({ name, errorCode }) => [
         name,
-        // Another request was quicker: it is there now.
+        // Another request created the topic first.
         errorCode === TOPIC_ALREADY_EXISTS && this.#image.topics.has(name) ? 0 : errorCode,
       ]),
     )
@@ -119,7 +119,7 @@ export class NodeTopics implements TopicsPort {
             await this.#committed(name, partitionIndex, offset, timeoutMs)
             const answer = this.#deleteRecords(name, partitionIndex, offset)
             if (answer.errorCode !== 0) return answer
-            // No change of leaders is to bring them back.
+            // Wait for the followers, so that a leader change cannot bring the records back.
             const partition = this.#partitions.find(name, partitionIndex)!
             const errorCode = await partition.deleted(answer.lowWatermark, timeoutMs)
             return { ...answer, errorCode, lowWatermark: partition.lowWatermark }
@@ -139,9 +139,7 @@ export class NodeTopics implements TopicsPort {
     return hasFollowers ? requestedMs : Math.max(requestedMs, LOCAL_DELETION_TIMEOUT_MS)
   }
 
-  /**
-   * Records that were written with acks=1 a moment ago may still be on their way to the watermark.
-   */
+  /** Waits for the high watermark, which may still be below records just written with acks=1. */
   #committed(name: string, index: number, offset: number, timeoutMs: number): Promise<void> {
     const partition = this.#partitions.find(name, index)
     const isOnTheWay =

@@ -1,4 +1,4 @@
-/** Who may log in, as the metadata of this node have it. */
+/** Looks up SASL credentials in this node's metadata. */
 import type { Settings } from '../../config/settings.ts'
 import type { DescribedToken } from '../../kafka/api/41-describe-delegation-token.ts'
 import type {
@@ -20,11 +20,11 @@ export class NodeUsers implements UsersPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>
   readonly #settings: Pick<Settings, 'optionalText'> | undefined
   readonly #vault: (() => Vault) | undefined
-  /** The same object until the user or the key file changes: checks of passwords rely on it. */
+  /** Decrypted credentials. Password checks rely on getting the same object until it changes. */
   #opened = new WeakMap<ScramCredential, ScramCredential>()
   #openedBy: Vault | undefined
 
-  /** `vault` opens what is sealed; without it nobody can log in whose secret is. */
+  /** `vault` decrypts credentials. Without it, users with encrypted ones cannot authenticate. */
   constructor(
     quorum: Pick<MetadataQuorum, 'image'>,
     vault?: () => Vault,
