@@ -1,7 +1,7 @@
 /**
- * A node that is new to a cluster knows the voters of its settings, and the leader may be none of
- * them by now. So it asks those that it can reach for the addresses of all others, until it has an
- * image of its own with them.
+ * Discovers node addresses for a node that is new to a cluster. It knows only the voters in its
+ * settings, and the leader may no longer be one of them. It therefore asks the nodes that it can
+ * reach for all addresses, until its own metadata image has them.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import { RpcError } from '../../base/rpc.ts'
@@ -15,12 +15,12 @@ export interface AddressDiscoveryParts {
   readonly clock: Clock
   readonly self: SelfIdentity
   readonly peers: Pick<Peers, 'peer' | 'states'>
-  /** This node has no image of the cluster yet. */
+  /** Whether this node has no metadata image yet. */
   isNew(): boolean
   onTold(addresses: ReadonlyMap<number, PeerAddress>): void
 }
 
-/** A cluster that is founded has an image before. */
+/** A newly bootstrapped cluster has an image within this time. */
 const ASK_AFTER_MS = 500
 const ANSWER_WITHIN_MS = 500
 

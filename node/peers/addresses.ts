@@ -1,11 +1,11 @@
-/** Where the other nodes are: voters as the settings say, others as they have registered. */
+/** Addresses of the other nodes: voters from the settings, the rest from their registrations. */
 import type { VoterAddress } from '../../config/listeners.ts'
 import type { MetadataImage } from '../../metadata/image.ts'
 import type { PeerAddress } from './link.ts'
 
 /**
- * All nodes that are known, this one too. `controllerListeners`: controller.listener.names, under
- * one of which every node registers where other nodes reach it.
+ * Returns the addresses of all known nodes, including this one. Every node registers its internal
+ * address under one of `controllerListeners` (`controller.listener.names`).
  */
 export function peerAddresses(
   voters: readonly VoterAddress[],

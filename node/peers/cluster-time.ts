@@ -1,13 +1,13 @@
 /**
- * The time that the nodes of a cluster agree on, by which records, tombstones and committed offsets
- * expire: one wall clock that is wrong must not delete anything.
+ * Cluster time: the time that the nodes agree on, by which records, tombstones and committed
+ * offsets expire. A single wrong wall clock must not delete anything.
  *
- * The controller hears the clock of each broker with its heartbeats. It answers with the lower median,
- * which is right while at most half of the clocks are ahead, and late where two disagree. Everybody goes
- * on from there by the monotonic clock.
+ * Each heartbeat carries the broker's wall clock. The controller responds with the lower median,
+ * which is correct while at most half of the clocks are ahead, and is the earlier of two that
+ * disagree. Each node extrapolates from that value with its monotonic clock.
  *
- * Invariant: nothing expires before it is old by the clocks of half the nodes; and where all of them
- * have leaped ahead, or there is only one, not before it has had a day to be set right.
+ * Invariant: nothing expires before it is old by the clocks of half the nodes. If all clocks (or
+ * the only one) jump ahead, the jump takes effect only after a day, so that it can be corrected.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -15,45 +15,45 @@ import type { Logger } from '../../base/logger.ts'
 export interface ClusterTimeParts {
   readonly clock: Clock
   readonly logger: Logger
-  /** Those that are registered. */
+  /** The registered brokers. */
   brokers(): Iterable<{ readonly isFenced: boolean }>
-  /** This time, when an earlier process of this node looked last; undefined: not known. */
+  /** The last cluster time that a previous process of this node saw; undefined if unknown. */
   readonly lastTimeMs?: number | undefined
 }
 
-/** What a heartbeat, or its answer, of a release has that does not tell a time. */
+/** The value in heartbeats and responses from releases that do not send a time. */
 const UNTOLD = 0
-/** Beyond what a message may be under way, and a pause of either end. */
+/** Clock skew threshold. Larger than any plausible network delay plus a pause at either end. */
 const APART_MS = 10_000
-/** The clock of a node that has been silent for so long does not count. */
+/** The clock of a node that has been silent for this long is ignored. */
 const SILENT_MS = 10_000
-/** So long after it began to ask, a controller waits for brokers that are fenced, and may come. */
+/** How long a new controller waits for the clocks of fenced brokers, which may be starting. */
 const GATHERING_MS = 60_000
-/** A clock is not set by more than this but by mistake, or to mend one; or the machine slept. */
+/** A larger jump means that a clock was set wrongly or corrected, or the machine was suspended. */
 const LEAP_MS = 3_600_000
-/** Until a leap is believed: somebody may set the clock right. */
+/** How long a jump is ignored, so that an operator can correct the clock. */
 const LEAP_WAIT_MS = 86_400_000
 
 interface Moment {
   readonly wallMs: number
-  /** When that was true. */
+  /** The monotonic time at which `wallMs` was valid. */
   readonly monotonicMs: number
 }
 
 export class ClusterTime {
   readonly #parts: ClusterTimeParts
   readonly #startedMs: number
-  /** By broker: as it said, when it was heard. */
+  /** The last reported wall clock of each broker. */
   readonly #clocks = new Map<number, Moment>()
-  /** Brokers whose clock differs from the one here: since when, monotonic. */
+  /** Monotonic time since which each broker's clock has differed from the local one. */
   readonly #apartSinceMs = new Map<number, number>()
-  /** Those of which that was said. */
+  /** Brokers whose clock skew has been logged. */
   readonly #apart = new Set<number>()
   #agreed: Moment | undefined
-  /** This node is the controller since then, and was asked last: monotonic. */
+  /** Monotonic times at which this node became the controller and last answered a heartbeat. */
   #leadsSinceMs = 0
   #askedMs = Number.NEGATIVE_INFINITY
-  /** All clocks have leaped ahead since then: monotonic. */
+  /** Monotonic time at which all clocks were found to have jumped ahead. */
   #leapedMs: number | undefined
 
   constructor(parts: ClusterTimeParts) {
@@ -61,29 +61,29 @@ export class ClusterTime {
     this.#startedMs = parts.clock.monotonicMs()
   }
 
-  /** Undefined while it is not known: then nothing expires. */
+  /** Returns the cluster time, or undefined while it is unknown, in which case nothing expires. */
   nowMs(): number | undefined {
     const { clock } = this.#parts
     const nowMs = clock.monotonicMs()
     if (this.#agreed !== undefined) return at(this.#agreed, nowMs)
-    // The controller may be of a release that says nothing of it.
+    // The controller may be an older release that never sends the time.
     return nowMs - this.#startedMs > LEAP_WAIT_MS ? clock.nowMs() : undefined
   }
 
-  /** The clock here, compared with it. */
+  /** How far the local clock is ahead of cluster time. */
   get aheadMs(): number {
     const nowMs = this.nowMs()
     return nowMs === undefined ? 0 : Math.round(this.#parts.clock.nowMs() - nowMs)
   }
 
-  /** By which things expire; the clock here while nothing better is known. */
+  /** The time used for expiration. Falls back to the local clock while cluster time is unknown. */
   expiryMs(): number {
     return Math.floor(this.nowMs() ?? this.#parts.clock.nowMs())
   }
 
   /**
-   * For whatever is written down with its time. Of two clocks the later one counts: what is stamped
-   * too early would expire too early, when a leap of the cluster's time is believed at last.
+   * A clock for stored timestamps: the later of cluster time and local time. Anything stamped too
+   * early would expire too early once a jump in cluster time is finally accepted.
    */
   asClock(): Clock {
     const { clock } = this.#parts
@@ -95,15 +95,15 @@ export class ClusterTime {
     }
   }
 
-  /** The controller has answered a heartbeat of this broker. */
+  /** Records the time in the controller's heartbeat response. */
   told(wallMs: number): void {
     if (wallMs === UNTOLD) return
     this.#agreed = { wallMs, monotonicMs: this.#parts.clock.monotonicMs() }
-    // Whether that leap has ended meanwhile, only the other one knows.
+    // Only the controller knows whether the jump has been corrected since.
     this.#leapedMs = undefined
   }
 
-  /** This node is the controller, and has a heartbeat. */
+  /** On the controller, records the wall clock in a broker's heartbeat. */
   heard(broker: number, wallMs: number): void {
     if (wallMs === UNTOLD) return
     const { clock, logger } = this.#parts
@@ -113,7 +113,7 @@ export class ClusterTime {
     if (!isApart) this.#apartSinceMs.delete(broker)
     if (isApart === this.#apart.has(broker)) return
     if (isApart) {
-      // What had waited while this process was paused is old, and no clock is wrong.
+      // Heartbeats queued during a pause of this process are old; that is not clock skew.
       const nowMs = clock.monotonicMs()
       const sinceMs = this.#apartSinceMs.get(broker) ?? nowMs
       this.#apartSinceMs.set(broker, sinceMs)
@@ -127,7 +127,7 @@ export class ClusterTime {
     }
   }
 
-  /** This node is the controller: what it answers to brokers, its own among them. */
+  /** On the controller, returns the time to send to brokers, including its own. */
   answer(): number {
     const nowMs = this.#parts.clock.monotonicMs()
     if (nowMs - this.#askedMs > SILENT_MS) this.#leadsSinceMs = nowMs
@@ -168,7 +168,7 @@ export class ClusterTime {
     return nowMs - this.#leapedMs >= LEAP_WAIT_MS
   }
 
-  /** When this node was off for long, it is no news to anybody. */
+  /** Logs at info level at startup, where a jump usually means that the node was down for long. */
   #sayLeap(aheadMs: number): void {
     const { logger } = this.#parts
     const fields = { aheadHours: Math.round(aheadMs / 3_600_000) }

@@ -1,6 +1,6 @@
 /**
- * Is this node still the controller? Only a majority of the quorum can say. One round of questions
- * runs at a time, and answers all calls that came before it began.
+ * Confirms with a majority of the quorum that this node is still the controller (Raft's ReadIndex).
+ * One round runs at a time, and serves all calls made before it started.
  */
 import { type MetadataQuorum, NotLeaderError, QuorumTimeoutError } from '../../metadata/quorum.ts'
 
@@ -12,13 +12,15 @@ export class Confirmation {
   #running: Promise<boolean> | undefined
   #next: Promise<boolean> | undefined
 
-  /** `quorum` undefined: there is none yet. */
+  /** `quorum` returns undefined until the quorum has been created. */
   constructor(nodeId: number, quorum: () => ConfirmedQuorum | undefined) {
     this.#nodeId = nodeId
     this.#quorum = quorum
   }
 
-  /** True: this node led at some moment after the call, and no other did until then. */
+  /**
+   * True if this node was the leader at some moment after the call, with no successor until then.
+   */
   ask(): Promise<boolean> {
     if (this.#running === undefined) return this.#begin()
     this.#next ??= this.#running.then(() => {
@@ -28,7 +30,7 @@ export class Confirmation {
     return this.#next
   }
 
-  /** The same, some time later, without questions: the quorum's heartbeats show it. */
+  /** Like `ask`, but waits for the quorum's regular heartbeats instead of sending extra ones. */
   askPatiently(): Promise<boolean> {
     return this.#round(true)
   }
@@ -48,7 +50,7 @@ export class Confirmation {
     const leads = () => quorum.leaderId === this.#nodeId && quorum.leaderEpoch === leaderEpoch
     if (!leads()) return false
     try {
-      // A follower would pass the question on; a node that led before and after has not done so.
+      // A follower would forward the read; leading before and after proves that it stayed local.
       await quorum.readIndex(isPatient)
     } catch (error) {
       if (error instanceof NotLeaderError || error instanceof QuorumTimeoutError) return false

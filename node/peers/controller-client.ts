@@ -1,14 +1,13 @@
 /**
- * The controller for all of this node, wherever it is: a request is answered here while this node
- * leads the quorum, else by a message to the node that does. An answer is handed on when this
- * node's image has the change.
+ * Sends requests to the active controller: directly if this node leads the quorum, otherwise by
+ * forwarding them to the leader. A response is returned once this node's image contains the change.
  *
- * Requests are repeated until their deadline when the controller moves, dies or can't be reached,
- * also when it is not known whether the first try was carried out. All of them bear that:
- * registrations, elections, reassignments, whole and incremental configs, features, reports and
- * reads have the same effect twice; AlterPartition is checked against the partition's epoch; of
- * producer ids a block is lost at worst. What a repeat of CreateTopics, DeleteTopics,
- * CreatePartitions or UnregisterBroker says of the work of the first try is put right (repeats.ts).
+ * Requests are retried until their deadline if the controller moves, dies or is unreachable, even
+ * if an earlier attempt may have succeeded. This is safe for all of them. Registrations, elections,
+ * reassignments, config changes, feature updates, reports and reads are idempotent. AlterPartition
+ * is checked against the partition epoch. At worst, a block of producer IDs is lost. For
+ * CreateTopics, DeleteTopics, CreatePartitions and UnregisterBroker, repeats.ts corrects errors
+ * that the first attempt caused.
  */
 import { type Clock, delay } from '../../base/clock.ts'
 import { type StorageCode, StorageError } from '../../base/errors.ts'
@@ -30,17 +29,17 @@ import { helloOf, refusalOf, type SelfIdentity } from './hello.ts'
 import type { Peers } from './peers.ts'
 import { amended } from './repeats.ts'
 
-/** A client's own limit counts, within these. */
+/** Bounds on the timeout in a client's request. */
 const TIMEOUT_MS_MIN = 1000
 const TIMEOUT_MS_MAX = 60_000
 const ADMIN_TIMEOUT_MS = 30_000
-/** Between brokers and the controller: the broker asks again. */
+/** Timeout for broker-to-controller requests, which the broker retries itself. */
 const BROKER_TIMEOUT_MS = 5000
-/** How long one node may take to answer before another try: it may have lost its leadership. */
+/** Timeout of one attempt. The node that was asked may have lost its leadership. */
 const ANSWER_WITHIN_MS = 5000
 const LOOK_AGAIN_AFTER_MS = 20
 
-/** After these there is nothing that other nodes should know too. */
+/** Read-only requests, which leave no change to propagate to other nodes. */
 const READS: ReadonlySet<number> = new Set([listPartitionReassignments.key, describeQuorum.key])
 
 export interface ControllerClientParts {
@@ -48,13 +47,13 @@ export interface ControllerClientParts {
   readonly self: SelfIdentity
   readonly peers: Pick<Peers, 'peer' | 'isOpen'>
   readonly quorum: Pick<MetadataQuorum, 'image' | 'leaderId' | 'whenApplied'>
-  /** Answers when this node leads. */
+  /** The local controller, used while this node leads. */
   readonly controller: ControllerPort
-  /** Resolves, within a bound, when the other nodes know of the metadata up to an offset. */
+  /** Resolves when the other nodes have applied the metadata up to `offset`, or on a timeout. */
   readonly whenSpread?: (offset: number) => Promise<void>
 }
 
-/** The other node says that it will not, or can't: asking again would not help. */
+/** The other node rejected the request or cannot handle it. A retry would not help. */
 export class ForwardFailure extends Error {
   override readonly name = 'ForwardFailure'
 }
@@ -62,9 +61,9 @@ export class ForwardFailure extends Error {
 interface Job {
   readonly name: string
   readonly deadlineMs: number
-  /** An earlier try may have been carried out. */
+  /** Whether an earlier attempt may have succeeded. */
   isRepeat: boolean
-  /** Made when another node is asked. */
+  /** Encodes the request lazily, only if it is forwarded. */
   message(): Partial<ForwardRequest>
 }
 
@@ -77,9 +76,9 @@ export class ControllerClient implements ControllerPort {
   }
 
   /**
-   * Rejects with NotLeaderError when no controller has answered in time, with StorageError when its
-   * log is full or broken, with Unavailable when it must not write what was decided, with
-   * ForwardFailure when it refuses.
+   * Rejects with NotLeaderError if no controller responds in time, StorageError if the metadata log
+   * is full or has failed, Unavailable if the controller may not write the change, and
+   * ForwardFailure if it rejects the request.
    */
   async ask<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
@@ -106,7 +105,7 @@ export class ControllerClient implements ControllerPort {
       : response
   }
 
-  /** Requests that are under way are given up. */
+  /** Abandons requests in flight. */
   close(): void {
     this.#isClosed = true
   }
@@ -145,7 +144,7 @@ export class ControllerClient implements ControllerPort {
     }
   }
 
-  /** A sentence when it is worth another try. */
+  /** Returns an error message if the request should be retried. */
   async #forward(leaderId: number, job: Job): Promise<ForwardResponse | string> {
     const { clock, self, peers } = this.#parts
     const request = forwardRequest.encode({ ...job.message(), hello: helloOf(self, leaderId) })
@@ -182,12 +181,12 @@ export class ControllerClient implements ControllerPort {
     const { clock, quorum } = this.#parts
     const remainingMs = job.deadlineMs - clock.monotonicMs()
     if (metadataOffset <= quorum.image.offset || remainingMs <= 0) return
-    // It is done, whether or not it is seen here in time.
+    // The change is committed, whether or not this node applies it in time.
     await quorum.whenApplied(metadataOffset, remainingMs).catch(() => {})
   }
 }
 
-/** No client is served it. */
+/** Whether the API is internal, which means that it has no handler for clients. */
 const isBetweenNodes = (api: object) => !('handle' in api)
 
 function timeoutOf<Q extends Struct, S extends Struct>(api: Api<Q, S>, request: Infer<Q>): number {
@@ -201,7 +200,7 @@ function messageOf<Q extends Struct, S extends Struct>(
   request: Infer<Q>,
   caller: Caller | undefined,
 ): Partial<ForwardRequest> {
-  // Version 0.1.0 knows it in this form.
+  // Version 0.1.0 expects the report in this field.
   if (api.key === reportFailedReplica.key) return { failedReplica: request as FailedReplica }
   return {
     request: encodeRequest(api, request as Written<Q>),
@@ -230,7 +229,7 @@ function unanswered(error: unknown, job: Job): string {
   if (error.code === 'denied' || error.code === 'too-large') {
     throw new ForwardFailure(error.message, { cause: error })
   }
-  // A connection that was refused carried nothing.
+  // If the connection was refused, the request was never sent.
   if (error.code !== 'refused') job.isRepeat = true
   return error.message
 }

@@ -1,4 +1,4 @@
-/** The controller's end of forwarded requests: each is answered, or sent back with the reason. */
+/** The controller's side of request forwarding. Returns the response, or the reason for failure. */
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { RpcIdentity } from '../../base/rpc.ts'
@@ -29,7 +29,7 @@ export class ForwardService {
     this.#parts = parts
   }
 
-  /** For PeerServer. Does not reject. */
+  /** Handles a peer's request. Never rejects. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, quorum } = this.#parts
     let toNodeId = ANY_NODE
@@ -60,7 +60,7 @@ export class ForwardService {
       return { outcome: 'NOT_CONTROLLER', sentence }
     }
     if (request.failedReplica !== null) {
-      // Version 0.1.0 tells it in this form.
+      // Version 0.1.0 sends the report in this field.
       const { errorCode } = await controller.ask(reportFailedReplica, request.failedReplica)
       return { outcome: 'ANSWERED', errorCode }
     }
@@ -94,7 +94,7 @@ export class ForwardService {
   }
 }
 
-/** Undefined: the node that asks, for itself. */
+/** Returns undefined if the node sent the request on its own behalf. */
 function callerIn({ caller }: ForwardRequest, { key: apiKey }: Api): Caller | undefined {
   if (caller === null) return undefined
   const { clientId, ...others } = caller

@@ -1,6 +1,6 @@
 /**
- * The first message of a stream in each direction. The client sends its hello at once and goes on
- * without waiting; neither end hands on a message before it has seen that the other one fits.
+ * The handshake that opens every stream. The client sends its hello and continues without waiting.
+ * Neither side delivers a message before it has checked the other's hello.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import { RpcError, type RpcPeer, type RpcStream, type RpcStreamHandler } from '../../base/rpc.ts'
@@ -15,20 +15,20 @@ import {
   type SelfIdentity,
 } from './hello.ts'
 
-/** A stream whose first message does not come is given up. */
+/** A stream is cancelled if its hello does not arrive within this time. */
 const HELLO_WITHIN_MS = 2000
 
 export interface HandshakeOptions {
   readonly self: SelfIdentity
   readonly toNodeId: number
   readonly handler: RpcStreamHandler
-  /** The other end has said who it is, and fits. */
+  /** Called once the remote node has identified itself and is accepted. */
   onHandshake?(remote: RemoteNode): void
 }
 
 /**
- * Opens a stream and says hello. When one of the two refuses, the handler is closed with 'denied'
- * and the sentence.
+ * Opens a stream and sends the hello. If either side rejects the other, the handler is closed with
+ * 'denied' and the reason.
  */
 export function openWithHandshake(
   channel: RpcPeer,
@@ -97,14 +97,14 @@ export interface AcceptOptions {
   readonly clock: Clock
   readonly self: SelfIdentity
   readonly stream: RpcStream
-  /** Why a node that fits is refused all the same. */
+  /** Returns a reason to reject a node even though its hello is valid. */
   refusalOf?(remote: RemoteNode): string | undefined
-  /** The handler of what follows the hello. Refuses by throwing RpcError. */
+  /** Returns the handler for the messages after the hello. Throws RpcError to reject the stream. */
   accept(remote: RemoteNode): RpcStreamHandler
   onRefused(sentence: string): void
 }
 
-/** The server's end of a stream that has just been opened. */
+/** The server side of a newly opened stream. */
 export class ServerHandshake implements RpcStreamHandler {
   readonly #options: AcceptOptions
   readonly #timer: Timer

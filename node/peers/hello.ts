@@ -1,46 +1,46 @@
 /**
- * Who a node is, and whether two nodes fit together. Both ends look at the other's hello, so both
- * know why a stream was refused.
+ * Node identity and the compatibility check between two nodes. Each side checks the other's hello,
+ * so both know why a stream was rejected.
  */
 import type { RpcIdentity } from '../../base/rpc.ts'
 import { SUPPORTED_FEATURES } from '../../metadata/features.ts'
 import type { Hello } from '../../proto/generated/messages.ts'
 import { VERSION } from '../version.ts'
 
-/** Of the .proto files: raise the first when old nodes are no longer understood. */
+/** Supported versions of the .proto files. Raise the minimum when dropping old releases. */
 export const PROTOCOL_VERSIONS: readonly [min: number, max: number] = [1, 2]
 
 export const ANY_NODE = -1
 
-/** What a node says of itself. */
+/** The identity that this node sends in its hello. */
 export interface SelfIdentity {
   readonly nodeId: number
-  /** Of the directory with the metadata log. */
+  /** The ID of the directory that holds the metadata log. */
   readonly directoryId: string
-  /** New at each start. */
+  /** Changes on every start. */
   readonly incarnationId: string
-  /** undefined until the cluster has one. */
+  /** Returns undefined until the cluster has an ID. */
   readonly clusterId: () => string | undefined
-  /** Of controller.quorum.voters, if it is set. */
+  /** The IDs in `controller.quorum.voters`, if it is set. */
   readonly voterIds?: readonly number[]
-  /** It has no metadata yet. Without it: it has no cluster id yet. */
+  /** Whether the node has no metadata yet. Defaults to whether it has no cluster ID. */
   readonly isNew?: () => boolean
 }
 
-/** What the other end of a stream has said of itself. */
+/** The identity that the remote node sent in its hello. */
 export interface RemoteNode {
   readonly nodeId: number
   readonly directoryId: string
   readonly incarnationId: string
   readonly softwareVersion: string
-  /** undefined: it has not heard of one. */
+  /** Undefined if the node does not know its cluster ID yet. */
   readonly clusterId: string | undefined
   readonly voterIds: readonly number[]
-  /** The latest version of the protocol between nodes that it speaks. */
+  /** The highest version of the inter-node protocol that the node supports. */
   readonly protocolMax: number
 }
 
-/** `toNodeId`: whom we take the other end for; `refusal`: why we end what has just begun. */
+/** `toNodeId` is the expected remote node. `refusal` is the reason, if we reject the stream. */
 export function helloOf(self: SelfIdentity, toNodeId: number, refusal = ''): Hello {
   const [protocolMin, protocolMax] = PROTOCOL_VERSIONS
   const [metadataVersionMin, metadataVersionMax] = metadataVersions()
@@ -77,8 +77,8 @@ export function remoteOf(hello: Hello): RemoteNode {
 }
 
 /**
- * That two nodes list other voters. One that is to be added names itself, as the manual says, and the
- * others do not: where a cluster is founded, that is no dispute (`isFounded`).
+ * Returns an error message if two nodes list different voters. A voter that is about to be added
+ * lists itself while the others do not, which is allowed in an existing cluster (`isFounded`).
  */
 export function voterDispute(
   self: SelfIdentity,
@@ -96,15 +96,15 @@ export function voterDispute(
   )
 }
 
-/** What is known of the other end before it says hello. */
+/** What is known about the remote node before its hello arrives. */
 export interface Expectation {
-  /** Whom we called; absent: anybody. */
+  /** The node that was called. If absent, any node is accepted. */
   readonly nodeId?: number
-  /** What it has proved to be; undefined where nothing is proved. */
+  /** The authenticated identity; undefined on an unauthenticated connection. */
   readonly identity?: RpcIdentity | undefined
 }
 
-/** Why we don't talk to who sent this hello, in one sentence; undefined when we do. */
+/** Returns the reason to reject the sender of this hello, or undefined to accept it. */
 export function refusalOf(
   self: SelfIdentity,
   hello: Hello,
@@ -147,7 +147,7 @@ export function refusalOf(
       'correct controller.quorum.voters'
     )
   }
-  // Two lists would found two clusters, or leave it to chance who votes.
+  // Different voter lists would bootstrap two clusters, or leave the voter set to chance.
   const dispute = isNew(self) && hello.isNew ? voterDispute(self, hello, false) : undefined
   return dispute ?? metadataRefusal(self, hello)
 }

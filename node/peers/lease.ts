@@ -1,30 +1,30 @@
 /**
- * Until when this broker can't have been fenced: the controller fences whom it has not heard for a
- * session's length, so a heartbeat that it has answered keeps the broker for as long, from when it
- * was sent. Who leads partitions and coordinates groups may speak for them no longer than that: by
- * then others may have taken over, and have answered more.
+ * The broker's lease: the time until which it cannot have been fenced. The controller fences a
+ * broker after a session timeout of silence, so an acknowledged heartbeat protects the broker for
+ * that long from when it was sent. Partition leaders and coordinators must not act after the lease
+ * expires, because others may have taken over and acknowledged newer requests.
  *
- * Another controller changes nothing: a controller answers only after a majority of the quorum has
- * confirmed it, so the next one is elected an election timeout later at the earliest, and gives
- * every broker a session of its own. The exception is the broker of the controller before, which
- * the next one may fence at once: its own answers keep it for an election timeout only.
+ * A controller change does not break this. A controller responds only after a majority has
+ * confirmed its leadership, so its successor is elected at least an election timeout later, and
+ * gives every broker a new session. The exception is the previous controller's own broker, which
+ * the successor may fence immediately; its lease therefore lasts only an election timeout.
  *
- * Without waiting is fenced whose process is known to be gone.
+ * A broker whose process is known to be dead is fenced without waiting.
  *
- * Leadership also moves away from a broker that is not fenced. So an answered heartbeat counts only
- * once this node has applied what the controller's log had by then: a leader that can't follow the
- * metadata has no lease a session's length after the change that it misses, and its successor waits
- * for that (replication/former-leaders.ts).
+ * Leadership can also move away from an unfenced broker. A heartbeat therefore extends the lease
+ * only once this node has applied what the controller's log held at the time. A leader that cannot
+ * follow the metadata loses its lease one session timeout after the change that it missed, and its
+ * successor waits that long (see replication/former-leaders.ts).
  *
- * The monotonic clock may stand still while a machine sleeps, so a lease is over as soon as the wall
- * clock says so too. One that leaps ahead costs the time until the next heartbeat is answered.
+ * The monotonic clock may stop while a machine is suspended, so the lease also expires by the wall
+ * clock. A forward jump of that clock suspends the lease until the next heartbeat response.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 
-/** A twentieth less: clocks of two machines run at different rates. */
+/** Shortens the lease by 5% to allow for clock drift between machines. */
 const CLOCK_RATE = 0.95
-/** Answers that wait for the image. More than these are behind by so much that the lease may end. */
+/** Limit on responses that wait for the image. A node further behind may lose its lease. */
 const PENDING_MAX = 64
 
 interface Term {
@@ -39,17 +39,17 @@ interface Pending extends Term {
 const NONE: Term = { untilMs: Number.NEGATIVE_INFINITY, untilWallMs: Number.NEGATIVE_INFINITY }
 
 export class Lease {
-  /** There is no other controller, and can be none. */
+  /** True if this node is the only voter, so that no other controller can exist. */
   isEndless = false
   #term = NONE
   readonly #clock: Pick<Clock, 'nowMs' | 'monotonicMs'>
   readonly #lengthMs: number
-  /** When heartbeats were sent that have no answer yet, by their number; and by the wall clock. */
+  /** Send times (monotonic and wall clock) of unacknowledged heartbeats, by sequence number. */
   readonly #sent = new Map<number, { readonly atMs: number; readonly atWallMs: number }>()
   readonly #appliedOffset: () => number
   #pending: Pending[] = []
 
-  /** `appliedOffset`: the last one of the metadata in this node's image. */
+  /** `appliedOffset` returns the last metadata offset in this node's image. */
   constructor(
     clock: Pick<Clock, 'nowMs' | 'monotonicMs'>,
     sessionTimeoutMs: number,
@@ -61,7 +61,7 @@ export class Lease {
     this.#appliedOffset = appliedOffset
   }
 
-  /** Monotonic. */
+  /** The expiry time on the monotonic clock. */
   get untilMs(): number {
     if (this.isEndless) return Number.POSITIVE_INFINITY
     if (this.#pending.length > 0) this.#settle()
@@ -75,7 +75,7 @@ export class Lease {
 
   sent(sequence: number, nowMs: number): void {
     this.#sent.set(sequence, { atMs: nowMs, atWallMs: this.#clock.nowMs() })
-    // Without an answer they soon prove nothing.
+    // Drop heartbeats that are too old to extend the lease.
     for (const [earlier, { atMs }] of this.#sent) {
       if (nowMs - atMs < this.#lengthMs) break
       this.#sent.delete(earlier)
@@ -83,9 +83,9 @@ export class Lease {
   }
 
   /**
-   * The controller knows the broker as one that serves; so it did when the heartbeat was sent.
-   * It counts when this node's image has `metadataOffset`. `atMostMs`: the lease is no longer than
-   * that, from when the heartbeat was sent.
+   * Records that the controller acknowledged the heartbeat of an unfenced broker. It takes effect
+   * once this node's image reaches `metadataOffset`. `atMostMs` caps the lease, measured from when
+   * the heartbeat was sent.
    */
   answered(
     sequence: number,
@@ -113,7 +113,7 @@ export class Lease {
     this.#pending = waiting.slice(-PENDING_MAX)
   }
 
-  /** The broker is fenced, or registers anew. */
+  /** Ends the lease, because the broker was fenced or is registering again. */
   end(): void {
     this.#sent.clear()
     this.#pending = []

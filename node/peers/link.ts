@@ -1,9 +1,11 @@
 /**
- * The connection to one other node. A silent stream, the pulse, shows that it lives. When the pulse
- * breaks we call again at once, on a new channel, so that no back-off of the transport comes
- * between: an attempt that is refused proves that the process has died, and so does an answer by a
- * newer incarnation. An attempt that nobody answers proves nothing. One that is refused while the node
- * goes on speaking shows a wrong address: that is said, and the node is of as little use as a dead one.
+ * The connection to one other node, with failure detection. An idle stream, the pulse, shows that
+ * the node is alive. When the pulse breaks, the link reconnects immediately on a new channel, to
+ * bypass the transport's backoff.
+ *
+ * A refused connection proves that the process has died, and so does a response from a newer
+ * incarnation. A timeout proves nothing. If connections are refused while the node keeps sending,
+ * its address is wrong: this is logged, and the node is treated as dead.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -33,36 +35,36 @@ export interface LinkEvents {
   onUp(link: PeerLink, remote: RemoteNode): void
   onDown(link: PeerLink, error: RpcError | undefined): void
   /**
-   * Undefined `incarnationId`: nothing listens there, so whichever process it was is gone. Else a
-   * newer one has answered. `isNews` is false when it is said again.
+   * `incarnationId` names the dead process if a newer one has responded. It is undefined if nothing
+   * listens at the address. `isNews` is false for repeated notifications.
    */
   onDead(link: PeerLink, incarnationId: string | undefined, isNews: boolean): void
-  /** Two processes live under this id: one at its address, and `callerId`, which has called. */
+  /** Two live processes have this node ID: the one at its address, and the caller `callerId`. */
   onTwin(link: PeerLink, callerId: string): void
-  /** One of the two does not want the other, or nobody has answered for a while. */
+  /** One side rejected the other, or connection attempts have been timing out for a while. */
   onFailing(link: PeerLink, error: RpcError): void
-  /** Nothing listens at its address, and it lives. */
+  /** The node is alive, but nothing listens at its configured address. */
   onAstray(link: PeerLink): void
 }
 
-/** How long an answer to our hello may take. */
+/** Timeout for the response to our hello. */
 const HELLO_WITHIN_MS = 1000
-/** The first call after a break comes at once: a process that dies closes its sockets in any order. */
+/** Retry delays. The first is short, because a dying process closes its sockets in any order. */
 const RETRY_AFTER_MS: readonly number[] = [10, 25, 50, 100, 200, 400, 1000]
 const BRIEF_MS = 100
 const RETRY_REFUSED_AFTER_MS = 1000
-/** How long a connection that falls silent is kept. */
+/** Bounds on how long a silent connection lasts before it is closed. */
 const SILENT_BEFORE_DOWN_MS_MIN = 400
 const SILENT_BEFORE_DOWN_MS_MAX = 1000
 const OFTEN_MS = 500
-/** Before people are told that nobody answers. */
+/** How long a node must be unreachable before that is logged. */
 const PATIENCE_MS = 3000
-/** Who is dead is said again, to those who did not care before. */
+/** Death notifications repeat at this interval, for listeners that ignored the earlier ones. */
 const DEAD_AGAIN_AFTER_MS = 1000
-/** The last words of a process may be read so long after its end is known. */
+/** A process's last messages may still be read this long after its death is detected. */
 const LAST_WORDS_MS = 200
 
-/** Records go on connections of their own, so that heartbeats never wait behind them. */
+/** Replication uses separate connections, so that heartbeats never queue behind records. */
 type Lane = 'control' | 'bulk'
 
 const laneOf = (method: string): Lane => (method.startsWith('replication/') ? 'bulk' : 'control')
@@ -70,12 +72,12 @@ const laneOf = (method: string): Lane => (method.startsWith('replication/') ? 'b
 export class PeerLink {
   readonly nodeId: number
   readonly address: PeerAddress
-  /** Who answered last. */
+  /** The process that responded last. */
   remote: RemoteNode | undefined
   isUp = false
-  /** Nothing listens at its address, since the last attempt. */
+  /** Whether the last connection attempt was refused. */
   isRefusing = false
-  /** The same, and yet it lived then. */
+  /** Whether it was refused although the node was alive, which indicates a wrong address. */
   isAstray = false
   readonly #parts: LinkParts
   readonly #events: LinkEvents
@@ -86,7 +88,7 @@ export class PeerLink {
   #attempts = 0
   #upAtMs = 0
   #downAtMs = 0
-  /** When the last two messages came. */
+  /** Arrival times of the last two messages. */
   #heardAtMs = 0
   #heardBeforeMs = Number.NEGATIVE_INFINITY
   #isDeathTold = false
@@ -102,7 +104,7 @@ export class PeerLink {
     this.#call()
   }
 
-  /** Streams and calls fail at once while this is false; they wait for an answer while it is true. */
+  /** While this is false, streams and calls fail immediately instead of waiting for a response. */
   get isOpen(): boolean {
     return this.#pulse !== undefined
   }
@@ -122,23 +124,23 @@ export class PeerLink {
     return this.#channel(method).call(method, request, timeoutMs)
   }
 
-  /** There is reason to think that it can be reached now. */
+  /** Reconnects immediately, because the node is likely to be reachable now. */
   nudge(): void {
     if (this.isOpen || this.#isClosed) return
     this.#timer?.cancel()
     this.#call()
   }
 
-  /** A message came from it. The pulse says nothing: others have to tell. */
+  /** Records that a message arrived. The pulse carries none, so other streams must report them. */
   heard(): void {
     this.#heardBeforeMs = this.#heardAtMs
     this.#heardAtMs = this.#parts.clock.monotonicMs()
   }
 
   /**
-   * For how long it has said nothing, as well as is known; undefined when it is connected or was
-   * never met. Who spoke often (a leader) fell silent with its last word; of others is known only
-   * when their keep-alives stopped.
+   * Estimates how long the node has been silent; undefined if it is connected or was never reached.
+   * For a frequent sender (a leader), the silence starts at its last message. For other nodes, only
+   * the time at which keep-alives stopped is known.
    */
   silentForMs(nowMs: number): number | undefined {
     if (this.isUp || this.remote === undefined) return undefined
@@ -149,8 +151,8 @@ export class PeerLink {
   }
 
   /**
-   * Somebody says that its process has ended, and here it still seems to live: ask. `callerId`: of
-   * another process that has called under this id; if the one that we know answers, there are two.
+   * Probes a node that seems alive here but is suspected to be dead. `callerId` identifies another
+   * process that has called with this node ID; if the known process responds, the ID is duplicated.
    */
   suspect(callerId?: string): void {
     if (!this.isUp) this.nudge()
@@ -245,7 +247,7 @@ export class PeerLink {
       this.#events.onDown(this, error)
       // A listener may have closed the link.
       if (this.#isClosed || this.isOpen) return
-      // Who hangs up as soon as we are connected is not called again at once.
+      // Back off from a node that disconnects right after connecting.
       if (!isBrief) {
         this.#call()
         return
@@ -265,7 +267,7 @@ export class PeerLink {
     const isFailing = isDenied || (!this.isRefusing && nowMs - this.#downAtMs > PATIENCE_MS)
     if (isFailing && error !== undefined) this.#events.onFailing(this, error)
     if (!this.isRefusing) return
-    // It is told as a death all the same: whom nobody can call is as good as dead, as a leader too.
+    // Still reported as a death: a node that cannot be called is useless, even as a leader.
     this.isAstray = this.#isDeathTold && this.#speaks(nowMs)
     if (this.isAstray) this.#events.onAstray(this)
     if (this.#isDeathTold && nowMs - this.#deathToldAtMs < DEAD_AGAIN_AFTER_MS) return
@@ -275,7 +277,7 @@ export class PeerLink {
     this.#events.onDead(this, undefined, isNews)
   }
 
-  /** Something was heard since it was taken for dead, and lately. */
+  /** Whether a recent message arrived after the node was declared dead. */
   #speaks(nowMs: number): boolean {
     const isAfterDeath = this.#heardAtMs - this.#deathToldAtMs > LAST_WORDS_MS
     return isAfterDeath && nowMs - this.#heardAtMs < DEAD_AGAIN_AFTER_MS

@@ -1,7 +1,7 @@
 /**
- * A node among the others, put together: links, server, Raft's transport, the way to the controller
- * and the broker's session with it. Made before the quorum, which needs the transport; joined to it
- * afterwards; then the node listens.
+ * Wires up communication between nodes: links, the peer server, the Raft transport, the controller
+ * client and the broker session. The mesh is created before the quorum, which needs the transport,
+ * then joined to it, and only then starts listening.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -44,14 +44,14 @@ export interface MeshParts {
   readonly voters: readonly VoterAddress[]
   /** controller.listener.names */
   readonly controllerListeners: readonly string[]
-  /** As ClusterTime. */
+  /** The last known cluster time; see ClusterTime. */
   readonly lastTimeMs?: number | undefined
 }
 
-/** However long somebody wants to wait for what this node has not applied. */
+/** Caps how long a status request may wait for this node to apply an offset. */
 const STATUS_WAIT_MAX_MS = 1000
 
-/** What the mesh needs of the quorum: RaftQuorum has it. */
+/** The part of RaftQuorum that the mesh uses. */
 export interface MeshQuorum
   extends Pick<
     MetadataQuorum,
@@ -100,7 +100,7 @@ export class Mesh {
   #session: BrokerSession | undefined
   #listening: RpcServer | undefined
   #ends: (() => void)[] = []
-  /** Of all nodes that are known. */
+  /** Addresses of all known nodes. */
   #addresses: ReadonlyMap<number, PeerAddress> = new Map()
 
   constructor(parts: MeshParts) {
@@ -136,18 +136,18 @@ export class Mesh {
     )
   }
 
-  /** Streams and calls to another node, for those who speak a language of their own. */
+  /** Returns raw streams and calls to another node, for services with their own protocol. */
   peer(nodeId: number): RpcPeer {
     return this.peers.peer(nodeId)
   }
 
-  /** The controller, wherever it is. */
+  /** The client for the active controller. */
   get controller(): ControllerClient {
     assert(this.#client !== undefined, 'the mesh has been joined')
     return this.#client
   }
 
-  /** Before the quorum starts. Connects with the voters. */
+  /** Connects to the voters. Must be called before the quorum starts. */
   join(membership: Membership): void {
     assert(this.#membership === undefined, 'joined once')
     const { quorum, controller } = membership
@@ -204,9 +204,9 @@ export class Mesh {
   }
 
   /**
-   * Also when the quorum has loaded a snapshot, of which nobody is told: who leads may have joined
-   * after the settings of this node were written, and be known from there alone. `brokers`: of a log
-   * that is not applied yet.
+   * Refreshes the node addresses. Also call it after the quorum has loaded a snapshot, which
+   * notifies no listener: the leader may be missing from this node's settings and be known only
+   * from there. `brokers` are registrations in the log that have not been applied yet.
    */
   meet(brokers?: MetadataImage['brokers']): void {
     assert(this.#membership !== undefined, 'the mesh has been joined')
@@ -214,13 +214,13 @@ export class Mesh {
     this.#meet(this.#membership.quorum.image, stored)
   }
 
-  /** Resolves with the port. Throws UserError when it can't listen. */
+  /** Resolves to the bound port. Throws UserError if it cannot listen. */
   async listen(host: string, port: number): Promise<number> {
     this.#listening = await this.#parts.rpc.serve({ host, port }, this.server)
     return this.#listening.port
   }
 
-  /** The broker of this node; `start` it when it can be told where clients find it. */
+  /** Creates this node's broker session. Start it once the client endpoints are known. */
   openSession(options: SessionOptions): BrokerSession {
     assert(this.#session === undefined && this.#membership !== undefined, 'one session a node')
     const { clock, logger, self } = this.#parts
@@ -237,7 +237,9 @@ export class Mesh {
     return isPatient ? this.#confirmation.askPatiently() : this.#confirmation.ask()
   }
 
-  /** After the quorum has stopped: it says goodbye through the transport. */
+  /**
+   * Call after the quorum has stopped, because it sends its last messages through the transport.
+   */
   async close(): Promise<void> {
     this.#session?.close()
     this.#client?.close()
@@ -247,7 +249,7 @@ export class Mesh {
     await this.#listening?.close()
   }
 
-  /** `told`: by others or by the log, while the image lacks them. */
+  /** `told` holds addresses from other nodes or from the log, used while the image lacks them. */
   #meet(image: MetadataImage, told: ReadonlyMap<number, PeerAddress> = new Map()): void {
     const { voters, controllerListeners } = this.#parts
     this.#addresses = new Map([...told, ...peerAddresses(voters, image, controllerListeners)])
@@ -260,7 +262,7 @@ export class Mesh {
     assert(this.#membership !== undefined, 'routes exist from then on')
     const { quorum, state } = this.#membership
     if (withinMs > 0 && appliedOffset > quorum.image.offset) {
-      // Answered either way: the answer says what is applied.
+      // Respond even after a timeout: the response carries the applied offset.
       await quorum
         .whenApplied(appliedOffset, Math.min(withinMs, STATUS_WAIT_MAX_MS))
         .catch(() => {})
@@ -281,7 +283,7 @@ export class Mesh {
   }
 }
 
-/** The death of one process is no news of another that has registered since. */
+/** Keeps the death of one process from being attributed to a successor that has registered. */
 function isRegisteredAs(
   image: MetadataImage,
   nodeId: number,

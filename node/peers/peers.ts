@@ -1,6 +1,6 @@
 /**
- * All other nodes, and what is known of whether they live. One link to each, whether or not there
- * is anything to say: a death is noticed by all, at once.
+ * Tracks the liveness of all other nodes. There is always a link to each node, even an idle one, so
+ * that every node notices a death immediately.
  */
 import { hostPort } from '../../base/address.ts'
 import { assert } from '../../base/assert.ts'
@@ -29,21 +29,21 @@ export interface PeerState {
   readonly nodeId: number
   readonly address: PeerAddress
   readonly isUp: boolean
-  /** Nothing listens there: the process is dead. */
+  /** Nothing listens at the address, so the process is dead. */
   readonly isDead: boolean
-  /** Who answered last. */
+  /** The process that responded last. */
   readonly remote: RemoteNode | undefined
 }
 
 /**
- * `incarnationId` names the process that died, when a newer one has answered; undefined when
- * nothing listens at the node's address, which is told again every second for as long as it is so.
+ * `incarnationId` names the process that died, if a newer one has responded. It is undefined if
+ * nothing listens at the node's address; that notification repeats every second.
  */
 export type DeathListener = (nodeId: number, incarnationId: string | undefined) => void
 
-/** A second process of one id is refused so long; it asks more often, and is looked at each time. */
+/** How long a duplicate process is rejected. It retries sooner, and is rechecked each time. */
 const TWIN_FOR_MS = 2500
-/** Nodes ask again within a second: who has not been refused for so long fits now. */
+/** Nodes retry within a second, so a rejection older than this no longer applies. */
 const REFUSED_FOR_MS = 5000
 
 interface Refused {
@@ -53,9 +53,9 @@ interface Refused {
 
 export class Peers {
   readonly probe = new RpcProbe()
-  /** This node stops: others that do so too, as after Ctrl-C, are no cause for concern. */
+  /** Set during shutdown, when losing other nodes (as after Ctrl-C) needs no warning. */
   isLeaving = false
-  /** The cluster goes on without this node already: it has been stopped, most likely. */
+  /** Whether the node is already fenced, which most likely means that it was stopped. */
   isFenced: (nodeId: number) => boolean = () => false
   readonly #parts: PeersParts
   readonly #links = new Map<number, PeerLink>()
@@ -64,7 +64,7 @@ export class Peers {
   readonly #downListeners = new Set<(nodeId: number) => void>()
   readonly #refusals: RefusalLog
   readonly #twins: RefusalLog
-  /** Those who called while another one lives at their node's address, by incarnation. */
+  /** Callers whose node ID is in use by another live process, by incarnation ID. */
   readonly #seconds = new Map<string, Refused>()
   readonly #twinListeners = new Set<(incarnationId: string) => void>()
   #refused: { readonly by: number; readonly sentence: string; readonly atMs: number } | undefined
@@ -79,7 +79,7 @@ export class Peers {
     this.#events = this.#listen()
   }
 
-  /** Whom to be connected with, and where they are. Replaces what was said before. */
+  /** Replaces the set of nodes to connect to. */
   setNodes(addresses: ReadonlyMap<number, PeerAddress>): void {
     if (this.#isClosed) return
     for (const [nodeId, link] of [...this.#links]) {
@@ -96,8 +96,8 @@ export class Peers {
   }
 
   /**
-   * Streams and calls to one node; may be kept. Streams begin with a hello, of which the caller
-   * sees nothing. They fail at once ('unavailable') while the node is known not to answer.
+   * Returns a reusable handle for streams and calls to one node. The handshake is transparent to
+   * the caller. They fail immediately with 'unavailable' while the node is known to be down.
    */
   peer(nodeId: number): RpcPeer {
     assert(nodeId !== this.#parts.self.nodeId, 'a node does not call itself')
@@ -112,13 +112,13 @@ export class Peers {
     return this.#links.get(nodeId)?.isUp === true
   }
 
-  /** The incarnation of its process that is connected; undefined: none is. */
+  /** Returns the incarnation ID of the node's connected process, if any. */
   runningAs(nodeId: number): string | undefined {
     const link = this.#links.get(nodeId)
     return link?.isUp === true ? link.remote?.incarnationId : undefined
   }
 
-  /** False: a stream would fail at once. */
+  /** If false, opening a stream would fail immediately. */
   isOpen(nodeId: number): boolean {
     return this.#links.get(nodeId)?.isOpen === true
   }
@@ -128,21 +128,21 @@ export class Peers {
   }
 
   /**
-   * Several others live, and this node can call none of them: then the fault is rather here, in its
-   * way out, than in all their addresses.
+   * Whether several nodes are alive but this node can call none of them. The fault is then more
+   * likely in this node's outbound connectivity than in all of their addresses.
    */
   get isCutOff(): boolean {
     const links = [...this.#links.values()]
     return links.length > 1 && links.every(({ isAstray }) => isAstray)
   }
 
-  /** Where this node calls it, if nothing listens there. */
+  /** Returns the node's address if nothing listens there. */
   deadAddress(nodeId: number): string | undefined {
     const link = this.#links.get(nodeId)
     return link?.isRefusing === true ? hostPort(link.address) : undefined
   }
 
-  /** By node id. */
+  /** Sorted by node ID. */
   states(): PeerState[] {
     return [...this.#links.values()]
       .map(({ nodeId, address, isUp, isRefusing, remote }) => {
@@ -151,24 +151,24 @@ export class Peers {
       .sort((a, b) => a.nodeId - b.nodeId)
   }
 
-  /** Returns the way to end it. */
+  /** Returns a function that removes the listener. */
   onDead(listener: DeathListener): () => void {
     return add(this.#deathListeners, listener)
   }
 
-  /** A connection stands. */
+  /** Calls the listener when a connection is established. */
   onUp(listener: (remote: RemoteNode) => void): () => void {
     return add(this.#upListeners, listener)
   }
 
-  /** A connection broke, for whatever reason. */
+  /** Calls the listener when a connection is lost, for any reason. */
   onDown(listener: (nodeId: number) => void): () => void {
     return add(this.#downListeners, listener)
   }
 
   /**
-   * A node has called us: it lives, so that it is worth calling it now. When another process of it
-   * answered our last call, that one may be gone without a word (a loss of power).
+   * Called when a node has contacted us, so reconnecting is worthwhile. If a different process
+   * answered our last call, that one may have vanished silently, as after a power loss.
    */
   heardFrom({ nodeId, incarnationId }: RemoteNode): void {
     const link = this.#links.get(nodeId)
@@ -177,8 +177,8 @@ export class Peers {
   }
 
   /**
-   * Why a process that called under the id of another one is not talked to; undefined: it is. When
-   * the other one ends this one has its place.
+   * Returns the reason to reject a process that uses another live process's node ID, or undefined
+   * to accept it. It is accepted once the other process has ended.
    */
   refusalOf({ nodeId, incarnationId }: RemoteNode): string | undefined {
     const twin = this.#seconds.get(incarnationId)
@@ -191,27 +191,27 @@ export class Peers {
     return undefined
   }
 
-  /** What others say of this node when they refuse it; undefined when none has done so lately. */
+  /** The reason why another node recently rejected this one, if any. */
   get ownRefusal(): string | undefined {
     const { sentence = undefined, atMs = 0 } = this.#refused ?? {}
     return this.#parts.clock.monotonicMs() - atMs > REFUSED_FOR_MS ? undefined : sentence
   }
 
-  /** A process is refused from now on: what it has opened here is to end. */
+  /** Calls the listener when a duplicate process is rejected, so that its streams can be closed. */
   onTwin(listener: (incarnationId: string) => void): () => void {
     return add(this.#twinListeners, listener)
   }
 
-  /** A message came from this node, which `leads` the quorum as it says. */
+  /** Records a message from the node. `leads` is true if it claims to lead the quorum. */
   heard(nodeId: number, leads: boolean): void {
     if (leads) this.#lastLeaderId = nodeId
     this.#links.get(nodeId)?.heard()
   }
 
   /**
-   * The node that led the quorum last, if it can't be reached, and for how many ms it has said
-   * nothing: a quorum that has elected another heard nothing either. Of other nodes nothing is
-   * claimed: they may have been heard by the last leader, and rely on that (lease.ts).
+   * Returns how long the last quorum leader has been silent, if it is unreachable. A quorum that
+   * elected a successor has not heard from it either. Other nodes are not reported: the last leader
+   * may have heard from them, and their leases rely on that (see lease.ts).
    */
   silentFor(): Map<number, number> {
     const silent = new Map<number, number>()
@@ -221,7 +221,7 @@ export class Peers {
     return silent
   }
 
-  /** Somebody has proof that this node's process has ended: look for ourselves. */
+  /** Probes a node that another node has reported dead. */
   suspect(nodeId: number): void {
     this.#links.get(nodeId)?.suspect()
   }
@@ -312,7 +312,7 @@ export class Peers {
         this.#refusals.say(nodeId, { message: UNREACHABLE, reason, address: place })
       },
       onFailing: (link, { code, message }) => {
-        // This end has given up.
+        // 'cancelled' means that this side timed out.
         const reason = code === 'cancelled' ? `node ${link.nodeId} does not answer` : message
         const { host, port } = link.address
         const event = code === 'denied' ? REFUSED : UNREACHABLE
@@ -334,7 +334,7 @@ function add<T>(listeners: Set<T>, listener: T): () => void {
   return () => listeners.delete(listener)
 }
 
-/** Why a node that lives is of no use to the others. */
+/** The error message for a node that is alive but unreachable at its address. */
 export function nothingListens(place: string): string {
   return (
     `nothing listens at ${place}, where other nodes call it: correct its address in ` +

@@ -1,4 +1,4 @@
-/** Raft's messages as protobuf and back. Bytes of entries are passed on as they are. */
+/** Converts Raft messages to and from protobuf. Entry data is passed through unchanged. */
 import { ProtocolError } from '../../proto/codecs.ts'
 import type {
   RaftEntry,
@@ -41,7 +41,7 @@ export function toProto(message: Message): RaftMessage {
   return { from, directoryId, to, term, ...contentOf(message) }
 }
 
-/** The field for the message's type. Our fields have the same names as those of the .proto file. */
+/** Returns the field for the message's type. Our field names match those in the .proto file. */
 function contentOf(message: Message): Partial<RaftMessage> {
   switch (message.type) {
     case 'vote':
@@ -77,7 +77,7 @@ function entryToProto({ baseOffset, count, term, kind, data }: Entry): RaftEntry
   return { baseOffset, count, term, kind: KIND_OUT[kind], data }
 }
 
-/** Throws ProtocolError for what is no message of Raft's. */
+/** Throws ProtocolError if the message is not a valid Raft message. */
 export function fromProto(message: RaftMessage): Message {
   const head = {
     from: integer(message.from),
@@ -212,7 +212,7 @@ function refusalIn(text: string): VoteRefusal {
   return text as VoteRefusal
 }
 
-/** Offsets and terms are numbers: what does not fit is refused here. */
+/** Offsets and terms are JavaScript numbers, so values outside the safe range are rejected. */
 function integer(value: number): number {
   if (!Number.isSafeInteger(value)) throw new ProtocolError(`${value} is no safe integer`)
   return value

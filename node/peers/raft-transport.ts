@@ -1,7 +1,7 @@
 /**
- * Carries Raft's messages. What is said to one node in a pass travels as one frame; each node sends
- * on the stream that it opened, and answers a node that it does not know on the stream that came
- * from it. What can't be sent is dropped: Raft asks again.
+ * The transport for Raft messages. Messages to one node are batched into frames. Each node sends on
+ * the stream that it opened, and replies to an unknown node on that node's inbound stream. Messages
+ * that cannot be sent are dropped, since Raft retries.
  */
 
 import type { Logger } from '../../base/logger.ts'
@@ -15,7 +15,7 @@ import type { RemoteNode } from './hello.ts'
 import type { Peers } from './peers.ts'
 import { fromProto, toProto } from './raft-codec.ts'
 
-/** A frame is closed when it has got this far. */
+/** Target size of a frame. */
 const FRAME_BYTES = 1024 * 1024
 
 const LEADERS_ONLY: ReadonlySet<MessageType> = new Set(['append', 'heartbeat', 'snapshot'])
@@ -23,18 +23,18 @@ const LEADERS_ONLY: ReadonlySet<MessageType> = new Set(['append', 'heartbeat', '
 export interface RaftTransportParts {
   readonly logger: Logger
   readonly peers: Pick<Peers, 'peer' | 'isOpen' | 'heard'>
-  /** What this node is part of. */
+  /** This node's cluster ID. */
   readonly clusterId: () => string | undefined
-  /** Where messages arrive: the driver. `clusterId`: of the sender; '' none yet. */
+  /** Delivers a message to the Raft driver. `clusterId` is the sender's, or '' if it has none. */
   receive(from: number, message: Message, clusterId: string): void
 }
 
 export class PeerRaftTransport implements RaftTransport {
-  /** Messages that found no way; a figure for people. */
+  /** Number of dropped messages, for diagnostics. */
   droppedCount = 0
   readonly #parts: RaftTransportParts
   readonly #lines = new Map<number, Line>()
-  /** The process that spoke as leader last; '' where its stream was ours. */
+  /** The process that last sent as the leader. `incarnationId` is '' if it used our stream. */
   #leader = { nodeId: -1, incarnationId: '' }
 
   constructor(parts: RaftTransportParts) {
@@ -56,7 +56,7 @@ export class PeerRaftTransport implements RaftTransport {
     for (const [nodeId, line] of this.#lines) this.#flushLine(nodeId, line)
   }
 
-  /** For PeerServer: a stream that another node has opened. */
+  /** Accepts a stream that another node has opened. */
   accept(remote: RemoteNode, stream: RpcStream): RpcStreamHandler {
     const line = this.#line(remote.nodeId)
     line.inbound = stream
@@ -70,8 +70,8 @@ export class PeerRaftTransport implements RaftTransport {
   }
 
   /**
-   * A process of this node has ended: has another one of the same node spoken as leader since?
-   * `incarnationId` undefined: whichever it was has ended.
+   * Given that a process of the node has died, returns whether another process of that node has
+   * since sent as the leader. An undefined `incarnationId` means that all of them are dead.
    */
   leadsAsAnother(nodeId: number, incarnationId: string | undefined): boolean {
     const { nodeId: leaderId, incarnationId: leader } = this.#leader
@@ -107,7 +107,7 @@ export class PeerRaftTransport implements RaftTransport {
       const clusterId = this.#parts.clusterId() ?? ''
       const frame = { clusterId, messages: messages.map(toProto) }
       const isOpen = stream.send(raftFrame.encode(frame))
-      // An inbound stream holds back by itself: what it carries is small.
+      // An inbound stream carries only small messages, so its own buffering is enough.
       if (!isOpen && stream === line.outbound) line.isHeld = true
     }
   }
@@ -162,15 +162,15 @@ type Speaker = Pick<RemoteNode, 'nodeId' | 'incarnationId'>
 interface Line {
   queue: Message[]
   queuedBytes: number
-  /** Opened here. */
+  /** Opened by this node. */
   outbound: RpcStream | undefined
-  /** Opened there. */
+  /** Opened by the other node. */
   inbound: RpcStream | undefined
-  /** The window of the outbound stream is full. */
+  /** Backpressure: the flow control window of the outbound stream is full. */
   isHeld: boolean
 }
 
-/** The first messages of the queue, as many as make a frame. */
+/** Removes one frame's worth of messages from the front of the queue. */
 function takeFrame(line: Line): Message[] {
   const messages: Message[] = []
   let sizeBytes = 0

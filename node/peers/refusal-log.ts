@@ -1,4 +1,4 @@
-/** Says why nodes do not talk to each other: once, and again every minute, not at each attempt. */
+/** Logs why two nodes cannot communicate: once a minute instead of on every attempt. */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 
@@ -25,7 +25,7 @@ export class RefusalLog {
     this.#logger = parts.logger
   }
 
-  /** `key`: of whom it is said. */
+  /** `key` identifies the node that the message is about. */
   say(key: number | string, news: News): void {
     const { message, reason: sentence, address } = news
     const nowMs = this.#clock.monotonicMs()
@@ -36,7 +36,7 @@ export class RefusalLog {
     this.#logger.warn(message, { reason: sentence, ...(address && { address }) })
   }
 
-  /** It fits now: a refusal to come is news. */
+  /** Call when the node is accepted, so that the next rejection is logged immediately. */
   forget(key: number | string): void {
     this.#said.delete(key)
   }

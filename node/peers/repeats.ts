@@ -1,8 +1,7 @@
 /**
- * A request that was sent twice because it was not known whether the first one had been carried
- * out: what the second answer calls a mistake may be the work of the first. Judged by the image
- * from before the first try: a topic that was not there, and is now as it was asked for, was
- * created.
+ * Corrects the response to a retried request whose first attempt may have succeeded, in which case
+ * the retry's error was caused by that attempt. The image from before the first attempt decides:
+ * for example, a topic that did not exist then and now matches the request was created.
  */
 import {
   type CreateTopicsRequest,
@@ -42,7 +41,7 @@ export interface Images {
 
 type Amend = (images: Images, request: unknown, response: unknown) => unknown
 
-/** By key. All other requests say the same twice. */
+/** Keyed by API key. All other requests return the same response when retried. */
 const AMENDS: ReadonlyMap<number, Amend> = new Map([
   [createTopics.key, amendCreateTopics as Amend],
   [deleteTopics.key, amendDeleteTopics as Amend],
@@ -50,7 +49,7 @@ const AMENDS: ReadonlyMap<number, Amend> = new Map([
   [unregisterBroker.key, amendUnregisterBroker as Amend],
 ])
 
-/** What the answer to a repeated request should be. */
+/** Returns the corrected response to a retried request. */
 export function amended<Q extends Struct, S extends Struct>(
   { key }: Api<Q, S>,
   images: Images,
@@ -61,7 +60,7 @@ export function amended<Q extends Struct, S extends Struct>(
   return amend === undefined ? response : (amend(images, request, response) as Written<S>)
 }
 
-/** A request may name thousands. One that it names twice is refused, and not amended. */
+/** A request may name thousands of topics. Duplicates are rejected and never corrected. */
 function byName<T extends { readonly name: string }>(topics: readonly T[]): Map<string, T> {
   return new Map(topics.map((topic) => [topic.name, topic]))
 }

@@ -1,4 +1,4 @@
-/** What is counted of calls and streams to other nodes: read by the metrics page. */
+/** Metrics for calls and streams to other nodes. */
 import { Histogram, SECONDS_BUCKETS } from '../../base/metrics.ts'
 import type { RpcError } from '../../base/rpc.ts'
 
@@ -19,7 +19,7 @@ export class RpcProbe {
   readonly #calls = new Map<string, CallFigures>()
   readonly #errors = new Map<string, ErrorFigures>()
 
-  /** A call has ended, well or not. */
+  /** Records a finished call, successful or not. */
   answered(method: string, peer: number, seconds: number): void {
     const key = `${method} ${peer}`
     let figures = this.#calls.get(key)
@@ -30,7 +30,7 @@ export class RpcProbe {
     figures.seconds.observe(seconds)
   }
 
-  /** A call or a stream has ended with an error. */
+  /** Records a call or stream that ended with an error. */
   failed(method: string, peer: number, code: RpcError['code']): void {
     const key = `${method} ${peer} ${code}`
     const figures = this.#errors.get(key)

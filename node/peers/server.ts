@@ -1,6 +1,6 @@
 /**
- * What other nodes call. Each stream begins with a hello; what follows goes to the handler of its
- * method. Calls carry the hello in their request: their handlers look at it.
+ * The server for requests from other nodes. Each stream starts with a hello, and later messages go
+ * to the method's handler. Calls carry the hello in the request, and their handlers check it.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -21,17 +21,17 @@ export interface PeerServerParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly self: SelfIdentity
-  /** A node that fits has opened a stream. */
+  /** Called when an accepted node has opened a stream. */
   heardFrom(remote: RemoteNode): void
-  /** Why a node that fits is refused all the same. */
+  /** Returns a reason to reject a node even though its hello is valid. */
   refusalOf?(remote: RemoteNode): string | undefined
-  /** Open at once, of all nodes together and of who has not said hello yet. */
+  /** Maximum number of open streams in total, including those that have not sent a hello yet. */
   readonly streamsMax?: number
 }
 
-/** Refuses by throwing RpcError. */
+/** Throws RpcError to reject the stream. */
 export type StreamRoute = (remote: RemoteNode, stream: RpcStream) => RpcStreamHandler
-/** Refuses by rejecting with RpcError. */
+/** Rejects with RpcError to deny the call. */
 export type CallRoute = (request: Buffer, identity?: RpcIdentity) => Promise<Uint8Array>
 
 /** Far more than a cluster of hundreds of nodes needs. */
@@ -45,7 +45,7 @@ export class PeerServer implements RpcService {
   readonly #callRoutes = new Map<string, CallRoute>()
   readonly #refusals: RefusalLog
   #streamCount = 0
-  /** Whose hello was taken, with the incarnation of who opened them. */
+  /** Accepted streams, with the incarnation ID of the process that opened each. */
   readonly #taken = new Map<RpcStream, string>()
 
   constructor(parts: PeerServerParts) {
@@ -95,7 +95,7 @@ export class PeerServer implements RpcService {
     }
   }
 
-  /** This process is refused from now on. */
+  /** Closes the streams of a process that is now rejected. */
   endStreamsOf(incarnationId: string): void {
     for (const [stream, id] of [...this.#taken]) if (id === incarnationId) stream.cancel()
   }

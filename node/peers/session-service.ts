@@ -1,6 +1,6 @@
 /**
- * The controller's end of sessions: heartbeats go to the controller, its answers back, each after a
- * majority of the quorum has confirmed that this node is still the controller (lease.ts).
+ * The controller's side of broker sessions. Passes heartbeats to the controller, and sends each
+ * response only after a majority has confirmed that this node still leads (see lease.ts).
  */
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
@@ -20,16 +20,16 @@ export interface SessionServiceParts {
   readonly logger: Logger
   readonly controller: Pick<Controller, 'heartbeat'>
   /**
-   * Does this node still lead the quorum, as a majority of it says? `isPatient`: the answer may wait
-   * for the quorum's next heartbeat.
+   * Confirms with a majority that this node still leads the quorum. If `isPatient` is true, the
+   * confirmation may wait for the quorum's next heartbeat.
    */
   isConfirmed(isPatient: boolean): Promise<boolean>
-  /** The last offset of the metadata log here, committed or not. */
+  /** The last offset of the local metadata log, committed or not. */
   metadataOffset(): number
   readonly time: ClusterTime
   /**
-   * A node has said something. Why it may not serve all the same: nobody could follow the partitions
-   * that it would lead.
+   * Called for each heartbeat. Returns a reason to keep the broker fenced if no other node could
+   * follow the partitions that it would lead.
    */
   objection(nodeId: number): string | undefined
 }
@@ -41,7 +41,7 @@ export class SessionService {
     this.#parts = parts
   }
 
-  /** For PeerServer. */
+  /** Accepts a session stream that a broker has opened. */
   accept(remote: RemoteNode, stream: RpcStream): RpcStreamHandler {
     const session = { remote, stream, knowsItServes: false }
     return {
@@ -65,7 +65,7 @@ export class SessionService {
       const wantsFence = heartbeat.wantsFence || objection !== undefined
       const request = heartbeatRequest(remote.nodeId, { ...heartbeat, wantsFence })
       const response = await this.#parts.controller.heartbeat(request, heartbeat.loopProgress)
-      // Before the confirmation: what another controller decides comes after it.
+      // Read before the confirmation, so that any later controller's changes come after it.
       const metadataOffset = this.#parts.metadataOffset()
       const isNews = !session.knowsItServes || response.isFenced !== false
       const isPatient = !isNews && !heartbeat.wantsShutdown
@@ -89,11 +89,11 @@ export class SessionService {
 interface Session {
   readonly remote: RemoteNode
   readonly stream: RpcStream
-  /** The last answer said that the broker is not fenced. */
+  /** Whether the last response told the broker that it is unfenced. */
   knowsItServes: boolean
 }
 
-/** Undefined for what is none. */
+/** Returns undefined if the bytes are not a heartbeat. */
 function heartbeatIn(bytes: Buffer): Heartbeat | undefined {
   try {
     return sessionRequest.decode(bytes).heartbeat ?? undefined

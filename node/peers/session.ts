@@ -1,7 +1,7 @@
 /**
- * A broker and the controller. The broker registers, beats for as long as it lives, and follows the
- * controller wherever it goes; it is told whether it is fenced, and when it may go. A heartbeat is
- * sent whether or not the one before has been answered: only silence may look like death.
+ * The broker's session with the controller. The broker registers, then sends heartbeats to
+ * whichever node is the controller, and learns whether it is fenced and when it may shut down.
+ * Heartbeats do not wait for the previous response, so a slow response cannot get it fenced.
  */
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
@@ -43,40 +43,40 @@ export interface BrokerSessionParts {
   readonly self: SelfIdentity
   readonly peers: Pick<Peers, 'peer' | 'isOpen'>
   readonly quorum: Pick<MetadataQuorum, 'image' | 'leaderId' | 'nextOffset'>
-  /** The controller wherever it is: takes the registration. */
+  /** The active controller, which handles the registration. */
   readonly controller: ControllerPort
-  /** The controller of this node: takes the heartbeats while it leads. */
+  /** The local controller, which handles heartbeats while this node leads. */
   readonly local: Pick<Controller, 'heartbeat'>
-  /** What the broker says of itself, asked for at each registration. */
+  /** Builds the request for each registration. */
   registration(): BrokerRegistrationRequest
-  /** Ids of log directories that can't be used. */
+  /** IDs of unusable log directories. */
   offlineDirectoryIds(): readonly string[]
   readonly time: ClusterTime
   readonly heartbeatMs: number
-  /** `broker.session.timeout.ms`: silent for so long, a broker is fenced. */
+  /** `broker.session.timeout.ms`: a broker that is silent for this long is fenced. */
   readonly sessionTimeoutMs?: number
-  /** Does this node still lead the quorum, as a majority of it says? See `SessionServiceParts`. */
+  /** Confirms with a majority that this node still leads the quorum; see `SessionServiceParts`. */
   isConfirmed(isPatient: boolean): Promise<boolean>
-  /** Is this node the only voter, which nobody can replace? */
+  /** Whether this node is the only voter, and so cannot be replaced as the controller. */
   isAlone(): boolean
-  /** How long the quorum is without a leader at least before it elects another. */
+  /** The minimum time without a leader before the quorum elects a new one. */
   readonly electionTimeoutMs?: number
   /** How long `start` tries to register. */
   readonly registrationTimeoutMs: number
-  /** In simulation: see `World`. */
+  /** Fault injection in simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
-  /** The broker was fenced, or unfenced. */
+  /** Called when the broker is fenced or unfenced. */
   onFencing?(isFenced: boolean): void
 }
 
-/** While something is waited for: being let in, or being let go. */
+/** Heartbeat interval while the broker waits to be unfenced or to shut down. */
 const HURRY_MS = 25
 const REGISTER_AGAIN_AFTER_MS = 50
-/** A stream on which nothing is answered is opened anew. */
+/** Limits after which a stream without responses is reopened. */
 const UNANSWERED_MAX = 20
 const UNANSWERED_FOR_MS_MAX = 2000
 const SESSION_TIMEOUT_MS = 1200
-/** A heartbeat that is so late is not the delay of a busy machine. */
+/** A heartbeat this late means that the process was paused, not merely busy. */
 const STOOD_STILL_MS = 1000
 
 export class BrokerSession {
@@ -90,12 +90,12 @@ export class BrokerSession {
   #mayShutDown = false
   #isRegistering = false
   #isClosed = false
-  /** Counts heartbeats, over all streams: it grows only while the loop turns. */
+  /** Counts heartbeats across all streams. It advances only while the event loop runs. */
   #progress = 0
-  /** Answers up to this heartbeat speak of an earlier registration. */
+  /** Responses up to this sequence number belong to an earlier registration. */
   #sequenceBefore = 0
   #timer: Timer | undefined
-  /** Of the next heartbeat. */
+  /** When the next heartbeat is due. */
   #dueMs = Number.POSITIVE_INFINITY
   #line: Line | undefined
   readonly #fences: RefusalLog
@@ -108,15 +108,15 @@ export class BrokerSession {
   }
 
   /**
-   * Resolves when the broker is registered; it is fenced until `ready` is called and the controller
-   * agrees. Throws UserError for what a person has to mend.
+   * Resolves when the broker is registered. It stays fenced until `ready` is called and the
+   * controller agrees. Throws UserError for problems that an operator must fix.
    */
   async start(): Promise<void> {
     await this.#register(this.#parts.clock.monotonicMs() + this.#parts.registrationTimeoutMs)
     this.#beat()
   }
 
-  /** The broker can serve: it wants to be unfenced. */
+  /** Asks the controller to unfence the broker. */
   ready(): void {
     this.#wantsFence = false
     this.nudge()
@@ -128,8 +128,8 @@ export class BrokerSession {
   }
 
   /**
-   * Asks to be let go (controlled shutdown). True when the controller has moved all leaders away;
-   * false when it has not done so in time.
+   * Requests a controlled shutdown. Returns true once the controller has moved all leadership away,
+   * or false on a timeout.
    */
   async shutDown(timeoutMs: number): Promise<boolean> {
     this.#wantsShutdown = true
@@ -140,7 +140,7 @@ export class BrokerSession {
     return this.#mayShutDown
   }
 
-  /** Something has changed that the controller should know, or the controller itself has. */
+  /** Sends a heartbeat immediately, because the broker's state or the controller has changed. */
   nudge(): void {
     if (this.#timer === undefined || this.#isClosed) return
     this.#timer.cancel()
@@ -160,7 +160,7 @@ export class BrokerSession {
     let before = ''
     while (!this.#isClosed) {
       const { clusterId } = this.#parts.quorum.image
-      // The first controller makes one, in the first record of the metadata.
+      // The first controller writes the cluster ID in the first metadata record.
       const isFounded = clusterId !== undefined
       const reason = isFounded ? await this.#tryRegister(controller) : 'the cluster has no id yet'
       if (reason === undefined) break
@@ -174,7 +174,7 @@ export class BrokerSession {
     this.#isRegistering = false
   }
 
-  /** Why it has to be tried again; undefined when it is done. */
+  /** Returns the reason for a retry, or undefined on success. */
   async #tryRegister(controller: ControllerPort): Promise<string | undefined> {
     let answer: BrokerRegistrationResponse
     try {
@@ -221,7 +221,7 @@ export class BrokerSession {
     this.#timer = clock.after(afterMs, () => this.#beat())
   }
 
-  /** Others may lead by now what this node led before. */
+  /** Warns about a process pause, during which other nodes may have taken over leadership. */
   #sayPause(lateMs: number): void {
     if (lateMs < STOOD_STILL_MS) return
     const message = 'This process stood still: it may have been replaced meanwhile.'
@@ -305,7 +305,10 @@ export class BrokerSession {
     }
   }
 
-  /** A controller that is cut off answers its own broker as ever: it has to prove that it leads. */
+  /**
+   * Extends the lease. An isolated controller still answers its own broker, so it must first
+   * confirm that it leads.
+   */
   async #extend(answer: HeartbeatAnswer, isOwn: boolean): Promise<void> {
     const { sequence, metadataOffset } = answer
     if (!isOwn) {
@@ -313,7 +316,7 @@ export class BrokerSession {
       this.lease.answered(sequence, { metadataOffset })
       return
     }
-    // One that runs out is needed at once.
+    // If the lease has expired, confirm immediately instead of waiting for a heartbeat.
     const isConfirmed = await this.#parts.isConfirmed(
       this.lease.untilMs > this.#parts.clock.monotonicMs(),
     )

@@ -1,7 +1,6 @@
 /**
- * Waits until a change of the metadata is known on all nodes that can be reached, so that a client
- * which asks another node next finds it. Bounded: a node that is slow or away delays an answer, and
- * is not waited for.
+ * Waits until all reachable nodes have applied a metadata change, so that a client sees it on
+ * whichever node it asks next. The wait is bounded: a slow or dead node only delays the response.
  */
 import { RpcError } from '../../base/rpc.ts'
 import { statusRequest } from '../../proto/codecs.ts'
@@ -16,7 +15,7 @@ export interface SpreadParts {
 
 const WITHIN_MS = 100
 
-/** Resolves when all have applied `offset`, or after 100 ms. Never rejects for what others do. */
+/** Resolves when all have applied `offset`, or after 100 ms. Ignores RPC errors. */
 export async function whenSpread(parts: SpreadParts, offset: number): Promise<void> {
   const nodes = parts.peers.states().filter(({ isUp }) => isUp)
   await Promise.all(nodes.map(({ nodeId }) => whenApplied(parts, nodeId, offset)))

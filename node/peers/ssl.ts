@@ -1,6 +1,6 @@
 /**
- * Certificates as the settings name them, in Kafka's words: `listener.security.protocol.map` says
- * SSL for the controller listener, and `ssl.keystore.*` and `ssl.truststore.*` name files, or hold PEM.
+ * Loads TLS certificates using Kafka's settings. `listener.security.protocol.map` selects SSL for a
+ * listener, and `ssl.keystore.*` and `ssl.truststore.*` name files or contain PEM.
  */
 import { UserError } from '../../base/errors.ts'
 import { parseProtocolMap } from '../../config/listeners.ts'
@@ -16,14 +16,12 @@ import { type KeyStore, readKeyStore } from '../../security/key-store.ts'
 
 export interface SslParts {
   readonly settings: Pick<Settings, 'optionalText' | 'text' | 'controllerListener' | 'nodeId'>
-  /** A file. */
+  /** Reads a file. */
   read(path: string): Buffer
   readonly nowMs: number
 }
 
-/**
- * Undefined: nodes talk in the clear. Throws UserError for what a person has to mend.
- */
+/** Returns undefined if nodes use PLAINTEXT. Throws UserError for invalid settings. */
 export function nodeCertificates(parts: SslParts): NodeCertificates | undefined {
   const { settings } = parts
   const listener = settings.controllerListener
@@ -37,7 +35,7 @@ export function nodeCertificates(parts: SslParts): NodeCertificates | undefined 
   const texts = { ...ownTexts(parts), authorities: authorities(parts) }
   const certificates = readCertificates(texts, settings.nodeId, parts.nowMs)
   const { clusterId } = certificates.identity
-  // A cluster that makes an id of its own would refuse its own certificates.
+  // A cluster that generated its own ID would reject its own certificates.
   if (settings.optionalText('cluster.id') !== clusterId) {
     throw new UserError(
       `the certificate of this node is of cluster ${clusterId}: write cluster.id=${clusterId}`,
@@ -52,15 +50,15 @@ const PASSWORDS = {
 } as const
 const TYPES: readonly string[] = ['JKS', 'PKCS12', 'PEM']
 
-/** What clients are shown, and whose certificates they may show. */
+/** The certificate presented to clients, and the CAs trusted for client certificates. */
 export interface ClientCertificates extends ServerCertificate {
-  /** PEM; undefined: clients are not asked for certificates. */
+  /** CA certificates in PEM; undefined if client certificates are not requested. */
   readonly authorities: string | undefined
 }
 
 /**
- * What clients are shown; undefined where no listener for them speaks TLS. Throws UserError for what a
- * person has to mend.
+ * Returns the certificates for client listeners, or undefined if none of them uses TLS. Throws
+ * UserError for invalid settings.
  */
 export function clientCertificate(
   parts: SslParts & { readonly settings: Pick<Settings, 'clientListeners' | 'securityOf'> },
@@ -98,14 +96,14 @@ function authorities(parts: SslParts): string {
   )
 }
 
-/** PEM in a setting of its own. */
+/** Returns PEM text that is given directly in a setting. */
 function given({ settings }: SslParts, setting: string, alternative: string): string {
   const text = settings.optionalText(setting)
   if (text !== null) return text
   throw new UserError(`a listener speaks TLS, so ${alternative} (or ${setting}) has to be set`)
 }
 
-/** Undefined: the settings name no file. */
+/** Returns undefined if no location is configured. */
 function storeIn(
   { settings, read }: SslParts,
   which: 'ssl.keystore' | 'ssl.truststore',

@@ -1,22 +1,22 @@
 /**
- * A real TCP port in front of a listener inside a simulation: every connection from outside gets a
- * twin inside, and bytes go to and fro. When the twin breaks, so does the real one.
+ * Proxies a real TCP port to a listener inside a simulation. Each real connection is paired with a
+ * simulated one, and closes when that one does.
  */
 import type { Connection, ConnectionHandler, Listener, Network } from '../../base/network.ts'
 
 export interface BridgeParts {
   readonly real: Network
-  /** Of a machine outside the cluster, in the simulation. */
+  /** The network of a simulated host outside the cluster. */
   readonly inside: Network
-  /** Where the twin connects to. */
+  /** The address of the simulated listener. */
   readonly target: { readonly host: string; readonly port: number }
-  /** The simulation has something to do. */
+  /** Signals that the simulation has work to do. */
   wake(): void
 }
 
 const HOST = '127.0.0.1'
 const CONNECT_TIMEOUT_MS = 5000
-/** More on its way to the slower end stops the reading of the other one. */
+/** Backpressure: reading pauses when more than this is queued for the slower side. */
 const QUEUED_BYTES_MAX = 1024 * 1024
 
 export class Bridge {
@@ -29,7 +29,7 @@ export class Bridge {
     this.#parts = parts
   }
 
-  /** The same from the first opening on. */
+  /** Stays the same after the first `open`. */
   get port(): number {
     return this.#port
   }
@@ -43,7 +43,7 @@ export class Bridge {
     this.#port = this.#listener.port
   }
 
-  /** New connections are refused, and those that are open break. */
+  /** Refuses new connections and breaks the open ones. */
   async close(): Promise<void> {
     for (const pipe of [...this.#pipes]) pipe.break()
     await this.#listener?.close()
@@ -52,13 +52,13 @@ export class Bridge {
 }
 
 class Pipe {
-  /** Of the real connection. */
+  /** The handler of the real connection. */
   readonly outer: ConnectionHandler
   readonly #parts: BridgeParts
   readonly #outside: Connection
   readonly #onEnd: () => void
   #inside: Connection | undefined
-  /** What came before the twin was connected. */
+  /** Data received before the simulated connection was established. */
   #early: Buffer[] = []
   #isOver = false
 

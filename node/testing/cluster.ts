@@ -1,12 +1,14 @@
 /**
- * A cluster for tests of programs that use one: the real nodes, in this process, with disks in memory
- * (or in a directory) and links that can be cut, behind real TCP ports for any Kafka client. It is the simulation of
- * `base/sim`, which follows the real clock here.
+ * An in-process cluster for testing Kafka applications. It runs real nodes with in-memory disks (or
+ * a directory) and a network that can be partitioned, behind real TCP ports that any Kafka client
+ * can use. It is the simulation in `base/sim`, driven by the real clock.
  *
- *     import { startCluster } from 'odradek/testing'
- *     await using cluster = await startCluster({ nodes: 3 })
- *     const kafka = new Kafka({ brokers: cluster.brokers })
- *     await cluster.nodes[0].kill()
+ * ```ts
+ * import { startCluster } from 'odradek/testing'
+ * await using cluster = await startCluster({ nodes: 3 })
+ * const kafka = new Kafka({ brokers: cluster.brokers })
+ * await cluster.nodes[0].kill()
+ * ```
  */
 
 import { assert } from '../../base/assert.ts'
@@ -25,13 +27,13 @@ import { FolderDisk } from './folder-disk.ts'
 import { Pump } from './pump.ts'
 
 export interface TestClusterOptions {
-  /** 3 */
+  /** Number of nodes, from 1 to 9. Defaults to 3. */
   readonly nodes?: number
-  /** Of every node, by their names in a properties file. */
+  /** Settings for every node, named as in a properties file. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>
-  /** Decides elections, latencies and the like. 1 */
+  /** Seed for elections, latencies and other random choices. Defaults to 1. */
   readonly seed?: number
-  /** Where the nodes keep their files; made when it is missing. In memory when it is not given. */
+  /** Directory for the nodes' files, created if it is missing. By default, files are in memory. */
   readonly directory?: string
 }
 
@@ -43,7 +45,7 @@ const DATA = '/data'
 const OPTIONS: readonly string[] = ['nodes', 'settings', 'seed', 'directory']
 const NODES_MAX = 9
 
-/** Resolves when all nodes serve. Throws UserError for options and settings that are wrong. */
+/** Starts a cluster and waits until it is ready. Throws UserError for invalid options. */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkOptions(options)
   const cluster = new TestCluster(options)
@@ -89,7 +91,7 @@ export class TestCluster {
     const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`)
     const voters = names.map((name, at) => `${at + 1}@${name}:${CLUSTER_PORT}`).join(',')
     const settings: Record<string, string> = { 'controller.quorum.voters': voters }
-    // The seed decides all other ids: by them a client would take one new cluster for another.
+    // All other IDs derive from the seed, so clients could otherwise confuse two new clusters.
     if (isNew(directory)) settings['cluster.id'] = newUuid(realRandom)
     for (const [name, value] of Object.entries(options.settings ?? {})) {
       settings[name] = String(value)
@@ -100,12 +102,12 @@ export class TestCluster {
     })
   }
 
-  /** Addresses for clients: 'host:port' of each node. */
+  /** The 'host:port' address of each node, for clients. */
   get brokers(): string[] {
     return this.nodes.map((node) => node.bootstrap)
   }
 
-  /** The same in one text, with commas. */
+  /** The same addresses as a comma-separated string. */
   get bootstrap(): string {
     return this.brokers.join(',')
   }
@@ -113,7 +115,7 @@ export class TestCluster {
   async start(): Promise<void> {
     for (const node of this.nodes) await node.listen()
     const starts = Promise.all(this.nodes.map((node) => node.boot()))
-    // Nobody is connected yet: time may fly, where no real disk has to follow.
+    // No client is connected yet, so virtual time can run ahead unless a real disk is in use.
     if (!this.#isOnDisk) await this.#world.complete(starts, READY_WITHIN_MS)
     const { nowMs } = this.#world.scheduler
     for (const node of this.nodes) node.setClock(realClock.nowMs(), nowMs)
@@ -121,14 +123,14 @@ export class TestCluster {
     await starts
   }
 
-  /** The two nodes don't reach each other any more; clients reach both. */
+  /** Partitions the network between two nodes. Clients can still reach both. */
   cut(a: TestNode, b: TestNode): void {
     this.#world.links.cut(a.name, b.name)
     this.#world.links.cut(b.name, a.name)
     this.#pump.wake()
   }
 
-  /** Mends all links between nodes. */
+  /** Restores all links between nodes. */
   heal(): void {
     for (const a of this.nodes) {
       for (const b of this.nodes) if (a !== b) this.#world.links.heal(a.name, b.name)
@@ -136,7 +138,7 @@ export class TestCluster {
     this.#pump.wake()
   }
 
-  /** Ends all nodes; what they held is gone. Idempotent. */
+  /** Stops all nodes. Data held in memory is lost. Safe to call more than once. */
   async stop(): Promise<void> {
     for (const node of this.nodes) await node.kill()
     await this.#pump.close()
@@ -153,7 +155,7 @@ interface TestNodeParts {
   readonly world: SimWorld
   readonly pump: Pump
   readonly settings: Readonly<Record<string, string>>
-  /** Its disk; in memory when undefined. */
+  /** The directory for the node's disk; undefined for an in-memory disk. */
   readonly folder: string | undefined
 }
 
@@ -163,7 +165,7 @@ export class TestNode {
   readonly #parts: TestNodeParts
   readonly #host: SimHost
   readonly #bridge: Bridge
-  /** Of the process that runs. */
+  /** The disk of the running process. */
   #folderDisk: FolderDisk | undefined
   #failure: unknown
 
@@ -190,8 +192,8 @@ export class TestNode {
   }
 
   /**
-   * As `kill -9`, no goodbye; a disk in memory loses its power too, and with it the bytes that were
-   * not synced.
+   * Kills the node as `kill -9` would. An in-memory disk also loses power, and with it all data
+   * that was not fsynced.
    */
   async kill(): Promise<void> {
     this.#host.kill()
@@ -203,7 +205,7 @@ export class TestNode {
     this.#parts.pump.wake()
   }
 
-  /** Starts a node again that was killed, on what its disk kept. Resolves when it serves. */
+  /** Restarts a killed node from its disk. Resolves when it serves clients. */
   async start(): Promise<void> {
     assert(!this.isRunning, 'a node runs once')
     await this.#bridge.open()
@@ -212,7 +214,7 @@ export class TestNode {
     await serves
   }
 
-  /** Stands still, as under SIGSTOP: its connections stay open, and nothing is answered. */
+  /** Pauses the node as SIGSTOP would: connections stay open, but nothing is answered. */
   pause(): void {
     this.#host.freeze()
   }
@@ -222,19 +224,19 @@ export class TestNode {
     this.#parts.pump.wake()
   }
 
-  /** The lines of the node's log so far, as text. */
+  /** Returns the node's log lines so far. */
   log(): string[] {
     return this.#host.logLines.map(({ level, message, fields }) => {
       return `${level} ${message} ${JSON.stringify(fields)}`
     })
   }
 
-  /** For the cluster: its port, before anything runs. */
+  /** Internal: opens the node's port before anything runs. */
   listen(): Promise<void> {
     return this.#bridge.open()
   }
 
-  /** For the cluster: a new process. Resolves when it serves. */
+  /** Internal: starts a new process. Resolves when it serves clients. */
   async boot(): Promise<void> {
     this.#failure = undefined
     const world = this.#host.boot()
@@ -250,7 +252,7 @@ export class TestNode {
     if (this.#failure !== undefined) throw this.#failure
   }
 
-  /** For the cluster: the wall clock shows `wallMs` at the virtual time `virtualMs`. */
+  /** Internal: sets the wall clock to show `wallMs` at the virtual time `virtualMs`. */
   setClock(wallMs: number, virtualMs: number): void {
     const { clock } = this.#host.world
     this.#host.setClock(

@@ -1,7 +1,7 @@
 /**
- * A disk of a simulated machine that is a directory of the real one, for one process of it. Calls on
- * the thread pool come back into the simulation by `tell`. Invariant: once `end` was called nothing
- * is changed any more, nothing comes back, and when it resolves nothing is open.
+ * A simulated machine's disk, backed by a real directory, for the lifetime of one process. Results
+ * of thread pool calls re-enter the simulation through `tell`. Invariant: after `end` is called,
+ * nothing is modified and no result is delivered; when it resolves, nothing is open.
  */
 import type {
   Disk,
@@ -14,9 +14,9 @@ import type {
 
 export interface FolderDiskParts {
   readonly disk: Disk
-  /** Absolute; where '/' of the machine is. */
+  /** The absolute path that serves as the machine's '/'. */
   readonly folder: string
-  /** Runs what a call on the thread pool brings, in the process that has asked. */
+  /** Delivers the result of a thread pool call to the simulated process that made it. */
   tell(settle: () => void): void
 }
 
@@ -31,7 +31,7 @@ export class FolderDisk implements Disk {
     this.#parts = parts
   }
 
-  /** The process is gone: its files are closed, and its locks free. */
+  /** Closes the files and releases the locks of a process that has ended. */
   async end(): Promise<void> {
     this.#hasEnded = true
     await Promise.allSettled([...this.#calls])
@@ -110,7 +110,7 @@ export class FolderDisk implements Disk {
     return `${this.#parts.folder}/${path}`
   }
 
-  /** Never settles when the process is gone meanwhile. */
+  /** Never settles if the process ends in the meantime. */
   #call<T>(run: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#hasEnded) return

@@ -1,14 +1,14 @@
 /**
- * Lets a simulation live in real time: its clock follows the real one, and it sleeps until something
- * is due or somebody wakes it.
+ * Runs a simulation in real time. Its clock follows the real one, and it sleeps until an event is
+ * due or `wake` is called.
  *
- * Invariant: virtual time never runs ahead of real time while the pump works.
+ * Invariant: while the pump runs, virtual time is never ahead of real time.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Scheduler } from '../../base/sim/scheduler.ts'
 
-/** A process that stood still for longer (a laptop that slept) does not catch up. */
+/** After a longer pause, such as a laptop's sleep, the simulation does not catch up. */
 const LATE_MAX_MS = 500
 
 export class Pump {
@@ -32,7 +32,7 @@ export class Pump {
     this.#ended = this.#loop()
   }
 
-  /** Something came in from outside. */
+  /** Call when an external event has arrived. */
   wake(): void {
     this.#isAwake = true
     this.#wake?.()
@@ -59,7 +59,7 @@ export class Pump {
     return this.#clock.monotonicMs() + this.#offsetMs
   }
 
-  /** Until the time is over, or `wake`. */
+  /** Sleeps for `waitMs`, or until `wake` is called. */
   #sleep(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       let timer: Timer | undefined

@@ -17,7 +17,7 @@ const PORT = 9093
 const VOTERS = [1, 2, 3].map((id) => ({ id, host: `node-${id}`, port: PORT }))
 const DIRECTORY = '/data'
 
-/** The control plane of one node: everything but records. */
+/** The control plane of one node, without partition logs. */
 export class ControlNode {
   readonly id: number
   readonly mesh: Mesh
@@ -100,7 +100,7 @@ export class ControlNode {
     return node
   }
 
-  /** It wants to serve, and may not yet. `port`: where it listens, whatever the others are told. */
+  /** Registers a node that has yet to be unfenced. `port` may differ from its advertised one. */
   static async register(world: SimWorld, id: number, port = PORT): Promise<ControlNode> {
     const host = world.host(`node-${id}`)
     const node = new ControlNode(id, host)

@@ -1,7 +1,7 @@
 /**
- * For tests: random faults over the control planes of three nodes, while topics are made. At every
- * moment nobody is fenced who has a lease; in the end all nodes know each other, serve, and have
- * every topic that was acknowledged.
+ * Injects random faults into the control planes of three nodes while topics are created. Checks
+ * that a broker with a lease is never fenced, and that in the end all nodes are connected, are
+ * unfenced, and have every acknowledged topic.
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
@@ -29,7 +29,7 @@ export class ControlStorm {
     if (seed % 3 === 0) this.#world.links.lossProbability = LOSS_PROBABILITY
   }
 
-  /** Throws AssertionError, or what the scheduler says when the cluster does not come together. */
+  /** Throws AssertionError, or the scheduler's error if the cluster does not converge. */
   async run(): Promise<void> {
     for (const id of IDS) this.#boot(id)
     for (let step = 0; step < STEPS; step++) {
@@ -105,7 +105,7 @@ export class ControlStorm {
     )
   }
 
-  /** By the newest image that there is. */
+  /** Checks the leases against the newest image on any node. */
   #checkLeases(): void {
     const nodes = [...this.#cluster.nodes.values()]
     const newest = nodes.reduce<ControlNode | undefined>((found, node) => {

@@ -1,4 +1,4 @@
-/** Controllers and quorums that do what a test says. */
+/** Scriptable controllers and quorums for tests. */
 import { FakeController } from '../../../kafka/api/testing/fake-controller.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../../../metadata/image.ts'
 import { NotLeaderError } from '../../../metadata/quorum.ts'
@@ -8,11 +8,11 @@ export class ScriptedQuorum {
   image: MetadataImage = { ...EMPTY_IMAGE, clusterId: 'cluster' }
   leaderId = -1
   leaderEpoch = 1
-  /** False: no majority answers. */
+  /** If false, no majority responds. */
   isConfirmed = true
   onReadIndex: () => void = () => {}
   readonly waits: number[] = []
-  /** So much of the log is not in the image yet. */
+  /** Number of log records that are not in the image yet. */
   unapplied = 0
   #onApplied: (() => void)[] = []
 
@@ -45,5 +45,5 @@ export class ScriptedQuorum {
   }
 }
 
-/** Says of whatever a test does not give that another node leads. */
+/** A controller that throws NotLeaderError for every request that the test has not scripted. */
 export const elsewhere = () => new FakeController((name) => new NotLeaderError(`no ${name} here`))

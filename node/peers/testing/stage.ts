@@ -1,4 +1,4 @@
-/** Nodes that know each other, for tests: in one simulation, or in this process on loopback. */
+/** Connected nodes for tests, either in a simulation or in this process over loopback. */
 import assert from 'node:assert/strict'
 import { type Clock, delay } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
@@ -14,7 +14,7 @@ import type { PeerAddress } from '../link.ts'
 import { Peers } from '../peers.ts'
 import { PeerServer } from '../server.ts'
 
-/** What a node gets of the world it lives in. */
+/** The parts of the World that a node uses. */
 export interface Place {
   readonly clock: Clock
   readonly rpc: Rpc
@@ -26,7 +26,7 @@ export interface Stage extends Driver {
   readonly isSimulated: boolean
   place(nodeId: number): Place
   host(nodeId: number): string
-  /** How a process goes, after its server has been told to close. */
+  /** Ends the node's process, after its server has been told to close. */
   end(nodeId: number): void
   monotonicMs(): number
   elapse(durationMs: number): Promise<void>
@@ -51,7 +51,7 @@ export function simStage(seed: number): Stage & { readonly world: SimWorld } {
   }
 }
 
-/** `certificatesOf`: what a node shows to others; absent: nothing. */
+/** `certificatesOf` returns a node's TLS certificates. Without it, nodes use plaintext. */
 export function realStage(certificatesOf?: (nodeId: number) => NodeCertificates): Stage {
   const lines = new Map<number, SimLogLine[]>()
   return {
@@ -78,7 +78,7 @@ export interface Told {
   readonly incarnationId: string | undefined
 }
 
-/** A node with its links and its server, and what it was told. */
+/** A node with its links and server. Records the events that it receives. */
 export class StageNode {
   readonly stage: Stage
   readonly place: Place
@@ -88,7 +88,7 @@ export class StageNode {
   readonly dead: Told[] = []
   readonly ups: string[] = []
   readonly downs: number[] = []
-  /** None: they are not compared. */
+  /** If empty, voter lists are not compared. */
   readonly voterIds: number[] = []
   clusterId: string | undefined
   server: RpcServer | undefined
@@ -133,7 +133,7 @@ export class StageNode {
     this.server = await this.stage.complete(this.place.rpc.serve(where, this.service))
   }
 
-  /** Its process ends, as others see it. */
+  /** Simulates the end of the process, as other nodes see it. */
   async end(): Promise<void> {
     if (this.server === undefined) return
     this.stage.end(this.id)
@@ -149,13 +149,13 @@ export class StageNode {
   }
 }
 
-/** Lets each node know all others. */
+/** Gives each node the addresses of all others. */
 export function introduce(nodes: readonly StageNode[]): void {
   const addresses = new Map(nodes.map((node) => [node.id, node.address]))
   for (const node of nodes) node.peers.setNodes(addresses)
 }
 
-/** Nodes 1 to `count`, which serve, know each other and are connected. */
+/** Starts nodes 1 to `count` and waits until all are connected. */
 export async function startNodes(stage: Stage, count: number): Promise<StageNode[]> {
   const nodes: StageNode[] = []
   for (let id = 1; id <= count; id++) {
