@@ -1,4 +1,4 @@
-/** How an application reaches its brokers: addresses, TLS and a login. */
+/** The connection settings of an application: bootstrap servers, TLS and SASL credentials. */
 import { UserError } from '../base/errors.ts'
 import { realClock } from '../base/real/clock.ts'
 import { RealNetwork } from '../base/real/network.ts'
@@ -7,7 +7,7 @@ import type { TlsTrust } from '../base/real/tls.ts'
 import { Cluster } from '../kafka/client/cluster.ts'
 import type { Login, StartOptions } from './app.ts'
 
-/** Plain values: another thread can be given them. */
+/** Contains only plain values, so that it can be passed to a worker thread. */
 export interface Access {
   readonly clientId: string
   readonly bootstrap: readonly string[]
@@ -19,7 +19,9 @@ const REQUEST_TIMEOUT_MS = 15_000
 const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
 const MECHANISMS: readonly Login['mechanism'][] = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
 
-/** Throws UserError, which never has the password. */
+/**
+ * Validates the connection options. Throws UserError, whose message never includes the password.
+ */
 export function accessOf(clientId: string, { brokers, tls, login }: StartOptions): Access {
   return {
     clientId,

@@ -1,4 +1,6 @@
-/** One call of a function for one record: what it reads, and what is left of it if it returns. */
+/**
+ * One call of a handler for one record. Its output and state change are kept only if it succeeds.
+ */
 import { type Codec, decodeAt } from './codec.ts'
 import { decoded as decodedState } from './flow/cells.ts'
 import { type Entry, type Output, textOf } from './partition.ts'
@@ -12,7 +14,7 @@ export class Attempt {
   readonly #step: Step
   readonly #entry: Entry
   readonly #outputs: Output[] = []
-  /** What the function set; null: it deleted it. */
+  /** The encoded state that the handler set, or null if it deleted the state. */
   #change: Uint8Array | null | undefined
   #isOver = false
 
@@ -22,7 +24,7 @@ export class Attempt {
     this.#entry = entry
   }
 
-  /** Throws what the function throws, and Unreadable. */
+  /** Calls the handler and propagates its errors. Throws Unreadable if decoding fails. */
   run(): void | Promise<void> {
     const { record } = this.#entry
     const { from } = this.#step
@@ -41,12 +43,12 @@ export class Attempt {
     return this.#step.run(value, context)
   }
 
-  /** What the function does from now on is refused. */
+  /** Ends the attempt. Any later use of the context by the handler is rejected. */
   end(): void {
     this.#isOver = true
   }
 
-  /** The function has returned: its results count. */
+  /** Keeps the output and state change after the handler has returned successfully. */
   keep(): void {
     const { outputs, changes, home, record, key } = this.#entry
     outputs.push(...this.#outputs)
@@ -116,7 +118,7 @@ export class Attempt {
   }
 }
 
-/** Throws Unreadable. */
+/** Decodes a key or value. Throws Unreadable if it is missing or invalid. */
 function decoded(bytes: Buffer | null, codec: Codec<unknown>, what: string): unknown {
   if (bytes === null) throw unreadable(what)
   try {
@@ -126,7 +128,7 @@ function decoded(bytes: Buffer | null, codec: Codec<unknown>, what: string): unk
   }
 }
 
-/** Of a record whose key or value is missing, or was written by another codec. */
+/** Creates the error for a key or value that is missing or was written with another codec. */
 export function unreadable(what: string, codec?: string, error?: unknown): Unreadable {
   if (codec === undefined) return new Unreadable(`it has no ${what}`)
   const reason = error instanceof Error ? error.message : String(error)

@@ -1,6 +1,6 @@
 /**
- * Writes what functions made, and where the group reads on: in one transaction, or the offsets
- * last.
+ * Commits output records and consumer offsets: in one transaction for exactly-once, or records
+ * first and offsets last for at-least-once.
  */
 import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
 import type { GroupMember } from '../kafka/client/group-member.ts'
@@ -23,9 +23,9 @@ import type { Output } from './partition.ts'
 import { unwritable } from './sentences.ts'
 
 /**
- * While the group changes: 'refused', the records are written, and the offsets are not;
- * 'postponed', neither counts, and both may be committed again. 'undone': what the group has tells
- * whether they count.
+ * The result of a commit. Two outcomes occur during a rebalance: 'refused' means that the records
+ * were written but the offsets were not, and 'postponed' means that neither was and both can be
+ * retried. 'undone' means that the result is unknown and must be read from the group's offsets.
  */
 export type Outcome = 'committed' | 'refused' | 'postponed' | 'undone'
 
@@ -34,13 +34,13 @@ type Position = Place & { readonly offset: number }
 export interface Committer {
   open(): Promise<void>
   /**
-   * For partitions that are new to this process: whoever comes next knows whose they were. False
-   * when the group changes.
+   * Records this instance as the owner of newly assigned partitions, so that a successor can fence
+   * it. Returns false during a rebalance.
    */
   claim(positions: readonly Position[]): Promise<boolean>
   /**
-   * `ends` takes, by `topic/partition`, the offset after the last record. Throws errors with a
-   * sentence.
+   * Commits records and offsets. Fills `ends`, keyed by `topic/partition`, with the offset after
+   * the last record written. Errors have messages meant for the user.
    */
   commit(
     outputs: readonly Output[],
@@ -50,14 +50,14 @@ export interface Committer {
 }
 
 const DELIVERY_TIMEOUT_MS = 300_000
-/** What a killed process had open holds up its successor no longer. */
+/** Bounds how long the open transaction of a crashed instance can block its successor. */
 const TRANSACTION_TIMEOUT_MS = 10_000
 
-/** How long a member may take to hear of a generation, and how often it is asked. */
+/** How long to wait for the member to learn of a new generation, and how often to check. */
 const NEWS_WITHIN_MS = 500
 const NEWS_EVERY_MS = 5
 
-/** The group, or the id of the producer, has gone on without this process. */
+/** Errors that indicate a rebalance, or that this member or its producer has been fenced. */
 const OVERTAKEN: ReadonlySet<number> = new Set([
   FENCED_INSTANCE_ID,
   ILLEGAL_GENERATION,
@@ -70,7 +70,7 @@ const OVERTAKEN: ReadonlySet<number> = new Set([
   UNKNOWN_PRODUCER_ID,
 ])
 
-/** What both kinds of producer do. */
+/** The interface common to the plain and the transactional producer. */
 interface Sender {
   write(topic: string, records: readonly ProducerRecord[]): Promise<ReadonlyMap<number, number>>
 }
@@ -134,7 +134,7 @@ export class ExactlyOnce implements Committer {
   readonly #transactionalId: string
   #producer: TransactionalProducer
 
-  /** `transactionalId`: of this process alone. */
+  /** `transactionalId` must be unique to this instance. */
   constructor(
     cluster: Cluster,
     member: GroupMember,
@@ -155,7 +155,9 @@ export class ExactlyOnce implements Committer {
     return this.#commitOffsets(positions)
   }
 
-  /** With the transactional id, by which a successor ends what this process has left open. */
+  /**
+   * Stores the transactional ID as offset metadata, so that a successor can fence this instance.
+   */
   #commitOffsets(positions: readonly Position[]): Promise<boolean> {
     const metadata = this.#transactionalId
     return this.#member.commit(positions.map((position) => ({ ...position, metadata })))
@@ -179,7 +181,7 @@ export class ExactlyOnce implements Committer {
       await this.#producer.commit()
       return 'committed'
     } catch (error) {
-      // One that timed out while a function blocked is written again without calling that again.
+      // A transaction that timed out while a handler blocked is retried without rerunning it.
       const isAborted = (await this.#abort()) || !mayCount
       const isPassing = error instanceof KafkaError && OVERTAKEN.has(error.code)
       if (isPassing || isTransient(error)) return isAborted ? 'postponed' : 'undone'
@@ -202,7 +204,7 @@ export class ExactlyOnce implements Committer {
     }
   }
 
-  /** When the group has completed a change, its member knows the new generation a moment later. */
+  /** Waits briefly for a new generation, which the member learns of just after a rebalance. */
   async #isSucceeded(generation: number): Promise<boolean> {
     const untilMs = this.#cluster.clock.monotonicMs() + NEWS_WITHIN_MS
     while (this.#member.identity.generation === generation) {
@@ -212,13 +214,13 @@ export class ExactlyOnce implements Committer {
     return true
   }
 
-  /** False: it may have been committed. */
+  /** Aborts the transaction. Returns false if it may have been committed instead. */
   async #abort(): Promise<boolean> {
     try {
       await this.#producer.abort()
       return true
     } catch {
-      // Fenced, or nobody answers: a new producer ends what this one has left open.
+      // We are fenced or the coordinator is unreachable. A new producer ends the transaction.
       this.#producer = this.#makeProducer()
       await this.#producer.open()
       return false

@@ -1,8 +1,8 @@
 /**
- * Runs the functions of an application over records, wherever those come from and whatever becomes
- * of the results. It touches no broker: the application (`run.ts`) and the test driver both use it.
+ * Runs an application's `each` handlers on records. This module does not contact brokers, so both
+ * the runtime (`run.ts`) and the test driver use it.
  *
- * Invariant: of a try that fails nothing is left, neither state nor records.
+ * Invariant: a failed attempt leaves no state changes and no output.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
@@ -18,27 +18,27 @@ import type { Activity } from './watchdog/activity.ts'
 export interface EngineParts {
   readonly clock: Clock
   readonly activity: Activity
-  /** One sentence for whoever runs the application. */
+  /** Logs a message for the user. */
   readonly say: (line: string) => void
-  /** Results may be ready to leave. */
+  /** Called when results may be ready to commit. */
   readonly onFinished: () => void
-  /** A record can be neither processed nor set aside: the application has to end. */
+  /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
   readonly onFailure: (error: Error) => void
 }
 
 interface Job {
   readonly step: Step
-  /** The step, as Activity knows it. */
+  /** The index of the step's reader in `Activity`. */
   readonly reader: number
   readonly entry: Entry
-  /** Monotonic, of the try under way; undefined between two tries. */
+  /** The monotonic start time of the current attempt, or undefined between attempts. */
   sinceMs: number | undefined
   isNamed: boolean
 }
 
-/** Who waits until no function runs. */
+/** A caller waiting until no handler is running. */
 interface Waiter {
-  /** For these partitions; undefined: for any. */
+  /** The partitions to wait for, or undefined for all of them. */
   readonly of: ReadonlySet<Partition> | undefined
   readonly tell: () => void
 }
@@ -48,17 +48,17 @@ export interface Place {
   readonly partition: number
 }
 
-/** What may be committed: together, or the offsets last. */
+/** Output records and offsets to commit, either atomically or with the offsets last. */
 export interface Batch {
   readonly outputs: readonly Output[]
   readonly positions: readonly (Place & { readonly offset: number })[]
-  /** Finished work is left: to be taken as soon as this is committed. */
+  /** Whether more finished work remains, which should be taken right after this commit. */
   readonly isCut: boolean
-  /** Tells that it is committed. `endOf`: after the last record that it wrote to a partition. */
+  /** Call after the commit. `endOf` returns the offset after the last record written there. */
   readonly committed: (endOf: (place: Place) => number | undefined) => void
 }
 
-/** A function that has not returned for long. */
+/** A handler call that has been running for a long time. */
 export interface SlowFunction {
   readonly name: string
   readonly record: ConsumedRecord
@@ -67,10 +67,10 @@ export interface SlowFunction {
 
 const FIRST_PAUSE_MS = 100
 const PAUSE_MS_MAX = 30_000
-/** A function that takes longer than this is named. */
+/** A handler call that takes longer than this is reported as slow. */
 const SLOW_MS = 30_000
 const LOOK_EVERY_MS = 5000
-/** When functions have run for so long, heartbeats and commits get a turn of the event loop. */
+/** After running handlers for this long, yield to the event loop for heartbeats and commits. */
 const BUSY_MS_MAX = 50
 
 export class Engine {
@@ -80,7 +80,7 @@ export class Engine {
   readonly #places = new PlaceMap<Partition>()
   readonly #lanes: readonly Lanes<Job>[]
   readonly #stepsOf = new Map<string, number[]>()
-  /** By the name of a step. */
+  /** The changelog topic of each step, by step name. */
   readonly #changelogs: ReadonlyMap<string, string>
   readonly #jobs = new Set<Job>()
   readonly #pauses = new Map<Timer, () => void>()
@@ -115,7 +115,7 @@ export class Engine {
     return this.#lanes.some(({ isRunning }) => isRunning)
   }
 
-  /** Functions that take longer than they should. */
+  /** The handler calls that have been running for at least SLOW_MS. */
   get slow(): SlowFunction[] {
     const nowMs = this.#parts.clock.monotonicMs()
     return [...this.#jobs].flatMap(({ step, entry, sinceMs = nowMs }) => {
@@ -128,7 +128,7 @@ export class Engine {
     return this.#places.get(topic, partition)
   }
 
-  /** `stores`: by the name of a step. They are closed with the partition. */
+  /** Opens a partition. `stores` is keyed by step name, and they are closed with the partition. */
   open(
     place: Place & { readonly offset: number },
     stores: ReadonlyMap<string, CommittedStore>,
@@ -140,13 +140,13 @@ export class Engine {
     this.#places.set(place.topic, place.partition, partition)
   }
 
-  /** Forgets a partition with all that is under way for it. */
+  /** Drops a partition and discards its work in progress. */
   drop(partition: Partition): void {
     this.#forget(partition)
     for (const { committed } of partition.stores.values()) void committed.close()
   }
 
-  /** The log has other records from `offset` on than were read before. */
+  /** Handles log truncation: the records from `offset` on differ from those fetched earlier. */
   rewind(partition: Partition, offset: number): void {
     const { topic, index, stores } = partition
     this.#forget(partition)
@@ -163,7 +163,7 @@ export class Engine {
   add(record: ConsumedRecord): void {
     const home = this.partition(record)
     if (home === undefined) return
-    // A record without a value deletes its key; functions are for values.
+    // Handlers are not called for tombstones.
     const steps = record.value === null ? [] : this.#stepsOf.get(record.topic)!
     const entry = home.add(record, steps.length)
     const key = record.key === null ? `at ${record.offset}` : `is ${entry.key}`
@@ -174,7 +174,7 @@ export class Engine {
     }
   }
 
-  /** Of all partitions. Undefined when there is nothing new. */
+  /** Takes the finished results of all partitions, or returns undefined if there are none. */
   take(): Batch | undefined {
     const outputs: Output[] = []
     const positions: (Place & { offset: number })[] = []
@@ -213,7 +213,7 @@ export class Engine {
     }
   }
 
-  /** Functions that run go on; no other begins. */
+  /** Stops starting new handler calls. Running calls continue. */
   pause(): void {
     this.#isPaused = true
     for (const lanes of this.#lanes) lanes.pause()
@@ -227,14 +227,14 @@ export class Engine {
     }
   }
 
-  /** Resolves when no function runs: what is left waits for its next try. */
+  /** Resolves when no handler is running. Remaining records are waiting for a retry. */
   idle(): Promise<void> {
     return this.#whenIdle(undefined)
   }
 
   /**
-   * Begins nothing more of these partitions, which will be dropped. Resolves when no function runs
-   * for them.
+   * Stops starting handler calls for partitions that are about to be dropped. Resolves when their
+   * running calls have finished.
    */
   finish(partitions: readonly Partition[]): Promise<void> {
     for (const partition of partitions) partition.isFinishing = true
@@ -248,7 +248,7 @@ export class Engine {
     })
   }
 
-  /** Nothing that is under way counts any more. */
+  /** Stops processing and discards the results of work in progress. */
   close(): void {
     for (const partition of this.partitions) this.drop(partition)
     for (const [timer, resolve] of this.#pauses) {
@@ -263,7 +263,7 @@ export class Engine {
     for (const { tell } of told) tell()
   }
 
-  /** Without a promise where the function needs none: that is most of the cost of a small one. */
+  /** Avoids creating a promise for a synchronous handler; it would dominate a small one's cost. */
   #work(job: Job): void | Promise<void> {
     try {
       const done = this.#attempt(job)
@@ -273,7 +273,7 @@ export class Engine {
     }
   }
 
-  /** The first try, once it has ended, and those that follow. */
+  /** Awaits the first attempt and performs any retries. */
   async #rest(job: Job, first: Promise<void>): Promise<void> {
     const { entry, step } = job
     this.#jobs.add(job)
@@ -308,7 +308,7 @@ export class Engine {
     this.#tellIdle()
   }
 
-  /** Throws, or rejects with, what the function does. */
+  /** Calls the handler once. Throws or rejects with the handler's error. */
   #attempt(job: Job): void | Promise<void> {
     const { step, entry } = job
     if (entry.home.isDropped || entry.home.isFinishing) return
@@ -338,7 +338,7 @@ export class Engine {
     for (const lanes of this.#lanes) lanes.pause()
     this.#parts.clock.soon(() => {
       this.#busyMs = 0
-      // Another function begins each time, so that a slow one does not starve the others.
+      // Rotate which handler resumes first, so that a slow one does not starve the others.
       this.#firstLanes++
       if (!this.#isPaused) this.resume()
     })
@@ -400,7 +400,7 @@ export class Engine {
 
   #tellIdle(): void {
     if (this.#idle.length === 0) return
-    // Work that follows begins within the same turn.
+    // Defer the check, because follow-up work starts within the same turn of the event loop.
     this.#parts.clock.soon(() => {
       const running = [...this.#jobs].filter(({ sinceMs }) => sinceMs !== undefined)
       const isBusy = ({ of }: Waiter) => {
@@ -412,7 +412,7 @@ export class Engine {
     })
   }
 
-  /** Names functions that have not returned. */
+  /** Logs a warning for each slow handler call. */
   #look(): void {
     const nowMs = this.#parts.clock.monotonicMs()
     for (const job of this.#jobs) {

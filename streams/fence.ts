@@ -1,13 +1,13 @@
 /**
- * Ends the transactions that processes of this application left open when they were killed: whoever
- * waits for what they held need not wait for a timeout.
+ * Fencing of crashed instances. Ending the transactions that they left open means that their
+ * successors need not wait for the transaction timeout.
  */
 import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
 import type { GroupMember } from '../kafka/client/group-member.ts'
 import { TransactionalProducer } from '../kafka/client/transactional-producer.ts'
 import { processIdOf } from './task-assignor.ts'
 
-/** Who lives ends its own sooner than this, if the group does not tell who does. */
+/** If the group's members are unknown, wait this long: a live instance ends its own sooner. */
 const AFTER_MS = 1000
 
 export class Fence {
@@ -18,14 +18,14 @@ export class Fence {
   #sinceMs = Number.NEGATIVE_INFINITY
   #lastMs = Number.NEGATIVE_INFINITY
 
-  /** `prefix`: of the transactional ids of this application; the id of a process follows. */
+  /** The application's transactional IDs consist of `prefix` followed by a process ID. */
   constructor(cluster: Cluster, member: GroupMember, prefix: string) {
     this.#cluster = cluster
     this.#member = member
     this.#prefix = prefix
   }
 
-  /** To be called again and again while something is held up by one of these transactional ids. */
+  /** Call this repeatedly while progress is blocked by one of these transactional IDs. */
   async onHeldUp(transactionalIds: readonly string[]): Promise<void> {
     const isOver = this.#isOver()
     const own = transactionalIds.filter((id) => id.startsWith(this.#prefix))
@@ -42,7 +42,10 @@ export class Fence {
     return nowMs - this.#sinceMs >= AFTER_MS
   }
 
-  /** Undefined while the group changes, and when it has members that do not say who they are. */
+  /**
+   * Returns the transactional IDs of live members, or undefined during a rebalance or if a member
+   * has no process ID.
+   */
   async #living(): Promise<ReadonlySet<string> | undefined> {
     try {
       const members = await this.#member.members()
@@ -55,7 +58,7 @@ export class Fence {
     }
   }
 
-  /** Partitions that it had are taken over together. */
+  /** Fences a producer. Calls are shared, since all its partitions are taken over together. */
   #end(transactionalId: string): Promise<void> {
     let ending = this.#ending.get(transactionalId)
     if (ending === undefined) {

@@ -1,6 +1,7 @@
 /**
- * Who a process is, also after a restart on the same machine: its group and its transactions know
- * it again. ROOT/APP/processes/N.json, in the first N that no living process has locked.
+ * The persistent identity of an instance, by which its group and its transactions recognize it
+ * after a restart on the same host. It is stored in ROOT/APP/processes/N.json, using the first N
+ * that no running process has locked.
  */
 import type { Disk, DiskLock } from '../base/disk.ts'
 import { StorageError } from '../base/errors.ts'
@@ -10,10 +11,10 @@ import type { Place } from './engine.ts'
 export interface IdentityParts {
   readonly disk: Disk
   readonly random: Random
-  /** Of the state of all applications. */
+  /** The root state directory, shared by all applications. */
   readonly root: string
   readonly app: string
-  /** The name of this machine: a copy of the disk on another one is another process. */
+  /** The host name. A copy of the state directory on another host gets a new identity. */
   readonly host: string
 }
 
@@ -28,7 +29,7 @@ const ID = /^[0-9a-f]{16}$/
 
 export class Identity {
   readonly id: string
-  /** What it had in its last life. */
+  /** The partitions assigned to this instance before it restarted. */
   readonly had: readonly Place[]
   readonly #parts: IdentityParts
   #path: string | undefined
@@ -43,7 +44,9 @@ export class Identity {
     this.had = kept?.share ?? []
   }
 
-  /** For the next life. Without a disk that takes it there is none. */
+  /**
+   * Persists the assignment for the next start. This is best effort if the disk is not writable.
+   */
   keep(share: readonly Place[]): Promise<void> {
     const path = this.#path
     if (path === undefined) return Promise.resolve()
@@ -63,7 +66,7 @@ export class Identity {
     try {
       this.#lock?.release()
     } catch (error) {
-      // Whoever comes next sees that this process is gone.
+      // The next process to take the lock will detect that its holder is gone.
       if (!(error instanceof StorageError)) throw error
     }
     this.#lock = undefined
@@ -87,7 +90,7 @@ export class Identity {
   }
 }
 
-/** Undefined when it is damaged: then this is a new process. */
+/** Returns undefined if the file is corrupt, in which case the process gets a new identity. */
 function parsed(bytes: Buffer): Kept | undefined {
   try {
     const { id, host, share } = JSON.parse(bytes.toString()) as Kept

@@ -1,12 +1,10 @@
-/**
- * Work in order by key: one job a key at a time, and up to `concurrency` keys.
- */
+/** A work queue that runs the jobs of each key in order, for up to `concurrency` keys at a time. */
 
 export class Lanes<T> {
   readonly #concurrency: number
-  /** Returns nothing when it is done at once. Never throws or rejects. */
+  /** Returns undefined if the job completes synchronously. Must never throw or reject. */
   readonly #work: (job: T) => void | Promise<void>
-  /** Of keys with a job under way or ready: what waits for that one. */
+  /** For each key with a running or ready job, the jobs queued after it. */
   readonly #waiting = new Map<string, T[] | undefined>()
   readonly #ready: { readonly key: string; readonly job: T }[] = []
   #running = 0
@@ -37,7 +35,7 @@ export class Lanes<T> {
     this.#start()
   }
 
-  /** Begins nothing new. */
+  /** Stops starting new jobs. */
   pause(): void {
     this.#isPaused = true
   }
@@ -47,7 +45,7 @@ export class Lanes<T> {
     this.#start()
   }
 
-  /** A job that is done at once is never entered anywhere. */
+  /** Fast path: a job that completes synchronously needs no bookkeeping. */
   #startAlone(key: string, job: T): void {
     const done = this.#work(job)
     if (done === undefined) return

@@ -1,9 +1,9 @@
 /**
- * The place of a process in its group: which partitions it has, while the rest of the application
- * reads, works and commits on.
+ * Manages an instance's consumer group membership and assignment, while the rest of the application
+ * continues to fetch, process and commit.
  *
- * Invariant: what another process may get is given up first, and what another one may have had in
- * between begins anew.
+ * Invariant: a partition is released before another instance can receive it, and a partition that
+ * another instance may have owned in the meantime is reopened from its committed offset.
  */
 import type { Cluster } from '../kafka/client/cluster.ts'
 import { GroupMember } from '../kafka/client/group-member.ts'
@@ -22,24 +22,24 @@ export interface MembershipOptions {
   readonly onJoined: () => void
 }
 
-/** What an application does with its share. */
+/** Callbacks for assignment changes, like Kafka's ConsumerRebalanceListener. */
 export interface Holder {
-  /** These are its own from now on. */
+  /** Called when partitions are assigned to this instance. */
   take(places: readonly Place[]): void
-  /** Finishes and commits what is under way there, and gives them up. */
+  /** Called when partitions are revoked. Finishes and commits their work, then drops them. */
   release(places: readonly Place[]): Promise<void>
-  /** Others may have had all of it: nothing that was made of it counts. */
+  /** Called when all partitions are lost. Their uncommitted results must be discarded. */
   lose(): void
   fail(error: unknown): void
 }
 
-/** By them a process hears that others want a share, or have left theirs. */
+/** Heartbeats are frequent because their responses tell an instance that a rebalance has begun. */
 const HEARTBEATS_A_SESSION = 20
 const HEARTBEAT_MS_MAX = 200
 const LONG_JOIN_MS = 2000
 
 export class Membership {
-  /** For commits. */
+  /** Exposed for committing offsets. */
   readonly member: GroupMember
   readonly fence: Fence
   readonly #cluster: Cluster
@@ -48,7 +48,7 @@ export class Membership {
   readonly #holder: Holder
   #share: readonly Place[] = []
   #lossCount = 0
-  /** Somebody gives up what another one is to have. */
+  /** Whether a member is revoking partitions that another will receive in the next generation. */
   #isPassing = false
   #isFollowing = false
   #isClosed = false
@@ -78,17 +78,17 @@ export class Membership {
     this.fence = new Fence(cluster, this.member, `${app.name}-`)
   }
 
-  /** What this process has. */
+  /** The partitions assigned to this instance. */
   get share(): readonly Place[] {
     return this.#share
   }
 
-  /** The group went on without this process: what it has may be others' by now. */
+  /** Whether this instance has dropped out of the group, so that others may own its partitions. */
   get isLost(): boolean {
     return this.#lossCount !== this.member.lossCount
   }
 
-  /** Resolves when this process has its share. Throws KafkaError and ClientError. */
+  /** Joins the group and resolves with the first assignment. Throws KafkaError and ClientError. */
   async start(): Promise<void> {
     const line = this.#cluster.clock.after(LONG_JOIN_MS, () => {
       const seconds = this.#options.sessionTimeoutMs / 1000
@@ -112,8 +112,8 @@ export class Membership {
   }
 
   /**
-   * When this process was killed, its group would wait for it until the session ends. While the
-   * group changes nobody is told who is in it: then it does.
+   * Removes the member that this instance was before it crashed, so that the group does not wait
+   * for its session timeout. During a rebalance the members cannot be listed, and the group waits.
    */
   async #endFormerSelf(): Promise<void> {
     const { id } = this.#options.identity
@@ -122,7 +122,7 @@ export class Membership {
     for (const { memberId } of former) await this.member.dismiss(memberId)
   }
 
-  /** Takes part in no further change: the group hears of that by `leave`. */
+  /** Stops taking part in rebalances. The coordinator is not told until `leave` is called. */
   stop(): void {
     this.#isClosed = true
     this.#onShare?.()
@@ -147,7 +147,7 @@ export class Membership {
     this.#onShare?.()
   }
 
-  /** Takes part in the next generation of the group. */
+  /** Joins the next generation of the group. */
   async #join(): Promise<void> {
     if (this.isLost) this.#lose()
     if (!this.member.isCooperative) {

@@ -1,4 +1,4 @@
-/** What an application shows of itself to Prometheus. Counting costs a field increment. */
+/** The Prometheus metrics of an application. Recording a value costs only a field increment. */
 import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../base/metrics.ts'
 import type { Outcome } from './committer.ts'
 import type { SlowFunction } from './engine.ts'
@@ -6,7 +6,7 @@ import type { DropReason } from './flow/context.ts'
 import type { Block } from './watchdog/monitor.ts'
 import type { OpenPartition } from './work.ts'
 
-/** Counts by a label. */
+/** A counter with one label. */
 class Tally<K extends string> {
   readonly counts = new Map<K, number>()
 
@@ -18,7 +18,7 @@ class Tally<K extends string> {
 export class Figures {
   readonly recordsIn = new Tally<string>()
   readonly recordsOut = new Tally<string>()
-  /** `operator reason`. */
+  /** Dropped records, keyed by `operator reason`. */
   readonly dropped = new Tally<`${string} ${DropReason}`>()
   readonly commits = new Tally<Outcome>()
   readonly commitSeconds = new Histogram(SECONDS_BUCKETS)
@@ -31,7 +31,7 @@ export interface Shown {
   readonly slow: readonly SlowFunction[]
 }
 
-/** Each has the label `app`. */
+/** Returns the application's metric families. Every sample has an `app` label. */
 export function familiesOf(app: string, figures: Figures, shown: () => Shown): MetricFamily[] {
   return [
     ...countersOf(app, figures),

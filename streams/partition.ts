@@ -1,8 +1,8 @@
 /**
- * The records of one partition between their reading and their commit, and the state of their keys.
+ * Tracks the records of one input partition from fetch to commit, along with their keys' state.
  *
- * Invariant: results leave in the order of the records, so what has left is the work of all records
- * before one offset, and of no other.
+ * Invariant: results are taken in record order, so the results taken so far are exactly those of
+ * the records before some offset.
  */
 import { assert } from '../base/assert.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
@@ -15,40 +15,40 @@ export interface Output {
   readonly record: ProducerRecord
 }
 
-/** One commit has no more of a partition: a transaction has to end in time. */
+/** The maximum records per partition in one commit, so that a transaction does not time out. */
 const TAKEN_MAX = 10_000
 
 export interface Taken {
-  /** Finished work is left. */
+  /** Whether more finished work remains to be taken. */
   readonly isCut: boolean
   readonly outputs: readonly Output[]
   readonly changes: readonly StateChange[]
   readonly offset: number
 }
 
-/** A record, and what came of it so far. */
+/** A record and its results so far. */
 export interface Entry {
   readonly record: ConsumedRecord
-  /** As `textOf` gives it; empty when it has none. */
+  /** The key as returned by `textOf`, or an empty string if the record has no key. */
   readonly key: string
   readonly home: Partition
-  /** Functions that have yet to finish with it. */
+  /** The number of handlers that have not finished with this record. */
   left: number
   readonly outputs: Output[]
   readonly changes: StateChange[]
 }
 
-/** Of the state that a step keeps for a key. */
+/** A change to the state that a step stores for a key. */
 export interface StateChange {
   readonly step: string
   readonly key: string
-  /** Null: it is deleted. */
+  /** Null if the state was deleted. */
   readonly kept: Kept | null
 }
 
 /**
- * A character a byte. What is kept for long is kept as text: a small buffer is a part of a large
- * one, which would stay with it.
+ * Converts bytes to a string with one character per byte. Long-lived data is held as strings,
+ * because a small Buffer is a slice of a larger allocation and would keep all of it alive.
  */
 export function textOf(bytes: Uint8Array): string {
   if (Buffer.isBuffer(bytes)) return bytes.toString('latin1')
@@ -56,7 +56,7 @@ export function textOf(bytes: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString('latin1')
 }
 
-/** Up to here a loop costs less than the call into Node. */
+/** Up to this length, a loop is cheaper than a call into Node's native code. */
 const SHORT_TEXT = 32
 
 export function bytesOf(text: string): Buffer {
@@ -69,19 +69,19 @@ export function bytesOf(text: string): Buffer {
 export class Partition {
   readonly topic: string
   readonly index: number
-  /** Differs when it is opened again: a function that hangs since before holds up nothing then. */
+  /** Changes when the partition is reopened, so that a hung earlier call does not block its key. */
   readonly serial: number
-  /** By the name of a step. */
+  /** The state stores, by step name. */
   readonly stores: ReadonlyMap<string, WorkingStore>
   readonly #entries: Entry[] = []
-  /** Before it everything was taken in. */
+  /** All records before this offset have been fetched. */
   #readTo: number
   #committedTo: number
-  /** What the topic had when it was last read. */
+  /** The partition's end offset as of the last fetch. */
   endOffset = 0
-  /** It is another process's now: nothing that is still under way counts. */
+  /** Whether the partition has been revoked, so that results still in progress are discarded. */
   isDropped = false
-  /** It will be: nothing more begins. */
+  /** Whether the partition is being revoked, so that no new work starts. */
   isFinishing = false
 
   constructor(
@@ -101,7 +101,7 @@ export class Partition {
     this.stores = new Map([...stores].map(([step, store]) => [step, new WorkingStore(store)]))
   }
 
-  /** Records that were read, and whose results have not left. */
+  /** The number of fetched records whose results have not yet been taken for a commit. */
   get size(): number {
     return this.#entries.length
   }
@@ -110,7 +110,7 @@ export class Partition {
     return this.#readTo
   }
 
-  /** As of the last `take`. */
+  /** The offset to commit, as of the last `take`. */
   get committedTo(): number {
     return this.#committedTo
   }
@@ -124,13 +124,13 @@ export class Partition {
     return entry
   }
 
-  /** Nothing else is before `offset`: not every offset has a record. */
+  /** Advances the read position to `offset`, skipping offsets that have no record. */
   passTo(offset: number, endOffset: number): void {
     this.endOffset = endOffset
     this.#readTo = Math.max(this.#readTo, offset)
   }
 
-  /** What may be committed by now. Undefined when that is no more than before. */
+  /** Takes the results that can be committed, or returns undefined if there is no progress. */
   take(): Taken | undefined {
     if (this.#readTo === this.#committedTo) return undefined
     const open = this.#entries.findIndex(({ left }) => left > 0)

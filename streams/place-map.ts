@@ -1,4 +1,4 @@
-/** Something for each partition, found without putting a key together for each record. */
+/** A map keyed by topic and partition that avoids building a string key for every record. */
 export class PlaceMap<T> {
   readonly #topics = new Map<string, (T | undefined)[]>()
 
@@ -6,7 +6,7 @@ export class PlaceMap<T> {
     return this.#topics.get(topic)?.[partition]
   }
 
-  /** Undefined deletes. */
+  /** Passing undefined deletes the entry. */
   set(topic: string, partition: number, value: T | undefined): void {
     let row = this.#topics.get(topic)
     if (row === undefined) {

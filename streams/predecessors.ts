@@ -1,12 +1,12 @@
-/** Whose work a process takes over. */
+/** Identifies the previous owners of the partitions that an instance takes over. */
 import type { Cluster } from '../kafka/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../kafka/client/coordinator.ts'
 import { isTransient } from '../kafka/client/retry.ts'
 import type { Definition } from './step.ts'
 
 /**
- * The transactional ids of those who last committed what feeds one partition of a store. None when
- * nobody can be asked at the moment.
+ * Returns the transactional IDs that last committed offsets for the inputs of a store partition, or
+ * an empty list if the coordinator is currently unavailable.
  */
 export async function committersOf(
   cluster: Cluster,

@@ -1,6 +1,6 @@
 /**
- * Deletes what an application has processed of the topics between its parts: nobody else reads
- * them, and they are kept for ever otherwise.
+ * Purges processed records from repartition topics. No other application reads these topics, and
+ * their retention is unlimited.
  */
 import { deleteRecords } from '../kafka/api/21-delete-records.ts'
 import type { Cluster } from '../kafka/client/cluster.ts'
@@ -12,7 +12,7 @@ const PURGE_EVERY_MS = 30_000
 export class Purge {
   readonly #cluster: Cluster
   readonly #topics: ReadonlySet<string>
-  /** By `topic/partition`: what was committed since the last time. */
+  /** The offsets committed since the last purge, keyed by `topic/partition`. */
   readonly #done = new Map<string, Place & { readonly offset: number }>()
   #lastMs: number
 
@@ -36,7 +36,7 @@ export class Purge {
     for (const position of done) void this.#delete(position)
   }
 
-  /** Never rejects: the next time deletes more. */
+  /** Never rejects, because the next purge also covers these records. */
   async #delete({ topic, partition, offset }: Place & { offset: number }): Promise<void> {
     const { timeoutMs } = this.#cluster.options
     try {

@@ -1,9 +1,9 @@
 /**
- * An application at work: reads its share of the partitions, lets the engine run its functions, and
- * commits what they made. All of that goes on while the group changes; what moves to another
- * process is finished, committed and dropped.
+ * The runtime of an application instance: it fetches the assigned partitions, processes their
+ * records and commits the results. Processing continues during a rebalance; partitions that move to
+ * another instance are finished, committed and dropped.
  *
- * Invariant: a partition is opened where the group has committed, with the state as of there.
+ * Invariant: a partition is opened at the group's committed offset, with the state at that offset.
  */
 import type { Timer } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
@@ -46,64 +46,64 @@ export interface RunOptions {
   readonly sessionTimeoutMs: number
   readonly say: (line: string) => void
   readonly disk: StateDisk
-  /** None in simulations, where nothing blocks. */
+  /** Absent in simulations, where the event loop never blocks. */
   readonly watchdog?: Watchdog
 }
 
-/** Where state is kept: see Places. */
+/** The location of local state. See `Places` for the directory layout. */
 export interface StateDisk {
   readonly disk: Disk
   readonly kv: KvStores
   readonly random: Random
   readonly root: string
-  /** The name of this machine. */
+  /** The host name. */
   readonly host: string
 }
 
-/** What is being committed, until it is: what was taken of the work can't be taken again. */
+/** Results being committed. They are held until that succeeds, as they cannot be taken again. */
 interface Results {
   outputs: readonly Output[]
   readonly positions: readonly Position[]
-  /** By `topic/partition`: the offset after the last record that was written there. */
+  /** The offset after the last record written to each partition, keyed by `topic/partition`. */
   readonly ends: Map<string, number>
-  /** There is more to commit at once. */
+  /** Whether more results are ready, so that another commit should follow immediately. */
   readonly isCut: boolean
   readonly committed: () => void
 }
 
 interface Commit {
   readonly ended: Promise<void>
-  /** Called before the next one. */
+  /** Callbacks that run after this commit and before the next one starts. */
   readonly after: ((isCommitted: boolean) => void)[]
 }
 
 type Position = Place & { readonly offset: number }
 
-/** Short: what one broker has waits for the answers of all. */
+/** Kept short, because a poll returns no records until every broker has responded. */
 const POLL_MS = 50
-/** From then on nothing more is read of a partition until something was committed. */
+/** Backpressure: with this many pending records, a partition is not fetched until a commit. */
 const PARTITION_RECORDS_MAX = 10_000
 const FULL_PAUSE_MS = 10
-/** Ten thousand small records: what one answer brings lies in memory, many times as large. */
+/** The fetch size per partition: about 10,000 small records, which grow many times in memory. */
 const PARTITION_BYTES = 256 * 1024
-/** In one turn of the event loop: heartbeats and commits come in between. */
+/** The processing time per turn of the event loop. Heartbeats and commits run between turns. */
 const TURN_MS = 10
 const RECORDS_BETWEEN_LOOKS = 32
-/** Before what was refused while the group changed is committed again. */
+/** The backoff before retrying a commit that was rejected during a rebalance. */
 const AGAIN_MS = 20
-/** How long functions may finish before their partitions may go to others. */
+/** How long running handlers may take to finish before their partitions are released. */
 const DRAIN_MS = 3000
 const LAST_COMMIT_MS = 5000
 /**
- * Functions that block between the requests of a transaction keep it from ending in time. After a
- * commit this slow, no function begins during the next ones.
+ * Handlers that block between the requests of a transaction can make it time out. After a commit
+ * this slow, no handler is started during the next UNDISTURBED_COMMITS commits.
  */
 const SLOW_COMMIT_MS = 5000
 const UNDISTURBED_COMMITS = 20
-/** So long without brokers are waited for in silence, and then at all. */
+/** How long a broker outage lasts before it is logged, and before the application fails. */
 const QUIET_MS = 5000
 const OUTAGE_MS_MAX = 300_000
-/** How often it is looked whether topics have changed. */
+/** The interval between checks for changes to the input topics. */
 const TOPICS_EVERY_MS = 30_000
 
 export class Run implements Holder {
@@ -121,33 +121,31 @@ export class Run implements Holder {
   readonly #figures = new Figures()
   #metrics: PrometheusMetrics | undefined
   readonly #outageLine = new RepeatedLine()
-  /** What the group has, as far as is known; undefined: nothing yet. */
+  /** The last known committed offset of each partition, or undefined if it has none. */
   readonly #groupOffsets = new Map<string, number | undefined>()
-  /**
-   * This process's partitions until they are open; a ticket that is gone, or another, ends that.
-   */
+  /** A token for each partition being opened. Removing or replacing it cancels the opening. */
   readonly #tickets = new Map<string, object>()
-  /** The last opening of each, since two at a time would take each other's place. */
+  /** The latest opening of each partition. Openings run in sequence, or they would conflict. */
   readonly #openings = new Map<string, Promise<void>>()
-  /** Opened, and not yet committed by this process. */
+  /** Partitions that are open but for which this instance has not yet committed an offset. */
   #unclaimed: Position[] = []
-  /** They will be others': nothing more of them is read. */
+  /** Partitions that are being revoked and are no longer fetched. */
   readonly #leaving = new Set<string>()
-  /** Which partitions the consumer reads. */
+  /** The partitions that the consumer is fetching. */
   readonly #reading = new Map<string, OpenPartition>()
-  /** Ends the rest of a reader that had nothing to read. */
+  /** Wakes the fetch loop when it is waiting for a partition to open. */
   #onOpened: (() => void) | undefined
   #commitTimer: Timer | undefined
   #committing: Promise<void> = Promise.resolve()
-  /** The one that comes after the one under way, if anybody wants it. */
+  /** The commit queued after the one in progress, if one has been requested. */
   #nextCommit: Commit | undefined
   #results: Results | undefined
   #undisturbedLeft = 0
-  /** No function begins until the results at hand are committed, or given up. */
+  /** Whether handlers are paused until the pending results are committed or discarded. */
   #isHolding = false
-  /** Nothing that is still under way counts. */
+  /** Whether the instance is resetting to its committed offsets and discarding work in progress. */
   #isAnew = false
-  /** Until then `start` throws what fails. */
+  /** Until this is set, failures are thrown from `start`. */
   #isStarted = false
   #isClosed = false
   #reader: Promise<void> | undefined
@@ -169,7 +167,7 @@ export class Run implements Holder {
       say: options.say,
       onFinished: () => this.#scheduleCommit(),
       onFailure: (error) => {
-        // What a function was told of its state may be the reason, and does not count.
+        // During a reset, the failure may come from state that is being discarded.
         if (!this.#isAnew) this.#fail(error)
       },
     })
@@ -232,7 +230,7 @@ export class Run implements Holder {
     return this.#work.queries
   }
 
-  /** In the text format of Prometheus. */
+  /** Renders the metrics in the Prometheus text format. */
   async metrics(): Promise<string> {
     this.#metrics ??= this.#makeMetrics()
     const page = await this.#metrics.render('prometheus')
@@ -251,12 +249,12 @@ export class Run implements Holder {
     return this.#isClosed
   }
 
-  /** Resolves when the application is closed; rejects when it had to end. */
+  /** Resolves when the application is closed, and rejects if it stops because of an error. */
   get finished(): Promise<void> {
     return this.#finished
   }
 
-  /** Resolves when this process has its share. Throws errors with a sentence. */
+  /** Resolves when this instance has its assignment. Errors have messages meant for the user. */
   async start(): Promise<void> {
     await this.#topics.prepare()
     this.#startWatchdog()
@@ -276,7 +274,7 @@ export class Run implements Holder {
     })
   }
 
-  /** Commits what is finished, and leaves the rest to others, or to the next start. */
+  /** Commits finished work and leaves the rest to other instances or to the next start. */
   close(): Promise<void> {
     this.#closing ??= this.#close().then(() => this.#settle!.resolve())
     return this.#closing
@@ -288,12 +286,12 @@ export class Run implements Holder {
     this.#membership.stop()
     this.#work.pause()
     await this.#atMost(DRAIN_MS, Promise.all([this.#reader, this.#work.idle()]))
-    // Brokers that are gone keep nobody: what is not committed is done again.
+    // Do not wait long for unreachable brokers: uncommitted records are processed again.
     await this.#atMost(LAST_COMMIT_MS, this.#commitAll())
     await this.end()
   }
 
-  /** At once: nothing more is committed. */
+  /** Stops immediately, without committing anything more. */
   async end(): Promise<void> {
     this.#isClosed = true
     this.#commitTimer?.cancel()
@@ -309,13 +307,13 @@ export class Run implements Holder {
 
   #fail(error: unknown): void {
     if (this.#closing !== undefined) return
-    // What was finished before it is committed all the same.
+    // Work that finished before the failure is still committed.
     this.#closing = this.#close()
       .catch(() => this.end())
       .then(() => this.#settle!.reject(error))
   }
 
-  /** For the membership: a failure that nothing mends. */
+  /** Called by the membership on an unrecoverable error. */
   fail(error: unknown): void {
     void withSentence(error, this.#cluster, this.#app).then((said) => this.#fail(said))
   }
@@ -354,7 +352,7 @@ export class Run implements Holder {
     })
   }
 
-  /** Until it works, or brokers were gone for minutes. */
+  /** Retries an operation until it succeeds or the brokers have been unreachable for minutes. */
   async #patiently<T>(attempt: () => Promise<T>): Promise<T> {
     let failingSinceMs: number | undefined
     for (;;) {
@@ -373,7 +371,7 @@ export class Run implements Holder {
     }
   }
 
-  /** Has the consumer read the partitions that have room. False when none has. */
+  /** Assigns the consumer the partitions that are not full. Returns false if there are none. */
   async #point(): Promise<boolean> {
     const open = this.#work.partitions.filter((one) => {
       return one.size < PARTITION_RECORDS_MAX && !this.#leaving.has(nameOf(one))
@@ -387,7 +385,7 @@ export class Run implements Holder {
       )
       await this.#consumer.assign(
         open.map((one) => {
-          // What was read of it before it was opened says nothing about it.
+          // A leader epoch seen before the partition was reopened no longer applies.
           const isRead = this.#reading.get(nameOf(one)) === one
           const epoch = isRead ? epochs.get(nameOf(one)) : undefined
           return { topic: one.topic, partition: one.index, offset: one.readTo, epoch }
@@ -399,9 +397,7 @@ export class Run implements Holder {
     return open.length > 0
   }
 
-  /**
-   * Records of partitions that were dropped, or opened anew, since they were asked for are none.
-   */
+  /** Queues fetched records, ignoring partitions dropped or reopened since the fetch was sent. */
   async #take(fetched: readonly FetchedBatches[]): Promise<void> {
     for (const batches of fetched) {
       if (!this.#isRead(batches)) continue
@@ -425,7 +421,7 @@ export class Run implements Holder {
     return isSame && !this.#leaving.has(keyOf(place))
   }
 
-  /** Those of one partition: functions begin at once. */
+  /** Passes the records of one partition to the handlers, which start immediately. */
   async #takeRecords(records: readonly ConsumedRecord[]): Promise<void> {
     const { clock } = this.#cluster
     let untilMs = clock.monotonicMs() + TURN_MS
@@ -441,7 +437,7 @@ export class Run implements Holder {
     }
   }
 
-  /** The log parted from what was read, or the topic was made anew: it is read from there again. */
+  /** Rewinds a partition if its log diverged from what was fetched or the topic was recreated. */
   #rewindBefore({ topic, partition, fromOffset: offset }: FetchedBatches): void {
     const place = { topic, partition }
     if (offset >= this.#work.partition(place)!.readTo) return
@@ -453,7 +449,7 @@ export class Run implements Holder {
     this.#reading.set(keyOf(place), this.#work.partition(place)!)
   }
 
-  /** Opens partitions once their state is read: each by itself, while others are at work. */
+  /** Opens each partition once its state is restored, while the others continue to be processed. */
   take(places: readonly Place[]): void {
     const ticket = {}
     for (const place of places) this.#tickets.set(keyOf(place), ticket)
@@ -508,7 +504,7 @@ export class Run implements Holder {
 
   #drop(places: readonly Place[]): void {
     for (const place of places) {
-      // One that is processed together with another may be gone already.
+      // The partition may already have been dropped with another one of the same task.
       if (this.#work.partition(place) !== undefined) this.#work.drop(place)
       this.#groupOffsets.delete(keyOf(place))
     }
@@ -516,9 +512,9 @@ export class Run implements Holder {
     this.#unclaimed = this.#unclaimed.filter((one) => !dropped.has(keyOf(one)))
   }
 
-  /** Where a partition begins, and with which state. */
+  /** Determines a partition's starting offset and restores its state stores. */
   async #load({ topic, partition, offset }: CommittedPosition) {
-    // Another process has heard of it first.
+    // Another instance discovered this new partition first.
     if (!this.#topics.knows({ topic, partition })) await this.#topics.look()
     const from = offset ?? (await this.#consumer.offset(topic, partition, 'earliest'))
     const position = { topic, partition, offset: from }
@@ -547,9 +543,7 @@ export class Run implements Holder {
     })
   }
 
-  /**
-   * All that is finished, also when the group changes meanwhile. `then` comes before the next one.
-   */
+  /** Commits all finished work, retrying through rebalances. `then` runs before the next commit. */
   async #commitAll(then?: () => void): Promise<void> {
     for (let isDone = false; !isDone; ) {
       await this.#commit((isCommitted) => {
@@ -560,7 +554,7 @@ export class Run implements Holder {
     }
   }
 
-  /** Of all that is finished by now; `then` comes before the next one. Never rejects. */
+  /** Commits the work finished so far. `then` runs before the next commit. Never rejects. */
   #commit(then?: (isCommitted: boolean) => void): Promise<void> {
     if (this.#nextCommit === undefined) {
       const ended = this.#committing.then(() => this.#commitNext())
@@ -595,7 +589,7 @@ export class Run implements Holder {
     this.#work.pause()
   }
 
-  /** False: another commit has to follow, for what was refused or what is left. */
+  /** Returns false if another commit is needed, because this one was rejected or work remains. */
   async #commitOnce(): Promise<boolean> {
     if (this.#membership.isLost || !(await this.#claim())) return false
     this.#results ??= this.#gather()
@@ -608,7 +602,7 @@ export class Run implements Holder {
     const tookMs = this.#cluster.clock.monotonicMs() - startedMs
     if (tookMs >= SLOW_COMMIT_MS) this.#undisturbedLeft = UNDISTURBED_COMMITS
     this.#figures.commits.add(outcome)
-    // Others have it by now.
+    // The partitions were lost during the commit.
     if (results !== this.#results) return false
     if (outcome === 'undone') this.#beginAnew()
     if (outcome === 'refused') results.outputs = []
@@ -625,7 +619,7 @@ export class Run implements Holder {
     return !results.isCut
   }
 
-  /** Before the first transaction of a partition: whoever takes it over knows whose that may be. */
+  /** Claims partitions before their first transaction, so that a successor knows whom to fence. */
   async #claim(): Promise<boolean> {
     const positions = this.#unclaimed
     if (positions.length === 0) return true
@@ -652,14 +646,14 @@ export class Run implements Holder {
   }
 
   /**
-   * From what the group has: nobody else knows whether the last results count, or the disk has lost
-   * what they were made of.
+   * Resets to the group's committed offsets. This is needed when the outcome of the last commit is
+   * unknown, or when the disk has lost the state on which the results were based.
    */
   #beginAnew(): void {
     this.lose()
     if (this.#isAnew) return
     this.#isAnew = true
-    // What is being committed may count all the same: the group tells afterwards.
+    // The commit in progress may still succeed, so read the group's offsets only after it ends.
     void this.#committing.then(() => {
       this.#isAnew = false
       if (!this.#isClosed) this.take(this.#membership.share)
@@ -675,7 +669,7 @@ const keyOf = ({ topic, partition }: Place): string => `${topic}/${partition}`
 
 const nameOf = ({ topic, index }: OpenPartition): string => `${topic}/${index}`
 
-/** Those of a partition that is another process's by now. */
+/** Closes the stores of a partition that is no longer assigned to this instance. */
 function closeStores(stores: Stores): void {
   for (const store of stores.values()) {
     void ('committed' in store ? store.committed : store).close()

@@ -1,4 +1,4 @@
-/** What a person reads when the cluster does not have what an application needs. */
+/** User-facing error messages for missing topics, denied access and unreachable brokers. */
 import { UserError } from '../base/errors.ts'
 import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
 import { ClientError } from '../kafka/client/connection.ts'
@@ -18,7 +18,7 @@ export function missingTopic(topic: string, cluster: Cluster, why: string): User
   )
 }
 
-/** A topic that can't be written to. */
+/** Explains why a topic cannot be written to. */
 export function unwritable(topic: string, error: unknown): unknown {
   if (isUnknownTopic(error)) {
     const text = `there is no topic ${topic} to send to, and the cluster makes none by itself`
@@ -39,7 +39,7 @@ export function outageSentence(cluster: Cluster, error: unknown): string {
   return `the brokers at ${at} do not answer (${reason}): trying on`
 }
 
-/** The error itself when nothing more is known. */
+/** Adds an explanation for the user to an error, or returns it unchanged if there is none. */
 export async function withSentence(
   error: unknown,
   cluster: Cluster,
@@ -68,7 +68,7 @@ export async function withSentence(
   })
 }
 
-/** No request has had an answer yet: the options of `start` may be wrong. */
+/** Explains a failure before any broker has responded, which suggests wrong `start` options. */
 function unreached(at: string, error: ClientError): UserError {
   let reason: Error = error
   let isHungUp = false
@@ -92,7 +92,7 @@ function unreached(at: string, error: ClientError): UserError {
   return new UserError(`${text}or say where yours is (brokers: 'HOST:PORT')`)
 }
 
-/** Who reads which topic of others. */
+/** Lists the external input topics and the handler or application that reads each. */
 function readersOf({ name, steps, parts }: Definition): { reader: string; topic: string }[] {
   const sources = parts.flatMap((part) => part.sources.map(({ source }) => source!))
   return [

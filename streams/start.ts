@@ -1,4 +1,4 @@
-/** Starts an application in the real world. */
+/** Starts an application with the real clock, network and disk. */
 import { RealDisk } from '../base/real/disk.ts'
 import { realKvStores } from '../base/real/kv.ts'
 import { realRandom } from '../base/real/random.ts'
@@ -40,7 +40,7 @@ export async function start<R>(
   try {
     await run.start()
   } catch (error) {
-    // Closed by a signal before it had its share: that is no failure.
+    // Being closed by a signal before the first assignment is not a failure.
     if (!run.isClosed) {
       forget()
       await run.end()
@@ -48,7 +48,7 @@ export async function start<R>(
     }
     await run.close()
   }
-  // Nobody has to look at it: a rejection then ends the process, with the sentence.
+  // If the caller ignores this promise, a rejection ends the process and prints the error.
   const finished = run.finished.finally(forget)
   const stores = run.queries.storesOf(made)
   const metrics = () => run.metrics()

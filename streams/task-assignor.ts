@@ -1,10 +1,10 @@
 /**
- * Which process of an application works on what. The unit is a task: partition N of all topics that
- * belong together. Each process gets as many tasks as the others, or one more; it keeps what it has
- * as far as that allows, and what has to move is given up before another process is given it
- * (KIP-429).
+ * A sticky, cooperative assignor. It assigns tasks, where a task is partition N of a set of
+ * co-partitioned topics. Task counts differ by at most one between instances, and each instance
+ * keeps its tasks as far as that allows. A task that has to move is revoked before it is assigned
+ * to another instance (KIP-429).
  *
- * Invariant: the result follows from what the members say, whatever their order.
+ * Invariant: the assignment depends only on the members' subscriptions, not on their order.
  */
 import {
   type Assigned,
@@ -18,21 +18,21 @@ import { compile } from '../wire/compile.ts'
 import { array, bool, int16, int32, string, struct } from '../wire/schema.ts'
 
 export interface TaskAssignorOptions {
-  /** Of this process, and of the next one on the same state. */
+  /** Identifies this instance, and survives a restart with the same state directory. */
   readonly processId: string
-  /** Topics that are joined, merged or looked up in each other. Those of no list stand alone. */
+  /** Groups of co-partitioned topics, which are joined or merged. Other topics are independent. */
   readonly together?: readonly (readonly string[])[]
-  /** What was this process's in its last life, and whose state it still has. */
+  /** The partitions that this instance owned before a restart, whose state it still has. */
   readonly had?: readonly Assigned[]
 }
 
-/** Later versions add to the end: racks, how far the state of a task is. */
+/** Later versions may append fields, such as racks or the state lag of each task. */
 const VERSION = 1
 const userData = compile(
   struct({
     version: int16(),
     processId: string(),
-    /** By their place among the topics of the subscription. */
+    /** Topics are encoded as indexes into the subscription's topic list. */
     together: array({ topics: array(int16()) }),
     had: array({ topic: int16(), partitions: array(int32()) }),
   }),
@@ -44,19 +44,19 @@ const answerData = compile(struct({ version: int16(), isPassing: bool() }), {
   isFlexible: false,
 })
 
-/** All partitions of one number of topics that belong together. */
+/** The partitions with the same number in a group of co-partitioned topics. */
 interface Task {
   readonly places: readonly Assigned[]
-  /** The same for all tasks of the same topics. */
+  /** Identifies the group of topics to which the task belongs. */
   readonly kind: number
   readonly takers: ReadonlySet<Member>
-  /** Those of them that had it in their last life. */
+  /** The eligible members that owned the task before they restarted. */
   readonly former: readonly Member[]
-  /** Who has it, or a part of it. More than one when topics have come together. */
+  /** The current owners of its partitions. There can be several after topic groups are merged. */
   readonly owners: ReadonlySet<Member>
 }
 
-/** A member and the tasks that it is to have. */
+/** A group member and its target assignment. */
 class Member {
   readonly memberId: string
   readonly topics: ReadonlySet<string>
@@ -86,7 +86,7 @@ class Member {
     return this.#had.size > 0 && places.some((place) => this.#had.has(nameOf(place)))
   }
 
-  /** How many tasks of the same kind it has. */
+  /** Returns the number of the member's tasks that belong to a topic group. */
   countOf(kind: number): number {
     return this.#kinds.get(kind) ?? 0
   }
@@ -102,7 +102,7 @@ class Member {
     to.add(task)
   }
 
-  /** Something has to move from this one to the other. */
+  /** Whether this member has at least two more tasks than the other, so that one should move. */
   isBusier(other: Member): boolean {
     return this.tasks.size > other.tasks.size + 1
   }
@@ -144,10 +144,10 @@ export class TaskAssignor implements Assignor {
     })
     for (const task of free) leastBusy(task).add(task)
     while (levelOnce(members)) {
-      // Until nobody has two more than another.
+      // Repeat until no member has two more tasks than another.
     }
     const shares = members.map((member) => {
-      // Whoever has it still gives it up now, and it is assigned in the next generation.
+      // A task that another member still owns is revoked now and assigned in the next generation.
       const own = [...member.tasks].filter(({ owners }) => {
         return [...owners].every((one) => one === member)
       })
@@ -162,12 +162,12 @@ export class TaskAssignor implements Assignor {
   }
 }
 
-/** Somebody gives up now what another one gets in the next generation. */
+/** Whether a member is revoking partitions that another will receive in the next generation. */
 export function isPassing(userData: Buffer | null): boolean {
   return userData !== null && answerData.decodeRequest(userData).isPassing
 }
 
-/** The id of the process that sent this subscription; undefined when it is of another kind. */
+/** Returns the process ID in a subscription, or undefined if the subscription has no user data. */
 export function processIdOf(metadata: Buffer): string | undefined {
   const { userData: said } = decodeSubscription(metadata)
   return said === null ? undefined : userData.decodeRequest(said).processId
@@ -196,13 +196,13 @@ function tasksOf(
   let kind = 0
   for (const topics of kindsOf(members)) {
     if (add(topics, kind++)) continue
-    // While a new release takes over, nobody may read all that two of them put together.
+    // During a rolling upgrade, it may be that no member subscribes to all topics of a group.
     for (const topic of topics) add([topic], kind++)
   }
   return tasks
 }
 
-/** All topics, those that belong together in one row. */
+/** Groups all subscribed topics so that co-partitioned topics are in the same list. */
 function kindsOf(members: readonly Member[]): readonly (readonly string[])[] {
   const rows = new Map<string, string[]>()
   for (const topic of [...new Set(members.flatMap((one) => [...one.topics]))].sort()) {
@@ -219,7 +219,7 @@ function kindsOf(members: readonly Member[]): readonly (readonly string[])[] {
   return [...new Set(rows.values())].map((row) => row.sort())
 }
 
-/** Whoever says so in the newest generation; more than one when they disagree. */
+/** Maps each partition to the members that claim it in the newest generation, usually one. */
 function ownersOf(members: readonly Member[]): ReadonlyMap<string, readonly Member[]> {
   const owners = new Map<string, Member[]>()
   for (const member of members) {
@@ -233,7 +233,7 @@ function ownersOf(members: readonly Member[]): ReadonlyMap<string, readonly Memb
   return owners
 }
 
-/** Among those that may have the state of it still, if there are any. */
+/** Picks the least loaded member, preferring those that may still have the task's state. */
 function leastBusy({ takers, former, kind }: Task): Member {
   return (former.length > 0 ? former : [...takers]).reduce((best, one) => {
     const more = one.tasks.size - best.tasks.size || one.countOf(kind) - best.countOf(kind)
@@ -241,7 +241,7 @@ function leastBusy({ takers, former, kind }: Task): Member {
   })
 }
 
-/** Moves a task from who has most to who has least. False when nobody has two more than another. */
+/** Moves a task from the most to the least loaded member. Returns false if already balanced. */
 function levelOnce(members: readonly Member[]): boolean {
   const inOrder = members.toSorted((a, b) => b.tasks.size - a.tasks.size)
   let best: { readonly giver: Member; readonly taker: Member; readonly move: Move } | undefined
@@ -266,7 +266,7 @@ interface Move {
   readonly gain: number
 }
 
-/** What is nobody's yet, else what was the taker's own, else what no other may want back. */
+/** Prefers an unowned task, then one the taker had before, then one nobody else may want back. */
 function bestMove(giver: Member, taker: Member): Move | undefined {
   let best: Move | undefined
   const weight = giver.tasks.size + 1
@@ -275,7 +275,7 @@ function bestMove(giver: Member, taker: Member): Move | undefined {
     const isOwn = task.former.includes(taker)
     const preference = (task.owners.size === 0 ? 4 : 0) + (isOwn ? 2 : 0)
     const isWanted = !isOwn && task.former.length > 0
-    // Among equals what the one has more of than the other.
+    // Break ties by the topic group in which the giver most exceeds the taker.
     const gain =
       (preference - (isWanted ? 1 : 0)) * weight * 2 +
       giver.countOf(task.kind) -

@@ -1,4 +1,4 @@
-/** The topics that an application reads may get more partitions, or be deleted, while it runs. */
+/** Detects input topics that gain partitions or are deleted while the application runs. */
 import type { Cluster } from '../kafka/client/cluster.ts'
 import type { Place } from './engine.ts'
 import { type Definition, inputsOf } from './step.ts'
@@ -14,13 +14,13 @@ export class TopicWatch {
     this.#app = app
   }
 
-  /** Throws a sentence when the application can't work with the topics as they are. */
+  /** Checks and creates the topics. Throws a user-facing error if they are unusable. */
   async prepare(): Promise<void> {
     await prepareTopics(this.#cluster, this.#app)
     for (const topic of inputsOf(this.#app)) this.#counts.set(topic, await this.#countOf(topic))
   }
 
-  /** True when there are other partitions than before. Throws as `prepare` does. */
+  /** Returns true if a partition count has changed. Throws like `prepare`. */
   async look(): Promise<boolean> {
     for (const topic of inputsOf(this.#app)) {
       if ((await this.#countOf(topic)) === this.#counts.get(topic)) continue

@@ -1,4 +1,4 @@
-/** The topics of an application in the cluster: those it needs, and those that keep its state. */
+/** Validates an application's topics, creates its internal topics and restores its state stores. */
 import { UserError } from '../base/errors.ts'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { type Cluster, check, type TopicOptions } from '../kafka/client/cluster.ts'
@@ -15,7 +15,7 @@ import type { StoreOpener } from './state/store-opener.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
 import type { Stores } from './work.ts'
 
-/** Throws errors with a sentence. */
+/** Checks and creates the application's topics. Errors have messages meant for the user. */
 export async function prepareTopics(cluster: Cluster, app: Definition): Promise<void> {
   try {
     for (const step of app.steps) await prepare(cluster, app, step)
@@ -49,7 +49,7 @@ async function prepareDead(cluster: Cluster, dead: string, reader: string): Prom
   }
 }
 
-/** The topics that operators read and write. */
+/** Prepares the topics that operators read and write. */
 async function prepareFlow(cluster: Cluster, app: Definition): Promise<void> {
   const counts = new Map<string, number>()
   for (const { source } of app.parts.flatMap((part) => part.sources)) {
@@ -88,7 +88,9 @@ async function make(
   })
 }
 
-/** A busy broker may hear seconds later of a topic that the controller has made. */
+/**
+ * Returns a new topic's partition count, retrying as a busy broker may learn of it seconds late.
+ */
 async function partitionsOfMade(
   cluster: Cluster,
   name: string,
@@ -105,8 +107,8 @@ async function partitionsOfMade(
 }
 
 /**
- * All that is kept for a partition. Of what is processed together the first topic brings it; but
- * the copy of a topic comes with that topic, whose offset says how far it goes.
+ * Restores the state stores for an input partition. A task's stores are loaded with its first
+ * topic, except that a table's store is loaded with its source topic, up to the committed offset.
  */
 export async function loadStores(
   opener: StoreOpener,

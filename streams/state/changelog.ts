@@ -1,4 +1,4 @@
-/** The changes of one partition of a store, as a topic has them. */
+/** Reads one partition of a state store's changelog topic. */
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { Consumer } from '../../kafka/client/consumer.ts'
 import { textOf } from '../partition.ts'
@@ -6,23 +6,23 @@ import type { Kept, StoreSource } from './committed-store.ts'
 
 export interface Changes {
   readonly changes: ReadonlyMap<string, Kept | null>
-  /** All changes before it were read. */
+  /** All changes before this offset have been read. */
   readonly offset: number
 }
 
 export interface Changelog {
   readonly name: string
-  /** Of the cluster, the topic and the form: one that is made anew under this name has another. */
+  /** Identifies the cluster, topic and store form. It changes if the topic is recreated. */
   readonly id: string
-  /** Older changes are gone. */
+  /** Returns the log start offset. */
   start(): Promise<number>
-  /** All that was written, also in transactions that may not be marked as committed yet. */
+  /** Returns the end offset, including transactions whose commit markers may still be missing. */
   end(): Promise<number>
-  /** The committed changes between two offsets. */
+  /** Reads the committed changes between two offsets. */
   read(from: number, to: number): AsyncIterable<Changes>
 }
 
-/** Short: nothing new comes but the end of transactions. */
+/** The fetch wait is short, because only transaction markers are still expected. */
 const WAIT_MS = 50
 
 export class TopicChangelog implements Changelog {
@@ -32,7 +32,7 @@ export class TopicChangelog implements Changelog {
   readonly #source: StoreSource
   readonly #partition: number
   readonly #onStalled: () => Promise<void>
-  /** Of all records, committed or not. */
+  /** A read_uncommitted consumer. */
   readonly #all: Consumer
 
   private constructor(
@@ -51,8 +51,8 @@ export class TopicChangelog implements Changelog {
   }
 
   /**
-   * `onStalled` is called again and again while a transaction is open that has written to it: it
-   * may end it. Throws KafkaError and ClientError, as all else here.
+   * Opens a changelog. `onStalled` is called repeatedly while an open transaction blocks reading,
+   * and may end that transaction. Like the other methods, this throws KafkaError and ClientError.
    */
   static async open(
     cluster: Cluster,

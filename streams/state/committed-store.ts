@@ -1,48 +1,48 @@
 /**
- * What one partition of a store held when its application last committed. What is under way lies in
- * the memory of the task.
+ * The contents of one partition of a state store as of the last commit. Uncommitted changes are
+ * held in the task's memory.
  */
 import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
 
-/** Bytes as `textOf` gives them, with the time of the record that they come from. */
+/** A stored value, as returned by `textOf`, with the timestamp of the record that produced it. */
 export interface Kept {
   readonly value: string
   readonly timestampMs: number
 }
 
 export interface KeyRange {
-  /** Inclusive. */
+  /** The inclusive lower bound. */
   readonly from?: string
-  /** Exclusive. */
+  /** The exclusive upper bound. */
   readonly to?: string
 }
 
 export interface CommittedStore {
-  /** At once: the processing of a record never waits. */
+  /** Reads synchronously, so that processing a record never has to wait. */
   get(key: string): Kept | undefined
-  /** In the order of the keys' bytes. */
+  /** Iterates over entries in byte order of their keys. */
   entries(range?: KeyRange): AsyncIterable<readonly [key: string, kept: Kept]>
-  /** The one with the highest key, or the highest before `before`: of windows, the newest. */
+  /** Returns the entry with the highest key (the newest window), optionally below `before`. */
   last(before?: string): Promise<readonly [key: string, kept: Kept] | undefined>
   /**
-   * To be called once the changes are committed; null deletes. `get` gives them at once. They reach
-   * the disk all or none, together with `changelogOffset`: all changes before it are in the store.
+   * Applies changes after they are committed; null deletes a key. `get` sees them immediately. They
+   * are persisted atomically with `changelogOffset`, before which the store has every change.
    */
   write(changes: ReadonlyMap<string, Kept | null>, changelogOffset: number): void
-  /** Resolves when little enough waits for the disk: to be awaited between two commits. */
+  /** Backpressure: resolves when the write backlog is small enough. Await it between commits. */
   room(): Promise<void>
-  /** Forgets what lies before a key: its time is over. */
+  /** Deletes all entries before a key, in order to expire old windows. */
   dropBefore(key: string): void
   close(): Promise<void>
 }
 
-/** Which store, and where its changes are. */
+/** Identifies a store and its changelog. */
 export interface StoreSource {
   readonly name: string
-  /** A topic of which each record sets its key, or deletes it. */
+  /** The topic in which each record sets or deletes one key. */
   readonly changelog: string
-  /** What lies on disk in another form is not used. Empty for tables. */
+  /** The store's form, which is empty for tables. Local state with another form is not used. */
   readonly form?: string
-  /** The key in the store of a record. Throws UserError when it is that of another form. */
+  /** Converts a changelog key to a store key. Throws UserError if it belongs to another form. */
   readonly storeKey?: (changelogKey: string, headers: ConsumedRecord['headers']) => string
 }

@@ -1,9 +1,9 @@
 /**
- * Committed state on disk, in a store of key-value pairs: memory holds the keys that were used
- * last, and what waits for the disk.
+ * Committed state in an on-disk key-value store, with an in-memory cache of recently used keys and
+ * a write buffer.
  *
- * Invariant: the disk holds the changes of the changelog before one offset, and no others. It may
- * be behind what `get` gives: after a kill the rest is read from the changelog.
+ * Invariant: the disk holds exactly the changelog's changes before some offset. It may lag behind
+ * what `get` returns; after a crash, the remainder is restored from the changelog.
  */
 import { readInt64, writeInt64 } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -13,17 +13,17 @@ import { bytesOf, textOf } from '../partition.ts'
 import type { CommittedStore, Kept, KeyRange } from './committed-store.ts'
 import { bytesOfEntry, HotKeys } from './hot-keys.ts'
 
-/** Which changes the disk holds. */
+/** The checkpoint that records which changes are on disk. */
 export interface DiskPosition {
-  /** Its id. */
+  /** The ID of the changelog. */
   readonly changelog: string
-  /** All changes before it are there. */
+  /** All changes before this offset are on disk. */
   readonly offset: number
-  /** Wall clock: then there were no others. */
+  /** The wall-clock time at which the store was known to be up to date. */
   readonly atMs: number
 }
 
-/** What all stores of an application may take together. */
+/** A memory budget that is divided equally among the stores of an application. */
 export class MemoryLimit {
   readonly #bytes: number
   readonly #stores = new Set<unknown>()
@@ -32,7 +32,7 @@ export class MemoryLimit {
     this.#bytes = bytes
   }
 
-  /** Of one store, in bytes. */
+  /** Returns the budget of one store, in bytes. */
   readonly share = (): number => this.#bytes / Math.max(1, this.#stores.size)
 
   add(store: unknown): void {
@@ -48,29 +48,29 @@ export interface DiskStoreParts {
   readonly kv: Kv
   readonly clock: Clock
   readonly memory: MemoryLimit
-  /** The disk can't be read or written, or is damaged: nothing that this store gives counts now. */
+  /** Called on an I/O error or corruption, after which the store's contents cannot be trusted. */
   readonly onLost: (error: unknown) => void
   readonly onClosed: () => void
 }
 
-/** Another one is not understood. */
+/** The on-disk format version. Stores with any other version are not read. */
 const FORMAT = 1
 const POSITION_KEY = Uint8Array.of(0)
-/** Before each key: then come those of entries. */
+/** The prefix of entry keys, which sorts them after the checkpoint. */
 const ENTRY = '\x01'
 const AFTER_ENTRIES = '\x02'
 const TIME_BYTES = 8
-/** How often a store without changes says that it has them all. */
+/** How often an unchanged store refreshes its checkpoint to show that it is up to date. */
 const TOUCH_MS = 3_600_000
 /**
- * After a write of many keys the next one waits, so that a key that changes at each commit is
- * written once: for so long, or until so much would have to be read again after a kill.
+ * After a write of many keys, the next write is delayed so that a key that changes at every commit
+ * is written only once. The delay is limited by time and by the bytes to restore after a crash.
  */
 const REST_MS = 1000
 const REST_BYTES_MAX = 4 * 1024 * 1024
 const MANY_KEYS = 200
 
-/** Undefined: it holds nothing that can be read. */
+/** Reads the checkpoint. Returns undefined if it is missing or has an unknown format. */
 export async function readPosition(kv: Kv): Promise<DiskPosition | undefined> {
   const bytes = await kv.get(POSITION_KEY)
   if (bytes === undefined) return undefined
@@ -82,15 +82,15 @@ export class DiskStore implements CommittedStore {
   readonly #parts: DiskStoreParts
   readonly #changelog: string
   readonly #hot: HotKeys
-  /** What the disk does not have; null: it is deleted. */
+  /** The changes not yet written to disk. Null marks a deletion. */
   #waiting = new Map<string, Kept | null>()
   #waitingBytes = 0
-  /** All changes before it are in the store. */
+  /** All changes before this changelog offset are in the store. */
   #offset: number
   #mustWrite = false
-  /** What is being written. */
+  /** The changes that are being written to disk. */
   #leaving = new Map<string, Kept | null>()
-  /** What lies before it on the disk, and in `#leaving`, counts no more, and is to be deleted. */
+  /** Keys before this one, on disk or in `#leaving`, have expired and await deletion. */
   #dropTo: string | undefined
   #writing: Promise<void> | undefined
   #roomy: (() => void)[] = []
@@ -113,7 +113,7 @@ export class DiskStore implements CommittedStore {
     return this.#isLost
   }
 
-  /** Throws when the disk fails; then the store is lost. */
+  /** Throws if the disk fails, in which case the store is lost. */
   get(key: string): Kept | undefined {
     const hot = this.#hot.get(key)
     if (hot !== undefined) return hot
@@ -137,7 +137,7 @@ export class DiskStore implements CommittedStore {
     }
   }
 
-  /** As of the first step. */
+  /** Iterates over a snapshot taken when iteration starts. */
   async *entries(range: KeyRange = {}): AsyncGenerator<readonly [string, Kept]> {
     const fresh = this.#fresh(range)
     const keys = [...fresh.keys()].sort()
@@ -162,7 +162,7 @@ export class DiskStore implements CommittedStore {
     return last
   }
 
-  /** What the disk does not have, or is not sure to have yet. */
+  /** Returns the changes in a range that are not yet known to be on disk. */
   #fresh({ from = '', to }: KeyRange = {}): Map<string, Kept | null> {
     const isWithin = (key: string) => key >= from && (to === undefined || key < to)
     const leaving = [...this.#leaving].filter(([key]) => !this.#isDropped(key) && isWithin(key))
@@ -171,7 +171,7 @@ export class DiskStore implements CommittedStore {
     return fresh
   }
 
-  /** What is on the disk, and counts. */
+  /** Iterates over the entries on disk that are neither expired nor superseded. */
   async *#stored(
     { from = '', to }: KeyRange,
     fresh: ReadonlyMap<string, unknown>,
@@ -196,7 +196,7 @@ export class DiskStore implements CommittedStore {
 
   write(changes: ReadonlyMap<string, Kept | null>, changelogOffset: number): void {
     if (this.#isLost) return
-    // A broker that has a batch already does not always tell where.
+    // A broker does not always return the offset of a duplicate batch.
     this.#offset = Math.max(this.#offset, changelogOffset)
     this.#mustWrite = true
     for (const [key, kept] of changes) {
@@ -220,7 +220,7 @@ export class DiskStore implements CommittedStore {
     return new Promise((resolve) => this.#roomy.push(resolve))
   }
 
-  /** Resolves when the disk has all. Never rejects: what it does not have is in the changelog. */
+  /** Flushes and closes. Never rejects, because unwritten changes are still in the changelog. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -255,7 +255,7 @@ export class DiskStore implements CommittedStore {
     return this.#isLost || this.#waitingBytes <= this.#parts.memory.share()
   }
 
-  /** Is it before what was dropped, and not written since? */
+  /** Whether a key is in the expired range that has not yet been deleted from disk. */
   #isDropped(key: string): boolean {
     return this.#dropTo !== undefined && key < this.#dropTo
   }
@@ -283,7 +283,7 @@ export class DiskStore implements CommittedStore {
     })
   }
 
-  /** Never rejects. What comes meanwhile is written together, once each key. */
+  /** Flushes changes, coalescing by key those that arrive during a write. Never rejects. */
   async #writeAll(): Promise<void> {
     try {
       while (this.#isDue) {

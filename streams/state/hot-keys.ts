@@ -1,10 +1,10 @@
 /**
- * The keys that were used last, within a limit of bytes: two generations, of which the older one is
- * forgotten when the younger one is full. Whoever is read of the older one is young again.
+ * An approximate LRU cache with a byte limit. It has two generations and discards the older one
+ * when the younger one is full. Reading an entry promotes it to the younger generation.
  */
 import type { Kept } from './committed-store.ts'
 
-/** Of an entry, beside its characters: objects, and its place in a Map. */
+/** The estimated overhead per entry, for its objects and its slot in a Map. */
 const ENTRY_BYTES = 150
 
 export function bytesOfEntry(key: string, kept: Kept | null): number {

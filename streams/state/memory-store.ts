@@ -1,14 +1,14 @@
-/** Committed state in memory: for tests, and where nothing can be kept on disk. */
+/** An in-memory store of committed state, used in tests and when no disk is available. */
 import type { CommittedStore, Kept, KeyRange } from './committed-store.ts'
 
 export class MemoryStore implements CommittedStore {
   readonly #kept = new Map<string, Kept>()
-  /** In order, some of them deleted since; undefined until somebody needs the order. */
+  /** The sorted keys, which may include deleted ones. Undefined until the order is first needed. */
   #sorted: readonly string[] | undefined
-  /** Keys that are not in `#sorted`. */
+  /** The keys added since `#sorted` was built. */
   readonly #added = new Set<string>()
 
-  /** In no order. */
+  /** All entries, in no particular order. */
   get rows(): ReadonlyMap<string, Kept> {
     return this.#kept
   }
@@ -17,7 +17,7 @@ export class MemoryStore implements CommittedStore {
     return this.#kept.get(key)
   }
 
-  /** As of the first step. */
+  /** Iterates over a snapshot taken when iteration starts. */
   async *entries({ from, to }: KeyRange = {}): AsyncGenerator<readonly [string, Kept]> {
     const keys = this.#keys()
     const start = from === undefined ? 0 : placeOf(keys, from)
@@ -52,7 +52,7 @@ export class MemoryStore implements CommittedStore {
 
   async close(): Promise<void> {}
 
-  /** Those that there are, in the order of their bytes: a character is one. */
+  /** Returns the current keys in byte order, which is string order as each character is a byte. */
   #keys(): readonly string[] {
     if (this.#sorted === undefined) this.#sorted = [...this.#kept.keys()].sort()
     else if (this.#added.size > 0 || this.#sorted.length !== this.#kept.size) {
@@ -65,7 +65,7 @@ export class MemoryStore implements CommittedStore {
   }
 }
 
-/** Where the first of the sorted keys stands that is not before `key`. */
+/** Returns the index of the first sorted key that is not less than `key`. */
 function placeOf(keys: readonly string[], key: string): number {
   let [from, to] = [0, keys.length]
   while (from < to) {

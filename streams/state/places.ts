@@ -1,9 +1,9 @@
 /**
- * Where the state of an application lies on this machine: ROOT/APP/STORE-PARTITION/N-ID, in the
- * first N that no living process has locked. All its processes share the tree: who is given a
- * partition finds what the one before has left of it.
+ * Manages local state directories. A store partition is kept in ROOT/APP/STORE-PARTITION/N-ID,
+ * using the first N that no running process has locked. Instances on one host share the tree, so a
+ * partition's new owner finds the state left by the previous one.
  *
- * ID is made anew with each directory: a process whose directory was deleted writes into no other.
+ * Each directory gets a new ID, so a process whose directory was deleted cannot write to another.
  */
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Disk, DiskLock } from '../../base/disk.ts'
@@ -19,14 +19,14 @@ export interface PlacesParts {
 }
 
 export interface Place {
-  /** Of what was left there; undefined: nothing. */
+  /** The path of the existing state directory, or undefined if there is none. */
   readonly found: string | undefined
-  /** A directory that nobody had before. What was found is gone. */
+  /** Deletes any existing state and returns the path of a new directory. */
   renew(): Promise<string>
   release(): void
 }
 
-/** A process that has just lost a partition closes its state within this time. */
+/** How long to wait for a process that has just lost a partition to close its store. */
 const HANDOVER_MS = 1000
 const LOOK_AGAIN_MS = 20
 const ID_BYTES = 6
@@ -40,7 +40,7 @@ export class Places {
     this.#parts = parts
   }
 
-  /** Throws StorageError. */
+  /** Locks a directory for a store partition. Throws StorageError. */
   async take(store: string): Promise<Place> {
     const { disk, clock } = this.#parts
     const folder = `${this.root}/${this.#parts.app}/${store}`
@@ -70,7 +70,7 @@ export class Places {
         try {
           lock.release()
         } catch (error) {
-          // Whoever comes next sees that its process is gone.
+          // The next process to take the lock will detect that its holder is gone.
           if (!(error instanceof StorageError)) throw error
         }
       },

@@ -1,8 +1,8 @@
 /**
- * Opens the state of partitions: what is on disk, and from the changelog what came since.
+ * Restores state stores: opens the local state and replays newer changes from the changelog.
  *
- * Invariant: what is on disk is believed only while nothing speaks against it. Else, and whenever
- * the disk fails, the changelog has all of it.
+ * Invariant: local state is used only while it passes every check. Otherwise, and whenever the disk
+ * fails, the store is rebuilt from the changelog.
  */
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
@@ -18,26 +18,26 @@ export interface StoreOpenerParts {
   readonly kv: KvStores
   readonly places: Places
   readonly changelog: (source: StoreSource, partition: number) => Promise<Changelog>
-  /** One sentence for whoever runs the application. */
+  /** Logs a message for the user. */
   readonly say: (line: string) => void
-  /** The disk has failed: what was read of it, and is not committed, does not count. */
+  /** Called when the disk fails. Uncommitted results based on its contents must be discarded. */
   readonly onLost: () => void
 }
 
-/** For the keys that were used last; and as much for what waits for the disk. */
+/** The memory budget for the read caches. The write buffers may use the same amount again. */
 const MEMORY_BYTES = 32 * 1024 * 1024
-/** A store that was lost so often stays in memory. */
+/** A store that has been lost this many times is kept in memory instead. */
 const LOSSES_MAX = 2
-/** For a day a changelog tells which keys were deleted. */
+/** Older local state is discarded, because a changelog retains tombstones for only one day. */
 const AGE_MS_MAX = 23 * 3_600_000
 const IN_MEMORY = 'It lies in memory until the next start, and is read from its changelog'
 
 interface Opening {
-  /** Of the store and its partition. */
+  /** The name of the store and its partition number. */
   readonly name: string
   readonly source: StoreSource
   readonly changelog: Changelog
-  /** Where the changelog begins by now. */
+  /** The changelog's current log start offset. */
   readonly start: number
   readonly end: number
 }
@@ -52,7 +52,7 @@ export class StoreOpener {
   readonly #memory = new MemoryLimit(MEMORY_BYTES)
   readonly #losses = new Map<string, number>()
   readonly #said = new Set<string>()
-  /** By name, until they are closed. */
+  /** The open stores, by name. */
   readonly #open = new Map<string, DiskStore>()
 
   constructor(parts: StoreOpenerParts) {
@@ -60,25 +60,25 @@ export class StoreOpener {
   }
 
   /**
-   * `end`: the changes before it count; undefined: all that there are. Throws what the cluster
-   * throws; a disk that fails costs time and memory.
+   * Restores a store up to the changelog offset `end`, or to the end of the changelog. Cluster
+   * errors are thrown. A disk failure is not: it only costs time and memory.
    */
   async open(source: StoreSource, partition: number, end?: number): Promise<CommittedStore> {
     const changelog = await this.#parts.changelog(source, partition)
     const name = `${source.name}-${partition}`
     const ends = await Promise.all([changelog.start(), end ?? changelog.end()])
     const opening = { name, source, changelog, start: ends[0], end: ends[1] }
-    // One that this process has given up a moment ago.
+    // Wait for the store to close if this instance released the partition a moment ago.
     await this.#open.get(name)?.close()
     return (await this.#onDisk(opening)) ?? (await this.#inMemory(opening))
   }
 
-  /** Resolves when little enough waits for the disk: to be awaited between two commits. */
+  /** Backpressure: resolves when the write backlog is small enough. Await it between commits. */
   async room(): Promise<void> {
     for (const store of this.#open.values()) await store.room()
   }
 
-  /** Resolves when all are closed. */
+  /** Resolves when all stores are closed. */
   async close(): Promise<void> {
     await Promise.all([...this.#open.values()].map((store) => store.close()))
   }
@@ -89,7 +89,7 @@ export class StoreOpener {
     return store
   }
 
-  /** Undefined when there is no disk to keep it on. */
+  /** Opens the store on disk, or returns undefined if no usable disk is available. */
   async #onDisk(opening: Opening): Promise<DiskStore | undefined> {
     const lack = this.#parts.kv.missing()
     if (lack !== undefined) {
@@ -115,7 +115,7 @@ export class StoreOpener {
     }
   }
 
-  /** Undefined when it was lost. */
+  /** Opens and restores the store in a directory. Returns undefined if it was lost meanwhile. */
   async #openIn(place: Place, opening: Opening): Promise<DiskStore | undefined> {
     let store: DiskStore | undefined
     let isOpen = false
@@ -160,7 +160,7 @@ export class StoreOpener {
     return undefined
   }
 
-  /** Undefined: there is nothing, or nothing to be believed. */
+  /** Opens existing local state. Returns undefined if there is none or it cannot be trusted. */
   async #find(place: Place, opening: Opening): Promise<Found | undefined> {
     if (place.found === undefined || this.#lossesOf(opening) > 0) return undefined
     let kv: Kv | undefined
@@ -236,7 +236,7 @@ export class StoreOpener {
     return error instanceof Error ? error.message : String(error)
   }
 
-  /** Once in the life of the process, not for each partition. */
+  /** Logs a message once per process rather than once per partition. */
   #say(about: string, line: string): void {
     if (this.#said.has(about)) return
     this.#said.add(about)

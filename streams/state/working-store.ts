@@ -1,4 +1,4 @@
-/** The state of a step in one partition: what is committed, and in memory what is not yet. */
+/** The state of a step in one partition: the committed store plus uncommitted changes in memory. */
 import type { CommittedStore, Kept } from './committed-store.ts'
 
 type Changes = ReadonlyMap<string, Kept | null>
@@ -11,7 +11,7 @@ export class WorkingStore {
     this.committed = committed
   }
 
-  /** What is not committed yet. */
+  /** The uncommitted changes. */
   get changes(): Changes {
     return this.#changes
   }
@@ -25,7 +25,7 @@ export class WorkingStore {
     this.#changes.set(key, kept)
   }
 
-  /** `changes` are committed; some of their keys may have changed again since. */
+  /** Applies committed changes to the store. Keys that have changed again since remain pending. */
   onCommitted(changes: Changes, changelogOffset: number): void {
     this.committed.write(changes, changelogOffset)
     for (const [key, kept] of changes) {

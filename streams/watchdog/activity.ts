@@ -1,21 +1,21 @@
 /**
- * What the event loop of an application is doing, in memory that the watchdog's thread reads too.
- * A record costs four plain stores. Nothing is locked: what is read counts only once it has stayed
- * the same for a second.
+ * Records what the application's event loop is doing, in memory shared with the watchdog thread.
+ * Each record costs four plain writes. There are no locks, so the watchdog trusts a value only
+ * after it has been unchanged for a second.
  */
 import type { Reader } from '../step.ts'
 
-/** A function, or the operators of an application, at a record. */
+/** A handler, or the application's operators, processing one record. */
 export interface Call extends Reader {
   readonly partition: number
   readonly offset: number
 }
 
-/** Async functions beyond so many at a time are not named. */
+/** The maximum number of concurrent async handler calls that are tracked. */
 const AWAITED_MAX = 256
 const PULSE_AT = 0
 const RUNNING_AT = 1
-/** The reader counted from 1 (0: none), the partition, the offset. */
+/** A call takes three cells: the reader (numbered from 1, or 0 for none), partition and offset. */
 const CALL_CELLS = 3
 const AWAITED_AT = RUNNING_AT + CALL_CELLS
 const CELLS = AWAITED_AT + AWAITED_MAX * CALL_CELLS
@@ -35,12 +35,12 @@ export class Activity {
     this.#cells = new Float64Array(memory)
   }
 
-  /** By which `enter` and `addAwaited` know a reader. */
+  /** Returns the number that identifies a reader to `enter` and `addAwaited`. */
   numberOf({ name, topic }: Reader): number {
     return this.readers.findIndex((one) => one.name === name && one.topic === topic) + 1
   }
 
-  /** The event loop turns. */
+  /** Signals that the event loop is running. */
   pulse(): void {
     this.#cells[PULSE_AT] = this.pulseCount + 1
   }
@@ -57,7 +57,7 @@ export class Activity {
     this.#cells[RUNNING_AT] = 0
   }
 
-  /** A function has returned a promise: the rest of it may run at any time. Gives its slot. */
+  /** Tracks a handler that returned a promise and may resume at any time. Returns its slot. */
   addAwaited(reader: number, partition: number, offset: number): number | undefined {
     const slot = this.#free.pop()
     if (slot !== undefined) this.#write(slot, reader, partition, offset)

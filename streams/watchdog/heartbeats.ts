@@ -1,6 +1,6 @@
 /**
- * Heartbeats for a member whose event loop is blocked, on a connection of their own. What the
- * answers say of the group is left to the member, which hears it again when it runs.
+ * Sends heartbeats on a separate connection for a member whose event loop is blocked. Group errors
+ * in the responses are ignored, because the member receives them again when it resumes.
  */
 import { heartbeat } from '../../kafka/api/12-heartbeat.ts'
 import { KafkaError } from '../../kafka/client/cluster.ts'
@@ -19,7 +19,7 @@ export class Heartbeats {
     this.#coordinator = new CoordinatorLink(clusterOf(options.access), options.app)
   }
 
-  /** One attempt, unless one is under way. */
+  /** Sends one heartbeat, unless one is already in flight. */
   async send({ memberId, generation }: MemberIdentity): Promise<void> {
     if (this.#isSending) return
     this.#isSending = true

@@ -1,13 +1,13 @@
 /**
- * Decides, from outside the event loop of an application, that the loop is blocked, by what, and
- * whether heartbeats are sent for it.
+ * Detects from another thread that the application's event loop is blocked, identifies the cause,
+ * and decides whether to send heartbeats on its behalf.
  *
- * Invariant: a process that stays blocked loses its share in the end.
+ * Invariant: an instance that stays blocked eventually loses its assignment.
  */
 import type { Activity, Call } from './activity.ts'
 
 export interface Block {
-  /** The function that ran; or else the async ones under way, any of which may have. */
+  /** The call that was running or, if that is unknown, the pending async calls that could be. */
   readonly calls: readonly Call[]
   readonly isCertain: boolean
   readonly forMs: number
@@ -17,19 +17,21 @@ export interface MonitorOptions {
   readonly app: string
   readonly sessionTimeoutMs: number
   readonly sendHeartbeat: () => void
-  /** While the process is blocked. */
+  /** Logs a message while the event loop is blocked. */
   readonly say: (line: string) => void
   readonly onEnded: (block: Block) => void
 }
 
-/** The event loop shows so often that it turns, and is looked at so often. */
+/** The interval at which the event loop signals that it is running, and at which it is checked. */
 export const PULSE_MS = 200
-/** As `max.poll.interval.ms` of Kafka's consumers. */
+/** The equivalent of the Kafka consumer's `max.poll.interval.ms`. */
 const BLOCKED_MS_MAX = 300_000
 const NAMED_MS = 1000
-/** Longer: a busy machine looks the same. */
+/** The threshold is higher when the cause is unknown, because a busy machine looks the same. */
 const UNCERTAIN_NAMED_MS = 3000
-/** When a look comes later than this the whole process stood still, which no function causes. */
+/**
+ * A longer gap between checks means that the whole process was paused, not blocked by a handler.
+ */
 const STEP_MS_MAX = 500
 const CALLS_SAID_MAX = 16
 
@@ -37,7 +39,7 @@ export class Monitor {
   readonly #activity: Activity
   readonly #options: MonitorOptions
   #pulseCount = -1
-  /** Since the last pulse: several calls may block one after the other. */
+  /** The time since the last pulse, during which several calls may have blocked in turn. */
   #silentMs = 0
   #block: Block | undefined
 
@@ -46,7 +48,7 @@ export class Monitor {
     this.#options = options
   }
 
-  /** `elapsedMs`: since the last look. */
+  /** Checks the event loop. `elapsedMs` is the time since the last check. */
   look(elapsedMs: number): void {
     const { pulseCount } = this.#activity
     if (pulseCount !== this.#pulseCount) {
@@ -60,7 +62,7 @@ export class Monitor {
     const block = this.#extend(stepMs)
     const beforeMs = this.#silentMs
     this.#silentMs += stepMs
-    // One missed pulse is only two timers that have drifted.
+    // A single missed pulse only means that the two timers have drifted.
     if (beforeMs > 0 && this.#silentMs < BLOCKED_MS_MAX) sendHeartbeat()
     const passes = (limitMs: number) => beforeMs < limitMs && this.#silentMs >= limitMs
     const text = `${app} has been blocked for ${seconds(this.#silentMs)} ${causeOf(block)}`

@@ -1,4 +1,4 @@
-/** The entry point of the watchdog's thread. It loads the client, and connects, only at need. */
+/** The entry point of the watchdog thread. It loads the client and connects only when needed. */
 import { writeSync } from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
 import { Activity } from './activity.ts'
@@ -18,12 +18,14 @@ async function sendHeartbeat(): Promise<void> {
   await (await heartbeats).send(member)
 }
 
-/** Directly: the streams of a thread go by way of the event loop that is blocked. */
+/**
+ * Writes to the file descriptor, because a worker's stderr goes through the blocked main thread.
+ */
 function say(line: string): void {
   try {
     writeSync(STANDARD_ERROR, `${line}\n`)
   } catch {
-    // A pipe that is full or closed must not end the heartbeats.
+    // A full or closed pipe must not stop the heartbeats.
   }
 }
 
@@ -39,7 +41,7 @@ parentPort!.on('message', async (message: MemberIdentity | 'end') => {
     return
   }
   await heartbeats
-  // Ends this thread alone.
+  // In a worker, this ends only the thread.
   process.exit()
 })
 let lookedMs = performance.now()

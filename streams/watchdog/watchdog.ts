@@ -1,6 +1,6 @@
 /**
- * A thread beside the application that keeps it in its group while a function blocks the event
- * loop, and tells which function that is. This is the application's side of it.
+ * The main-thread side of the watchdog: a worker thread that keeps the instance in its consumer
+ * group while a handler blocks the event loop, and reports which handler is responsible.
  */
 import { Worker } from 'node:worker_threads'
 import type { Access } from '../access.ts'
@@ -36,12 +36,12 @@ export class Watchdog {
     this.#say = say
   }
 
-  /** `onEnded`: the process was blocked, and runs again. */
+  /** Starts the thread. `onEnded` is called when the event loop resumes after being blocked. */
   start(activity: Activity, onEnded: (block: Block) => void): void {
     const { readers, memory } = activity
     const workerData: ThreadOptions = { ...this.#options, readers, memory }
     try {
-      // The flags of the program (loaders, --input-type) are not meant for this file.
+      // Do not inherit the program's Node flags, such as loaders or --input-type.
       const options = { workerData, execArgv: [] }
       this.#thread = new Worker(new URL('./watchdog-thread.js', import.meta.url), options)
     } catch (error) {
@@ -59,12 +59,12 @@ export class Watchdog {
 
   async close(): Promise<void> {
     clearInterval(this.#pulse)
-    // A thread that is terminated while it loads modules leaves their files open.
+    // Ask the thread to exit: terminating it while it loads modules leaks file descriptors.
     this.#thread?.postMessage('end')
     await this.#ended
   }
 
-  /** Threads may be forbidden, or a bundler has left the file out: all else works without. */
+  /** The application runs without the watchdog if threads are forbidden or its file is missing. */
   #onFailure(error: unknown): void {
     this.#say(
       `${this.#options.app} has no thread for heartbeats (${String(error)}): a function that ` +
