@@ -1,6 +1,6 @@
 /**
- * How a command reaches brokers that ask for TLS or a login: a file with Kafka's names of client
- * settings, the same that Kafka's tools take with --command-config.
+ * Reads the TLS and SASL settings of a command from a Kafka client properties file, the same file
+ * that Kafka's tools accept with --command-config.
  */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../base/errors.ts'
@@ -19,7 +19,7 @@ export interface Access {
 const PROTOCOLS: readonly string[] = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
 const USAGE = 2
 
-/** Throws UserError, which never has a password. */
+/** Loads the file. Throws UserError, whose message never includes a password. */
 export function accessOf(file: string | undefined): Access {
   if (file === undefined) return { network: realNetwork, login: undefined }
   const settings = new Map(parseProperties(textOf(file)).map(({ name, value }) => [name, value]))
@@ -66,7 +66,7 @@ function loginIn(file: string, settings: ReadonlyMap<string, string>): Login {
   return { mechanism, user, password, random: realRandom }
 }
 
-/** `name="value"`, where a backslash keeps the next character. */
+/** Reads a `name="value"` option from a JAAS configuration, in which a backslash is an escape. */
 function optionIn(jaas: string, name: string): string | undefined {
   const match = new RegExp(`\\s${name}\\s*=\\s*(?:"((?:[^"\\\\]|\\\\.)*)"|([^\\s;"]+))`).exec(jaas)
   return match?.[1]?.replace(/\\(.)/g, '$1') ?? match?.[2]

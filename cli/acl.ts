@@ -141,7 +141,7 @@ function entriesOf(options: AclOptions): Omit<Acl, 'operation' | 'permissionType
   )
 }
 
-/** What is not named is any. */
+/** Builds ACL filters from the options. An omitted option matches anything. */
 function filtersOf(options: AclOptions): AclFilter[] {
   const principals = principalsOf(options)
   const patterns = patternsOf(options)
@@ -164,7 +164,7 @@ function operationOf(name: string): number {
   throw new UserError(`'${name}' is no operation: there are ${names}`, EXIT.usage)
 }
 
-/** `describe-configs` as Kafka's tool has it, too. */
+/** Ignores case and separators, so that `describe-configs` works as it does in Kafka's tool. */
 const isSameWord = (one: string, other: string) =>
   one.toLowerCase() === other.toLowerCase().replaceAll(/[-_]/g, '')
 

@@ -1,8 +1,8 @@
-/** Destructive commands say what they will do and ask. */
+/** The confirmation prompt for destructive commands. */
 import { createInterface } from 'node:readline/promises'
 import { UserError } from '../base/errors.ts'
 
-/** Throws UserError unless the answer is yes. Without a terminal, `--yes` is needed. */
+/** Throws UserError unless the user confirms. Without a terminal, `--yes` is required. */
 export async function ask(question: string, isAnswered: boolean): Promise<void> {
   if (isAnswered) return
   if (process.stdin.isTTY !== true) {

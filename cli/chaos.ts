@@ -1,7 +1,7 @@
 /**
- * odradek chaos: does something bad to a node of a running `odradek dev`, found by its directory, and
- * makes it good again. What is not a node of that directory is never touched: a signal goes to the
- * process that holds the node's lock, and a cut is a file that the two nodes look at.
+ * odradek chaos: injects and heals faults in a running `odradek dev` cluster, identified by its
+ * data directory. No other process is affected: signals go to the process that holds a node's lock,
+ * and a network partition is a file that the two nodes poll.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -49,7 +49,7 @@ export function addChaosCommands(program: Command): void {
     .action(heal)
 }
 
-/** Windows has no such signals. */
+/** Windows has no SIGSTOP or SIGCONT. */
 const CAN_PAUSE = process.platform !== 'win32'
 const DONE = { SIGKILL: 'killed', SIGSTOP: 'paused', SIGCONT: 'awake' } as const
 
@@ -77,7 +77,7 @@ function cut(node: string, others: readonly string[], { data }: ChaosOptions): v
   print(`node ${id} and ${ids.map((other) => `node ${other}`).join(', ')} are cut off`)
 }
 
-/** Where other nodes reach it. */
+/** Returns the address of a node's controller listener, which other nodes connect to. */
 function clusterAddress(data: string, id: number): string {
   const text = existsSync(settingsFile(data, id))
     ? readFileSync(settingsFile(data, id), 'utf8')

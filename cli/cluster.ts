@@ -19,7 +19,7 @@ import { addVoterCommands } from './voter.ts'
 
 const BROKERS = 1
 const WATCH_MS = 1000
-/** For one address of several to say which cluster it is of. */
+/** How long each bootstrap address may take to report its cluster ID. */
 const ADDRESS_TIMEOUT_MS = 2000
 const METADATA_TOPIC = '__cluster_metadata'
 
@@ -56,8 +56,8 @@ interface WatchOptions {
 }
 
 /**
- * The id of the cluster and all its brokers, fenced ones too. Without a controller nobody fences those
- * who have gone: then each is called.
+ * Returns the cluster ID and all brokers, including fenced ones. Without a controller, dead brokers
+ * are not fenced, so each broker is then contacted directly.
  */
 export async function brokersOf(cluster: Cluster) {
   const answer = await describe(cluster)
@@ -115,8 +115,8 @@ async function info(cluster: Cluster, format: Format): Promise<void> {
 }
 
 /**
- * Which cluster each of the addresses belongs to, when they are not of one: else health would be
- * that of whichever answers first. An address where nobody answers says nothing.
+ * Reports the cluster of each bootstrap address if they differ. Otherwise the health check would
+ * describe whichever cluster responded first. Addresses that do not respond are ignored.
  */
 async function mixedClusters({ parts, options }: Cluster): Promise<string[]> {
   if (options.bootstrap.length < 2) return []
@@ -237,7 +237,7 @@ async function watchHealth(cluster: Cluster, format: Format, options: WatchOptio
   }
 }
 
-/** Leader, voters and observers of the metadata log, as its leader sees them. */
+/** Describes the leader, voters and observers of the metadata quorum, as seen by its leader. */
 export async function quorumOf(cluster: Cluster) {
   const controller = await cluster.controller()
   const answer = await controller.request(

@@ -1,4 +1,4 @@
-/** odradek consume TOPIC: records as lines, or as JSON. */
+/** odradek consume TOPIC: prints records as lines of text or as JSON. */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import type { Cluster } from '../kafka/client/cluster.ts'
@@ -86,8 +86,8 @@ async function consume(
 }
 
 /**
- * What to commit when `unprinted`, in the order of their offsets, were read but not shown: the next
- * member of the group gets them.
+ * Returns the offsets to commit so that the group's next consumer receives the `unprinted` records,
+ * which were fetched but not printed. They must be in offset order.
  */
 export function positionsBefore(
   unprinted: readonly Pick<ConsumedRecord, 'topic' | 'partition' | 'offset'>[],
@@ -100,14 +100,14 @@ export function positionsBefore(
   })
 }
 
-/** Where each partition ended when it was first looked at: what comes later is not waited for. */
+/** Records each partition's end offset when it is first seen. Later records are not awaited. */
 async function noteEnds(consumer: Consumer, ends: Map<number, number>): Promise<void> {
   for (const { topic, partition } of consumer.positions()) {
     if (!ends.has(partition)) ends.set(partition, await consumer.offset(topic, partition, 'latest'))
   }
 }
 
-/** A partition without a leader gives no records either, and is not read to its end. */
+/** Compares offsets, since an empty poll can also mean that a partition has no leader. */
 export function isAtEnd(
   positions: readonly Pick<ReadPosition, 'partition' | 'offset'>[],
   ends: ReadonlyMap<number, number>,

@@ -1,7 +1,7 @@
 /**
- * odradek debug bundle: one archive that somebody else can look at. It holds what nodes show over
- * HTTP, settings files and the ends of logs; secrets are taken out of all of them, and records are
- * never in it.
+ * odradek debug bundle: collects a support bundle with the responses of the nodes' HTTP endpoints,
+ * configuration files and the tails of log files. Secrets are redacted from all of them, and topic
+ * records are never included.
  */
 import { closeSync, fstatSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs'
 import { arch, cpus, freemem, loadavg, release, totalmem, uptime } from 'node:os'
@@ -25,7 +25,7 @@ interface BundleOptions {
   readonly file?: string
 }
 
-/** What each node is asked for, and the name that the answer has in the archive. */
+/** The endpoints to fetch from each node, and the file name of each response in the archive. */
 const PAGES: readonly (readonly [path: string, name: string])[] = [
   ['/readyz', 'ready.json'],
   ['/metrics', 'metrics.txt'],
@@ -39,7 +39,7 @@ const PAGES: readonly (readonly [path: string, name: string])[] = [
 const PAGE_TIMEOUT_MS = 5000
 const LOG_BYTES_MAX = 2 * 1024 * 1024
 const SECRET_NAME = /password|passwd|secret|token|jaas|credential|\.key$/i
-/** NAME=VALUE, NAME: VALUE and "NAME":"VALUE", to the end of the value. */
+/** Matches secrets written as NAME=VALUE, NAME: VALUE or "NAME":"VALUE". */
 const SECRET_IN_TEXT =
   /([\w.-]*(?:password|passwd|secret|token|jaas\.config|credential)[\w.-]*"?\s*[=:]\s*)("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,;}]+)/gi
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*PRIVATE KEY-----/g
@@ -112,7 +112,7 @@ function machine(nowMs: number) {
   }
 }
 
-/** One entry, which says why, when the node does not answer. */
+/** Fetches a node's endpoints. If it does not respond, returns one entry with the reason. */
 async function pagesOf(address: string, headers: Record<string, string>): Promise<TarEntry[]> {
   const folder = `node-${address.replace(/[^\w.-]/g, '_').slice(0, 60)}`
   const entries: TarEntry[] = []
@@ -158,7 +158,7 @@ function readable(path: string, read: (path: string) => Buffer): string {
   }
 }
 
-/** The last lines of a file, from the beginning of one. */
+/** Returns the tail of a file, starting at a line boundary. */
 function endOf(path: string): Buffer {
   const file = openSync(path, 'r')
   try {
@@ -175,7 +175,7 @@ function endOf(path: string): Buffer {
 
 const textEntry = (name: string, text: string): TarEntry => ({ name, content: Buffer.from(text) })
 
-/** A properties file in which no secret has its value; lines that go on are one value. */
+/** Redacts the secrets in a properties file, including values with continuation lines. */
 export function withoutSecretSettings(text: string): string {
   let isHiding = false
   const lines: string[] = []
@@ -197,7 +197,7 @@ function isSecretName(name: string): boolean {
   return SECRET_NAME.test(name) || brokerSetting(name)?.type === 'PASSWORD'
 }
 
-/** Any text in which nothing that is called a secret has its value. */
+/** Redacts private keys, and values whose names suggest a secret, in arbitrary text. */
 export function withoutSecrets(text: string): string {
   return text.replace(PRIVATE_KEY, '(hidden key)').replace(SECRET_IN_TEXT, '$1(hidden)')
 }

@@ -1,7 +1,7 @@
 /**
- * What became of each order of a demo. An order is acknowledged once and read once; whatever else
- * happens to it is a fault of the cluster (lost, duplicated) or of a group that was cut off between
- * reading and committing (read again).
+ * Tracks the outcome of each order in a demo. An order should be acknowledged once and consumed
+ * once. Lost and duplicated orders are faults of the cluster. An order is read again when its
+ * consumer is interrupted between consuming and committing.
  */
 import { assert } from '../base/assert.ts'
 
@@ -13,22 +13,22 @@ export interface Place {
 export class Tally {
   acked = 0
   consumed = 0
-  /** One order at two places of the log. */
+  /** The number of times that an order was found at a second position in the log. */
   duplicated = 0
-  /** The same place, read twice. */
+  /** The number of times that the same position was consumed again. */
   readAgain = 0
-  /** Where each order was read first, by its number. */
+  /** The position at which each order was first consumed, by order number. */
   readonly #read: (Place | undefined)[] = []
-  /** Acknowledged and not read yet. */
+  /** The orders that were acknowledged but have not been consumed yet. */
   readonly #missing = new Map<number, Place>()
-  /** Of each partition, the offset before which everything was read by somebody. */
+  /** For each partition, the offset before which the group has consumed everything. */
   readonly #readTo = new Map<number, number>()
 
   get lag(): number {
     return this.#missing.size
   }
 
-  /** Orders that were acknowledged, and that readers have passed without seeing them. */
+  /** The number of acknowledged orders that consumers have passed without receiving them. */
   get lost(): number {
     let count = 0
     for (const { partition, offset } of this.#missing.values()) {
@@ -53,7 +53,7 @@ export class Tally {
     this.#missing.delete(order)
   }
 
-  /** A reader that began where the group was has come to `offset`. */
+  /** Records that a consumer that started at the group's position has reached `offset`. */
   passed(partition: number, offset: number): void {
     this.#readTo.set(partition, Math.max(this.#readTo.get(partition) ?? 0, offset))
   }

@@ -1,6 +1,6 @@
 /**
- * odradek demo: orders at a steady rate, three consumers of one group, and a line each second that
- * says what became of them, while somebody kills nodes.
+ * odradek demo: produces orders at a steady rate, consumes them with a group of three, and prints
+ * the counts every second while the user kills nodes.
  */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
@@ -26,24 +26,24 @@ interface DemoOptions {
   readonly topic?: string
 }
 
-/** What programs for streams read (docs/streams.md). */
+/** The topic that the examples in docs/streams.md read. */
 const TOPIC = 'orders'
 const DEFAULT_BOOTSTRAP = '127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292'
 const PARTITIONS = 6
 const CONSUMERS = 3
 const TICK_MS = 100
-/** Sends under way; more of them wait, as an application would. */
+/** The maximum number of sends in flight. Further sends wait, as they would in an application. */
 const SENDS_MAX = 50
 const PAUSE_MS = 200
 const READ_WITHIN_MS = 30_000
 const SESSION_TIMEOUT_MS = 6000
 const HEARTBEAT_MS = 1000
-/** Of a request; so a node that was stopped costs no more. */
+/** The request timeout, which bounds the delay that a stopped node can cause. */
 const TIMEOUT_MS = '5000'
 const RATE_MAX = 20_000
 const USERS = 50
 const AMOUNT_MAX = 100
-/** The header that tells the orders of this run from what else is in the topic. */
+/** The header that distinguishes this run's orders from other records in the topic. */
 const RUN_HEADER = 'demo'
 
 export function addDemoCommand(program: Command): void {
@@ -103,11 +103,11 @@ interface DemoRun {
   readonly rate: number
   readonly seconds: number
   readonly signal: AbortSignal
-  /** Undefined: one that this run makes. */
+  /** If undefined, the demo creates its own topic. */
   readonly topic?: string
 }
 
-/** What connects a further client to the same cluster. */
+/** The options needed to connect another client to the same cluster. */
 type Shared = Parameters<typeof withCluster>[0]
 
 export class Demo {

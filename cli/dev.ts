@@ -1,4 +1,4 @@
-/** odradek dev: a cluster on this machine, one child process a node, until Ctrl-C. */
+/** odradek dev: runs a local cluster, with one child process per node, until Ctrl-C. */
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -99,7 +99,7 @@ function secured(root: string, plans: readonly DevPlan[]): readonly DevPlan[] {
   return plans.map((plan) => ({ ...plan, security }))
 }
 
-/** Until all nodes have ended; the exit code. */
+/** Waits until all nodes have exited, and returns the exit code. */
 async function run(nodes: readonly DevNode[], isStopping: () => boolean): Promise<number> {
   const ready = await Promise.race([
     Promise.all(nodes.map((node) => node.ready(READY_TIMEOUT_MS))),
@@ -124,7 +124,7 @@ async function run(nodes: readonly DevNode[], isStopping: () => boolean): Promis
   return isStopping() ? Math.max(...codes) : 1
 }
 
-/** The first signal stops gracefully, a second one at once. */
+/** The first signal stops the nodes gracefully, and a second one kills them. */
 function forwardSignals(nodes: readonly DevNode[]): () => boolean {
   let count = 0
   const forward = () => {
@@ -141,7 +141,10 @@ function forwardSignals(nodes: readonly DevNode[]): () => boolean {
   return () => count > 0
 }
 
-/** npm passes a signal on to the shell between it and this process, and a shell keeps it for itself. */
+/**
+ * Calls `stop` when the parent process exits. npm sends signals to the shell between it and this
+ * process, and the shell does not forward them.
+ */
 function whenOrphanedByNpm(stop: () => void): void {
   if (process.env['npm_lifecycle_event'] === undefined) return
   const parent = process.ppid
@@ -164,7 +167,7 @@ function printTable(nodes: readonly DevNode[], controller: number): void {
     print(columns([String(plan.id), String(pid), role, plan.kafka, http, plan.directory]))
   }
   const bootstrap = nodes.map((node) => node.plan.kafka).join(',')
-  // Since this process was launched.
+  // performance.now() is the time since this process started.
   print(`  ready in ${(performance.now() / 1000).toFixed(1)} s · bootstrap ${bootstrap}`)
   const security = nodes[0]!.plan.security
   if (security !== undefined) {

@@ -1,6 +1,6 @@
 /**
- * What `odradek doctor` looks at, one function a subject. Each finding is one sentence; what is
- * wrong says what to change. Nothing here changes anything: a port that is tried is let go at once.
+ * The checks of `odradek doctor`. Each finding is one sentence, and a problem includes its remedy.
+ * The checks have no side effects: a port that is tested is released immediately.
  */
 import { accessSync, constants, existsSync, readFileSync, statfsSync } from 'node:fs'
 import { connect, createServer, isIP } from 'node:net'
@@ -11,7 +11,7 @@ export type Verdict = 'ok' | 'warn' | 'fail'
 export interface Finding {
   readonly check: string
   readonly verdict: Verdict
-  /** One sentence. */
+  /** The message, as one sentence. */
   readonly says: string
 }
 
@@ -26,7 +26,7 @@ const FREE_FAIL = 0.05
 const FREE_WARN = 0.15
 const CLOCK_OFF_MS = 2000
 const CERTIFICATE_GOOD_MS = 30 * 86_400_000
-/** Before this release was made: whoever shows such a time has no clock. */
+/** A time before this release was built means that the clock is not set. */
 const EARLIEST_MS = 1_767_225_600_000 // 2026-01-01
 const CONNECT_TIMEOUT_MS = 3000
 const NODE_NEEDED = [20, 19] as const
@@ -37,7 +37,7 @@ export const finding = (check: string, verdict: Verdict, says: string): Finding 
   says,
 })
 
-/** `running` as process.versions.node has it. */
+/** Checks the Node.js version, given in the format of process.versions.node. */
 export function versionFinding(running: string): Finding {
   const [major = 0, minor = 0] = running.split('.').map(Number)
   const [needMajor, needMinor] = NODE_NEEDED
@@ -47,7 +47,7 @@ export function versionFinding(running: string): Finding {
   return finding('node', 'fail', `this is Node ${running}: install ${need} or newer`)
 }
 
-/** `limits` is the text of /proc/self/limits; undefined where there is none. */
+/** Checks the open file limit. `limits` is the text of /proc/self/limits, if that exists. */
 export function openFilesFinding(limits: string | undefined): Finding {
   const soft = /^Max open files\s+(\d+|unlimited)/m.exec(limits ?? '')?.[1]
   if (soft === undefined) {
@@ -59,7 +59,7 @@ export function openFilesFinding(limits: string | undefined): Finding {
   return finding('open files', limit < FILES_NEEDED ? 'fail' : 'warn', says)
 }
 
-/** Is there room in `directory`, or where it will be made? */
+/** Checks access and free space in `directory`, or in its nearest existing parent. */
 export function diskFinding(directory: string): Finding {
   const check = 'disk'
   let place = resolve(directory)
@@ -86,7 +86,7 @@ export function spaceFinding(
   return finding('disk', share < FREE_FAIL ? 'fail' : 'warn', says)
 }
 
-/** `nodeMs`: what the clock of a node shows, to the second; undefined when none was asked. */
+/** Checks the clock. `nodeMs` is a node's time, to the second, if a node was queried. */
 export function clockFinding(nowMs: number, nodeMs?: number): Finding {
   const shown = new Date(nowMs).toISOString()
   if (nowMs < EARLIEST_MS) {
@@ -97,7 +97,7 @@ export function clockFinding(nowMs: number, nodeMs?: number): Finding {
     )
   }
   if (nodeMs === undefined) return finding('clock', 'ok', `${shown}, compared with nobody`)
-  // The node's answer has whole seconds.
+  // The node's time is truncated to whole seconds.
   const offMs = Math.abs(nowMs - nodeMs - 500)
   if (offMs <= CLOCK_OFF_MS) return finding('clock', 'ok', `${shown}, as on the node`)
   const seconds = Math.round(offMs / 1000)
@@ -105,7 +105,7 @@ export function clockFinding(nowMs: number, nodeMs?: number): Finding {
   return finding('clock', 'fail', says)
 }
 
-/** `endsMs`: of the certificate of this node. */
+/** Checks whether this node's certificate, valid until `endsMs`, expires soon. */
 export function certificateFinding(endsMs: number, nowMs: number): Finding {
   const day = new Date(endsMs).toISOString().slice(0, 10)
   const says = `that of this node ends on ${day}`
@@ -113,7 +113,7 @@ export function certificateFinding(endsMs: number, nowMs: number): Finding {
   return finding('certificate', 'warn', `${says}: put a new one in place of its file`)
 }
 
-/** Can a node listen there? `isOurs` when one does already. */
+/** Checks that a node can listen on an address. `isOurs` tells whether it already does. */
 export async function portFinding(
   what: string,
   { host, port }: Address,
@@ -149,7 +149,7 @@ export interface Advertised extends Address {
   readonly nodeId: number
 }
 
-/** The commonest trouble of all: clients are sent to addresses that they can't reach. */
+/** Checks for the most common problem: advertised addresses that clients cannot reach. */
 export async function advertisedFindings(
   brokers: readonly Advertised[],
   bootstrapHost: string,
@@ -188,7 +188,7 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
 }
 
-/** The code of the error, or undefined when a connection came about. */
+/** Tries to connect. Returns the error code, or undefined on success. */
 function connectError({ host, port }: Address, timeoutMs: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host, port })
@@ -202,7 +202,7 @@ function connectError({ host, port }: Address, timeoutMs: number): Promise<strin
   })
 }
 
-/** The text of a file of the system; undefined where there is none. */
+/** Returns the contents of a system file, or undefined if it cannot be read. */
 export function systemText(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8')

@@ -1,4 +1,6 @@
-/** odradek doctor: looks for what keeps a node from starting, and clients from reaching it. */
+/**
+ * odradek doctor: diagnoses problems that keep a node from starting or clients from reaching it.
+ */
 
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
@@ -82,7 +84,7 @@ async function doctor(file: string | undefined, options: DoctorOptions): Promise
   }
 }
 
-/** What the file says, or the sentence that says what is wrong with it. */
+/** Loads a configuration file, or returns a finding that explains why it is invalid. */
 export function settingsOf(path: string): { settings?: Settings; complaint?: Finding } {
   try {
     const text = readSettingsFile(path)
@@ -94,7 +96,7 @@ export function settingsOf(path: string): { settings?: Settings; complaint?: Fin
   }
 }
 
-/** What a node with these settings needs of this machine. */
+/** Checks that this machine can run a node with these settings. */
 async function nodeFindings(settings: Settings): Promise<Finding[]> {
   const findings = [finding('settings', 'ok', `node ${settings.nodeId} may start with them`)]
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
@@ -145,7 +147,7 @@ function httpOf(settings: Settings | undefined): string | undefined {
   return `${host.includes(':') ? `[${host}]` : host}:${address.port}`
 }
 
-/** What the clock of the node at this HTTP address shows; undefined when none answers. */
+/** Returns the time of the node at an HTTP address, or undefined if it does not respond. */
 async function clockOf(http: string | undefined): Promise<number | undefined> {
   if (http === undefined) return undefined
   try {
@@ -186,7 +188,7 @@ async function clusterFindings(
     })
   } catch (error) {
     if (!(error instanceof ClientError)) throw error
-    // Before the first start there is nobody yet; whoever names brokers expects them.
+    // Having no broker is normal before the first start, unless the user gave --bootstrap.
     const verdict = options.bootstrap === undefined ? 'warn' : 'fail'
     const says = `no broker answers at ${bootstrap}: start one, or pass --bootstrap HOST:PORT`
     findings.push(finding('cluster', verdict, says))

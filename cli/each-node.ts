@@ -1,6 +1,6 @@
 /**
- * What each node has of its own, such as the groups that it coordinates. A node that does not answer
- * keeps nothing back of the others.
+ * Collects per-node data, such as the groups that each node coordinates. If a node does not
+ * respond, the results from the others are still returned.
  */
 import { UserError } from '../base/errors.ts'
 import type { Cluster } from '../kafka/client/cluster.ts'
@@ -9,11 +9,11 @@ import { EXIT } from './session.ts'
 
 export interface FromNodes<T> {
   readonly rows: readonly T[]
-  /** To be called when the rows are printed. Throws UserError unless all have answered. */
+  /** Call this after printing the rows. Throws UserError unless every node responded. */
   expectAll(): void
 }
 
-/** `what`: of the rows, in the plural. */
+/** Queries every broker. `what` is a plural noun for the rows, used in error messages. */
 export async function fromEachNode<T>(
   cluster: Cluster,
   what: string,

@@ -1,4 +1,4 @@
-/** odradek node empty NODE: all its replicas move to other nodes, before it goes for good. */
+/** odradek node empty NODE: reassigns all of a node's replicas before it is decommissioned. */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { alterPartitionReassignments } from '../kafka/api/45-alter-partition-reassignments.ts'
@@ -13,12 +13,12 @@ import { EXIT, type SharedOptions, wholeNumber, withCluster, withSharedOptions }
 export interface Placed {
   readonly topic: string
   readonly partition: number
-  /** The preferred leader first. */
+  /** The first replica is the preferred leader. */
   readonly replicas: readonly number[]
 }
 
 const POLL_MS = 500
-/** Partitions in one request. */
+/** The maximum number of partitions in one request. */
 const AT_ONCE = 1000
 
 export function addEmptyCommand(group: Command): void {
@@ -83,7 +83,7 @@ async function placementOf(cluster: Cluster): Promise<Placed[]> {
   )
 }
 
-/** Each replica of `node` goes to the node that has the fewest, in its place among the replicas. */
+/** Replaces `node` in each replica list, at the same position, with the least loaded node. */
 export function withoutNode(
   placed: readonly Placed[],
   node: number,
@@ -109,7 +109,7 @@ export function withoutNode(
   return { moves, stuck }
 }
 
-/** How many were refused; each is said. */
+/** Submits the reassignments, prints each rejection, and returns the number rejected. */
 async function submit(cluster: Cluster, moves: readonly Placed[]): Promise<number> {
   const { timeoutMs } = cluster.options
   const names = [...new Set(moves.map(({ topic }) => topic))]
@@ -142,7 +142,7 @@ async function submit(cluster: Cluster, moves: readonly Placed[]): Promise<numbe
   return refused
 }
 
-/** Says now and then what it waits for. */
+/** Waits until the node's replicas have been removed, and reports progress. */
 async function whenGone(cluster: Cluster, node: number): Promise<void> {
   let last = ''
   for (;;) {

@@ -1,4 +1,7 @@
-/** odradek cluster features|finalize: levels at which the cluster runs, raised after an upgrade (KIP-584). */
+/**
+ * odradek cluster features|finalize: shows the cluster's feature levels, and raises them after an
+ * upgrade (KIP-584).
+ */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { apiVersions } from '../kafka/api/18-api-versions.ts'
@@ -9,9 +12,9 @@ import { EXIT, type SharedOptions, wholeNumber, withCluster, withSharedOptions }
 
 export interface Feature {
   readonly feature: string
-  /** 0: not in use. */
+  /** The finalized level, or 0 if the feature is disabled. */
   readonly finalized: number
-  /** Levels that the asked node can run at. */
+  /** The range of levels that the queried node supports. */
   readonly lowest: number
   readonly highest: number
 }
@@ -59,7 +62,10 @@ export async function featuresOf(cluster: Cluster): Promise<Feature[]> {
   }))
 }
 
-/** Without words: all features to the highest level of the asked node. The controller asks for all nodes. */
+/**
+ * Updates feature levels. Without arguments, raises every feature to the highest level that the
+ * queried node supports. The controller checks that all nodes support it.
+ */
 export async function finalize(
   cluster: Cluster,
   words: readonly string[],

@@ -1,4 +1,4 @@
-/** odradek group reset: where a group that does not run reads on. */
+/** odradek group reset: resets the committed offsets of an inactive group. */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { offsetCommit } from '../kafka/api/08-offset-commit.ts'
@@ -24,7 +24,7 @@ interface Row {
   readonly next: number
 }
 
-/** OffsetCommit: from 10 on topics are named by id. */
+/** The last version of OffsetCommit that identifies topics by name. */
 const BY_NAME = 9
 
 export function addResetCommand(group: Command): void {
@@ -89,7 +89,7 @@ async function planOf(cluster: Cluster, name: string, options: ResetOptions): Pr
 
 type Place = 'earliest' | 'latest' | { readonly offset: number } | { readonly timeMs: number }
 
-/** Throws UserError. */
+/** Parses the value of --to. Throws UserError. */
 export function placeOf(text: string): Place {
   if (text === 'beginning') return 'earliest'
   if (text === 'end') return 'latest'
@@ -100,7 +100,7 @@ export function placeOf(text: string): Place {
   throw new UserError(`--to takes ${places}, not '${text}'`, EXIT.usage)
 }
 
-/** Within what the partition has. */
+/** Resolves the reset target to an offset within the partition's range. */
 async function offsetAt(
   consumer: Consumer,
   { topic, partition }: { topic: string; partition: number },
@@ -116,7 +116,7 @@ async function offsetAt(
   return Math.min(Math.max(place.offset, start), end)
 }
 
-/** `TOPIC:PARTITION`, one for each that the options name. */
+/** Returns `TOPIC:PARTITION` for each partition that the options select. */
 async function named(cluster: Cluster, { topic: texts = [] }: ResetOptions): Promise<string[]> {
   const found = texts.map(async (text) => {
     if (/:\d+$/.test(text)) return [text]

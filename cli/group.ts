@@ -101,7 +101,7 @@ function addDescribe(group: Command): void {
   )
 }
 
-/** `TOPIC:PARTITION` -> the client that reads it, and from where. */
+/** Maps each `TOPIC:PARTITION` to the client ID and host of its consumer. */
 function readersOf(
   protocolType: string,
   members: Iterable<{
@@ -121,7 +121,7 @@ function readersOf(
   return readers
 }
 
-/** Also of partitions that are `read`, and of which nothing was committed yet: -1. */
+/** Returns committed offsets and lag. Partitions in `read` with no commit have offset -1. */
 export async function committedOffsets(cluster: Cluster, name: string, read: Iterable<string>) {
   const coordinator = await coordinatorOf(cluster, name)
   const found = await fetchCommitted(coordinator, name, null, {

@@ -1,10 +1,11 @@
-/** How commands log in to the HTTP pages of a node: as they do to brokers. */
+/** Authenticates to a node's HTTP endpoints with the same credentials as for the Kafka protocol. */
 import { accessOf } from './access.ts'
 import { isLoopback } from './doctor-checks.ts'
 
 /**
- * Headers of a request to `address` (HOST:PORT). These pages are not encrypted, so a password does not
- * leave this machine. Throws UserError, which never has a password.
+ * Returns the headers for a request to `address` (HOST:PORT). The endpoints are not encrypted, so
+ * credentials are sent only to loopback addresses. Throws UserError, whose message never includes a
+ * password.
  */
 export function httpHeaders(address: string, commandConfig?: string): Record<string, string> {
   const host = address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')

@@ -1,4 +1,6 @@
-/** The program: reads the command line, runs one command, and turns what went wrong into an exit code. */
+/**
+ * The CLI entry point: parses the command line, runs one command, and maps errors to exit codes.
+ */
 import { UserError } from '../base/errors.ts'
 import { KafkaError } from '../kafka/client/cluster.ts'
 import { ClientError } from '../kafka/client/connection.ts'
@@ -8,7 +10,7 @@ import { exitCodeOf } from './session.ts'
 const LINGER_MS = 500
 
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // The reader has gone (`| head`): there is nobody to tell.
+  // The reader has closed the pipe, as `| head` does, so exit quietly.
   if (error.code === 'EPIPE') process.exit(0)
   throw error
 })
@@ -21,6 +23,6 @@ makeProgram(process.argv[2])
     const text = isForPeople ? error.message : error instanceof Error ? error.stack : String(error)
     process.stderr.write(`odradek: ${text}\n`)
     process.exitCode = exitCodeOf(error)
-    // What a command that failed half-way has left behind must not keep the program.
+    // Handles left open by a failed command must not keep the process alive.
     setTimeout(() => process.exit(), LINGER_MS).unref()
   })

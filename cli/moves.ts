@@ -1,4 +1,4 @@
-/** Moves of replicas that are under way, and what each of them waits for. */
+/** Lists partition reassignments in progress and the replicas that each is waiting for. */
 import { listPartitionReassignments } from '../kafka/api/46-list-partition-reassignments.ts'
 import { type Cluster, check } from '../kafka/client/cluster.ts'
 
@@ -8,13 +8,13 @@ export interface Move {
   readonly replicas: readonly number[]
   readonly adding: readonly number[]
   readonly removing: readonly number[]
-  /** Not in sync yet, or away. No replica is removed before. */
+  /** The replicas that are out of sync or offline. No replica is removed until they catch up. */
   readonly waitsFor: readonly number[]
-  /** Of these: their nodes do not run, or their disk failed. */
+  /** The replicas in `waitsFor` whose node is down or whose disk has failed. */
   readonly away: readonly number[]
 }
 
-/** Of one topic, or of all. */
+/** Lists the reassignments of one topic, or of all topics. */
 export async function movesOf(
   cluster: Cluster,
   topic?: string,
@@ -51,12 +51,12 @@ export async function movesOf(
   })
 }
 
-/** '2, 4 (away)' */
+/** Formats the replicas that a reassignment is waiting for, such as '2, 4 (away)'. */
 export function awaited({ waitsFor, away }: Move): string {
   return waitsFor.map((id) => (away.includes(id) ? `${id} (away)` : `${id}`)).join(', ')
 }
 
-/** What is to happen yet, as the end of a sentence about the partition. */
+/** Describes the remaining steps, as the end of a sentence whose subject is the partition. */
 export function outlook(move: Move): string {
   const { removing, waitsFor } = move
   const going = removing.length === 0 ? '' : `; ${removing.join(', ')} will go then`

@@ -1,4 +1,4 @@
-/** The process of one node: its world, its HTTP pages, and the signals that end it. */
+/** Runs a node in this process: sets up its I/O, its HTTP server and its signal handlers. */
 import { resolve } from 'node:path'
 import type { Logger } from '../base/logger.ts'
 import { realClock } from '../base/real/clock.ts'
@@ -21,24 +21,24 @@ import { withOwner } from './taken-by.ts'
 import { transportsOf } from './transports.ts'
 
 export interface NodeProcessOptions {
-  /** Of settings. */
+  /** The path of the configuration file. */
   readonly file: string
   readonly profile: Profile
   readonly level: LogLevel
-  /** `key=value` texts, which override the file. */
+  /** `key=value` settings that override the file. */
   readonly flags: readonly string[]
 }
 
-/** What a node says to the process that started it with a channel, when `/readyz` answers 200. */
+/** The IPC message that a node sends to its parent process once `/readyz` returns 200. */
 export interface ReadyNode {
-  /** The node that leads the metadata quorum, as this one knows it. */
+  /** The leader of the metadata quorum, as known to this node. */
   readonly controller: number
 }
 
 const CONSOLE_ENDS = ['SIGHUP', 'SIGBREAK'] as const
 const READY_LOOK_MS = 10
 
-/** Runs one node in this process until it is told to stop. Throws UserError before it is ready. */
+/** Runs one node in this process until it is stopped. Throws UserError if startup fails. */
 export async function runNode(options: NodeProcessOptions): Promise<void> {
   expectNodeJs(process.versions)
   const { file, profile } = options
@@ -52,7 +52,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const logger = realLogger({ level: options.level })
   sayOpenFiles(logger)
   const { rpc, network, certificateEndsMs } = transportsOf(settings, logger)
-  // Under `odradek dev` links can be cut by `odradek chaos cut`.
+  // Under `odradek dev`, `odradek chaos cut` can partition the network between nodes.
   const cuts = new CutList(cutsFileOf(file))
   const links = profile === 'dev' ? new CutRpc(rpc, (address) => cuts.has(address)) : rpc
   const world = {
@@ -66,12 +66,12 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
       write,
     })
   }
-  // What can't be read later can't be trusted later: a node that can't write its metadata ends.
+  // A node that cannot persist its metadata could not be trusted later, so it exits.
   const onFatal = (error: unknown) => {
     say(`odradek: the node ends: ${error instanceof Error ? error.message : String(error)}`)
     process.exit(1)
   }
-  // Before the node: who asks whether it lives or is ready has an answer while logs are opened.
+  // Start HTTP first, so that liveness and readiness probes get responses while logs load.
   const admin = await listenForHttp(settings, logger).catch((error: unknown) => {
     throw withOwner(error)
   })
@@ -101,14 +101,14 @@ function tellWhenReady(node: Node, source: NodeAdmin): void {
   } else setTimeout(tellWhenReady, READY_LOOK_MS, node, source)
 }
 
-/** Each segment, connection and stream is an open file: better said now than at the peak. */
+/** Warns at startup about a low open file limit. Each segment, connection and stream uses one. */
 function sayOpenFiles(logger: Logger): void {
   const { verdict, says } = openFilesFinding(systemText('/proc/self/limits'))
   if (verdict === 'fail') logger.warn('Few files may be open.', { limit: says })
   if (verdict === 'warn') logger.info('Not many files may be open.', { limit: says })
 }
 
-/** The commonest trouble with clients: nobody has said where they find this node. */
+/** Returns the listeners with no advertised host, the most common cause of client problems. */
 function untoldListeners(settings: Settings): string[] {
   const untold = settings.advertisedListeners.filter(({ host }) => host === '')
   return untold.map(({ name, port }) => `${name}://HOST:${port}`)
@@ -128,7 +128,7 @@ async function listenForHttp(settings: Settings, logger: Logger): Promise<AdminS
   return admin
 }
 
-/** From a text with commas. */
+/** Splits a comma-separated list. */
 function namesIn(text: string): string[] {
   return text
     .split(',')
@@ -161,9 +161,10 @@ function stopOnSignals(
   }
   process.on('SIGTERM', stop)
   process.on('SIGINT', stop)
-  // Its window is closed, or Ctrl-Break pressed. Elsewhere a node that goes on behind `nohup` ignores it.
+  // On Windows, stop when the console closes or on Ctrl-Break. Elsewhere, leave SIGHUP alone so
+  // that `nohup` works.
   if (process.platform === 'win32') for (const end of CONSOLE_ENDS) process.on(end, stop)
-  // Whoever started this node with a channel, as `odradek dev` does, has gone.
+  // Stop when a parent with an IPC channel, such as `odradek dev`, has exited.
   process.on('disconnect', stop)
   if (process.connected === false) stop()
 }

@@ -1,12 +1,14 @@
-/** What became of each of many things: the fault of one hides none of the others. */
+/**
+ * Reports the outcome for each of several resources, so that one failure does not hide the rest.
+ */
 import { UserError } from '../base/errors.ts'
 import { check } from '../kafka/client/cluster.ts'
 import { say } from './output.ts'
 import { exitCodeOf } from './session.ts'
 
 /**
- * Calls `act` for each name, and says `done` of those for which it does not throw. Throws what it has
- * thrown for the only one, or UserError when there are more.
+ * Calls `act` for each name and prints `done` for those that succeed. With a single name, its error
+ * is rethrown; with several, failures result in a UserError.
  */
 export async function forEach(
   names: readonly string[],
@@ -34,7 +36,7 @@ interface Result {
   readonly errorMessage?: string | null
 }
 
-/** The same for an answer that has all of them. */
+/** Like `forEach`, for a response that contains a result for each name. */
 export function sayEach(results: Iterable<Result>, done: string): Promise<void> {
   const byName = new Map([...results].map((one) => [one.name ?? '', one]))
   return forEach([...byName.keys()], done, (name) => {

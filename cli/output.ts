@@ -1,6 +1,6 @@
 /**
- * What commands print: data on standard output, everything else on standard error; colour on
- * terminals alone; a reader that has gone (`| head`) ends the program quietly.
+ * Command output. Data goes to standard output and everything else to standard error. Color is used
+ * only on terminals, and a closed pipe (`| head`) ends the program quietly.
  */
 import colors from 'picocolors'
 import { UserError } from '../base/errors.ts'
@@ -32,7 +32,7 @@ export function say(line: string): void {
 
 const dim = (text: string): string => (process.stdout.isTTY ? colors.dim(text) : text)
 
-/** Rows as a table, or as data. */
+/** Prints rows as a table or in a machine-readable format. */
 export function printRows<T extends object>(
   rows: readonly T[],
   columns: readonly Column<T>[],
@@ -62,7 +62,7 @@ function printTable<T>(rows: readonly T[], columns: readonly Column<T>[]): void 
   for (const row of cells) print(line(row))
 }
 
-/** Plain objects, arrays and scalars; JSON's strings are YAML's. */
+/** Formats plain objects, arrays and scalars as YAML. JSON strings are valid YAML strings. */
 export function yamlOf(value: unknown, indent: string): string[] {
   if (Array.isArray(value)) {
     if (value.length === 0) return [`${indent}[]`]

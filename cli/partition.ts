@@ -60,7 +60,7 @@ export function addPartitionCommands(program: Command): void {
 
 export interface ElectOptions {
   readonly unclean?: boolean
-  /** Ids, with commas. */
+  /** Comma-separated node IDs. */
   readonly lost?: string
   readonly yes?: boolean
 }
@@ -110,7 +110,7 @@ async function move(
   await follow(cluster, { topic, index }, options.wait === true)
 }
 
-/** Says what the move waits for, and with `isWaiting` each time that this changes. */
+/** Prints what a reassignment is waiting for and, with `isWaiting`, follows it to the end. */
 async function follow(
   cluster: Cluster,
   { topic, index }: TopicPartition,
@@ -129,8 +129,8 @@ async function follow(
 }
 
 /**
- * The partitions without a leader, when nobody else than the nodes of `text` is away: another one may
- * have all their records, and be back in a minute.
+ * Returns the leaderless partitions, provided that only the nodes listed in `text` are down. Any
+ * other offline node might have all the records and return shortly.
  */
 async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartition[]> {
   const lost = text.split(',').map((id) => wholeNumber(id.trim(), '--lost'))

@@ -1,4 +1,4 @@
-/** odradek produce TOPIC: each line of standard input is a record. */
+/** odradek produce TOPIC: produces each line of standard input as a record. */
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
@@ -14,9 +14,9 @@ interface ProduceOptions extends SharedOptions {
   readonly compression: string
 }
 
-/** As many lines wait at most while others are on their way; then the input is not read. */
+/** Backpressure: input is paused when this many lines are queued behind a request in flight. */
 const WAITING_RECORDS_MAX = 500
-/** So long without an acknowledgement is worth a line. */
+/** How long to wait for an acknowledgement before printing a notice. */
 const SILENCE_MS = 3000
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 
@@ -52,9 +52,7 @@ export function addProduceCommand(program: Command): void {
     )
 }
 
-/**
- * How many were acknowledged. Whoever waits is told so; at the end the error says what is missing.
- */
+/** Sends records and returns the number acknowledged. Prints a notice if the wait is long. */
 async function delivered(
   producer: Producer,
   topic: string,
@@ -71,8 +69,8 @@ async function delivered(
 }
 
 /**
- * A line is sent as soon as it is read; those that arrive while others are on their way go together
- * in the next request. So a line of a slow pipe does not wait, and a quick one makes large batches.
+ * Sends each line as soon as it is read, and batches the lines that arrive while a request is in
+ * flight. A slow pipe therefore gets low latency, and a fast one gets large batches.
  */
 async function sendLines(
   send: (records: readonly ProducerRecord[]) => Promise<number>,
@@ -94,7 +92,7 @@ async function sendLines(
     waiting.push(recordOf(line, options))
     if (sending === undefined) {
       sending = sendWaiting()
-      // No more input is waited for; the failure itself is thrown where `sending` is awaited.
+      // Stop reading input on failure. The error is thrown where `sending` is awaited.
       sending.catch(() => lines.close())
     }
     if (waiting.length >= WAITING_RECORDS_MAX) await sending

@@ -1,9 +1,9 @@
-/** All commands. */
+/** Builds the command-line program from its commands. */
 import { Command } from 'commander'
 import { VERSION } from '../node/version.ts'
 import { EXIT } from './session.ts'
 
-/** By name, and loaded when they are asked for: each needs other parts of the program. */
+/** The commands by name. They are loaded lazily, because each needs different modules. */
 const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void>>> = {
   dev: async () => (await import('./dev.ts')).addDevCommand,
   start: async () => (await import('./start.ts')).addStartCommand,
@@ -38,7 +38,7 @@ Examples:
 Exit codes: 0 ok, 1 failure, 2 usage, 3 cannot connect, 4 not found, 5 timeout, 6 denied,
 7 unhealthy, 130 interrupted.`
 
-/** With the command `name` alone; with all where that is none. */
+/** Builds the program with only the command `name`, or with all if there is no such command. */
 export async function makeProgram(name = ''): Promise<Command> {
   const program = new Command('odradek')
     .description('A Kafka-compatible event streaming platform that needs only Node.js')

@@ -1,4 +1,4 @@
-/** odradek cluster recover FILE: goes on with one node after the disks of most voters are lost. */
+/** odradek cluster recover FILE: restarts the quorum from one node after most voters are lost. */
 
 import type { Command } from 'commander'
 import type { DiskLock } from '../base/disk.ts'

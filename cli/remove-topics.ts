@@ -1,10 +1,10 @@
-/** Deletes topics by name, and says of each what became of it. */
+/** Deletes topics by name and reports the outcome for each. */
 import { deleteTopics } from '../kafka/api/20-delete-topics.ts'
 import type { Cluster } from '../kafka/client/cluster.ts'
 import { ZERO_UUID } from '../wire/schema.ts'
 import { sayEach } from './outcomes.ts'
 
-/** DeleteTopics: from here on by name or id. */
+/** The first version of DeleteTopics that identifies topics by either name or ID. */
 const TOPICS_SINCE = 6
 
 export async function removeTopics(cluster: Cluster, names: readonly string[]): Promise<void> {

@@ -1,18 +1,18 @@
 /**
- * Looks now and then whether the files with certificates have changed, and puts the new ones in force,
- * for clients and between nodes. Says in time that the certificate of this node ends.
+ * Polls the certificate files and reloads them when they change, for both client and inter-node
+ * connections. Also warns before this node's certificate expires.
  */
 import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 
 export interface RenewalParts<T extends { readonly expiresAtMs: number }> {
   readonly logger: Logger
-  /** A file. */
+  /** Reads a file. */
   read(path: string): Buffer
   nowMs(): number
-  /** What the settings name now, with `read` for their files. Throws UserError. */
+  /** Loads the configured certificates, using `read` for their files. Throws UserError. */
   load(read: (path: string) => Buffer): T
-  /** From now on. Throws when it can't be used; then the old ones stay. */
+  /** Installs new certificates. Throws if they are unusable, and the old ones then stay in use. */
   use(found: T): void
 }
 
@@ -22,26 +22,26 @@ export const EXPIRY_WARNING_DAYS = 30
 
 export class Renewal<T extends { readonly expiresAtMs: number }> {
   readonly #parts: RenewalParts<T>
-  /** As they were when they were loaded last; empty: look again. */
+  /** The file contents as of the last load. An empty map forces a reload. */
   #files = new Map<string, Buffer>()
   #complaint = ''
   #warnedAtMs = Number.NEGATIVE_INFINITY
-  /** In force. */
+  /** The certificates in use. */
   current: T
 
-  /** Throws UserError for what a person has to mend. */
+  /** Throws UserError for problems that the operator must fix. */
   constructor(parts: RenewalParts<T>) {
     this.#parts = parts
     this.current = this.#load()
     this.#sayEnd()
   }
 
-  /** For as long as the process has other work. */
+  /** Starts polling. The timer does not keep the process alive. */
   start(): void {
     setInterval(() => this.look(), LOOK_MS).unref()
   }
 
-  /** What can't be used, or is half written, is looked at again. */
+  /** Reloads changed files. Unusable or partly written files are retried at the next poll. */
   look(): void {
     const { logger, use } = this.#parts
     this.#sayEnd()
@@ -76,7 +76,7 @@ export class Renewal<T extends { readonly expiresAtMs: number }> {
     return found
   }
 
-  /** To open a store takes long; to read it does not. */
+  /** Compares raw bytes, because parsing a keystore is slow and reading it is not. */
   #hasChanged(): boolean {
     if (this.#files.size === 0) return true
     for (const [path, bytes] of this.#files) {

@@ -1,7 +1,7 @@
 /**
- * odradek topic restore FOLDER: sends the records of a log that a node has set aside (`*-stray`) to a
- * topic again, behind what it has by now. Nothing in the folder is changed. Only the records that
- * a read_committed consumer would receive are sent.
+ * odradek topic restore FOLDER: appends the records of a quarantined log (`*-stray`) to a topic,
+ * after its existing records. The folder is not modified. Only the records that a read_committed
+ * consumer would receive are sent.
  */
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -37,7 +37,7 @@ interface RestoreOptions extends SharedOptions, Selection {
   readonly dryRun?: boolean
 }
 
-/** `orders-0`, with whatever a node has put behind it. */
+/** Matches a partition directory such as `orders-0`, with an optional stray or delete suffix. */
 const FOLDER = /^([a-zA-Z0-9._-]{1,249}?)-(\d{1,10})(\.[0-9a-f]{32}-(stray|delete))?$/
 const SEGMENT = /^\d{20}\.log$/
 const SEND_RECORDS = 500
@@ -146,7 +146,7 @@ function noteOf({ deleted, aborted, undecided }: Skipped): string {
   return note
 }
 
-/** In the order of the log. What is damaged is left out, and said. */
+/** Yields records in log order. Corrupt data is skipped and reported. */
 function* recordsOf(folder: string, selection: Selection, skipped: Skipped): Generator<LogRecord> {
   const batches = (isLastPass: boolean) => batchesOf(folder, isLastPass ? say : () => {})
   segmentsOf(folder) // Reports a missing or unreadable folder.
@@ -205,7 +205,7 @@ function segmentsOf(folder: string): string[] {
   throw new UserError(`${folder} has no segments (00000000000000000000.log): it is no log`)
 }
 
-/** The intact ones, each in a buffer of its own; what lies between them is said. */
+/** Yields each intact batch in its own buffer, and reports the corrupt ranges between them. */
 function* batchesOf(folder: string, report: (message: string) => void): Generator<StoredBatch> {
   let followsCorruption = false
   const disk = new RealDisk()
@@ -236,7 +236,7 @@ function* batchesOf(folder: string, report: (message: string) => void): Generato
   }
 }
 
-/** Undefined when it is damaged, or not whole. */
+/** Reads the batch at a file position. Returns undefined if it is corrupt or incomplete. */
 function batchAt(file: DiskFile, at: number): Buffer | undefined {
   const head = Buffer.alloc(LOG_OVERHEAD_BYTES)
   if (file.read(head, 0, head.length, at) < head.length) return undefined

@@ -1,8 +1,8 @@
 /**
  * odradek role list|add|remove|delete
  *
- * A role is a principal, `Role:NAME`, with ACLs like any other. Who is allowed all operations on
- * the user resource of that name is a member, and has the rights of the role.
+ * A role is a principal, `Role:NAME`, that has ACLs like any other. A principal that is allowed all
+ * operations on the user resource of that name is a member and has the role's permissions.
  */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'

@@ -1,7 +1,7 @@
-/** What runs this program. */
+/** Checks the JavaScript runtime. */
 import { UserError } from '../base/errors.ts'
 
-/** Throws UserError where a node can't run. Other commands can do without Node. */
+/** Throws UserError if the runtime cannot run a node. Other commands do not require Node.js. */
 export function expectNodeJs(versions: Readonly<Record<string, string | undefined>>): void {
   const { bun } = versions
   if (bun === undefined) return

@@ -1,4 +1,4 @@
-/** The client behind a command: options that every one of them takes, and exit codes. */
+/** The Kafka client used by commands, along with their shared options and exit codes. */
 import { type Command, Option } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { realClock } from '../base/real/clock.ts'
@@ -55,7 +55,7 @@ export function withSharedOptions(command: Command): Command {
 
 type Work = (cluster: Cluster, format: Format) => Promise<void>
 
-/** Runs `work` with a cluster, and closes it. Who has none is told how to begin. */
+/** Runs `work` with a cluster client, then closes it. Adds hints to connection errors. */
 export async function withCluster(options: SharedOptions, work: Work): Promise<void> {
   try {
     await withAnyCluster(options, work)
@@ -64,7 +64,7 @@ export async function withCluster(options: SharedOptions, work: Work): Promise<v
   }
 }
 
-/** The same for who expects that nobody may answer: rejects with what the client says. */
+/** Like `withCluster`, but without hints, for callers that expect the cluster may be down. */
 export async function withAnyCluster(options: SharedOptions, work: Work): Promise<void> {
   const format = formatOf(options.output)
   const { network, login } = accessOf(options.commandConfig)
@@ -84,7 +84,7 @@ export async function withAnyCluster(options: SharedOptions, work: Work): Promis
   }
 }
 
-/** Of brokers, by comma. Throws UserError. */
+/** Parses a comma-separated list of broker addresses. Throws UserError. */
 export function addressesOf(bootstrap: string): string[] {
   const addresses = bootstrap.split(',').map((address) => address.trim())
   const odd = addresses.find((address) => !ADDRESS.test(address))
@@ -92,14 +92,14 @@ export function addressesOf(bootstrap: string): string[] {
   throw new UserError(`--bootstrap takes HOST:PORT, by comma, not '${odd}'`, EXIT.usage)
 }
 
-/** Whoever has not said where the cluster is may not have one yet; else one of its nodes is away. */
+/** Adds advice to an error: the cluster may not exist yet, or one of its nodes may be down. */
 function withHint(error: unknown, bootstrap: string): unknown {
   if (isOutage(error)) {
     const text = `${error.message}; \`odradek cluster health\` says what is missing`
     return new UserError(text, exitCodeOf(error), { cause: error })
   }
   if (error instanceof ClientError && error.code === 'closed') {
-    // A broker that wants a login tells its versions, and hangs up at the next request.
+    // A broker that requires SASL responds to ApiVersions and disconnects at the next request.
     const hint = 'where it asks for a login, --command-config FILE has to have one'
     return new UserError(`${error.message}; ${hint}`, EXIT.unreachable, { cause: error })
   }
@@ -117,16 +117,16 @@ function withHint(error: unknown, bootstrap: string): unknown {
   return new UserError(`${error.message}: ${hint}`, EXIT.unreachable, { cause: error })
 }
 
-/** What was tried until the time was over: most often since nodes are away. */
+/** Whether a request was retried until it timed out, which usually means that nodes are down. */
 function isOutage(error: unknown): error is ClientError | KafkaError {
   if (error instanceof ClientError) return error.code === 'timeout'
   if (!(error instanceof KafkaError) || NOT_FOUND_ERRORS.has(error.code)) return false
-  // It says itself what to do.
+  // This error's own message already says what to do.
   if (error.code === THROTTLING_QUOTA_EXCEEDED) return false
   return errorOf(error.code)?.isRetriable === true
 }
 
-/** Rejects with ClientError 'timeout' when `answer` takes longer than --timeout in all. */
+/** Rejects with ClientError 'timeout' if `answer` takes longer than --timeout in total. */
 export async function inTime<T>(cluster: Cluster, answer: Promise<T>, what: string): Promise<T> {
   const { timeoutMs } = cluster.options
   return new Promise((resolve, reject) => {

@@ -1,9 +1,9 @@
-/** The settings of a node as commands take them: a properties file, and `--set key=value`. */
+/** Reads a node's settings from a properties file and from `--set key=value` flags. */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../base/errors.ts'
 import { textOfFile } from '../config/properties.ts'
 
-/** Throws UserError with the reason. */
+/** Reads a configuration file. Throws UserError with the reason if that fails. */
 export function readSettingsFile(path: string): string {
   try {
     return textOfFile(readFileSync(path))
@@ -19,7 +19,7 @@ function whyNot(error: unknown): string {
   return code === 'EACCES' ? 'this user may not' : message
 }
 
-/** `key=value` texts. Throws UserError. */
+/** Parses `key=value` arguments. Throws UserError. */
 export function splitFlags(texts: readonly string[]): Record<string, string> {
   const flags: Record<string, string> = {}
   for (const text of texts) {
@@ -30,6 +30,6 @@ export function splitFlags(texts: readonly string[]): Record<string, string> {
   return flags
 }
 
-/** Beside the settings of a node: the addresses of nodes that it does not reach. */
+/** The file, next to a node's configuration, that lists the addresses it is partitioned from. */
 export const cutsFileOf = (settingsFile: string): string =>
   settingsFile.replace(/\.properties$/, '').concat('.cuts')

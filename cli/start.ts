@@ -1,4 +1,4 @@
-/** odradek start FILE: one node in the foreground. */
+/** odradek start FILE: runs one node in the foreground. */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 
@@ -32,7 +32,7 @@ export function addStartCommand(program: Command): void {
 async function start(file: string, options: StartOptions): Promise<void> {
   const profile = oneOf(PROFILES, options.profile, '--profile')
   const level = oneOf(LEVELS, options.logLevel, '--log-level')
-  // A whole node: no other command has to load it.
+  // Import lazily, so that other commands do not load the whole server.
   const { runNode } = await import('./node-process.ts')
   await runNode({ file, profile, level, flags: options.set ?? [] })
 }

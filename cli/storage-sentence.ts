@@ -1,7 +1,7 @@
-/** What to do when a node can't start because of its disk: one sentence for each way to fail. */
+/** Error messages that tell the operator what to do when a storage error prevents startup. */
 import { CorruptionError, StorageError, UserError } from '../base/errors.ts'
 
-/** What is no trouble of a disk stays as it is. */
+/** Converts a storage or corruption error to a UserError. Other errors are returned unchanged. */
 export function asSentence(error: unknown): unknown {
   if (error instanceof StorageError) return new UserError(sentence(error), 1, { cause: error })
   if (!(error instanceof CorruptionError)) return error

@@ -1,4 +1,4 @@
-/** odradek streams list|describe|lag|reset: applications made with odradek/streams. */
+/** odradek streams list|describe|lag|reset: manages applications built with odradek/streams. */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { describeGroups } from '../kafka/api/15-describe-groups.ts'
@@ -14,7 +14,7 @@ import { type Format, print, printRows, say } from './output.ts'
 import { removeTopics } from './remove-topics.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from './session.ts'
 
-/** Topics that an application keeps for itself: `APP-NAME-changelog`, as Kafka Streams does. */
+/** Matches internal topics, which are named as in Kafka Streams, such as `APP-NAME-changelog`. */
 const OWN = /-(changelog|repartition)$/
 
 interface Found {
@@ -138,14 +138,14 @@ async function reset(cluster: Cluster, app: string, isAnswered: boolean): Promis
   const coordinator = await coordinatorOf(cluster, app)
   const answer = await coordinator.request(deleteGroups, { groupsNames: [app] }, timeoutMs)
   for (const { groupId, errorCode } of answer.results) {
-    // One that was interrupted has deleted the group already.
+    // An interrupted earlier reset may have deleted the group already.
     if (errorCode !== GROUP_ID_NOT_FOUND) check(errorCode, groupId)
   }
   if (topics.length > 0) await removeTopics(cluster, topics)
   say(`${app} begins anew when it starts again`)
 }
 
-/** `isKnown`: it has topics, so that its group may be gone. */
+/** Describes an application's group. With `isKnown` (it has topics), the group may be missing. */
 async function find(cluster: Cluster, app: string, isKnown = false): Promise<Found> {
   const coordinator = await coordinatorOf(cluster, app)
   const body = { groups: [app], includeAuthorizedOperations: false }
@@ -160,7 +160,7 @@ async function find(cluster: Cluster, app: string, isKnown = false): Promise<Fou
   return { state: group?.groupState ?? 'Dead', processes }
 }
 
-/** By topic. */
+/** Returns an application's lag for each topic. */
 async function lagOf(cluster: Cluster, app: string) {
   const byTopic = new Map<string, { topic: string; partitions: number; waiting: number }>()
   for (const { topic, lag: waiting } of await committedOffsets(cluster, app, [])) {
@@ -195,7 +195,7 @@ async function ownTopics(cluster: Cluster, app: string) {
   return (await allOwnTopics(cluster)).filter(({ name }) => ownerOf(name, known) === app)
 }
 
-/** `shop-2-sums-changelog` is that of `shop-2`, also where there is an application `shop`. */
+/** Picks the longest matching name: `shop-2-sums-changelog` belongs to `shop-2`, not `shop`. */
 function ownerOf(topic: string, apps: readonly string[]): string | undefined {
   const owners = apps.filter((app) => topic.startsWith(`${app}-`))
   return owners.sort((a, b) => b.length - a.length)[0]

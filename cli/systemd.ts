@@ -1,19 +1,18 @@
 /**
- * What a unit of Type=notify is told. That a node starts is the process's business, that it serves
- * the whole cluster's: the first of three machines can't serve before the second is there, and a
- * start that waits for it is no failure. So a node says that it is ready when it is, and after a
- * while in any case.
+ * Status notifications for a systemd unit of Type=notify. Whether a node can serve depends on the
+ * cluster: the first of three nodes cannot serve until the second starts, and that wait is not a
+ * startup failure. A node therefore reports readiness when it can serve, or after a timeout.
  */
 import { spawn } from 'node:child_process'
 import type { Clock, Timer } from '../base/clock.ts'
 import { say } from './output.ts'
 
-/** A start that fails for a reason of this machine has failed by then. */
+/** A startup failure with a local cause will have occurred within this time. */
 const READY_WITHIN_MS = 5000
 /**
- * systemd looks at the process that sent a message, and before version 246 ignores one whose sender
- * has gone. Node has no datagrams for sockets of the file system, so another program sends it; its
- * parent lives on for a second and never waits for it, which keeps it in the table of processes.
+ * Node.js has no Unix datagram sockets, so systemd-notify sends the message. Before version 246,
+ * systemd ignores a message whose sender has exited. The sender's parent therefore lives for
+ * another second without reaping it, which keeps the sender in the process table.
  */
 const SEND = 'systemd-notify "$@" & exec sleep 1'
 
@@ -28,19 +27,19 @@ export class SystemdNotice {
     })
   }
 
-  /** Clients can use the node. */
+  /** Reports that the node is serving clients. */
   ready(): void {
     this.#timer.cancel()
     this.#send('READY=1', 'STATUS=It serves.')
   }
 
-  /** Also where it never was ready. */
+  /** Reports that the node is stopping, even if it never became ready. */
   stopping(): void {
     this.#timer.cancel()
     this.#send('STOPPING=1', 'STATUS=It stops.')
   }
 
-  /** It could not start. */
+  /** Cancels the pending readiness notification after a failed start. */
   cancel(): void {
     this.#timer.cancel()
   }
@@ -48,7 +47,7 @@ export class SystemdNotice {
 
 export function sendToSystemd(...fields: string[]): void {
   if (process.env['NOTIFY_SOCKET'] === undefined) return
-  // A stop would wait for that second, and nothing waits for this message.
+  // Skip the one-second sleep when stopping: it would delay shutdown for an optional message.
   const script = fields.includes('STOPPING=1') ? 'exec systemd-notify "$@"' : SEND
   const child = spawn('sh', ['-c', script, 'sh', ...fields], { stdio: 'ignore' })
   child.on('error', (error) => say(`odradek: systemd-notify: ${error.message}`))

@@ -1,4 +1,4 @@
-/** Who has a port, or a directory, that is taken: most often it is another node of this machine. */
+/** Identifies the process that holds a port or directory, which is usually another local node. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readlinkSync } from 'node:fs'
 import { TakenPortError } from '../base/address.ts'
@@ -8,7 +8,7 @@ import { systemText } from './doctor-checks.ts'
 const LISTENING = '0A'
 const LSOF_MS_MAX = 5000
 
-/** With the owner of the port or the directory that is taken, where that is a node. */
+/** Adds the owner of the port or directory to an "in use" error, if the owner is a node. */
 export function withOwner(error: unknown): unknown {
   if (!(error instanceof UserError)) return error
   const directory = /^(.+) is in use by another node/.exec(error.message)?.[1]
@@ -20,13 +20,13 @@ export function withOwner(error: unknown): unknown {
   return new UserError(`${error.message}. ${owner}`, error.exitCode, { cause: error })
 }
 
-/** Of a lock file. */
+/** Returns the process ID recorded in a lock file. */
 function holderOf(path: string): string | undefined {
   const [, processId] = /"pid":(\d+)/.exec(systemText(path) ?? '') ?? []
   return processId
 }
 
-/** A sentence about the node that listens there; undefined: none does, or this user can't see it. */
+/** Describes the node listening on a port. Returns undefined if this user can see none. */
 export function nodeAt(port: number): string | undefined {
   return nodeOf(process.platform === 'linux' ? listenerOnLinux(port) : listenerElsewhere(port))
 }
@@ -71,7 +71,7 @@ function listenerOnLinux(port: number): string | undefined {
   return processIds.find((id) => hasOpen(id, sockets))
 }
 
-/** False where this user may not look, and of a process that ends. */
+/** Whether a process has one of the files open. False if access is denied or it is exiting. */
 function hasOpen(processId: string, files: ReadonlySet<string>): boolean {
   const directory = `/proc/${processId}/fd`
   const look = <T>(read: () => T): T | undefined => {

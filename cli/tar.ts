@@ -1,6 +1,6 @@
 /**
- * Writes a tar archive (POSIX.1-1988 "ustar") of small texts in memory. Names of up to 100 bytes,
- * plain files alone.
+ * Builds a tar archive (POSIX.1-1988 "ustar") of small files in memory. Only regular files with
+ * names of up to 100 bytes are supported.
  */
 import { assert } from '../base/assert.ts'
 
@@ -14,7 +14,7 @@ const NAME_BYTES_MAX = 100
 const CHECKSUM_AT = 148
 const CHECKSUM_BYTES = 8
 
-/** `mtimeMs` is the time of all entries. */
+/** `mtimeMs` is the modification time of every entry. */
 export function tarOf(entries: readonly TarEntry[], mtimeMs: number): Buffer {
   const blocks: Buffer[] = []
   for (const { name, content } of entries) {

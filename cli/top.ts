@@ -18,7 +18,7 @@ interface TopOptions {
 const PATH = '/api/v1/throughput'
 const ANSWER_WITHIN_MS = 5000
 const PAUSE_MS = 1000
-/** To the upper left corner, and nothing below it. */
+/** The ANSI sequence that moves the cursor to the top left and clears the screen. */
 const CLEAR = '\u001b[H\u001b[J'
 
 export function addTopCommand(program: Command): void {
@@ -61,7 +61,7 @@ async function ask(http: string, headers: Record<string, string>): Promise<Throu
 
 function show({ total, partitions, unheard }: ThroughputOfCluster, lines: number, format: Format) {
   const sum = `${rounded(total.recordsPerSecond)} records/s, ${rounded(total.bytesPerSecond)} bytes/s`
-  // On a terminal both are one picture; elsewhere the rows alone are data.
+  // On a terminal the summary is part of the display. Otherwise only rows go to stdout.
   const head = process.stdout.isTTY ? print : say
   head(`all partitions: ${sum}`)
   if (unheard.length > 0) head(`without what these nodes lead, which do not answer: ${unheard}`)

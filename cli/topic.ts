@@ -19,7 +19,7 @@ const TOPIC_RESOURCE = 2
 const SET = 0
 const DELETE = 1
 const DYNAMIC_TOPIC_CONFIG = 1
-/** Moves of replicas are waited for so long: a controller that answers does so at once. */
+/** The timeout for listing reassignments. It is short, as a live controller responds quickly. */
 const MOVES_MS = 2000
 
 export function addTopicCommands(program: Command): void {
@@ -158,7 +158,7 @@ function addDescribe(topic: Command): void {
   )
 }
 
-/** The rest is known to each node, also while there is no controller to ask. */
+/** Lists reassignments if possible. The rest of `describe` works without a controller. */
 async function knownMovesOf(cluster: Cluster, name: string): Promise<Move[]> {
   try {
     return await movesOf(cluster, name, Math.min(cluster.options.timeoutMs, MOVES_MS))
@@ -169,7 +169,7 @@ async function knownMovesOf(cluster: Cluster, name: string): Promise<Move[]> {
   }
 }
 
-/** What a partition on the move has beside the others. */
+/** Returns the extra fields shown for a partition that is being reassigned. */
 function movingOf(moves: readonly Move[], index: number): Partial<Move> {
   const move = moves.find(({ partition }) => partition === index)
   if (move === undefined) return {}
@@ -177,7 +177,7 @@ function movingOf(moves: readonly Move[], index: number): Partial<Move> {
   return { adding, removing, waitsFor, away }
 }
 
-/** Settings that were given for this topic. */
+/** Returns the settings that are overridden for a topic. */
 async function topicSettings(cluster: Cluster, name: string): Promise<Record<string, string>> {
   const answer = await cluster.request(undefined, describeConfigs, {
     resources: [{ resourceType: TOPIC_RESOURCE, resourceName: name, configurationKeys: null }],

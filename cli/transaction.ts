@@ -27,7 +27,7 @@ import {
 } from './session.ts'
 
 const SECOND_MS = 1000
-/** Of the producer that takes the id for a moment. */
+/** The transaction timeout of the producer that briefly takes over the transactional ID. */
 const TIMEOUT_MS = 60_000
 
 interface HangingOptions extends SharedOptions {
@@ -223,7 +223,7 @@ async function describe(cluster: Cluster, id: string, format: Format): Promise<v
   )
 }
 
-/** Whoever takes the id ends what is open under it. */
+/** Aborts an open transaction by taking over its transactional ID, which fences the producer. */
 export async function abort(cluster: Cluster, id: string, isAnswered: boolean): Promise<void> {
   const { transactionState, producerId } = await find(cluster, id)
   if (transactionState !== 'Ongoing') {

@@ -1,4 +1,4 @@
-/** How a node talks to clients and to other nodes: with certificates where the settings say so. */
+/** Creates a node's client and inter-node transports, with TLS where it is configured. */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
@@ -13,9 +13,9 @@ import { Renewal } from './renewal.ts'
 
 export interface Transports {
   readonly rpc: GrpcRpc
-  /** Undefined: no listener for clients speaks TLS. */
+  /** Undefined if no client listener uses TLS. */
   readonly network: RealNetwork | undefined
-  /** Undefined: this node has no certificate. */
+  /** Returns when this node's certificate expires, or undefined if it has none. */
   certificateEndsMs(): number | undefined
 }
 
@@ -27,7 +27,7 @@ interface AllCertificates {
 
 const LOOPBACK: readonly string[] = ['127.0.0.1', 'localhost', '::1']
 
-/** Throws UserError for what a person has to mend. */
+/** Throws UserError for problems that the operator must fix. */
 export function transportsOf(settings: Settings, logger: Logger): Transports {
   const renewal = new Renewal<AllCertificates>({
     logger,
@@ -53,7 +53,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
   }
 }
 
-/** `expiresAtMs` is infinite where the settings ask for none. Throws UserError. */
+/** Loads the certificates. `expiresAtMs` is infinite if none are configured. Throws UserError. */
 export function certificatesOf(
   settings: Settings,
   read: (path: string) => Buffer,
@@ -81,7 +81,7 @@ function listenersWith(
   })
 }
 
-/** Who passes for a node has all rights, so a node that checks rights refuses them. */
+/** A peer posing as a node has full access, so authorization requires TLS between nodes. */
 function checkPlainLinks(settings: Settings, logger: Logger): void {
   const host = settings.controllerListener?.host ?? 'localhost'
   if (LOOPBACK.includes(host)) return

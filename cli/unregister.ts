@@ -1,4 +1,4 @@
-/** odradek node unregister: the last step for a node that went for good. */
+/** odradek node unregister: the last step in decommissioning a node. */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { unregisterBroker } from '../kafka/api/64-unregister-broker.ts'
@@ -35,7 +35,7 @@ async function unregister(cluster: Cluster, nodeId: number, isSure: boolean): Pr
   say(`node ${nodeId} is forgotten`)
 }
 
-/** Throws UserError when the cluster would miss the node, or hear of it at once again. */
+/** Throws UserError if the cluster still needs the node, or if it would register again. */
 async function refuseIfNeeded(cluster: Cluster, nodeId: number): Promise<void> {
   const { brokers } = await brokersOf(cluster)
   const broker = brokers.find(({ brokerId }) => brokerId === nodeId)

@@ -1,4 +1,4 @@
-/** odradek cluster add-voter|remove-voter: changes the voters while the cluster works (KIP-853). */
+/** odradek cluster add-voter|remove-voter: changes the voters of a running quorum (KIP-853). */
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { addRaftVoter } from '../kafka/api/80-add-raft-voter.ts'
@@ -46,7 +46,7 @@ async function addVoter(cluster: Cluster, voterId: number): Promise<void> {
       timeoutMs: cluster.options.timeoutMs,
       voterId,
       voterDirectoryId: observer.replicaDirectoryId!,
-      // Nodes know the address from the registration of the broker.
+      // The other nodes get the address from the broker's registration.
       listeners: [],
       ackWhenCommitted: true,
     },

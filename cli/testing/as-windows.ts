@@ -1,6 +1,6 @@
 /**
- * For tests: what Windows does with processes, as far as another system can show it. Loaded by
- * `node --import` before a program. A signal ends a process at once there, and none pauses it.
+ * Emulates Windows signal handling on other systems, for tests. Load it with `node --import`. On
+ * Windows, a signal terminates a process immediately, and no signal can pause one.
  */
 import { ChildProcess } from 'node:child_process'
 
