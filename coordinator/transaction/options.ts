@@ -1,4 +1,4 @@
-/** What the rules of transactions depend on: settings by Kafka's names, and the parts of the world. */
+/** Settings and dependencies of the transaction state machine. */
 import type { Clock } from '../../base/clock.ts'
 import type { Partitions } from './records.ts'
 
@@ -9,11 +9,11 @@ export interface TransactionOptions {
   readonly idExpirationMs: number
   /** transaction.remove.expired.transaction.cleanup.interval.ms */
   readonly idExpirationCheckMs: number
-  /** Of records of `__transaction_state`. */
+  /** Timeout for appends to `__transaction_state`. */
   readonly appendTimeoutMs: number
 }
 
-/** Kafka's. */
+/** Kafka's defaults. */
 export const DEFAULT_TRANSACTION_OPTIONS: TransactionOptions = {
   timeoutMaxMs: 900_000,
   idExpirationMs: 604_800_000,
@@ -21,14 +21,14 @@ export const DEFAULT_TRANSACTION_OPTIONS: TransactionOptions = {
   appendTimeoutMs: 5000,
 }
 
-/** The end of one transaction, as its partitions are told. */
+/** The outcome of one transaction, from which its markers are written. */
 export interface TransactionEnd {
   readonly transactionalId: string
   readonly producerId: number
   readonly producerEpoch: number
   readonly coordinatorEpoch: number
   readonly isCommit: boolean
-  /** Of KIP-890. */
+  /** The transaction version (KIP-890). */
   readonly version: number
   readonly partitions: Partitions
 }
@@ -42,15 +42,15 @@ export interface MarkerProbe {
 
 export interface MarkerWriter extends MarkerProbe {
   /**
-   * Writes a marker to each partition, and asks again until all have it or are gone. Then calls
-   * `done`, once; not when `isWanted` has said no meanwhile.
+   * Writes a marker to each partition, retrying until every one has it or has been deleted. Then
+   * calls `done` once, unless `isWanted` has returned false in the meantime.
    */
   write(end: TransactionEnd, isWanted: () => boolean, done: () => void): void
 }
 
 export interface TransactionParts {
   readonly clock: Clock
-  /** By which ids expire; `clock` says when they were used. */
+  /** The time by which transactional IDs expire. `clock` records when they were last used. */
   expiryMs(): number
   readonly options: TransactionOptions
   readonly markers: MarkerWriter

@@ -1,6 +1,6 @@
 /**
- * The records of `__transaction_state` as Kafka lays them out: one for each transactional id, with
- * all that is known of its transaction. Read in both versions, written in the newer.
+ * The records of `__transaction_state`, in Kafka's format. Each holds the full state of one
+ * transactional ID. Both versions are read; the newer one is written.
  */
 import { defineRecord } from '../../wire/record.ts'
 import {
@@ -39,7 +39,7 @@ export const transactionValue = struct({
   clientTransactionVersion: int16({ since: 1, tag: 2, ignorable: true }),
 })
 
-/** By the number in the record. */
+/** Indexed by the status code in the record. */
 export const STATES = [
   'Empty',
   'Ongoing',
@@ -52,18 +52,18 @@ export const STATES = [
 ] as const
 export type TransactionState = (typeof STATES)[number]
 
-/** All that is known of a transactional id. Made anew for each change. */
+/** The state of a transactional ID. Immutable: each change creates a new object. */
 export interface Transaction {
   readonly producerId: number
-  /** Before the id was exchanged because its epochs were used up; -1 none. */
+  /** The producer ID that was replaced when its epochs were exhausted, or -1. */
   readonly previousProducerId: number
-  /** The one that takes over when this transaction is complete; -1: the same goes on. */
+  /** The producer ID that takes over when this transaction completes, or -1 to keep the ID. */
   readonly nextProducerId: number
-  /** The producer's; -1: it has none yet. */
+  /** The producer epoch, or -1 if none has been assigned yet. */
   readonly epoch: number
   /**
-   * Who still has this epoch may have missed the answer that told the next one. -1: nobody may;
-   * undefined: not known, since records do not have it.
+   * The epoch of a producer that may have missed the response with its next epoch. It is -1 if
+   * there is no such producer, and undefined after a load, because it is not persisted.
    */
   readonly lastEpoch: number | undefined
   /** The coordinator started the last abort, without an EndTxn request. Not persisted. */
@@ -72,18 +72,18 @@ export interface Transaction {
   readonly state: TransactionState
   readonly partitions: Partitions
   readonly updatedMs: number
-  /** -1: not begun. */
+  /** -1 if no transaction has started. */
   readonly startedMs: number
-  /** Of KIP-890: 2 when the epoch goes up at each end. */
+  /** The transaction version (KIP-890). In version 2, every commit or abort bumps the epoch. */
   readonly version: number
 }
 
-/** By topic. */
+/** Partition indexes by topic. */
 export type Partitions = ReadonlyMap<string, ReadonlySet<number>>
 
 export interface TransactionRecord {
   readonly transactionalId: string
-  /** Null: the id is forgotten. */
+  /** Null for a tombstone. */
   readonly value: Transaction | null
 }
 
@@ -102,7 +102,7 @@ const values = defineRecord({
   schema: transactionValue,
 })
 
-/** Throws WireError for bytes that are not what their type and version say. */
+/** Decoding throws WireError if the bytes do not match their type and version. */
 export const transactionRecords: RecordCodec<TransactionRecord> = {
   encode({ transactionalId, value }) {
     const key = keys.encode({ transactionalId })

@@ -1,9 +1,9 @@
 /**
- * The transaction coordinator as request handlers and other nodes see it. It finds the shard of each
- * transactional id, and says errors as the client's version knows them; the rules are in the shard's
- * Transactions.
+ * The transaction coordinator's interface to request handlers and other nodes. It routes each
+ * transactional ID to its shard, and translates error codes for the client's API version. The state
+ * machine is in transactions.ts.
  *
- * Invariant: each request is answered once; what is answered holds after a failover.
+ * Invariant: each request gets exactly one response, and that response holds after a failover.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -78,7 +78,7 @@ import {
 
 export interface TransactionCoordinatorParts {
   readonly clock: Clock
-  /** By which stored things expire; that of `clock` when absent. */
+  /** The time by which stored state expires. Defaults to `clock`. */
   readonly expiryMs?: () => number
   readonly turn: Turn
   readonly logger: Logger
@@ -86,29 +86,32 @@ export interface TransactionCoordinatorParts {
   readonly places: CoordinatorPlaces
   readonly markers: MarkerWriter
   admit(admission: Admission): Promise<number>
-  /** This node's partitions. */
+  /** Writes markers to this node's partitions. */
   writeMarkers(request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>
-  /** Where the offsets of a group lie. Their topic is made for the first; undefined: it can't be. */
+  /**
+   * Returns the partition that stores a group's offsets, creating the offsets topic on first use.
+   * Returns undefined if the topic cannot be created.
+   */
   offsetsOf(
     groupId: string,
   ): Promise<{ readonly topic: string; readonly partition: number } | undefined>
-  /** One that nobody has had; undefined when none can be had now. */
+  /** Allocates an unused producer ID. Returns undefined if none is available now. */
   producerId(): Promise<number | undefined>
   /** Returns the error for new transactions while the cluster's feature levels rule them out. */
   disabled?(): Failure | undefined
-  /** In simulation: see `World`. */
+  /** Fault injection in simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
 
-/** The first versions of requests whose clients know an error. */
+/** The first API versions that support PRODUCER_FENCED. */
 const FENCED_SINCE = { init: 4, others: 2 }
 const ABORTABLE_SINCE = 5
-/** EndTxn: the producer goes on with the epoch that the answer has. */
+/** The first EndTxn version in which the producer continues with the epoch in the response. */
 const BUMP_SINCE = 5
-/** Then it is told CONCURRENT_TRANSACTIONS, and asks again. */
+/** After waiting this long, a request gets CONCURRENT_TRANSACTIONS and the client retries. */
 const COMPLETE_WITHIN_MS = 1000
 const ANY_ID: Pattern = { matches: () => true }
-/** AddPartitionsToTxn: brokers send it, for producers of version 2 or to ask only. */
+/** From this version on, brokers send AddPartitionsToTxn, to add or verify partitions (KIP-890). */
 const BROKERS_SINCE = 4
 
 export class TransactionCoordinator implements TransactionsPort, Coordinator {
@@ -161,7 +164,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     this.#runtime.close()
   }
 
-  /** Keys are in `coordinatorKeys`. */
+  /** The transactional IDs are in `coordinatorKeys`. */
   async findCoordinator(
     { listener }: RequestContext,
     { coordinatorKeys }: FindCoordinatorRequest,
@@ -246,7 +249,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     return { ...answer, errorCode: fencedAs(answer.errorCode, apiVersion >= FENCED_SINCE.others) }
   }
 
-  /** The partition is here; the coordinator of its transaction may be elsewhere. */
+  /** Called for a local partition. The transaction's coordinator may be on another node. */
   admit(admission: Admission): Promise<number> {
     return this.#parts.admit(admission)
   }
@@ -296,7 +299,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     }
   }
 
-  /** All ids whose coordinator is here and has loaded. */
+  /** Yields the transactional IDs of all loaded shards on this node. */
   *snapshot() {
     for (const { state } of this.#runtime.shards()) {
       if (state !== undefined) yield* state.all()
@@ -331,8 +334,9 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   /**
-   * A producer goes on as soon as the end of its transaction is decided, so it often comes before all
-   * partitions have heard of it: it waits here rather than ask again and again. True: ask once more.
+   * A producer continues as soon as its commit or abort is decided, so its next request often
+   * arrives before all markers are written. Waiting here saves the client from polling. Returns
+   * true if the request should be tried again.
    */
   async #isFree(transactionalId: string, error: number): Promise<boolean> {
     const transactions = this.#shardOf(transactionalId)?.state
@@ -343,7 +347,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     return true
   }
 
-  /** Decides again, with a fresh producer id, where one is needed. */
+  /** Runs `decide`, and runs it again with a new producer ID if it needs one. */
   async #withProducerId(
     transactionalId: string,
     decide: (
@@ -372,7 +376,7 @@ function refusal(errorCode: number): ProducerAnswer {
   return { errorCode, producerId: -1, producerEpoch: -1 }
 }
 
-/** Older clients know INVALID_PRODUCER_EPOCH only. */
+/** Older clients know only INVALID_PRODUCER_EPOCH. */
 function fencedAs(errorCode: number, isKnown: boolean): number {
   return errorCode === PRODUCER_FENCED && !isKnown ? INVALID_PRODUCER_EPOCH : errorCode
 }

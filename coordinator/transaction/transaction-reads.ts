@@ -1,4 +1,4 @@
-/** What tools ask of transactions (KIP-664): one by its id, or all that pass some filters. */
+/** Helpers for DescribeTransactions and ListTransactions (KIP-664). */
 import type { DescribeTransactionsResponse } from '../../kafka/api/65-describe-transactions.ts'
 import type { ListTransactionsRequest } from '../../kafka/api/66-list-transactions.ts'
 import { NONE, TRANSACTIONAL_ID_NOT_FOUND } from '../../wire/errors.ts'
@@ -43,11 +43,11 @@ export function undescribed(transactionalId: string, errorCode: number): Describ
 const isState = (name: string): name is TransactionState =>
   (STATES as readonly string[]).includes(name)
 
-/** Those of the request that are no state. */
+/** Returns the state filters that are not valid state names. */
 export const unknownStates = ({ stateFilters }: Pick<ListTransactionsRequest, 'stateFilters'>) =>
   [...stateFilters].filter((name) => !isState(name))
 
-/** An empty filter lets everything pass; names that are no state let nothing pass. */
+/** An empty filter matches everything. An unknown state name matches nothing. */
 export function isListed(
   transaction: Transaction,
   request: Pick<ListTransactionsRequest, 'stateFilters' | 'producerIdFilters' | 'durationFilter'>,

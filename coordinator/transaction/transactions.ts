@@ -1,11 +1,12 @@
 /**
- * The state of one shard: its transactional ids, and the one transaction that each may have open.
- * The rules are those of Kafka's coordinator, for transactions of version 1 (a producer keeps its
- * epoch) and 2 (the epoch goes up at each end, KIP-890).
+ * The transaction state machine of one shard: its transactional IDs, each with at most one open
+ * transaction. It follows Kafka's coordinator for transaction version 1, where a producer keeps its
+ * epoch, and version 2, where every commit or abort bumps the epoch (KIP-890).
  *
- * Invariants: partitions are told of an end only when it is replicated, so no failover can decide
- * otherwise; the next transaction of an id begins when all partitions of the one before know how it
- * ended; a producer of an older epoch changes nothing.
+ * Invariants:
+ * - Markers are written only after the outcome is replicated, so a failover cannot reverse it.
+ * - An ID's next transaction starts only after all markers of the previous one are written.
+ * - A producer with an older epoch is fenced and changes nothing.
  */
 import { assert } from '../../base/assert.ts'
 import {
@@ -23,12 +24,12 @@ import { Deadline } from '../timers.ts'
 import type { AbortReason, TransactionParts } from './options.ts'
 import type { Partitions, Transaction, TransactionRecord, TransactionState } from './records.ts'
 
-/** The highest epoch; the one below is the last that a producer is given. */
+/** The highest epoch. It is reserved for fencing and never given to a producer. */
 const EPOCH_MAX = 32_767
 const RETRY_MS = 500
 const NONE_GIVEN = -1
 
-/** Who a producer says that it is. */
+/** The identity that a producer states in a request. */
 export interface ProducerClaim {
   readonly transactionalId: string
   readonly producerId: number
@@ -43,7 +44,7 @@ export interface ProducerAnswer {
   readonly producerEpoch: number
 }
 
-/** Ask again with a producer id that nobody has had. */
+/** Tells the caller to try again with an unused producer ID. */
 export const NEEDS_PRODUCER_ID = 'needs-producer-id'
 export type MaybeProducer = ProducerAnswer | typeof NEEDS_PRODUCER_ID
 
@@ -55,9 +56,9 @@ export class Transactions implements StateMachine<TransactionRecord> {
   readonly #byId = new Map<string, Transaction>()
   readonly #parts: TransactionParts
   readonly #port: ShardPort<TransactionRecord>
-  /** Of transactions that are open, by id. */
+  /** Timeouts of open transactions, by transactional ID. */
   readonly #deadlines = new Map<string, Deadline>()
-  /** Who wants the next transaction of an id, while not all partitions know how the last one ended. */
+  /** Requests that wait for the markers of an ID's previous transaction. */
   readonly #waiting = new Map<string, Set<() => void>>()
   #isActive = false
 
@@ -108,7 +109,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     for (const transactionalId of [...this.#waiting.keys()]) this.#release(transactionalId)
   }
 
-  /** Calls back once: when the end that is on its way is complete, or after `limitMs`. */
+  /** Calls back once, when the pending commit or abort completes or after `limitMs`. */
   whenComplete(transactionalId: string, limitMs: number, callback: () => void): void {
     const found = this.#byId.get(transactionalId)
     if (found === undefined || !isEnding(found.state)) {
@@ -137,8 +138,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
   }
 
   /**
-   * A producer begins, or begins anew: whoever had the id before is fenced, and what it had open is
-   * aborted. `freshId` is used when the id is new, or its epochs are used up.
+   * Handles InitProducerId: fences the previous producer of the transactional ID and aborts its
+   * open transaction. `freshId` is used if the transactional ID is new or its epochs are exhausted.
    */
   init(
     claim: ProducerClaim,
@@ -158,7 +159,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     if (isEnding(found.state)) return refuse(CONCURRENT_TRANSACTIONS)
     if (found.state === 'Ongoing') {
       if (isClaimed && !isCurrent) return refuse(PRODUCER_FENCED)
-      // The producer asks again, and is given the epoch after the one that is used to abort.
+      // The producer retries, and then gets the epoch after the one used for the abort.
       const reason = isClaimed ? 'client' : 'fenced'
       return { ...this.#fence(transactionalId, found, reason), response: CONCURRENT }
     }
@@ -207,7 +208,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return { records: [{ transactionalId, value }], response: accepted(value) }
   }
 
-  /** Partitions take part from now on. Answers with Kafka's error. */
+  /** Adds partitions to the transaction. The response is a Kafka error code. */
   add(claim: ProducerClaim, partitions: Partitions, version: number): Decided<number> {
     const { transactionalId } = claim
     const found = this.#byId.get(transactionalId)
@@ -228,7 +229,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return { records: [{ transactionalId, value }], response: NONE }
   }
 
-  /** Do these partitions take part now? For their leader, before it takes the first record. */
+  /** Verifies that partitions are in the open transaction, before their leader's first append. */
   verify(claim: ProducerClaim, partitions: Partitions): Decided<number> {
     const found = this.#byId.get(claim.transactionalId)
     const error = this.#errorOf(claim, found)
@@ -238,7 +239,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return isIn ? confirm(NONE) : answer(TRANSACTION_ABORTABLE)
   }
 
-  /** `version` 2: the answer has the next epoch, for which `freshId` may be needed. */
+  /** Handles EndTxn. In version 2 the response carries the next epoch, which may need `freshId`. */
   end(
     claim: ProducerClaim,
     isCommit: boolean,
@@ -270,7 +271,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const error = this.#errorOf(claim, found)
     if (error !== NONE) return refuse(error)
     if (isEnding(found.state)) return refuse(CONCURRENT_TRANSACTIONS)
-    // A producer may abort before its first record has got anywhere.
+    // A producer may abort before any of its records has reached a partition.
     if (found.state !== 'Ongoing' && isCommit) return refuse(INVALID_TXN_STATE)
     const isExhausted = found.epoch >= EPOCH_MAX - 1
     if (isExhausted && freshId === undefined) return answer(NEEDS_PRODUCER_ID)
@@ -289,7 +290,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return { records: [{ transactionalId, value }], response: accepted(value) }
   }
 
-  /** The answer before may have been lost. */
+  /** Handles a retried EndTxn whose first response may have been lost. */
   #endAgain(found: Transaction, isCommit: boolean): Decided<MaybeProducer> {
     switch (found.state) {
       case 'PrepareCommit':
@@ -403,9 +404,9 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return {
       records: [{ transactionalId, value }],
       response: undefined,
-      // The producer's next transaction follows soon, as a rule. After a failover they are told again.
+      // Can wait for the next transaction's write. After a failover, the markers are sent again.
       isPatient: true,
-      // The log takes nothing just now: its partitions know, and it says so later.
+      // If the log rejected the record, retry later. The markers are already written.
       settled: () => {
         if (this.#byId.get(transactionalId) === ending) {
           const again = new Deadline(() => {
@@ -419,7 +420,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     }
   }
 
-  /** Ids that nobody has used for so long. */
+  /** Deletes transactional IDs that have been idle for `transactional.id.expiration.ms`. */
   expireIds(): Change<TransactionRecord> {
     const { expiryMs, options, probe } = this.#parts
     const nowMs = expiryMs()
@@ -433,7 +434,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return records.length === 0 ? UNCHANGED : { records, response: undefined }
   }
 
-  /** A transaction that stays open for longer than its producer said is aborted. */
+  /** Sets or cancels the timer that aborts a transaction when its timeout expires. */
   #watch(transactionalId: string, value: Transaction | null): void {
     const { timers } = this.#port
     const old = this.#deadlines.get(transactionalId)
@@ -455,7 +456,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const change = this.#fence(transactionalId, found, 'timeout')
     this.#port.apply({
       ...change,
-      // Refused by the log: it is tried again.
+      // Retry if the log rejected the record.
       settled: () => {
         if (this.#byId.get(transactionalId) === found) this.#port.timers.set(deadline, RETRY_MS)
         return undefined
@@ -466,22 +467,22 @@ export class Transactions implements StateMachine<TransactionRecord> {
   #errorOf(claim: ProducerClaim, found: Transaction | undefined): number {
     if (found === undefined) return INVALID_PRODUCER_ID_MAPPING
     if (found.producerId !== claim.producerId) {
-      // It was told the id that takes over when the transaction is complete.
+      // The producer already has the ID that takes over when the transaction completes.
       const isNext = found.nextProducerId !== -1 && found.nextProducerId === claim.producerId
       return isNext ? CONCURRENT_TRANSACTIONS : INVALID_PRODUCER_ID_MAPPING
     }
-    // A transaction in the highest epoch could not be aborted: there is none to fence it with.
+    // A transaction in the highest epoch could not be aborted: no epoch is left to fence it.
     if (found.epoch !== claim.producerEpoch || found.epoch === EPOCH_MAX) return PRODUCER_FENCED
     return claim.isLate?.() === true ? NOT_COORDINATOR : NONE
   }
 }
 
-/** Its end is decided, and not all partitions know it yet. */
+/** Whether the outcome is decided but not all markers are written yet. */
 function isEnding(state: TransactionState): boolean {
   return state === 'PrepareCommit' || state === 'PrepareAbort' || state === 'PrepareEpochFence'
 }
 
-/** Of version 2: the producer has not heard that it has another epoch, or another id, now. */
+/** In version 2, whether the producer missed the response with its new epoch or producer ID. */
 function isRetryOf({ producerId, producerEpoch }: ProducerClaim, found: Transaction): boolean {
   if (found.version < 2 || found.state === 'Ongoing' || found.state === 'Empty') return false
   const { lastEpoch = producerEpoch } = found

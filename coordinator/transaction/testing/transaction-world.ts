@@ -1,4 +1,4 @@
-/** A transaction coordinator on virtual time, whose partitions hear of an end when a test says so. */
+/** A transaction coordinator on virtual time, in which the test decides when markers complete. */
 import { SILENT } from '../../../base/logger.ts'
 import { SimClock } from '../../../base/sim/clock.ts'
 import { Scheduler } from '../../../base/sim/scheduler.ts'
@@ -9,7 +9,7 @@ import { DEFAULT_TRANSACTION_OPTIONS, type TransactionEnd } from '../options.ts'
 import { TransactionCoordinator } from '../transaction-coordinator.ts'
 
 export interface ToldEnd extends TransactionEnd {
-  /** All partitions have the marker. */
+  /** Signals that all partitions have the marker. */
   done(): void
   isWanted(): boolean
 }
@@ -25,7 +25,7 @@ export class TransactionWorld {
   readonly partition = new MemoryPartition()
   readonly coordinator: TransactionCoordinator
   readonly ends: ToldEnd[] = []
-  /** Partitions are told at once. */
+  /** If true, markers complete immediately. */
   tellsAtOnce = true
   log: MemoryLog | undefined
   #epoch = 0
@@ -57,7 +57,7 @@ export class TransactionWorld {
     })
   }
 
-  /** Leads anew: what was not replicated is gone. */
+  /** Starts a new leader epoch, discarding records that were not replicated. */
   async lead(): Promise<void> {
     this.log?.depose()
     this.coordinator.onResignation(0)
