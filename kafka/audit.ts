@@ -1,9 +1,9 @@
 /**
- * The audit log: one line in the node's log for each refusal, and for each change that an administrator
- * makes. They have the field `audit`. Names are in them, values never: one may be a secret.
+ * The audit log: one line in the node's log for each denied request and each administrative change,
+ * marked by the field `audit`. Lines contain names but never values, which may be secrets.
  *
- * A client that is refused tries again at once, and for ever: the same refusal is written once a minute,
- * and of all kinds of lines no more than so many in ten seconds. The next line says how many were left out.
+ * A denied client may retry in a tight loop, so identical denials are logged once a minute, and
+ * each kind of line is rate limited per ten seconds. The next line reports how many were dropped.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -18,7 +18,7 @@ const CHANGES_PER_PERIOD = 1000
 const TEXT_CHARACTERS_MAX = 300
 const NAMES_MAX = 50
 
-/** Counts lines, and what was left out since the last one. */
+/** A rate limit that counts the lines it suppresses. */
 class Limit {
   readonly #most: number
   #periodEndsMs = Number.NEGATIVE_INFINITY
@@ -29,7 +29,7 @@ class Limit {
     this.#most = most
   }
 
-  /** How many were left out before this line; undefined: it is left out too. */
+  /** Returns the number of lines suppressed before this one, or undefined to suppress it too. */
   take(nowMs: number): number | undefined {
     if (nowMs >= this.#periodEndsMs) {
       this.#periodEndsMs = nowMs + PERIOD_MS
@@ -53,11 +53,11 @@ export interface Refusal {
 }
 
 export interface AdminChange {
-  /** The API. */
+  /** The API name. */
   readonly request: string
-  /** What it names, without values. */
+  /** The names of the affected resources, without values. */
   readonly names: readonly string[]
-  /** Names of Kafka's errors; none: all was done. */
+  /** Kafka error names; empty if the whole request succeeded. */
   readonly errors: readonly string[]
 }
 
@@ -66,7 +66,7 @@ export class Audit {
   readonly #logger: Logger
   readonly #refusals = new Limit(REFUSALS_PER_PERIOD)
   readonly #changes = new Limit(CHANGES_PER_PERIOD)
-  /** When a refusal may be written again, and how often it came since; the oldest first. */
+  /** When each denial may be logged again and how often it has repeated, oldest first. */
   readonly #said = new Map<string, { readonly dueMs: number; repeats: number }>()
 
   constructor(clock: Clock, logger: Logger) {

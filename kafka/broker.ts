@@ -1,7 +1,7 @@
 /**
- * What request handlers may ask of a broker. `node/` implements it. The data plane (this part) is
- * called for each Produce and Fetch: no promise, no closure, no object per request; outcomes are
- * written into objects that the caller owns and uses again.
+ * The broker interface that request handlers use, implemented in `node/`. This file has the data
+ * plane, which is called for every Produce and Fetch. It allocates no promise, closure or object
+ * per request: results are written into objects that the caller owns and reuses.
  */
 import type { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
 import type {
@@ -19,39 +19,39 @@ import type {
 
 /** Waits for an append to be replicated. One object may wait in several slots. */
 export interface AckWaiter {
-  /** Called once per slot: `error` 0 when all in-sync replicas have it (and it is durable). */
+  /** Called once per slot. `error` is 0 if the append is durable on all in-sync replicas. */
   onAck(slot: number, error: number): void
 }
 
-/** Waits for a partition to have something new for a reader. */
+/** Waits for new data in a partition, as a delayed fetch does. */
 export interface DataWaiter {
-  /** The watermark moved, leadership changed, or the partition went. Called at most once per turn. */
+  /** The high watermark or leader changed, or the partition was removed. At most once per turn. */
   onData(): void
 }
 
 export type Isolation = 'uncommitted' | 'committed'
 
-/** One partition as a leader (or follower) on this node. Stays valid after it goes: it then answers with errors. */
+/** A leader or follower replica on this node. After it is removed, its methods return errors. */
 export interface PartitionPort {
   readonly topic: string
   readonly topicId: string
   readonly index: number
-  /** -1 when there is none. */
+  /** -1 if there is no leader. */
   readonly leaderId: number
   readonly leaderEpoch: number
   readonly logStartOffset: number
   readonly logEndOffset: number
   readonly highWatermark: number
   readonly lastStableOffset: number
-  /** False on a new leader that may be behind what its predecessor had committed (KIP-207). */
+  /** False on a new leader whose high watermark may be behind its predecessor's (KIP-207). */
   readonly isWatermarkKnown: boolean
-  /** Counted by the answering side. */
+  /** Incremented by the code that writes fetch responses. */
   recordsOut: number
   bytesOut: number
 
   /**
-   * Leader append of the single batch in source[start, end). Errors as Kafka: 6, 56, 19, 2, 87, 10,
-   * 45, 47, ... The outcome is filled. `acks` is -1, 0 or 1. Nothing of `source` is kept.
+   * Appends the single batch in source[start, end) as the leader, and writes the result or Kafka
+   * error code to `outcome`. Keeps no reference to `source`.
    */
   append(
     source: Buffer,
@@ -60,41 +60,43 @@ export interface PartitionPort {
     options: ProduceOptions,
     outcome: AppendOutcome,
   ): void
-  /** The producer has a transaction open here, in this epoch. */
+  /** Whether the producer has an open transaction in this partition in this epoch. */
   isInTransaction(producerId: number, producerEpoch: number): boolean
   /** The log has state for the producer, and therefore checks its sequence numbers. */
   hasProducer(producerId: number): boolean
-  /** Where the producer's last transaction ended; -1 none. Changes when one ends. */
+  /** The offset of the producer's last transaction marker, or -1 if there is none. */
   lastMarkerOffset(producerId: number): number
-  /** After an append with acks=-1: is `lastOffset` below the watermark already? */
+  /** After an append with acks=all, whether `lastOffset` is already below the high watermark. */
   isReplicated(lastOffset: number): boolean
   /**
-   * Tells `waiter` once `lastOffset` is below the watermark, or the partition failed (56), lost
-   * leadership (6), or `deadlineMs` (monotonic) passed (7). Never synchronously.
+   * Notifies `waiter` once `lastOffset` is below the high watermark, or with an error if the
+   * partition fails (KAFKA_STORAGE_ERROR), loses leadership (NOT_LEADER_OR_FOLLOWER), or the
+   * monotonic `deadlineMs` passes (REQUEST_TIMED_OUT). Never calls back synchronously.
    */
   awaitReplication(lastOffset: number, deadlineMs: number, waiter: AckWaiter, slot: number): void
 
   /**
-   * The answer to acks=1: tells `waiter` at the end of this turn, once the records are in the page
-   * cache, or that they could not be written (56). Stores flush before connections, so the answer
-   * still leaves in this turn.
+   * For acks=1: notifies `waiter` at the end of this event loop turn, once the records are in the
+   * page cache or the write has failed (KAFKA_STORAGE_ERROR). Stores flush before connections, so
+   * the response is still sent in this turn.
    */
   awaitWrite(lastOffset: number, waiter: AckWaiter, slot: number): void
 
   /**
-   * 0, or why this node does not serve this reader: 6 (not leader), 74/75 (epochs), 56 (failed).
-   * `currentLeaderEpoch` -1 = not given. `mayFollow`: a follower serves it too (KIP-392), up to its
-   * own watermark.
+   * Returns 0 if this replica can serve a read, or else NOT_LEADER_OR_FOLLOWER,
+   * FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH or KAFKA_STORAGE_ERROR. `currentLeaderEpoch` is -1 if
+   * the client sent none. With `mayFollow`, a follower serves reads up to its own high watermark
+   * (KIP-392).
    */
   checkReader(currentLeaderEpoch: number, mayFollow?: boolean): number
   /**
-   * KIP-392: the node whose replica a reader in `rack` should rather ask: it is in that rack, in
-   * sync, and has `fetchOffset` in its log. -1: none is nearer, or this node does not lead.
+   * Returns the preferred read replica (KIP-392): an in-sync replica in `rack` that has
+   * `fetchOffset`. Returns -1 if no replica is closer, or if this node is not the leader.
    */
   preferredReplica(rack: string, fetchOffset: number): number
-  /** Reads end here for this isolation: watermark or last stable offset. */
+  /** Returns the high watermark or the last stable offset, depending on the isolation level. */
   readLimit(isolation: Isolation): number
-  /** See PartitionLog.locate: `upTo` from readLimit. */
+  /** See PartitionLog.locate. `upTo` comes from `readLimit`. */
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number
   /** See PartitionLog.wholeBytes. */
@@ -110,25 +112,26 @@ export interface PartitionPort {
     fromOffset: number,
     toOffset: number,
   ): readonly { producerId: number; firstOffset: number }[]
-  /** The same waiter added twice waits once. */
+  /** Adding the same waiter twice has no further effect. */
   addDataWaiter(waiter: DataWaiter): void
   removeDataWaiter(waiter: DataWaiter): void
-  /** A reader's copy met damaged bytes: repair, hand over or fence; the reader is told 56. */
+  /** Reports corruption found by a read. The replica repairs, resigns or goes offline. */
   onCorruption(error: unknown): void
 
   /**
-   * False on a replica that may have been succeeded without knowing it, or that leads since its process
-   * began and has not been compared with others: of records below its watermark it is sure, and not of
-   * where its log ends, or which epochs there have been.
+   * Whether the log end offset and the epoch history can be trusted. False on a replica that may
+   * have been replaced without knowing it, or that has led since startup without comparing its log
+   * with others. Records below the high watermark are valid either way.
    */
   readonly isSureOfEnd: boolean
-  /** KIP-320. -1, -1 when unknown. */
+  /** Serves OffsetForLeaderEpoch (KIP-320). Both fields are -1 if the epoch is unknown. */
   endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number }
   epochForOffset(offset: number): number
   /**
-   * ListOffsets. `timestampMs` >= 0 a time; -1 latest, -2 earliest, -3 max timestamp, -4 earliest
-   * local, -5 latest tiered, -6 earliest pending upload. offset -1 when there is none. `error` 78
-   * (OFFSET_NOT_AVAILABLE): a new leader that does not know its watermark yet (KIP-207).
+   * Serves ListOffsets. `timestampMs` is a time, or -1 (latest), -2 (earliest), -3 (max timestamp),
+   * -4 (earliest local), -5 (latest tiered) or -6 (earliest pending upload). The offset is -1 if
+   * there is none. A new leader that does not know its high watermark yet returns
+   * OFFSET_NOT_AVAILABLE (KIP-207).
    */
   listOffset(
     timestampMs: number,
@@ -138,12 +141,12 @@ export interface PartitionPort {
 
 export interface ProduceOptions {
   acks: -1 | 0 | 1
-  /** Produce 7+. */
+  /** True from Produce v7 on. */
   allowsZstd: boolean
   nowMs: number
 }
 
-/** A topic of the metadata image. `partitions[i]` is undefined when this node hosts no replica of it. */
+/** A topic in the metadata. `partitions[i]` is undefined if this node hosts no such replica. */
 export interface TopicPort {
   readonly name: string
   /** 22 characters, base64url. */
@@ -154,18 +157,18 @@ export interface TopicPort {
 }
 
 export interface LeaderHint {
-  /** -1 unknown. */
+  /** -1 if unknown. */
   readonly leaderId: number
   readonly leaderEpoch: number
 }
 
-/** The data plane. Look-ups are plain map reads. */
+/** The data plane. Lookups are plain map reads. */
 export interface DataPort {
   topic(name: string): TopicPort | undefined
   topicById(id: string): TopicPort | undefined
-  /** KIP-951: where a partition is led now, by this node's metadata. */
+  /** Returns the partition's current leader according to this node's metadata (KIP-951). */
   leader(topic: TopicPort, index: number): LeaderHint
-  /** The endpoint of a node on the listener of the connection. */
+  /** Returns a node's endpoint on the given listener. */
   endpoint(nodeId: number, listener: string): NodeEndpoint | undefined
 }
 
@@ -176,7 +179,7 @@ export interface NodeEndpoint {
   readonly rack: string | null
 }
 
-/** Everything that handlers may ask: the data plane above, and the control plane (control.ts). */
+/** The full interface for handlers: the data plane above and the control plane (control.ts). */
 export interface Broker {
   readonly data: DataPort
   readonly cluster: ClusterPort
@@ -188,6 +191,6 @@ export interface Broker {
   readonly controller: ControllerPort
   readonly quotas: QuotasPort
   readonly users: UsersPort
-  /** Undefined: nothing is checked. */
+  /** Undefined if authorization is disabled. */
   readonly rights?: RightsPort | undefined
 }

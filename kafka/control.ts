@@ -1,10 +1,10 @@
 /**
- * The control plane of the broker port, split by subject. One method per API: requests and answers
- * are wire messages of the latest shape, whatever version the client speaks (handlers translate),
- * so that an implementation can also pass them on to another node. Arrays of a request may be lazy
- * (wire/lazy-array.ts) and its bytes are views of the frame: copy what is kept.
+ * The control plane of the broker interface, split by subject, with one method per API. Requests
+ * and responses are wire messages of the latest version (handlers translate older ones), so an
+ * implementation can forward them to another node. A request's arrays may be lazy
+ * (wire/lazy-array.ts) and its bytes are views of the frame, so copy anything that you keep.
  *
- * What the controller decides may reject with Unavailable (unavailable.ts): no controller answers.
+ * Methods that need the controller reject with Unavailable if it does not respond.
  */
 import type { Subject } from '../security/authorizer.ts'
 import type { ScramMechanism } from '../security/mechanisms.ts'
@@ -59,11 +59,11 @@ import type {
 import type { Api, RequestContext } from './api/define.ts'
 import type { NodeEndpoint } from './broker.ts'
 
-/** Feature levels, as ApiVersions shows them. */
+/** Feature levels, as reported by ApiVersions. */
 export interface Features {
   readonly supported: readonly FeatureRange[]
   readonly finalized: readonly { readonly name: string; readonly level: number }[]
-  /** Offset in the metadata log of the last change; -1 unknown. */
+  /** The metadata log offset of the last change, or -1 if unknown. */
   readonly finalizedEpoch: number
 }
 
@@ -92,36 +92,36 @@ export interface NodeHealth {
   }[]
 }
 
-/** The cluster as this node's metadata has it now. */
+/** The cluster according to this node's current metadata. */
 export interface ClusterPort {
   readonly nodeId: number
   readonly clusterId: string
-  /** A broker that passes admin requests on to the controller; -1 when there is none. */
+  /** A broker that forwards admin requests to the controller, or -1 if there is none. */
   readonly controllerId: number
-  /** Registered brokers that have an endpoint on `listener`, fenced ones too, by node id. */
+  /** Registered brokers with an endpoint on `listener`, including fenced ones, sorted by ID. */
   brokers(listener: string): readonly BrokerDescription[]
   /** The other registered nodes, such as dedicated controllers. */
   nodesWithout?(listener: string): readonly { nodeId: number; isFenced: boolean }[]
   features(): Features
   health(): NodeHealth
-  /** The directories of this node. A null `topics` means all. */
+  /** Describes this node's log directories. A null `topics` means all topics. */
   describeLogDirs(
     context: RequestContext,
     request: DescribeLogDirsRequest,
   ): Promise<DescribeLogDirsResponse>
 }
 
-/** The client that asks the controller: passed on when another node answers. */
+/** The client behind a controller request. It is forwarded along with the request. */
 export type Caller = Pick<
   RequestContext,
   'principal' | 'clientId' | 'clientHost' | 'apiKey' | 'apiVersion'
 >
 
-/** The one door to the controller, wherever it is. */
+/** The single entry point to the active controller, on whichever node it runs. */
 export interface ControllerPort {
   /**
-   * An API that the controller decides (`metadata/controller.ts` lists them), in the shape of its
-   * latest version. Without `caller` a node asks for itself.
+   * Sends a request of a controller API (listed in `metadata/controller.ts`) in its latest version.
+   * Without `caller`, the node makes the request on its own behalf.
    */
   ask<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
@@ -132,7 +132,7 @@ export interface ControllerPort {
 
 export interface PartitionDescription {
   readonly index: number
-  /** -1 none. */
+  /** -1 if there is no leader. */
   readonly leaderId: number
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
@@ -146,20 +146,20 @@ export interface TopicDescription {
   readonly name: string
   readonly id: string
   readonly isInternal: boolean
-  /** By index, without gaps. */
+  /** Ordered by index, without gaps. */
   readonly partitions: readonly PartitionDescription[]
 }
 
 export interface TopicsPort {
   /** `auto.create.topics.enable`. */
   isAutoCreating(): boolean
-  /** Of all topics, sorted. */
+  /** Returns all topic names, sorted. */
   names(): readonly string[]
   describe(name: string): TopicDescription | undefined
   describeById(id: string): TopicDescription | undefined
   /**
-   * Creates what does not exist with the broker's defaults, because a Metadata request names it.
-   * For each name: 0 once this node's metadata has it, 17 (name), 38 (replication factor), ...
+   * Creates missing topics named in a Metadata request, using the broker's defaults. Returns an
+   * error code for each name, which is 0 once the topic is in this node's metadata.
    */
   autoCreate(
     context: RequestContext,
@@ -178,7 +178,7 @@ export interface ConfigsPort {
     context: RequestContext,
     request: DescribeConfigsRequest,
   ): Promise<DescribeConfigsResponse>
-  /** Empty `resourceTypes` means all kinds. */
+  /** An empty `resourceTypes` means all types. */
   listConfigResources(
     context: RequestContext,
     request: ListConfigResourcesRequest,
@@ -186,7 +186,7 @@ export interface ConfigsPort {
 }
 
 export interface GroupsPort {
-  /** Keys are in `coordinatorKeys`, of type GROUP (0). One entry of `coordinators` for each. */
+  /** Returns one entry in `coordinators` for each group ID in `coordinatorKeys`. */
   findCoordinator(
     context: RequestContext,
     request: FindCoordinatorRequest,
@@ -194,54 +194,52 @@ export interface GroupsPort {
   joinGroup(context: RequestContext, request: JoinGroupRequest): Promise<JoinGroupResponse>
   syncGroup(context: RequestContext, request: SyncGroupRequest): Promise<SyncGroupResponse>
   heartbeat(context: RequestContext, request: HeartbeatRequest): Promise<HeartbeatResponse>
-  /** Members are in `members`, also the single one of old versions. */
+  /** Members are always in `members`, including the single member of older versions. */
   leaveGroup(context: RequestContext, request: LeaveGroupRequest): Promise<LeaveGroupResponse>
   /**
-   * Topics and partitions exist, and have names (topic ids were translated). Offsets are >= -1 and
-   * below 2^53 - 1.
+   * The handler has checked that the partitions exist, resolved topic IDs to names, and checked
+   * that offsets are at least -1 and below 2^53 - 1.
    */
   offsetCommit(context: RequestContext, request: OffsetCommitRequest): Promise<OffsetCommitResponse>
-  /** As `offsetCommit`; the offsets count when the transaction is committed. */
+  /** Like `offsetCommit`, but the offsets take effect when the transaction commits. */
   txnOffsetCommit(
     context: RequestContext,
     request: Omit<TxnOffsetCommitRequest, 'topics'> & Pick<OffsetCommitRequest, 'topics'>,
   ): Promise<TxnOffsetCommitResponse>
-  /** Groups are in `groups`, with topic names; null `topics`: all. Answers keep their order. */
+  /** Takes `groups` with topic names (null `topics` means all), and responds in the same order. */
   offsetFetch(context: RequestContext, request: OffsetFetchRequest): Promise<OffsetFetchResponse>
   offsetDelete(context: RequestContext, request: OffsetDeleteRequest): Promise<OffsetDeleteResponse>
-  /** A group that does not exist: error 69 and state 'Dead', whatever the version. */
+  /** An unknown group gets GROUP_ID_NOT_FOUND and the state 'Dead', regardless of the version. */
   describeGroups(
     context: RequestContext,
     request: DescribeGroupsRequest,
   ): Promise<DescribeGroupsResponse>
-  /** Filters by state and type, without regard to case, where the request has filters. */
+  /** Applies the request's state and type filters, ignoring case. */
   listGroups(context: RequestContext, request: ListGroupsRequest): Promise<ListGroupsResponse>
   deleteGroups(context: RequestContext, request: DeleteGroupsRequest): Promise<DeleteGroupsResponse>
 }
 
-/** A producer that wants to write to a partition in its transaction. */
+/** A producer's request to write to a partition within its transaction. */
 export interface Admission {
   readonly transactionalId: string
   readonly producerId: number
   readonly producerEpoch: number
   readonly topic: string
   readonly partition: number
-  /** The partition is added where it takes no part yet (producers of version 2, KIP-890). */
+  /** Whether to add the partition (transaction version 2, KIP-890) instead of only verifying it. */
   readonly adds: boolean
-  /** Its client knows TRANSACTION_ABORTABLE without that. */
+  /** Whether the client supports TRANSACTION_ABORTABLE even though `adds` is false. */
   readonly knowsAbortable?: boolean
 }
 
-/** Transactional ids whose coordinator this node is. */
+/** The transaction coordinator on this node. */
 export interface TransactionsPort {
   /**
-   * For the leader of a partition: does it take part in the transaction? Asks the coordinator,
-   * which may be another node. Resolves with the error for a Produce answer.
+   * Checks for a partition leader that the partition is in the transaction. Asks the coordinator,
+   * which may be on another node, and resolves to the error code for the Produce response.
    */
   admit(admission: Admission): Promise<number>
-  /**
-   * Keys are in `coordinatorKeys`, of type TRANSACTION (1). One entry of `coordinators` for each.
-   */
+  /** Returns one entry in `coordinators` for each transactional ID in `coordinatorKeys`. */
   findCoordinator(
     context: RequestContext,
     request: FindCoordinatorRequest,
@@ -250,24 +248,24 @@ export interface TransactionsPort {
     context: RequestContext,
     request: InitProducerIdRequest & { readonly transactionalId: string },
   ): Promise<InitProducerIdResponse>
-  /** Partitions exist. Kafka's error for all of them. */
+  /** The partitions must exist. Returns one error code for all of them. */
   addPartitions(context: RequestContext, transaction: AddedTransaction): Promise<number>
-  /** The offsets of a group take part. Kafka's error. */
+  /** Adds a group's offsets partition to the transaction. Returns a Kafka error code. */
   addOffsets(context: RequestContext, request: AddOffsetsToTxnRequest): Promise<number>
   endTxn(context: RequestContext, request: EndTxnRequest): Promise<EndTxnResponse>
-  /** In partitions that this node leads. Answers keep the order. */
+  /** Writes markers to partitions that this node leads, and responds in request order. */
   writeMarkers(request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>
-  /** Of ids whose coordinator is this node; the others are told so. */
+  /** IDs that this node does not coordinate get NOT_COORDINATOR. */
   describe(
     context: RequestContext,
     request: DescribeTransactionsRequest,
   ): Promise<DescribeTransactionsResponse>
-  /** Those that this node coordinates. */
+  /** Lists the transactions that this node coordinates. */
   list(context: RequestContext, request: ListTransactionsRequest): Promise<ListTransactionsResponse>
 }
 
 export interface ProducersPort {
-  /** `transactionalId` is null. */
+  /** For idempotent producers, whose `transactionalId` is null. */
   initProducerId(
     context: RequestContext,
     request: InitProducerIdRequest,
@@ -278,43 +276,43 @@ export interface ProducersPort {
   ): Promise<DescribeProducersResponse>
 }
 
-/** What clients may use, by this node's metadata. */
+/** Client quotas, from this node's metadata. */
 export interface QuotasPort {
   describe(request: DescribeQuotasRequest): DescribeQuotasResponse
 }
 
-/** What clients may do, by this node's metadata and settings. */
+/** Authorization, based on the ACLs in this node's metadata and on its settings. */
 export interface RightsPort {
-  /** Another number after each change: what was found before may not hold any more. */
+  /** Changes whenever the ACLs do, which invalidates cached results. */
   epoch(): number
-  /** Kafka's codes of operation and kind of resource. */
+  /** `operation` and `resourceType` are Kafka's ACL codes. */
   allows(subject: Subject, operation: number, resourceType: number, name: string): boolean
-  /** For one resource of the kind at least. */
+  /** Whether the operation is allowed on at least one resource of the type. */
   allowsAny(subject: Subject, operation: number, resourceType: number): boolean
-  /** The name of a topic. */
+  /** Returns the name of the topic with this ID. */
   topicOf(id: string): string | undefined
   hasTopic(name: string): boolean
   describe(request: DescribeAclsRequest): DescribeAclsResponse
 }
 
 export interface TokenOwner {
-  /** The name of a user. */
+  /** The owner's user name. */
   readonly owner: string
   readonly endsAtMs: number
-  /** In base64 the password of the token. */
+  /** The token's password is this HMAC in base64. */
   readonly hmac: Buffer
 }
 
-/** Who may log in, by this node's metadata. */
+/** SASL credentials, from this node's metadata. */
 export interface UsersPort {
-  /** Undefined: there is no such user, or not for this mechanism. */
+  /** Returns undefined if the user has no credential for this mechanism. */
   credential(mechanism: ScramMechanism, user: string): ScramCredential | undefined
-  /** As `ScramParts.secret`. */
+  /** See `ScramParts.secret`. */
   readonly secret: Buffer | undefined
-  /** No `users`: all. */
+  /** Describes all users if the request names none. */
   describe(request: DescribeUsersRequest): DescribeUsersResponse
-  /** A delegation token by its id; undefined: there is none, or not any more. */
+  /** Looks up a delegation token. Returns undefined if it does not exist or has expired. */
   token(id: string, nowMs: number): TokenOwner | undefined
-  /** All delegation tokens, or Kafka's error: this cluster has none. */
+  /** Returns all delegation tokens, or a Kafka error code if tokens are disabled. */
   tokens(nowMs: number): readonly DescribedToken[] | number
 }

@@ -1,11 +1,10 @@
 /**
- * Kafka messages from node to node: a broker passes a client's request on to the controller, and
- * speaks the inter-broker APIs, in the wire form of the latest version that this release knows. A
- * message says its key and version first, so that nodes of two releases understand each other, or
- * refuse each other with a sentence.
+ * Encodes Kafka messages between nodes: client requests forwarded to the controller, and the
+ * inter-broker APIs. Messages use the latest version that this release knows. Each starts with its
+ * API key and version, so a node of another release can decode it or reject it with a clear error.
  *
- * int16 key, int16 version, message (without header). What comes in is checked as if a client had
- * sent it; what goes out has a size limit.
+ * The format is an int16 key, an int16 version, and the message without a header. Incoming messages
+ * are validated like client requests; outgoing ones have a size limit.
  */
 import { FORWARD_BYTES_MAX } from '../base/size-limits.ts'
 import { WireError } from '../wire/reader.ts'
@@ -33,9 +32,9 @@ export class ForwardError extends Error {
 
 export interface ForwardedRequest {
   readonly api: Api
-  /** The sender's; answer in it. */
+  /** The sender's version, which the response must use too. */
   readonly version: number
-  /** In the shape of our latest version. Bytes in it are views of what was decoded. */
+  /** Has the shape of our latest version. Byte fields are views of the decoded buffer. */
   readonly request: unknown
 }
 
@@ -50,7 +49,7 @@ export function encodeRequest<Q extends Struct, S extends Struct>(
   return finish(writer, `a request ${api.name}`)
 }
 
-/** `own` finds APIs that are none of Kafka's. Throws ForwardError. */
+/** `own` looks up Odradek's own APIs. Throws ForwardError. */
 export function decodeRequest(
   bytes: Buffer,
   own: (key: number) => Api | undefined = () => undefined,
@@ -65,7 +64,7 @@ export function decodeRequest(
   return { api, version, request }
 }
 
-/** `version` is the request's. Throws ForwardError 'too-large'. */
+/** `version` is the version of the request. Throws ForwardError 'too-large'. */
 export function encodeResponse<Q extends Struct, S extends Struct>(
   api: Api<Q, S>,
   version: number,
@@ -77,7 +76,7 @@ export function encodeResponse<Q extends Struct, S extends Struct>(
   return finish(writer, `an answer to ${api.name}`)
 }
 
-/** The answer to a request of `api`. Throws ForwardError. */
+/** Decodes the response to a request of `api`. Throws ForwardError. */
 export function decodeResponse<Q extends Struct, S extends Struct>(
   api: Api<Q, S>,
   bytes: Buffer,

@@ -1,7 +1,7 @@
 /**
- * The one gate between clients and handlers: what the sender has no right to is taken out of a
- * request, and answered with Kafka's error; the rest goes on. A request passes it where it comes
- * in, and again at the controller, which knows each ACL first.
+ * The authorization check between clients and handlers. Unauthorized parts of a request are removed
+ * and get Kafka's error code; the rest goes to the handler. A request is checked on arrival, and
+ * again on the controller, which has the most recent ACLs.
  */
 import { assert } from '../base/assert.ts'
 import { CLUSTER_NAME, type Resource } from '../security/acls.ts'
@@ -34,7 +34,7 @@ export interface Asking {
 
 type Message = Readonly<Record<PropertyKey, unknown>>
 
-/** Messages are of the API's latest shape. Rejects and throws what `handle` does. */
+/** Authorizes and handles a request of the API's latest shape. Errors of `handle` propagate. */
 export function pass(
   api: Api,
   asking: Asking,
@@ -57,7 +57,7 @@ export function pass(
       const need = needs.find((one) => !has(asking.rights, one, part, naming))
       return need === undefined ? 0 : ERRORS[need.on]
     }
-    // Lists stay on the wire (wire/lazy-array.ts) while nothing has to be taken out.
+    // Lazy lists (wire/lazy-array.ts) are left as they are unless something must be removed.
     if (all.every((part) => errorOf(part) === 0)) continue
     const errors = all.map(errorOf)
     const codes =
@@ -69,7 +69,7 @@ export function pass(
       refused.push({ answers, answer: refusal(api, asking, some, code) })
     }
     const rest = all.filter((_, i) => codes[i] === 0)
-    // An empty list may mean all there is.
+    // Skip the handler, because an empty list may mean "all".
     if (rest.length === 0) return joined(undefined, refused)
     allowed = { ...allowed, [list]: rest }
   }
@@ -128,7 +128,7 @@ function joined(
 
 const CHANGING: ReadonlySet<string> = new Set(['create', 'delete', 'alter', 'alterConfigs'])
 
-/** Is it for administrators, who change something? */
+/** Whether the API makes administrative changes. */
 function isAdministrative({ rights, names }: Api): boolean {
   if (names !== undefined) return true
   if (typeof rights === 'string') return false
@@ -139,8 +139,8 @@ function isAdministrative({ rights, names }: Api): boolean {
 }
 
 /**
- * What a request is about to change, for the audit log; undefined: nothing. Asked before it is
- * handled: afterwards the id of a topic may stand for none.
+ * Returns what a request is about to change, for the audit log, or undefined if nothing. Call it
+ * before handling the request, because a topic ID may no longer resolve afterwards.
  */
 export function changeIn(
   api: Api,
@@ -154,7 +154,7 @@ export function changeIn(
   return { request: api.name, names }
 }
 
-/** Names of all that there are in an answer, each once. */
+/** Returns the distinct names of the errors in a response. */
 export function errorsIn(answer: unknown): string[] {
   const errors = new Set<number>()
   collectErrors(answer, errors)

@@ -1,6 +1,6 @@
 /**
- * The rights of one client, as handlers ask for them. What was found for a topic is kept until an
- * ACL changes: a warm Produce or Fetch costs a look into a map.
+ * Authorization checks for one client. Topic results are cached until an ACL changes, so a repeated
+ * Produce or Fetch costs one map lookup.
  */
 import {
   CLUSTER_NAME,
@@ -16,20 +16,20 @@ import type { RightsPort } from './control.ts'
 export interface ClientRights {
   readonly topicOf: (id: string) => string | undefined
   readonly hasTopic: (name: string) => boolean
-  /** Without `name`: the cluster. For what is shown or not; nobody is told of it. */
+  /** Checks without an audit log entry, for filtering results. `name` defaults to the cluster. */
   allows(to: Operation, on: Resource, name?: string): boolean
-  /** As `allows`, for what the client asks for: a refusal is in the audit log. */
+  /** Like `allows`, for what the client explicitly requested. A denial goes to the audit log. */
   check(to: Operation, on: Resource, name?: string): boolean
-  /** For the audit log. */
+  /** Records an administrative change in the audit log. */
   noteChange(change: AdminChange): void
-  /** For one resource at least, whichever it is. */
+  /** Whether the operation is allowed on at least one resource of the type. */
   allowsAny(to: Operation, on: Resource): boolean
 }
 
-/** Who has not said who they are. */
+/** The principal of an unauthenticated client. */
 export const ANONYMOUS = 'User:ANONYMOUS'
 
-/** Of everybody, where nothing is checked. */
+/** Used for every client when authorization is disabled. */
 export const ALL_RIGHTS: ClientRights = {
   topicOf: () => undefined,
   hasTopic: () => false,
@@ -39,7 +39,7 @@ export const ALL_RIGHTS: ClientRights = {
   allowsAny: () => true,
 }
 
-/** Of who has not logged in yet. */
+/** Used for a client that has not authenticated yet. */
 export const NO_RIGHTS: ClientRights = {
   topicOf: () => undefined,
   hasTopic: () => false,
@@ -49,7 +49,7 @@ export const NO_RIGHTS: ClientRights = {
   allowsAny: () => false,
 }
 
-/** More topics than clients use; a larger table begins anew. */
+/** Size limit of the topic cache, which is cleared when it is full. */
 const KNOWN_MAX = 10_000
 
 export class CheckedRights implements ClientRights {
@@ -58,7 +58,7 @@ export class CheckedRights implements ClientRights {
   readonly #port: RightsPort
   readonly #audit: Audit
   readonly #subject: Subject
-  /** By topic: what it may be used for, as far as that was asked. */
+  /** Cached authorization results by topic. */
   #reads: Map<string, boolean> | undefined
   #writes: Map<string, boolean> | undefined
   #epoch = -1

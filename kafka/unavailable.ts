@@ -1,11 +1,11 @@
 /**
- * What a port of the control plane rejects with when the answer has to come from elsewhere and
- * can't be had: no controller answers in time, say. Handlers turn it into an answer with this code
- * in each of its parts, as far as their API has a place for it; so clients try again by themselves.
+ * The error with which the control plane rejects when it depends on another node that is
+ * unavailable, for example if no controller responds in time. Handlers put the error code in every
+ * part of the response that has a field for it, so that clients retry.
  */
 export class Unavailable extends Error {
   override readonly name = 'Unavailable'
-  /** Kafka's. */
+  /** A Kafka error code. */
   readonly errorCode: number
   constructor(errorCode: number, message: string, options?: { cause?: unknown }) {
     super(message, options)
