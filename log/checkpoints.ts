@@ -1,10 +1,9 @@
 /**
- * Small text files in Kafka's formats, and how they are kept safe. Kafka's formats have no
- * checksum, so beside each file lies `NAME.sum` with the CRC-32C of the contents that are allowed:
- * the new one and, since two files can't change at once, the one before. `CheckpointTable` keeps
- * one table of offsets in memory and on disk.
+ * Checkpoint files in Kafka's text formats. These formats have no checksum, so each file has a
+ * companion `NAME.sum` with the CRC-32C of the new contents and, because two files cannot be
+ * replaced atomically, of the previous contents.
  *
- * Invariant: a file whose bytes are not those that were written is never used.
+ * Invariant: a file that does not match its checksum is never used.
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -21,19 +20,17 @@ export const LEADER_EPOCHS = 'leader-epoch-checkpoint'
 export const PARTITION_METADATA = 'partition.metadata'
 export const EXPIRY_TIME = 'expiry-time'
 export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
-/**
- * In which runs a directory took part. Its owner writes it, after the recovery points were made.
- */
+/** Records the runs that a log directory took part in. Written after the recovery points exist. */
 export const LAST_RUN = 'last-run'
 const SUM_SUFFIX = '.sum'
 const TABLE_VERSION = '0'
 
-/** Version, number of rows, rows. */
+/** Kafka's checkpoint format: the version, the number of rows, then the rows. */
 export function renderTable(rows: readonly string[]): string {
   return [TABLE_VERSION, String(rows.length), ...rows, ''].join('\n')
 }
 
-/** The rows; undefined when the text is no such table. */
+/** Returns the rows, or undefined if the text is not a valid checkpoint. */
 export function parseTable(text: string): string[] | undefined {
   const lines = text.split('\n')
   if (lines[0] !== TABLE_VERSION || lines.at(-1) !== '') return undefined
@@ -41,7 +38,7 @@ export function parseTable(text: string): string[] | undefined {
   return lines[1] === String(rows.length) ? rows : undefined
 }
 
-/** By `topic-partition`, as in the directory names. */
+/** Offsets keyed by `topic-partition`, as in the directory names. */
 export type Offsets = Map<string, number>
 
 export function renderOffsets(offsets: Offsets): string {
@@ -66,14 +63,15 @@ export function parseOffsets(text: string): Offsets | undefined {
 }
 
 /**
- * `topicId`: 22 characters, base64url. Kafka reads two lines; the third, which vouches, is ours.
+ * Renders `partition.metadata`. `topicId` is 22 characters of base64url. Kafka reads the first two
+ * lines; the third is an added checksum.
  */
 export function renderTopicId(topicId: string): string {
   const lines = `version: 0\ntopic_id: ${topicId}\n`
   return `${lines}crc32c: ${hexSum(Buffer.from(lines))}\n`
 }
 
-/** Undefined when the text is not what was written. */
+/** Returns undefined if the text is malformed or fails its checksum. */
 export function parseTopicId(text: string): string | undefined {
   const topicId = /^version: 0\ntopic_id: ([A-Za-z0-9_-]{22})\n/.exec(text)?.[1]
   return topicId !== undefined && text === renderTopicId(topicId) ? topicId : undefined
@@ -83,7 +81,9 @@ function hexSum(bytes: Uint8Array): string {
   return crc32c(bytes).toString(16).padStart(8, '0')
 }
 
-/** Replaces the file and its sum, each atomically and durably. Calls for one path never overlap. */
+/**
+ * Replaces a file and its checksum, each atomically and durably. Calls per path must not overlap.
+ */
 export async function writeChecked(disk: Disk, path: string, text: string): Promise<void> {
   const content = Buffer.from(text, 'utf8')
   const before = readIfThere(disk, path)
@@ -94,8 +94,8 @@ export async function writeChecked(disk: Disk, path: string, text: string): Prom
 }
 
 /**
- * As `writeChecked`, for a file that is as good damaged as missing. The first one is made in place:
- * its syncs run side by side, where two replacements take four in a row.
+ * Like `writeChecked`, for a file that can be rebuilt if it is corrupt. The first version is
+ * created in place with concurrent fsyncs, whereas two atomic replacements need four in sequence.
  */
 export async function writeRebuildable(disk: Disk, path: string, text: string): Promise<void> {
   if (disk.exists(path) || disk.exists(path + SUM_SUFFIX)) return writeChecked(disk, path, text)
@@ -108,7 +108,7 @@ export async function writeRebuildable(disk: Disk, path: string, text: string): 
   ])
 }
 
-/** The file is there when this returns, and its content durable when it resolves. */
+/** Creates the file synchronously and resolves once its content is durable. */
 async function makeSynced(disk: Disk, path: string, content: Buffer): Promise<void> {
   const file = disk.open(path, 'new')
   try {
@@ -121,11 +121,11 @@ async function makeSynced(disk: Disk, path: string, content: Buffer): Promise<vo
 
 export interface CheckedText {
   readonly text: string
-  /** The bytes are those of a finished write. */
+  /** The contents match the checksum. */
   readonly isIntact: boolean
 }
 
-/** Undefined when there is no such file. */
+/** Reads a file and verifies its checksum. Returns undefined if the file does not exist. */
 export function readChecked(disk: Disk, path: string): CheckedText | undefined {
   const content = readIfThere(disk, path)
   if (content === undefined) return undefined
@@ -145,14 +145,14 @@ export function readIfThere(disk: Disk, path: string): Buffer | undefined {
 }
 
 /**
- * One offset checkpoint of a log directory (`recovery-point-offset-checkpoint` and its likes).
+ * One offset checkpoint file of a log directory, such as `recovery-point-offset-checkpoint`.
  *
- * Invariant: when `save` resolves, the file has durably what was set before the call. One write
- * serves all calls that come at once.
+ * Invariant: when `save` resolves, everything set before the call is durable. Concurrent calls
+ * share one write.
  */
 export class CheckpointTable {
   readonly path: string
-  /** False when the file was damaged or gone: then the table is empty. */
+  /** False if the file was corrupt or unexpectedly missing. The table then starts empty. */
   readonly wasIntact: boolean
   readonly #disk: Disk
   readonly #offsets: Offsets
@@ -163,8 +163,7 @@ export class CheckpointTable {
   readonly #writing = new SharedWork(() => this.#write())
 
   /**
-   * Reads the file. `isExpected`: it has been made, so a missing one is damage. Throws
-   * StorageError.
+   * Reads the file. With `isExpected`, a missing file counts as corruption. Throws StorageError.
    */
   constructor(disk: Disk, path: string, isExpected = false) {
     this.#disk = disk
@@ -176,7 +175,7 @@ export class CheckpointTable {
     this.#isChanged = !this.wasIntact
   }
 
-  /** Resolves when there is a file, with rows or without. Rejects with StorageError. */
+  /** Creates the file if it does not exist, even with no rows. Rejects with StorageError. */
   async make(): Promise<void> {
     if (this.#disk.exists(this.path)) return
     this.#isChanged = true
@@ -215,7 +214,7 @@ export class CheckpointTable {
     if (this.#lowered.has(name) || !this.wasIntact) await this.save()
   }
 
-  /** Rejects with StorageError: the next `save` writes again. */
+  /** Writes any changes. After a StorageError, the next `save` writes them again. */
   save(): Promise<void> {
     if (!this.#isChanged) return this.#writing.current ?? Promise.resolve()
     return this.#writing.request()

@@ -1,15 +1,14 @@
 /**
- * Compaction of one log at a time, as Kafka does it: a map of the newest offset of each key in the
- * dirty part, then every segment from the log's start to the end of the map written anew without
- * the records that the map outdates. `CleanableLog` is what it needs of a log: PartitionLog has it.
- * What becomes of a batch is in batch-cleaner.ts, how files take the place of others in
- * replacement.ts, and when a log's turn comes in cleaning-schedule.ts.
+ * Log compaction, using Kafka's algorithm: build a map of each key's latest offset in the dirty
+ * section, then rewrite every segment from the log start offset to the end of the map without the
+ * superseded records. batch-cleaner.ts filters batches, replacement.ts swaps the files, and
+ * cleaning-schedule.ts chooses the next log.
  *
- * Invariants: offsets, batch boundaries in offset space, leader epochs and the last sequence of
- * each active producer stay. The newest record of a key stays; a tombstone stays for
- * `deleteRetentionMs` after the pass that first saw it (KIP-534), and then for as long as a replica
- * is not in sync, which may have what it deleted. Nothing at or above the end of the map is
- * dropped. Work is cut in slices of 2 ms, so that the loop keeps turning.
+ * Invariants: offsets, batch offset ranges, leader epochs, the last sequence of each active
+ * producer and the latest record of each key are preserved. A tombstone is kept for
+ * `deleteRetentionMs` after the pass that first saw it (KIP-534), and then while any replica is out
+ * of sync and may still hold the deleted record. Nothing at or above the end of the map is removed.
+ * The work runs in 2 ms slices so that it does not block the event loop.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -22,7 +21,7 @@ import { KEY_MAP_PLACE_BYTES, KeyMap } from './key-map.ts'
 import { verifyBatch } from './records.ts'
 import { RELATIVE_OFFSET_MAX } from './segment.ts'
 
-/** A segment that takes no more writes. */
+/** A closed segment, as the cleaner sees it. */
 export interface CleanableSegment {
   readonly baseOffset: number
   /** Base offset of the next segment. */
@@ -33,7 +32,7 @@ export interface CleanableSegment {
   readonly firstTimestampMs: number
   /** Largest timestamp in the segment; -1 when it is empty. */
   readonly maxTimestampMs: number
-  /** Bytes of the `.log` file, on the thread pool; fewer when it is not in the log any more. */
+  /** Reads the `.log` file on the thread pool. The read is short if the segment was removed. */
   readAsync(
     target: Uint8Array,
     targetStart: number,
@@ -41,13 +40,13 @@ export interface CleanableSegment {
     position: number,
   ): Promise<number>
   /**
-   * Can the whole batch at source[at], with a right CRC, be what was written at `position`, behind
-   * what ends before offset `expected`? The CRC does not cover offsets, and fits in any place.
+   * Whether the batch at source[at], whose CRC is valid, belongs at `position` after a batch that
+   * ends before `expected`. The CRC covers neither offsets nor position, so it cannot tell.
    */
   isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean
 }
 
-/** A transaction of the aborted-transaction index, with all that its file holds. */
+/** An entry of the aborted transaction index. */
 export interface AbortedRange {
   readonly producerId: number
   readonly firstOffset: number
@@ -55,24 +54,24 @@ export interface AbortedRange {
   readonly lastStableOffset: number
 }
 
-/** A replacement in the making: `.log.cleaned` with its indexes. */
+/** A replacement segment that is being written: a `.log.cleaned` file and its indexes. */
 export interface CleanedSegment {
   readonly baseOffset: number
   /** Bytes appended so far. */
   readonly sizeBytes: number
-  /** Behind the last tombstone or marker that it lacks because its time is over; 0: none. */
+  /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
   deletionsGoneTo: number
-  /** Whole batches in offset order, each with a right CRC; also fills offset and time index. */
+  /** Appends and indexes whole batches, which must be in offset order and have valid CRCs. */
   append(source: Buffer, start: number, end: number): void
-  /** Makes durable what was appended. Rejects with StorageError. */
+  /** Fsyncs the appended batches. Rejects with StorageError. */
   sync(): Promise<void>
-  /** For the aborted-transaction index; by rising last offset. */
+  /** Adds to the aborted transaction index. Entries must be in order of their last offsets. */
   appendAborted(range: AbortedRange): void
 }
 
 export interface LastOfProducer {
   readonly producerEpoch: number
-  /** Last offset of its last data batch; -1 when only a marker is known. */
+  /** Last offset of the producer's last data batch, or -1 if only a marker is known. */
   readonly lastDataOffset: number
 }
 
@@ -83,30 +82,29 @@ export interface CleanableLog {
   readonly config: LogConfig
   readonly logStartOffset: number
   readonly logEndOffset: number
-  /** Rises whenever the end of the log is cut. */
+  /** Incremented whenever the log is truncated. */
   readonly cuts: number
   /**
    * Compaction works only below this offset: the smallest of high watermark, first unstable
    * offset and base offset of the active segment.
    */
   cleanableLimit(): number
-  /** All closed segments by rising base offset. The same object stands for the same files. */
+  /** All closed segments in offset order. Object identity implies identical files. */
   closedSegments(): readonly CleanableSegment[]
-  /**
-   * Entries of the aborted-transaction index that touch [fromOffset, toOffset), by first offset.
-   */
+  /** The aborted transactions that overlap [fromOffset, toOffset), ordered by first offset. */
   abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[]
-  /** By producer id: those whose state must survive. */
+  /** The producers whose state must survive compaction, keyed by producer ID. */
   lastOfProducers(): ReadonlyMap<number, LastOfProducer>
-  /** Makes the `.cleaned` files (an older attempt's are overwritten). Throws StorageError. */
+  /** Creates the `.cleaned` files, overwriting those of an earlier attempt. Throws StorageError. */
   startCleaned(baseOffset: number): CleanedSegment
   /**
-   * Puts `cleaned` in the place of `replaced`, neighbours of which the first has the same base
-   * offset: syncs the new files, renames them to `.swap`, syncs the directory, deletes the old ones
-   * (renamed to `.deleted`, removed after `fileDeleteDelayMs`), renames `.swap` away. False, and
-   * `cleaned` is removed, when one of `replaced` is not in the log any more (retention, close), or
-   * when the log was cut since it had this number of `cuts`: a segment may have been filled again
-   * with other records, and records that outdated others may be gone.
+   * Replaces the adjacent segments `replaced` with `cleaned`, which has the same base offset as the
+   * first of them. Fsyncs the new files, renames them to `.swap`, fsyncs the directory, renames the
+   * old files to `.deleted` (removed after `fileDeleteDelayMs`) and drops the `.swap` suffix.
+   *
+   * Discards `cleaned` and returns false if one of `replaced` has left the log (retention, close),
+   * or if the log has been truncated since `cuts` was read. After a truncation, a segment may hold
+   * different records, and the records that superseded others may be gone.
    */
   replace(
     replaced: readonly CleanableSegment[],
@@ -115,62 +113,62 @@ export interface CleanableLog {
   ): Promise<boolean>
   /** A repair may be writing a replacement segment, so compaction must not start one. */
   readonly needsRepair: boolean
-  /** Reports that the segment has bytes that are no valid batch. */
+  /** Reports that the segment contains bytes that are not a valid batch. */
   reportCorrupt(segment: CleanableSegment): void
-  /** Removes the files of an attempt that was given up. */
+  /** Removes the files of an aborted attempt. */
   discardCleaned(cleaned: CleanedSegment): Promise<void>
 }
 
 /**
- * `cleaner-offset-checkpoint` of a log directory: below the offset a log has been cleaned. A log
- * that is truncated below it must lower it, or what is appended there later counts as clean.
+ * A log directory's `cleaner-offset-checkpoint`: the offset below which each log is compacted.
+ * Truncation must lower it, or records appended below it later would be considered clean.
  */
 export interface CleanerCheckpoint {
   firstDirtyOffset(topic: string, partition: number): number | undefined
-  /** Kept in memory at once, on disk soon: an older value only means cleaning again. */
+  /** Takes effect immediately and is saved later. A stale value only causes repeated work. */
   setFirstDirtyOffset(topic: string, partition: number, offset: number): void
 }
 
 const MAP_BYTES_MAX = 32 * 1024 * 1024
 const MAP_PLACES_MIN = 1024
-/** A record with a key has hardly fewer. Too few places only end a pass early. */
+/** Approximate minimum size of a keyed record. An undersized map only ends a pass early. */
 const RECORD_BYTES_MIN = 12
 const READ_BYTES = 256 * 1024
-/** Small batches cost as much for each as for its bytes. */
+/** Size of the write buffer. Small batches have a high per-batch cost, so it is kept small. */
 const WRITE_BYTES = 32 * 1024
-/** In the place of more than so many, names are changed for too long. */
+/** Limits the segments merged into one, because renaming more files would take too long. */
 const GROUP_SEGMENTS_MAX = 64
 /**
- * So much longer than its time a tombstone stays for a replica that is away. One that returns later
- * begins anew (tombstones.ts).
+ * Maximum extra time that a tombstone is kept for an offline replica. A replica that returns later
+ * must replicate the log from the start (see tombstones.ts).
  */
 const HELD_MS_MAX = 30 * 86_400_000
 
 export interface CleanerOptions {
   readonly clock: Clock
   readonly checkpoint: CleanerCheckpoint
-  /** Most memory that the map of the newest offsets may take. */
+  /** Maximum memory for the map of each key's latest offset. */
   readonly mapBytesMax?: number
-  /** True: a pass under way gives up, as if the log had changed. */
+  /** If this returns true, the pass in progress is aborted as if the log had changed. */
   isStopped?(): boolean
-  /** Every replica of the log has what is committed. */
+  /** Whether every replica of the log has all committed records. */
   areAllInSync?(log: CleanableLog): boolean
 }
 
-/** What a pass over a log would do. */
+/** The work that a compaction pass over a log would do. */
 export interface CleaningNeed {
-  /** The dirty part is large enough, or too old. */
+  /** The dirty section is large enough or old enough to be compacted. */
   readonly isDue: boolean
-  /** Dirty bytes that may be cleaned / all bytes that would be read: the largest goes first. */
+  /** Cleanable dirty bytes divided by all bytes to read. The highest ratio is compacted first. */
   readonly dirtyRatio: number
   readonly dirtyBytes: number
   readonly firstDirtyOffset: number
-  /** Offset behind the last record that may be cleaned. */
+  /** The offset after the last record that may be compacted. */
   readonly endOffset: number
 }
 
 export interface CleaningResult {
-  /** False when the log changed under the cleaner, which then gave up; the log is unharmed. */
+  /** False if the pass was aborted because the log changed. The log is still consistent. */
   readonly isComplete: boolean
   readonly readBytes: number
   readonly writtenBytes: number
@@ -178,12 +176,12 @@ export interface CleaningResult {
   readonly droppedRecords: number
 }
 
-/** The log was cut or has gone, or the cleaner has to stop: the pass is given up. */
+/** Aborts a pass because the log was truncated or removed, or the cleaner is stopping. */
 class LogChanged extends Error {
   override readonly name = 'LogChanged'
 }
 
-/** A sync of a whole segment would hold up those of writers for half a second. */
+/** Bytes between fsyncs. One fsync of a whole segment would stall producers for half a second. */
 const SYNC_BYTES = 4 * 1024 * 1024
 
 export class Cleaner {
@@ -202,7 +200,7 @@ export class Cleaner {
     this.#placesMax = 2 ** Math.floor(Math.log2(Math.max(MAP_PLACES_MIN, places)))
   }
 
-  /** Changes nothing and reads no file. Only for logs whose config is compacted. */
+  /** Computes how dirty a compacted log is, without changing it or reading its records. */
   need(log: CleanableLog, nowMs: number): CleaningNeed {
     const { minCompactionLagMs, maxCompactionLagMs, minCleanableDirtyRatio } = log.config
     const firstDirtyOffset = this.#firstDirtyOffset(log)
@@ -236,8 +234,8 @@ export class Cleaner {
   }
 
   /**
-   * One pass over what `need` names, due or not. Throws StorageError or CorruptionError: the
-   * segments replaced before stay, the others are as they were.
+   * Runs one pass over the range that `need` returns, even if it is not due. On StorageError or
+   * CorruptionError, segments that were already replaced stay replaced and the rest are unchanged.
    */
   async clean(log: CleanableLog, nowMs: number): Promise<CleaningResult> {
     const tally: CleaningTally = {
@@ -296,12 +294,12 @@ class Pass {
   readonly #tally: CleaningTally
   readonly #isStopped: () => boolean
   readonly #areAllInSync: () => boolean
-  /** Tombstones whose time is over may go. */
+  /** Whether expired tombstones may be removed. */
   readonly #dropsTombstones: boolean
-  /** Of the log, when the pass began. */
+  /** The log's truncation count when the pass began. */
   readonly #cuts: number
   #buffer = Buffer.allocUnsafe(READ_BYTES)
-  /** Behind the last batch that was visited in the segment. */
+  /** The offset after the last batch visited in the current segment. */
   #nextOffset = 0
 
   constructor(parts: PassParts) {
@@ -316,7 +314,7 @@ class Pass {
     this.#cuts = parts.log.cuts
   }
 
-  /** Throws LogChanged when what was read may be another history than the log has now. */
+  /** Throws LogChanged if the log has been truncated since the pass began. */
   checkLog(): void {
     if (this.#log.cuts !== this.#cuts) throw new LogChanged()
   }
@@ -337,7 +335,7 @@ class Pass {
     assert(mapEnd > firstDirtyOffset && mapEnd <= endOffset, 'a pass makes progress')
     const segments = log.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
-    // The last segment is written whole, though the map may end within it.
+    // The last segment is rewritten in full, although the map may end inside it.
     const aborted = log.abortedRanges(start, segments.at(-1)?.nextOffset ?? mapEnd)
     const written = { start, end: mapEnd, transactions: new CleanedTransactions(aborted) }
     const writing = this.#batchCleaner(map, written, nowMs)
@@ -366,7 +364,7 @@ class Pass {
     })
   }
 
-  /** Returns the offset behind the last batch whose keys are all in the map. */
+  /** Fills the key map and returns the offset after the last batch whose keys are all in it. */
   async #fillMap(cleaner: BatchCleaner, segments: readonly CleanableSegment[]): Promise<number> {
     let mapEnd = this.#need.firstDirtyOffset
     for (const segment of segments) {
@@ -375,8 +373,8 @@ class Pass {
         const lastOffset = lastOffsetAt(buffer, position)
         if (lastOffset < this.#need.firstDirtyOffset) return true
         isFull = !(await cleaner.readKeys(buffer, position))
-        // A first batch with more keys than there is room for counts as read: keys that are not
-        // in the map drop nothing, and the next pass begins behind it.
+        // A first batch that overflows the map counts as read, so that the next pass starts after
+        // it. This is safe, because keys that are not in the map remove no records.
         if (!isFull || mapEnd === this.#need.firstDirtyOffset) mapEnd = lastOffset + 1
         return !isFull
       })
@@ -405,7 +403,7 @@ class Pass {
         })
       }
       writer.flush()
-      // A replica was added, or has left the ISR: the next pass keeps them.
+      // If a replica was added or left the ISR, abort so that the next pass keeps the tombstones.
       const isMissed = cleaner.deletionsGoneTo > before && !this.#areAllInSync()
       if (isMissed && this.#dropsTombstones) throw new LogChanged()
     } catch (error) {
@@ -417,8 +415,8 @@ class Pass {
   }
 
   /**
-   * Calls `visit` with each batch of the segment, checked, until it returns false. Batches keep
-   * their place in the buffer only until `visit` is done.
+   * Calls `visit` with each validated batch of the segment until it returns false. A batch stays
+   * valid in the buffer only until `visit` resolves.
    */
   async #eachBatch(segment: CleanableSegment, visit: VisitBatch): Promise<void> {
     let filePosition = 0
@@ -441,7 +439,7 @@ class Pass {
     if (held > 0) throw this.#damage(segment, 'its last batch is cut off')
   }
 
-  /** What was cut, or removed, while it was read is not damaged. */
+  /** Reports corruption, unless the segment was truncated or removed during the read. */
   #damage(segment: CleanableSegment, what: string, cause?: Error): Error {
     if (!this.#isThere(segment)) return new LogChanged()
     this.#log.reportCorrupt(segment)
@@ -450,8 +448,8 @@ class Pass {
   }
 
   /**
-   * Returns the bytes of the whole batches in buffer[0, held), which was read at `filePosition`; -1
-   * when `visit` returned false.
+   * Visits the whole batches in buffer[0, held), which was read at `filePosition`. Returns their
+   * total size, or -1 if `visit` returned false.
    */
   async #visitHeld(
     segment: CleanableSegment,
@@ -481,18 +479,18 @@ class Pass {
     }
   }
 
-  /** As it was read. */
+  /** Whether the segment is still in the log and the log has not been truncated. */
   #isThere(segment: CleanableSegment): boolean {
     return this.#log.cuts === this.#cuts && this.#log.closedSegments().includes(segment)
   }
 
-  /** Throws LogChanged: a segment that yields nothing is not in the log any more. */
+  /** Throws LogChanged, because an empty read means that the segment has left the log. */
   #checkGone(segment: CleanableSegment): void {
     assert(!this.#isThere(segment), 'a closed segment can be read to its end')
     throw new LogChanged()
   }
 
-  /** Moves the cut batch buffer[at, held) to the front, of a larger buffer if it needs one. */
+  /** Moves the partial batch in buffer[at, held) to the front, growing the buffer if needed. */
   #keepRest(at: number, held: number): void {
     const size = held - at >= LOG_OVERHEAD_BYTES ? batchSizeAt(this.#buffer, at) : RECORDS_AT
     if (size <= this.#buffer.length) {
@@ -505,7 +503,7 @@ class Pass {
   }
 }
 
-/** Gathers batches, so that a segment of small ones is not written one by one. */
+/** Buffers batches so that small ones are not written individually. */
 class Writer {
   readonly cleaned: CleanedSegment
   readonly #tally: CleaningTally
@@ -517,7 +515,7 @@ class Writer {
     this.#tally = tally
   }
 
-  /** Takes a copy of source[start, end). */
+  /** Copies source[start, end), so the caller may reuse `source`. */
   write(source: Buffer, start: number, end: number): void {
     const size = end - start
     this.#tally.writtenBytes += size
@@ -536,7 +534,7 @@ class Writer {
   }
 }
 
-/** Neighbours that fit into one segment together. */
+/** Groups adjacent segments that fit into one segment together. */
 function groupSegments(
   segments: readonly CleanableSegment[],
   segmentBytes: number,

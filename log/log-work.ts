@@ -1,11 +1,11 @@
 /**
- * What is done to the files of one log besides appends and reads, in which order, and what a
- * failure means.
+ * Orders the operations on one log's files (fsync, truncation, retention, compaction, close) and
+ * handles their failures.
  *
- * Invariants: syncs follow each other, and so do housekeeping and compaction, but one does not wait
- * for the other; a change of the log's end, a repair and a close wait for both. Appends
- * go on beside all of them except while the end is changed. A log whose write or sync failed takes
- * no append again, unless the cause was a shortage of disk space or file descriptors.
+ * Invariants: fsyncs are serialized by one lock, and housekeeping and compaction by another, so
+ * neither kind waits for the other. Truncation, repair and close take both locks. Appends continue
+ * during all of these except truncation. After a failed write or fsync the log accepts no more
+ * appends, unless the cause was a shortage of disk space or file descriptors.
  */
 import { assert } from '../base/assert.ts'
 import { isShortage, StorageError } from '../base/errors.ts'
@@ -28,7 +28,7 @@ export class LogWork {
   readonly #syncer: Syncer
   readonly #housekeeping: Housekeeping
   readonly #lock = new Lock()
-  /** Taken after the other, where both are needed. */
+  /** An operation that needs both locks acquires `#lock` first. */
   readonly #syncLock = new Lock()
   #appender: Appender | undefined = undefined
   #failure: unknown
@@ -37,11 +37,11 @@ export class LogWork {
   #isEndChanging = false
   #isRepairing = false
   #shortage: StorageError | undefined = undefined
-  /** Its end is copied: for so long no segment is replaced or removed. */
+  /** The quarantine copy in progress. No segment is replaced or removed until it finishes. */
   #copying: Promise<AsideCopy | undefined> | undefined = undefined
-  /** A write failed inside an append: `write` throws it, to the owner of what went with it. */
+  /** A write error from an append. `write` rethrows it to the owner of the dropped batches. */
   #pendingError: unknown
-  /** What retention and compaction may touch ends there. */
+  /** The upper limit for retention and compaction. */
   highWatermark = 0
 
   constructor(state: LogState, log: Flushable) {
@@ -56,7 +56,7 @@ export class LogWork {
     return this.#failure
   }
 
-  /** As PartitionLog. */
+  /** See `PartitionLog.shortage`. */
   get shortage(): StorageError | undefined {
     const { parts, directory } = this.#state
     if (parts.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
@@ -69,12 +69,12 @@ export class LogWork {
     return this.#isClosed
   }
 
-  /** No append meanwhile. */
+  /** A truncation is in progress, and appends are rejected. */
   get isEndChanging(): boolean {
     return this.#isEndChanging
   }
 
-  /** Undefined while the log takes no append. */
+  /** Returns the appender, or undefined while the log rejects appends. */
   writable(): Appender | undefined {
     assert(!this.#isClosed, 'a closed log takes no append')
     if (this.#failure !== undefined || this.#isEndChanging) return undefined
@@ -87,13 +87,15 @@ export class LogWork {
     return undefined
   }
 
-  /** Idle logs have none. */
+  /** Creates the appender on first use, so that idle logs have none. */
   #writer(): Appender {
     this.#appender ??= new Appender(this.#state)
     return this.#appender
   }
 
-  /** Gathered bytes to the page cache, in one write. Throws StorageError: they are then gone. */
+  /**
+   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   */
   write(): void {
     if (this.#pendingError !== undefined) {
       const error = this.#pendingError
@@ -112,7 +114,7 @@ export class LogWork {
     this.#log.sync().catch(ignoreStorageError)
   }
 
-  /** An append failed, and took with it what was gathered before. */
+  /** Called when a failed append also dropped the batches that were gathered before it. */
   onAppendError(error: unknown): void {
     this.#pendingError = error
   }
@@ -169,7 +171,7 @@ export class LogWork {
     return this.#lock.run(() => this.#syncLock.run(run))
   }
 
-  /** As PartitionLog. */
+  /** See `PartitionLog.sync`. */
   sync(): Promise<void> {
     return this.#state.retries.run(() => this.#trySync())
   }
@@ -206,7 +208,7 @@ export class LogWork {
       this.#appender?.write()
       await this.#copying?.catch(ignoreStorageError)
       await this.#exclusively(async () => {
-        // It would go on in the directory of the next log of this name.
+        // The directory may now belong to a newer log with the same name.
         if (this.#isClosed) throw new StorageError('ENOENT', this.#state.directory, 'truncate')
         const truncate = await prepare()
         isPrepared = true
@@ -225,7 +227,7 @@ export class LogWork {
     return !this.#isClosed && !this.#isClosing && !this.#isEndChanging && !this.#failure
   }
 
-  /** As PartitionLog. */
+  /** See `PartitionLog.copyAside`. */
   async copyAside(offset: number, goesOn: () => boolean): Promise<AsideCopy | undefined> {
     await this.#lock.run(async () => {
       assert(this.#copying === undefined, 'one copy at a time')
@@ -240,7 +242,7 @@ export class LogWork {
     }
   }
 
-  /** As PartitionLog. */
+  /** See `PartitionLog.maintain`. */
   async maintain(nowMs: number): Promise<void> {
     if (this.#isEndChanging) return
     this.#startRepair()
@@ -271,7 +273,7 @@ export class LogWork {
     })
   }
 
-  /** A reader that met a damaged index has an answer soon. */
+  /** Starts rebuilding indexes, so that a reader that found a corrupt one can retry soon. */
   rebuildSoon(): void {
     this.#rebuildIndexes().catch(ignoreStorageError)
   }
@@ -283,7 +285,7 @@ export class LogWork {
     })
   }
 
-  /** As PartitionLog. */
+  /** See `PartitionLog.checkpoint`. */
   async checkpoint(): Promise<void> {
     if (!this.#housekeeping.isCheckpointDue() || this.#state.parts.maybe('log.checkpoint')) return
     await this.#keepHouse(() => this.#housekeeping.checkpoint())
@@ -303,7 +305,7 @@ export class LogWork {
     })
   }
 
-  /** As CleanableLog. */
+  /** See `CleanableLog.replace`. */
   replace(
     replaced: readonly CleanableSegment[],
     cleaned: CleanedSegment,
@@ -340,7 +342,7 @@ export class LogWork {
     this.#syncer.schedule()
   }
 
-  /** As PartitionLog. */
+  /** See `PartitionLog.close`. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosing = true
@@ -372,16 +374,16 @@ export class LogWork {
     this.#state.release()
   }
 
-  /** As PartitionLog. */
+  /** See `PartitionLog.abandon`. */
   abandon(): void {
     if (this.#isClosed) return
     this.#appender?.abandon()
     this.#release()
-    // What is under way may open a file once more.
+    // An operation in flight may reopen a file, so release the files again afterwards.
     void this.settled().then(() => this.#state.release())
   }
 
-  /** Resolves when no operation on its files is under way; after `abandon` none will be. */
+  /** Resolves when no file operation is in flight. After `abandon`, no new one starts. */
   async settled(): Promise<void> {
     while (this.#lock.isBusy || this.#syncLock.isBusy || this.#copying !== undefined) {
       await this.#copying?.catch(ignoreStorageError) // its caller gets the error

@@ -1,8 +1,8 @@
 /**
- * Reads of one log: by offset for consumers and followers, by time for ListOffsets.
+ * The read path of one log, which serves consumers and followers by offset.
  *
- * Invariant: a batch is served only after its CRC, its place in the order of offsets, and its
- * leader epoch (which the CRC does not cover) were found right in the very bytes that are served.
+ * Invariant: a batch is served only after its CRC, its offsets and its leader epoch (which the CRC
+ * does not cover) have been validated in the same bytes that are sent.
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -22,20 +22,20 @@ import { Found, Segment } from './segment.ts'
 
 export class ReadPlan {
   /**
-   * 0; 1 outside of the log; 2 when the offset lies in damaged bytes; 56 when the file can't be
-   * read.
+   * NONE, OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE if the offset is in a corrupt range, or
+   * KAFKA_STORAGE_ERROR if the file cannot be read.
    */
   error = 0
   segment: unknown = undefined
-  /** Of the segment, when it was found. */
+  /** The segment's truncation count at the time of the lookup. */
   cuts = 0
   position = 0
   firstBatchBytes = 0
-  /** Estimate of the bytes below the limit, >= 1 when there is something to read. */
+  /** Estimated bytes below the limit. At least 1 if there is something to read. */
   availableBytes = 0
-  /** Likely not in the page cache: read it with `copyAsync`. */
+  /** The data is probably not in the page cache and should be read with `copyAsync`. */
   isCold = false
-  /** Found in the memory of the log's owner, which alone sets this: then nothing is read. */
+  /** Set only by the log's owner, if it has the data in memory and no file read is needed. */
   isInTail = false
   /** After a copy: the offset after the last batch copied. */
   nextOffset = -1
@@ -43,7 +43,7 @@ export class ReadPlan {
 
 const HINTS = 8
 const SAID_MAX = 100
-/** So far behind the end, a read is likely to touch the disk. */
+/** A read this far behind the log end is likely to miss the page cache. */
 const COLD_BYTES = 67_108_864
 
 interface Hint {
@@ -54,11 +54,11 @@ interface Hint {
 
 export class LogReader {
   readonly #state: LogState
-  /** Where readers stopped, which is where they go on. Made with the first read. */
+  /** Positions where recent reads ended, and the next ones probably start. Allocated lazily. */
   #hints: (Hint | undefined)[] | undefined = undefined
   #nextHint = 0
   #found: Found | undefined = undefined
-  /** Damaged places that were logged. Most logs have none. */
+  /** Corrupt positions that have already been logged. Allocated lazily. */
   #said: Set<string> | undefined = undefined
 
   constructor(state: LogState) {
@@ -92,8 +92,8 @@ export class LogReader {
   }
 
   /**
-   * Where the batch begins that holds the start of the log: DeleteRecords (KIP-107) may leave only
-   * the end of it. The start itself when nothing can be read there.
+   * Base offset of the batch that contains the log start offset, which DeleteRecords (KIP-107) can
+   * move into the middle of a batch. Returns the log start offset if no batch can be read there.
    */
   firstBatchOffset(): number {
     const { logStartOffset, logEndOffset } = this.#state
@@ -121,7 +121,7 @@ export class LogReader {
       parts.probe.hintMisses++
       segments[i]!.find(fromOffset, found)
     }
-    // In a compacted log the rest of a segment may be gone.
+    // Compaction may have removed the rest of the segment.
     while (found.outcome === 'beyond' && i + 1 < segments.length) {
       const { hasGaps, nextOffset, writtenBytes } = segments[i]!
       if (nextOffset >= limit && hasGaps) return
@@ -148,7 +148,7 @@ export class LogReader {
     plan.isCold = this.#isCold(i, found.position)
   }
 
-  /** Only hints of live segments: others go as they are met. */
+  /** Returns a valid hint for `offset`, discarding stale ones along the way. */
   #hintFor(offset: number): Hint | undefined {
     const hints = this.#hints
     if (hints === undefined) return undefined
@@ -181,7 +181,7 @@ export class LogReader {
     this.#hints = undefined
   }
 
-  /** Exact up to the end of what is written, in proportion below it. */
+  /** Counts the bytes up to `limit`, interpolating if the limit falls inside a segment. */
   #estimate(i: number, position: number, fromOffset: number, limit: number): number {
     const { segments } = this.#state
     const segment = segments[i]!
@@ -217,7 +217,7 @@ export class LogReader {
     }
   }
 
-  /** See PartitionLog. */
+  /** See `PartitionLog.wholeBytes`. */
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
     const segment = this.#segmentOf(plan)
     if (segment === undefined) return 0
@@ -248,7 +248,7 @@ export class LogReader {
     return taken
   }
 
-  /** Something else truncated or removed the file. While the log is truncated, that is normal. */
+  /** Reports a file that was truncated or removed externally, unless the log is being truncated. */
   #onShortFile(segment: Segment, plan: ReadPlan): void {
     if (
       plan.nextOffset >= this.#state.writtenOffset ||
@@ -260,7 +260,7 @@ export class LogReader {
     throw new CorruptionError(segment.file.path, fault)
   }
 
-  /** Undefined when there is nothing to read, or the segment has gone or was cut meanwhile. */
+  /** Undefined if there is nothing to read, or the segment has since been removed or truncated. */
   #segmentOf(plan: ReadPlan): Segment | undefined {
     const { segment } = plan
     if (segment === undefined) return undefined
@@ -268,7 +268,7 @@ export class LogReader {
     return segment.isGone || segment.cuts !== plan.cuts ? undefined : segment
   }
 
-  /** At the end of a closed segment the plan goes on in the next. */
+  /** Advances the plan to the next segment if it has reached the end of a closed one. */
   #moveOn(segment: Segment, plan: ReadPlan, upTo: number): boolean {
     if (!segment.isSealed || plan.position < segment.writtenBytes) return false
     const { segments } = this.#state
@@ -283,7 +283,7 @@ export class LogReader {
     return true
   }
 
-  /** Checks what was read; returns the bytes of good batches below the limit. */
+  /** Validates the bytes that were read and returns the size of the valid batches below `upTo`. */
   #take(
     segment: Segment,
     plan: ReadPlan,
@@ -306,7 +306,7 @@ export class LogReader {
     while (at + RECORDS_AT <= start + length && expected < intactLimit) {
       const size = batchSizeAt(target, at)
       const isWhole = size >= RECORDS_AT && at + size <= start + length
-      // A wrong length may look like a batch that is cut off: its header shows which it is.
+      // A batch that fits in the segment was only cut off by the read; any other length is bad.
       if (!isWhole && size >= RECORDS_AT && position + size <= segment.writtenBytes) break
       const fault = isWhole
         ? this.#fault(segment, target, at, size, position, expected, at === start && isFirst)
@@ -331,7 +331,7 @@ export class LogReader {
     return at - start
   }
 
-  /** Each place once: readers will come back to it. */
+  /** Reports corruption. Each position is logged only once, because readers will retry. */
   #say(segment: Segment, position: number, fault: string): void {
     const { probe, logger } = this.#state.parts
     probe.corruptReads++
@@ -345,7 +345,7 @@ export class LogReader {
     logger.error('A read found a corrupt batch', { event: 'log.corrupt_read', ...fields })
   }
 
-  /** What is wrong with a whole batch; undefined when it may be served. */
+  /** Describes what is wrong with a complete batch, or returns undefined if it can be served. */
   #fault(
     segment: Segment,
     source: Buffer,
@@ -361,8 +361,8 @@ export class LogReader {
     }
     const baseOffset = baseOffsetAt(source, at)
     const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
-    // A read may begin in the middle of its first batch, and gaps are where compaction was. What
-    // is missing before a segment is no business of its first batch.
+    // A read may start in the middle of its first batch, and compaction leaves gaps. Offsets that
+    // are missing before a segment do not invalidate its first batch.
     const follows = position === 0 ? segment.baseOffset : expected
     const isNext = segment.hasGaps ? baseOffset >= expected : baseOffset === follows
     const isInOrder = lastOffset >= expected && (isNext || (isFirst && baseOffset <= expected))

@@ -36,7 +36,7 @@ interface TailStart {
   readonly segmentIndex: number
   readonly position: number
   readonly offset: number
-  /** Below it, what was saved beside the records says all of them: aborted transactions too. */
+  /** The saved indexes, including the aborted transaction index, are complete below this offset. */
   readonly savedOffset: number
 }
 
@@ -58,7 +58,7 @@ export async function recoverTail(
   }
   if (options.isContinuous === true) for (const segment of state.segments) segment.hasGaps = false
   const replayFrom = await restoreProducers(state, start, listing.snapshots)
-  // Below the recovery point the file has all, also of what compaction emptied or damage took.
+  // Keep the saved epochs below the recovery point: they also cover compacted and lost records.
   if (isKnown) state.epochs.truncateFromEnd(recoveryPoint)
   const { savedOffset } = start
   const tail = new Tail(state, { recoveryPoint, isKnown, replayFrom, savedOffset })
@@ -78,7 +78,7 @@ export async function recoverTail(
   state.syncedOffset = state.logEndOffset
 }
 
-/** The last place at or below the recovery point from which the indexes can be continued. */
+/** Finds the last position at or below the recovery point from which the indexes can be resumed. */
 async function findStart(state: LogState, recoveryPoint: number): Promise<TailStart> {
   const { disk } = state.parts
   const next = state.segments.findIndex(({ baseOffset }) => baseOffset === recoveryPoint)
@@ -88,7 +88,7 @@ async function findStart(state: LogState, recoveryPoint: number): Promise<TailSt
     startAnew(state.segments[next]!, disk)
     return { segmentIndex: next, position: 0, offset: recoveryPoint, savedOffset: recoveryPoint }
   }
-  // The one that ends at the recovery point too, for the same reason.
+  // A segment that ends at the recovery point is scanned too if its indexes are incomplete.
   const segmentIndex = state.segmentIndexOf(Math.max(0, recoveryPoint - 1))
   const segment = state.segments[segmentIndex]!
   const sums = loadSaved(segment, disk)
@@ -107,8 +107,8 @@ async function findStart(state: LogState, recoveryPoint: number): Promise<TailSt
 }
 
 /**
- * Returns the offset at which the producers are: at the start, or at a snapshot a little behind it.
- * An older one would cost a look at all records since.
+ * Restores the producer state and returns the offset at which it is valid: the start of the scan,
+ * or a snapshot shortly after it. An older snapshot would mean replaying all records since.
  */
 async function restoreProducers(
   state: LogState,
@@ -121,7 +121,7 @@ async function restoreProducers(
   return start.offset
 }
 
-/** All that stands beside the records of a closed segment is right. */
+/** Whether the saved indexes and checksums of a closed segment are complete and valid. */
 function isComplete(segment: Segment, disk: Disk): boolean {
   const sums = loadSaved(segment, disk)
   const isRight =
@@ -141,7 +141,7 @@ function startAnew(segment: Segment, disk: Disk): void {
   segment.needsRebuild = false
 }
 
-/** Goes back to the last index entry below `limit`, whose batch is then read again. */
+/** Rewinds the indexes to the last entry below `limit`, whose batch is then scanned again. */
 function continueIndex(
   segment: Segment,
   limit: number,
@@ -169,9 +169,9 @@ function continueIndex(
 interface TailOptions {
   readonly recoveryPoint: number
   readonly isKnown: boolean
-  /** What lies before it is known of producers. */
+  /** The producer state already includes the batches below this offset. */
   readonly replayFrom: number
-  /** What lies before it is known of aborted transactions. */
+  /** The aborted transaction index already includes the markers below this offset. */
   readonly savedOffset: number
 }
 
@@ -182,7 +182,7 @@ class Tail {
   readonly #replayFrom: number
   readonly #savedOffset: number
   #segment: Segment
-  /** Behind the last good batch: a later one shows a gap. */
+  /** The offset after the last valid batch. A higher base offset indicates a gap. */
   #expected = 0
 
   constructor(state: LogState, options: TailOptions) {
@@ -194,7 +194,7 @@ class Tail {
     this.#segment = state.active
   }
 
-  /** Returns the offset at which the log ends. */
+  /** Scans the segments and returns the log end offset. */
   async scan(start: TailStart): Promise<number> {
     const { segments } = this.#state
     let { position, offset } = start
@@ -208,7 +208,7 @@ class Tail {
       position = 0
       if (next === undefined) return offset
       if (offset === next.baseOffset) {
-        // The one that the roll wrote may not have lasted.
+        // The snapshot written when the segment rolled may not have survived the crash.
         await saveSnapshot(this.#state, offset)
         continue
       }
@@ -224,7 +224,7 @@ class Tail {
     return offset
   }
 
-  /** Undefined when the log was cut in this segment. */
+  /** Scans one segment. Returns undefined if the log was truncated in it. */
   async #scanOne(
     i: number,
     position: number,
@@ -282,7 +282,9 @@ class Tail {
     if (aborted !== undefined && baseOffset >= this.#savedOffset) segment.aborted!.push(aborted)
   }
 
-  /** No offset is missing where whole batches of another log lie over some of this one. */
+  /**
+   * Reports corruption. The range can be empty if misdirected batches overwrote part of the log.
+   */
   #damaged(fromOffset: number, toOffset: number): void {
     assert(fromOffset <= toOffset, 'damage ends behind its beginning')
     if (!this.#segment.isMissing) this.#state.parts.probe.corruptSegments++
@@ -291,8 +293,8 @@ class Tail {
   }
 
   /**
-   * Ends the log in segment `i` at `position`; later segments go first, so that a crash repeats
-   * this.
+   * Truncates segment `i` at `position`. Later segments are deleted first, so that recovery repeats
+   * the truncation after another crash.
    */
   async #cut(i: number, position: number, offset: number): Promise<void> {
     const state = this.#state
@@ -320,7 +322,7 @@ class Tail {
   }
 }
 
-/** Saves later starts from reading more than they need: on a full disk the log does without. */
+/** Writes a producer snapshot to speed up later recoveries. It is skipped if the disk is full. */
 async function saveSnapshot(state: LogState, offset: number): Promise<void> {
   try {
     writeSnapshot(state, offset)
@@ -331,12 +333,12 @@ async function saveSnapshot(state: LogState, offset: number): Promise<void> {
   }
 }
 
-/** Records below the recovery point are missing at the end: their offsets are not given again. */
+/** Continues the log at the recovery point, so that the offsets of lost records are not reused. */
 function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
   const { parts } = state
   const old = state.active
   assert(old.baseOffset < recoveryPoint, 'the log ends in its last segment')
-  // In a segment with gaps, missing offsets at the end would pass for the work of compaction.
+  // In a segment with gaps, missing offsets at the end would be mistaken for compaction.
   const isSeparate = old.hasGaps && end > old.baseOffset
   old.nextOffset = isSeparate ? end : recoveryPoint
   if (!isSeparate) {
@@ -356,13 +358,13 @@ function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
 }
 
 /**
- * What the process before this one did may be news to the device: bytes, the end of a file, names
- * that were made and names that were taken away.
+ * Fsyncs the recovered segments and the directory. The previous process's writes, truncations and
+ * file creations and removals may exist only in the page cache.
  */
 async function syncAll(state: LogState, first: number): Promise<void> {
   for (const segment of state.segments.slice(first)) {
     if (segment.isMissing) continue
-    // They may be shorter now than their files: written again as a whole.
+    // The indexes may now be shorter than their files, so the files are rewritten.
     await removeIndexes(state, segment)
     if (segment.isSealed) {
       segment.noteTimeAtClose()

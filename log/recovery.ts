@@ -1,8 +1,9 @@
 /**
- * Opens a log: from what a clean stop left, or, after a crash, by scanning from the recovery point.
+ * Opens a log, either from the files of a clean shutdown or, after a crash, by scanning from the
+ * recovery point.
  *
- * Invariants: nothing below the recovery point is cut; behind it the log ends before the first
- * batch that is not whole, right and next in order; when the log is open, all of it is durable.
+ * Invariants: nothing below the recovery point is truncated. Past it, the log is truncated at the
+ * first torn write. Once the log is open, all of it is durable.
  */
 import { assert } from '../base/assert.ts'
 import { parentOf } from '../base/directories.ts'
@@ -33,12 +34,12 @@ const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
 export interface Listing {
   readonly segmentBases: number[]
   readonly snapshots: number[]
-  /** Bases that have sums. */
+  /** Base offsets of the segments that have a `.sums` file. */
   readonly summed: Set<number>
   readonly orphans: string[]
 }
 
-/** Throws StorageError, also when it would mean to lose what was durable: no file is open then. */
+/** Throws StorageError, also if opening would lose durable data. No file is left open then. */
 export async function openState(options: LogOptions): Promise<LogState> {
   const { disk, probe } = options.parts
   const shared = options.parts.shared ?? new LogShared(disk, probe)
@@ -97,7 +98,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   assert(state.syncedOffset === state.logEndOffset, 'an open log is durable')
 }
 
-/** Looks at no file: there is none. The first sync makes all of it durable. */
+/** Creates the state of a new log without any I/O. The first fsync makes the log durable. */
 export function newState(options: NewLogOptions): LogState {
   const { disk, probe, clock } = options.parts
   const state = new LogState(options, options.parts.shared ?? new LogShared(disk, probe))
@@ -111,7 +112,7 @@ export function newState(options: NewLogOptions): LogState {
   return state
 }
 
-/** Makes the directory when it is missing. */
+/** Lists the log directory, creating it if it is missing. */
 async function listNames(state: LogState): Promise<string[]> {
   const { disk } = state.parts
   try {
@@ -170,14 +171,14 @@ function makeSegments(state: LogState, listing: Listing, options: LogOptions): v
   }
   const { baseOffset } = state.segments[0]!
   state.logStartOffset = Math.max(options.logStartOffset, baseOffset)
-  // Compaction empties the first segment, and leaves it where it is.
+  // Compaction never removes the first segment, even if it empties it, so it cannot explain this.
   state.isFrontLost = options.areStartsKept === true && baseOffset > options.logStartOffset
 }
 
 /**
- * Retention goes no further than the recovery point. So segments that begin behind it, and behind
- * the start of the log, are what a power loss left of a log that had not been synced: their
- * predecessors are gone. Does nothing for a log without checkpoints.
+ * Retention never passes the recovery point. If the first segment starts after both the recovery
+ * point and the log start offset, a power loss therefore removed its unsynced predecessors, and the
+ * remaining segments are dropped. Does nothing for a log without checkpoints.
  */
 async function dropNeverSynced(state: LogState, options: LogOptions): Promise<void> {
   const first = state.segments[0]!
@@ -198,7 +199,7 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
   state.logStartOffset = least
 }
 
-/** True when the files of a clean stop are enough to open the log; nothing was changed if not. */
+/** Opens the log from the files of a clean shutdown. Returns false if they are not sufficient. */
 function openClean(state: LogState, listing: Listing, options: LogOptions): boolean {
   const { active } = state
   const { disk, clock } = state.parts
@@ -206,7 +207,7 @@ function openClean(state: LogState, listing: Listing, options: LogOptions): bool
   if (active.writtenBytes === 0) {
     active.startEmpty(clock.nowMs())
   } else {
-    // Ten thousand idle logs: the indexes come with the first reader or append.
+    // Indexes are loaded on the first read or append, so that thousands of idle logs open quickly.
     const sums = readSums(active, disk)
     if (sums === undefined || sums.logBytes !== active.writtenBytes) return reset(active)
     if (sums.abortedBytes > 0) loadSaved(active, disk)
@@ -244,7 +245,7 @@ function loadEpochs(state: LogState): void {
   state.epochs.markSaved()
 }
 
-/** Every record has an epoch, so a log with records has an entry at its start or before. */
+/** Every record has an epoch, so a non-empty log needs an entry at or before its start offset. */
 function areEpochsIntact(state: LogState): boolean {
   const { epochs, logStartOffset, logEndOffset } = state
   if (logStartOffset === logEndOffset) return true
@@ -252,7 +253,7 @@ function areEpochsIntact(state: LogState): boolean {
   return first !== undefined && first.startOffset <= logStartOffset
 }
 
-/** The start moved past all that survived: nothing of the log is left, it goes on from there. */
+/** Restarts the log, empty, at a log start offset that is past all surviving records. */
 async function startOver(state: LogState): Promise<void> {
   const { logger, clock } = state.parts
   logger.warn('No record is left behind the start of the log; it begins anew there.', {
@@ -275,9 +276,7 @@ async function startOver(state: LogState): Promise<void> {
   state.syncedOffset = state.logStartOffset
 }
 
-/**
- * Closed segments without sums: of another program, or of a crash. Their indexes are made again.
- */
+/** Rebuilds the indexes of closed segments without a `.sums` file (from Kafka, or a crash). */
 async function rebuildMissing(state: LogState, listing: Listing): Promise<void> {
   for (const segment of state.segments) {
     if (!segment.isSealed || listing.summed.has(segment.baseOffset)) continue
@@ -285,7 +284,7 @@ async function rebuildMissing(state: LogState, listing: Listing): Promise<void> 
     try {
       await rebuildSegment(state, segment)
     } catch (error) {
-      // Only the files are missing: maintenance makes them.
+      // If the indexes are in memory and only the files are missing, maintenance writes them.
       const isKept = segment.isIndexLoaded() && segment.needsRebuild
       const areGapsLost = segment.hasGaps && !segment.areGapsSaid
       if (!isFull(error) || !isKept || areGapsLost) throw error

@@ -1,9 +1,9 @@
 /**
- * One segment of a log: its `.log` file, its indexes, and how a batch is found in it.
+ * One log segment: its `.log` file, its indexes, and the lookup of batches by offset.
  *
- * Invariants: `writtenBytes` ends at a batch boundary; the indexes cover exactly those bytes (plus,
- * in the active segment, what is gathered); a batch header is used only when it continues what
- * was read before it, and nothing of a batch is served before its CRC was checked.
+ * Invariants: `writtenBytes` is at a batch boundary. The indexes cover exactly those bytes, plus
+ * the gathered batches in the active segment. A batch header is used only if it follows the
+ * previous batch, and no part of a batch is served before its CRC has been verified.
  */
 import { assert } from '../base/assert.ts'
 import type { Disk } from '../base/disk.ts'
@@ -33,14 +33,14 @@ export function segmentName(baseOffset: number): string {
   return String(baseOffset).padStart(20, '0')
 }
 
-/** The end of a small file is read at once: a way to the thread pool costs more. */
+/** A file tail up to this size is read synchronously, which is cheaper than the thread pool. */
 const SMALL_BYTES = 16_384
 
-/** Where a look-up ended. Reused. */
+/** The result of an offset lookup. The object is reused. */
 export class Found {
   /**
-   * 'beyond': all batches of the segment end below the offset. 'damaged': bytes that hold it can't
-   * be read.
+   * 'beyond': all batches of the segment end below the offset. 'damaged': the offset is in a
+   * corrupt range.
    */
   outcome: 'batch' | 'beyond' | 'damaged' = 'beyond'
   position = 0
@@ -48,7 +48,7 @@ export class Found {
   baseOffset = -1
   lastOffset = -1
   maxTimestampMs = -1
-  /** Behind the last batch that ends below the offset looked for, in this segment. */
+  /** The offset after this segment's last batch that ends below the requested offset. */
   endBefore = -1
 }
 
@@ -63,55 +63,53 @@ const NONE: readonly never[] = []
 
 export class Segment {
   readonly baseOffset: number
-  /** Directory and name, without suffix. */
+  /** The path of the segment's files, without a suffix. */
   readonly stem: string
   readonly file: LogFile
-  /** In the page cache. */
+  /** Bytes written to the page cache. */
   writtenBytes = 0
-  /** With what is gathered. */
+  /** `writtenBytes` plus the gathered batches that have not been written yet. */
   sizeBytes = 0
   syncedBytes = 0
-  /** First offset behind the segment (behind what is gathered, in the active one). */
+  /** First offset after the segment, including any gathered batches. */
   nextOffset: number
   maxTimestampMs = -1
-  /** Last offset of the first batch that reached it. */
+  /** Last offset of the first batch that has `maxTimestampMs`. */
   maxTimestampOffset = -1
   bytesSinceIndexEntry = 0
   createdMs: number
-  /** A record of compaction or of a leader's: offsets may be missing between batches. */
+  /** Offsets may be missing between batches, because this replica or the leader compacted them. */
   hasGaps = false
-  /**
-   * The sums on disk say that there may be gaps, so that a start takes none for the end of the log.
-   */
+  /** The `.sums` file records that there may be gaps, so recovery does not truncate at one. */
   areGapsSaid = false
   areGapsDurable = false
-  /** Takes no more appends. */
+  /** The segment is closed and accepts no more appends. */
   isSealed = false
-  /** No longer part of the log: readers look again. */
+  /** The segment was removed from the log, so readers must repeat their lookup. */
   isGone = false
-  /** Index files and sums of a sealed segment are on disk for good. */
+  /** The index files and the `.sums` file of this closed segment have been fsynced. */
   areIndexesDurable = false
-  /** How often its end was cut off. */
+  /** Number of times the segment has been truncated. */
   cuts = 0
-  /** When it was last read to its end without a fault, by the monotonic clock. */
+  /** Monotonic time at which the whole segment was last read without an error. */
   scrubbedMs = Number.NEGATIVE_INFINITY
   index: OffsetIndex | undefined = undefined
   timeIndex: TimeIndex | undefined = undefined
-  /** Undefined: not loaded, or damaged and not made again yet. */
+  /** The aborted transaction index. Undefined if it is not loaded, or corrupt and not rebuilt. */
   aborted: AbortedEntry[] | undefined = undefined
-  /** An index was found wrong or missing; maintenance makes it again. */
+  /** An index is invalid or missing, and maintenance will rebuild it. */
   needsRebuild = false
-  /** The file is lost, and this object only stands for its offsets. */
+  /** The file is lost, and this object is only a placeholder for its offsets. */
   isMissing = false
   /** The last verification, if it found holes. */
   verification: Verification | undefined = undefined
-  /** A reader has met a fault that the last verification does not cover. */
+  /** A reader has found corruption that the last verification does not cover. */
   needsVerification = false
   /** The transaction index was derived from records with a hole. */
   mayLackAborts = false
   /** Records of transactions whose markers may be in one of the holes. */
   undecided: readonly DamagedRange[] = NONE
-  /** How much of each index its file has. */
+  /** The length and CRC of the part of each index that has been written to its file. */
   readonly saved = {
     index: 0,
     indexCrc: 0,
@@ -119,7 +117,7 @@ export class Segment {
     timeCrc: 0,
     aborted: 0,
     abortedCrc: 0,
-    /** Bytes of the segment that the sums file vouches for; -1: there is none. */
+    /** Segment bytes that the `.sums` file covers, or -1 if there is no such file. */
     logBytes: -1,
   }
   #firstTimestampMs: number | undefined = undefined
@@ -137,7 +135,7 @@ export class Segment {
     this.file = file ?? parts.shared.files.file(this.stem + LOG_SUFFIX, 'write')
   }
 
-  /** A new segment has empty indexes, no files yet. */
+  /** Initializes a new segment with empty indexes. No files are created yet. */
   startEmpty(nowMs: number): void {
     this.index = new OffsetIndex()
     this.timeIndex = new TimeIndex()
@@ -145,7 +143,7 @@ export class Segment {
     this.createdMs = nowMs
   }
 
-  /** The known corrupt or missing stretches, in order. */
+  /** The known corrupt or missing ranges, in order. */
   get holes(): readonly Stretch[] {
     return this.verification?.cuts === this.cuts ? this.verification.holes : NONE
   }
@@ -154,7 +152,7 @@ export class Segment {
     return this.sizeBytes === 0
   }
 
-  /** Max timestamp of the first batch, which times the roll; -1 when there is none. */
+  /** Max timestamp of the first batch, used for time-based rolling, or -1 if there is none. */
   get firstTimestampMs(): number {
     if (this.#firstTimestampMs === undefined) {
       if (this.writtenBytes < RECORDS_AT) return -1
@@ -166,7 +164,7 @@ export class Segment {
     return this.#firstTimestampMs
   }
 
-  /** For retention: of the records, or of the file when they have none. */
+  /** The timestamp for retention: the largest record timestamp, or else the file's mtime. */
   largestTimestampMs(): number {
     this.knowTimestamps()
     if (this.maxTimestampMs >= 0) return this.maxTimestampMs
@@ -179,7 +177,7 @@ export class Segment {
     return this.#modifiedMs
   }
 
-  /** The largest timestamp of a closed segment, from its sums: without its indexes. */
+  /** Loads a closed segment's largest timestamp, from its `.sums` file if possible. */
   knowTimestamps(): void {
     if (this.isIndexLoaded() || this.#areTimestampsKnown) return
     const sums = readSums(this, this.#parts.disk)
@@ -192,7 +190,7 @@ export class Segment {
     this.#areTimestampsKnown = true
   }
 
-  /** A batch was put at `position`: the last of the segment so far. Sizes are the caller's. */
+  /** Indexes a batch that was appended at `position`. The caller updates the sizes. */
   note(
     position: number,
     batchBytes: number,
@@ -220,27 +218,25 @@ export class Segment {
     this.timeIndex!.appendIfLater(this.maxTimestampMs, this.maxTimestampOffset - this.baseOffset)
   }
 
-  /** What a closed segment has: the time index ends with the largest timestamp. */
+  /** Saves the indexes of a closing segment, ending the time index with the largest timestamp. */
   saveSealed(): void {
     this.load()
     this.#noteTime()
     this.saveIndexes()
   }
 
-  /** `suffix` is `.cleaned` for a replacement in the making. */
+  /** `suffix` is `.cleaned` for a replacement segment that is still being written. */
   saveIndexes(suffix = ''): void {
     assert(this.sizeBytes === this.writtenBytes, 'indexes are saved for what is written')
     saveIndexes(this, this.#parts.disk, suffix)
   }
 
-  /** The time index of a segment that is not written for now ends with its largest timestamp. */
+  /** Ends the time index with the largest timestamp, for a segment that is no longer written. */
   noteTimeAtClose(): void {
     this.#noteTime()
   }
 
-  /**
-   * After the end was cut: from what is left of the indexes, and for the rest from the file.
-   */
+  /** Recomputes the largest timestamp after a truncation, from the indexes and the last batches. */
   recountFromIndex(): void {
     const time = this.timeIndex!
     const index = this.index!
@@ -252,7 +248,7 @@ export class Segment {
     if (this.writtenBytes === 0) this.#firstTimestampMs = undefined
     const { window } = this.#parts.shared
     window.reset(this.file.use())
-    // The batches behind the last entry of the time index.
+    // Scan the batches from the last index entry on.
     for (let position = last; position < this.writtenBytes; ) {
       const at = window.headerAt(position, this.writtenBytes)
       if (at < 0 || !this.isPlausible(window.buffer, at, position)) return
@@ -270,7 +266,7 @@ export class Segment {
     return this.index !== undefined
   }
 
-  /** Of a segment whose index came from its file. */
+  /** Restores `bytesSinceIndexEntry` after the index was loaded from its file. */
   countSinceLastEntry(): void {
     const index = this.index!
     const last = index.count === 0 ? 0 : index.positionAt(index.count - 1)
@@ -287,7 +283,7 @@ export class Segment {
     this.timeIndex = undefined
   }
 
-  /** Reads the index files; those that do not match their sums are made from the headers. */
+  /** Loads the indexes. Any that fail their checksum are rebuilt from the batch headers. */
   load(): void {
     if (this.isIndexLoaded()) return
     loadIndexes(this, this.#parts)
@@ -296,8 +292,8 @@ export class Segment {
   }
 
   /**
-   * The batch that holds `offset`, or the first one behind it. Reads headers from the page cache:
-   * few, unless the index is damaged.
+   * Finds the batch that contains `offset`, or the next one. Reads only a few batch headers, unless
+   * the index is corrupt.
    */
   find(offset: number, found: Found): void {
     this.load()
@@ -314,7 +310,7 @@ export class Segment {
     } else this.walk(start.position, start.offset, offset, found)
   }
 
-  /** A verified place to begin: the last index entry below the offset whose batch agrees. */
+  /** Returns the last index entry below `offset` that matches the batch it points to. */
   #startOf(offset: number): { position: number; offset: number } {
     const index = this.index!
     const { window } = this.#parts.shared
@@ -334,7 +330,7 @@ export class Segment {
     return { position: 0, offset: this.baseOffset }
   }
 
-  /** The offsets of the batch whose header lies at a position; undefined when none can. */
+  /** Returns the offsets of the batch at `position`, or undefined if its header is implausible. */
   batchAt(position: number): { baseOffset: number; lastOffset: number } | undefined {
     const { window } = this.#parts.shared
     window.reset(this.file.use())
@@ -344,7 +340,9 @@ export class Segment {
     return { baseOffset, lastOffset: baseOffset + lastOffsetDeltaAt(window.buffer, at) }
   }
 
-  /** Walks headers from a batch boundary; `expected` is the least base offset there. */
+  /**
+   * Scans headers for `offset`, from a batch boundary whose base offset is at least `startOffset`.
+   */
   walk(start: number, startOffset: number, offset: number, found: Found): void {
     const { window } = this.#parts.shared
     let position = start
@@ -385,7 +383,7 @@ export class Segment {
     }
   }
 
-  /** Could a batch header of this segment look like that? Says nothing of its CRC. */
+  /** Whether the header could belong to a batch of this segment. Does not verify the CRC. */
   isPlausible(source: Uint8Array, at: number, position: number): boolean {
     const size = batchSizeAt(source, at)
     if (size < RECORDS_AT || position + size > this.writtenBytes) return false
@@ -395,14 +393,14 @@ export class Segment {
     return delta >= 0 && base >= this.baseOffset && base + delta < this.nextOffset
   }
 
-  /** Plausible, and the batch that follows what ends before `expected`. */
+  /** Whether the header is plausible and follows a batch that ends just before `expected`. */
   continues(source: Uint8Array, at: number, position: number, expected: number): boolean {
     if (!this.isPlausible(source, at, position)) return false
     const base = baseOffsetAt(source, at)
     return this.hasGaps ? base >= expected : base === expected
   }
 
-  /** The last end of a batch below `upTo` that the index knows, at `position` or before. */
+  /** The last batch boundary that the index knows at or before `position` and below `upTo`. */
   boundaryBefore(position: number, upTo: number): number {
     if (position >= this.writtenBytes && this.nextOffset <= upTo) return this.writtenBytes
     this.load()
@@ -414,12 +412,12 @@ export class Segment {
     return entry < 0 ? 0 : index.positionAt(entry)
   }
 
-  /** When the index has an entry for this position, the batch must end at its offset. */
+  /** If the index has an entry for `position`, the batch must end at that entry's offset. */
   agreesWithIndex(position: number, lastOffset: number): boolean {
     return this.needsRebuild || !this.contradictsIndex(position, lastOffset)
   }
 
-  /** Where offsets may have gaps, the index is the only witness of a batch's base offset. */
+  /** In a segment with offset gaps, only the index can confirm a batch's base offset. */
   contradictsIndex(position: number, lastOffset: number): boolean {
     if (!this.hasGaps || this.index === undefined) return false
     const entry = this.index.floorOfPosition(position)
@@ -427,7 +425,7 @@ export class Segment {
     return this.index.offsetAt(entry) !== lastOffset - this.baseOffset
   }
 
-  /** As CleanableSegment. */
+  /** See `CleanableSegment.isInPlace`. */
   isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean {
     if (this.isGone) return true // it is not read again
     this.load() // whether it has gaps
@@ -437,7 +435,7 @@ export class Segment {
     )
   }
 
-  /** As CleanableSegment: bytes of the file, on the thread pool. */
+  /** See `CleanableSegment.readAsync`. */
   async readAsync(
     target: Uint8Array,
     targetStart: number,

@@ -1,12 +1,12 @@
 /**
- * From which offset on a log still has every deletion that was ever in it: tombstones of keys,
- * markers of transactions. Compaction takes them after a time, with all that they deleted. A
- * replica that ended before them may have what was deleted still, and must not go on from there: it
- * would have it for ever.
+ * Tracks the offset from which a log still has all its tombstones and transaction markers.
+ * Compaction eventually removes them together with the records they delete. A replica whose log
+ * ends before a removed tombstone may still hold the deleted record, and would keep it forever if
+ * it resumed fetching from there.
  *
- * Invariant: below `from`, this log has nothing that a deletion outdates, whether the deletion is
- * still there or not. So `from` is durable before compaction takes a deletion, and before copied
- * records are.
+ * Invariant: below `from`, this log holds no record that a tombstone or marker deletes, whether or
+ * not that tombstone still exists. `from` is therefore made durable before compaction removes a
+ * tombstone, and before replicated records become durable.
  */
 import { assert } from '../base/assert.ts'
 import type { Disk } from '../base/disk.ts'
@@ -19,7 +19,7 @@ export class Tombstones {
   readonly #disk: Disk
   readonly #directory: string
   #from = 0
-  /** As the file has it; undefined: there is none. */
+  /** The value in the file, or undefined if there is no file. */
   #saved: number | undefined = undefined
   #saving: SharedWork | undefined
 
@@ -36,12 +36,12 @@ export class Tombstones {
     return this.#from
   }
 
-  /** Most logs are never compacted, and have no file. */
+  /** Whether `from` is durable. Most logs are never compacted and need no file. */
   get isSaved(): boolean {
     return this.#from === (this.#saved ?? 0)
   }
 
-  /** `compactedTo`: what another program, or an earlier release, may have taken deletions of. */
+  /** Without a file, assumes Kafka or an older release removed tombstones below `compactedTo`. */
   load(compactedTo: number): void {
     const stored = readChecked(this.#disk, this.#path)
     if (stored?.isIntact) this.#saved = Number(stored.text)
@@ -49,24 +49,24 @@ export class Tombstones {
     assert(Number.isSafeInteger(this.#from) && this.#from >= 0, 'an offset of the log')
   }
 
-  /** Compaction is about to take deletions below `offset`, or none: then `offset` is 0. */
+  /** Called before compaction removes tombstones below `offset`, or with 0 if it removes none. */
   async raise(offset: number): Promise<void> {
     this.#from = Math.max(this.#from, offset)
     if (this.#saved !== this.#from) await this.save()
   }
 
-  /** The log is empty, and is filled from one that has this. Saved with the first records. */
+  /** Adopts the value of the log that this empty log replicates. Saved with the first records. */
   adopt(from: number): void {
     this.#from = from
   }
 
-  /** All records go. */
+  /** Resets `from` when the log is emptied. */
   async reset(): Promise<void> {
     this.#from = 0
     if (!this.isSaved) await this.save()
   }
 
-  /** Resolves when it is durable. Rejects with StorageError. */
+  /** Resolves when `from` is durable. Rejects with StorageError. */
   save(): Promise<void> {
     this.#saving ??= new SharedWork(async () => {
       const from = this.#from
