@@ -1,9 +1,9 @@
 /**
- * The end of a log, copied into a folder beside it before it is cut there: segment files that
- * Kafka's tools read, and the id of the topic.
+ * Quarantines the end of a log before it is truncated, by copying it to a directory next to the
+ * log. The copy consists of the topic ID and segment files that Kafka's tools can read.
  *
- * Invariant: the folder is made under a name that starts remove, and gets its own, which they leave
- * alone, when all in it is durable.
+ * Invariant: the directory has a temporary name, which startup deletes, until all its contents are
+ * durable.
  */
 import { assert } from '../base/assert.ts'
 import { parentOf } from '../base/directories.ts'
@@ -14,16 +14,16 @@ import type { LogState } from './log-state.ts'
 import { awayStem } from './removals.ts'
 import { Found, LOG_SUFFIX, type Segment, segmentName } from './segment.ts'
 
-/** Read on the thread pool, written in one call: 0.2 ms of the event loop. */
+/** Each chunk is read on the thread pool and written synchronously, which takes about 0.2 ms. */
 const PIECE_BYTES = 256 * 1024
-/** A sync of more would hold up those of others. */
+/** Bytes between fsyncs. A larger fsync would delay those of other logs. */
 const SYNC_BYTES = 4 * 1024 * 1024
-/** Others need room too. */
+/** Free space that the copy must leave for other writers. */
 const ROOM_LEFT_BYTES = 16 * 1024 * 1024
 
 export interface AsideCopy {
   readonly directory: string
-  /** The first offset that may be in it; all behind it are. */
+  /** The first offset that the copy may contain. It contains all later ones. */
   readonly fromOffset: number
   readonly sizeBytes: number
 }
@@ -37,9 +37,9 @@ interface Part {
 }
 
 /**
- * The batch that holds `offset`, and all behind it that is written. Undefined when `goesOn` says
- * no more. Rejects with StorageError; nothing is left behind then. The caller sees to it that no
- * segment is replaced or removed meanwhile.
+ * Copies the batch that contains `offset` and all later written batches. Returns undefined if
+ * `goesOn` returns false. Rejects with StorageError, leaving no partial copy. The caller ensures
+ * that no segment is replaced or removed meanwhile.
  */
 export async function copyAside(
   state: LogState,
@@ -89,7 +89,7 @@ function partsFrom(state: LogState, offset: number): Part[] {
   return parts.filter(({ position: from, endPosition }) => from < endPosition)
 }
 
-/** Of the folder while it is made, and when it is done. Only the second name is that of its log. */
+/** Returns unused temporary and final directory names. Only the final one names the log. */
 function freeNames({ directory, parts }: LogState, offset: number): [string, string] {
   const parent = parentOf(directory)
   const stem = awayStem(directory.slice(parent.length + 1))
@@ -116,7 +116,7 @@ async function copyTopicId(state: LogState, target: string): Promise<void> {
   }
 }
 
-/** False: it ends early. */
+/** Copies part of one segment. Returns false if the copy was cancelled. */
 async function copyPart(
   { parts: { disk } }: LogState,
   { segment, position, endPosition, baseOffset }: Part,

@@ -1,16 +1,15 @@
 /**
- * The order of work that goes on beside appends and reads: shared by all callers (`SharedWork`),
- * one operation at a time (`Lock`), so many at once (`Slots`), or in slices of the loop's time
- * (`Slices`, and `Starts` where thousands are asked for in one turn).
+ * Concurrency primitives for background work: `SharedWork` coalesces calls, `Lock` is a mutex,
+ * `Slots` is a semaphore, and `Slices` and `Starts` yield to the event loop during long work.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 import { isShortage } from '../base/errors.ts'
 
 /**
- * One run at a time, and one more for all calls that came while it was under way.
+ * Runs one operation at a time. All calls that arrive during a run share the next run.
  *
- * Invariant: what `request` returns resolves when a run that began at or after the call has ended.
+ * Invariant: `request` resolves when a run that began at or after the call has finished.
  */
 export class SharedWork {
   readonly #run: () => Promise<void>
@@ -21,12 +20,12 @@ export class SharedWork {
     this.#run = run
   }
 
-  /** The run that is under way or waits; undefined when there is none. */
+  /** The queued or running operation, or undefined if there is none. */
   get current(): Promise<void> | undefined {
     return this.#next ?? this.#running
   }
 
-  /** Rejects as the run does. */
+  /** Requests a run, and rejects if that run fails. */
   request(): Promise<void> {
     if (this.#next !== undefined) return this.#next
     if (this.#running === undefined) return this.#start()
@@ -44,7 +43,7 @@ export class SharedWork {
   }
 }
 
-/** One operation at a time. When `settled` resolves, none is under way. */
+/** A mutex. `settled` resolves when no operation holds it. */
 export class Lock {
   #busy: Promise<void> | undefined = undefined
 
@@ -53,7 +52,7 @@ export class Lock {
   }
 
   async run<T>(operation: () => Promise<T>): Promise<T> {
-    // No await between the last look and the start, or two that waited would start together.
+    // There must be no await between the last check and the start, or two waiters would both run.
     while (this.#busy !== undefined) await this.#busy
     const running = operation()
     this.#busy = running.then(
@@ -72,10 +71,7 @@ export class Lock {
   }
 }
 
-/**
- * So many operations at once, the others in order: upkeep leaves threads to those that read
- * records.
- */
+/** A FIFO semaphore. It keeps maintenance from taking all threads of the pool. */
 export class Slots {
   #free: number
   readonly #waiting: (() => void)[] = []
@@ -98,7 +94,7 @@ export class Slots {
   }
 }
 
-/** Rejects as the first that does, but not before all have ended. */
+/** Like `Promise.all`, but waits for every promise to settle before it rejects. */
 export async function allOf(work: readonly Promise<unknown>[]): Promise<void> {
   const results = await Promise.allSettled(work)
   const errors: unknown[] = results.flatMap((one) =>
@@ -111,8 +107,8 @@ export async function allOf(work: readonly Promise<unknown>[]): Promise<void> {
 const SLICE_MS = 2
 
 /**
- * Long work rests whenever it has taken a slice of time, so that the event loop turns. Many workers
- * may share it: they rest together, and then share the next slice.
+ * Divides long work into time slices and yields to the event loop between them. Workers that share
+ * an instance yield together and then share the next slice.
  */
 export class Slices {
   readonly #clock: Clock
@@ -128,7 +124,7 @@ export class Slices {
     return this.#clock.monotonicMs() - this.#since >= SLICE_MS
   }
 
-  /** No timer: where several are due again before the last has run, Node handles nothing else. */
+  /** Yields without a timer, because timers that keep becoming due can starve Node's I/O. */
   rest(): Promise<void> {
     this.#rest ??= new Promise((resolve) => {
       this.#clock.soon(() => {
@@ -142,8 +138,8 @@ export class Slices {
 }
 
 /**
- * Each `wait` resolves in the order of the calls, at once while there are few; the loop turns
- * whenever those that went on have taken a slice of time.
+ * Paces a burst of operations. Calls to `wait` resolve in order, and the event loop gets a turn
+ * whenever the resumed callers have used up a time slice.
  */
 export class Starts {
   readonly #clock: Clock

@@ -1,11 +1,11 @@
 /**
- * What compaction does with one batch: read its keys into the map, or write what stays of it
- * (`rebuildBatch`); `CleanedTransactions` knows which of its transactions were aborted.
+ * Compaction of individual batches: reads their keys into the key map, or writes the records that
+ * are retained. `CleanedTransactions` tracks which transactions were aborted.
  *
- * Invariants: batches come in the order of the log, each once, because whether a marker may go
- * depends on what was read of its transaction. Base offset, last offset, leader epoch, producer,
- * sequence and kind of a batch stay, so that positions, epochs and producer state read from the log
- * are the same before and after.
+ * Invariants: batches are processed once each and in log order, because removing a marker depends
+ * on what was read of its transaction. A batch keeps its base offset, last offset, leader epoch,
+ * producer, sequence and type, so the offsets, epochs and producer state derived from the log do
+ * not change.
  */
 import { assert } from '../base/assert.ts'
 import { CorruptionError } from '../base/errors.ts'
@@ -50,7 +50,7 @@ import type { KeyMap } from './key-map.ts'
 import { RecordCursor } from './record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from './records.ts'
 
-/** Between two looks at the clock. */
+/** Number of records between checks of the time slice. */
 const RECORDS_PER_LOOK = 64
 
 export interface CleaningTally {
@@ -64,12 +64,12 @@ export interface BatchCleanerOptions {
   readonly map: KeyMap
   readonly slices: { isOver(): boolean; rest(): Promise<void> }
   readonly transactions: CleanedTransactions
-  /** Keys are read from here on. */
+  /** The first offset whose key is added to the map. */
   readonly startOffset: number
-  /** Records from here on stay: the map does not know of them. */
+  /** Records from this offset on are retained, because the map does not cover them. */
   readonly endOffset: number
   readonly nowMs: number
-  /** Tombstones and markers whose time is over by then may go. */
+  /** Tombstones and markers whose delete horizon is at or before this time may be removed. */
   readonly deletionsNowMs: number
   readonly deleteRetentionMs: number
   readonly tally: CleaningTally
@@ -77,14 +77,14 @@ export interface BatchCleanerOptions {
 
 export interface BatchSink {
   readonly cleaned: { appendAborted(range: AbortedRange): void }
-  /** Copies. */
+  /** Copies the bytes, so the caller may reuse `source`. */
   write(source: Buffer, start: number, end: number): void
 }
 
 export class BatchCleaner {
-  /** By producer id. */
+  /** Keyed by producer ID. */
   lastOfProducers: ReadonlyMap<number, LastOfProducer> = new Map()
-  /** Behind the last tombstone or marker that went because its time was over; 0: none. */
+  /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
   deletionsGoneTo = 0
   readonly #options: BatchCleanerOptions
   readonly #cursor = new RecordCursor()
@@ -93,7 +93,7 @@ export class BatchCleaner {
     this.#options = options
   }
 
-  /** False when the map has no room for all its keys; some may be in it then. */
+  /** Adds the batch's keys to the map. Returns false if it filled up before all were added. */
   async readKeys(source: Buffer, position: number): Promise<boolean> {
     const { map, slices, startOffset } = this.#options
     if (this.#isDiscarded(source, position, () => {})) return true
@@ -112,7 +112,7 @@ export class BatchCleaner {
     return true
   }
 
-  /** Writes what stays of the batch. */
+  /** Writes the retained records of the batch to `sink`. */
   async cleanBatch(source: Buffer, position: number, sink: BatchSink): Promise<void> {
     const end = position + batchSizeAt(source, position)
     const isDiscarded = this.#isDiscarded(source, position, (range) =>
@@ -126,8 +126,7 @@ export class BatchCleaner {
     const horizon = deleteHorizonAt(source, position)
     const isPastHorizon = horizon !== undefined && horizon <= this.#options.deletionsNowMs
     const count = recordCountAt(source, position)
-    // A marker stays for as long as a tombstone, so that slow readers see the end of what they
-    // read.
+    // A marker is kept as long as a tombstone, so that slow consumers see their transaction end.
     if (count === 0 || (isDiscarded && (!isControl || isPastHorizon))) {
       if (count > 0 && isControl) this.#noteGone(lastOffsetAt(source, position))
       this.#drop(source, position, count, sink)
@@ -139,7 +138,7 @@ export class BatchCleaner {
     let keptCount = 0
     let hasTombstone = false
     for (let index = 0; index < count; index++) {
-      // At the first one too: the batch was decompressed.
+      // Check at the first record too, because decompression may have used up the slice.
       if (index % RECORDS_PER_LOOK === 0 && slices.isOver()) await slices.rest()
       this.#step(position)
       if (!isControl && !this.#stays(records, source, position)) continue
@@ -166,7 +165,7 @@ export class BatchCleaner {
     sink.write(batch, 0, batch.length)
   }
 
-  /** The transactions decide: an aborted data batch, or a marker whose transaction is gone. */
+  /** Whether this is an aborted data batch, or a marker whose transaction has no batches left. */
   #isDiscarded(source: Buffer, position: number, keep: (range: AbortedRange) => void): boolean {
     const { transactions } = this.#options
     const producerId = producerIdAt(source, position)
@@ -198,13 +197,13 @@ export class BatchCleaner {
     throw new CorruptionError(`record batch at byte ${position}`, what)
   }
 
-  /** Is the record at the cursor the newest of its key, and no tombstone past its time? */
+  /** Whether the current record is the latest for its key and is not an expired tombstone. */
   #stays(records: Buffer, source: Buffer, position: number): boolean {
     const { map, endOffset, deletionsNowMs } = this.#options
     const cursor = this.#cursor
     const offset = baseOffsetAt(source, position) + cursor.offsetDelta
     if (offset >= endOffset) return true
-    // No producer can write a record without a key here; one from before the topic was compacted.
+    // A record without a key dates from before the topic was compacted, and is removed.
     if (cursor.keyLength < 0) return false
     const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
     if (offset < map.get(key)) return false
@@ -219,7 +218,7 @@ export class BatchCleaner {
     this.deletionsGoneTo = Math.max(this.deletionsGoneTo, offset + 1)
   }
 
-  /** Writes nothing, or the empty batch that carries the last sequence of a producer. */
+  /** Drops a batch, leaving an empty one if it carries a producer's last sequence number. */
   #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
     this.#options.tally.droppedRecords += count
     if (!this.#isLastOfProducer(source, position)) return
@@ -228,7 +227,7 @@ export class BatchCleaner {
     sink.write(batch, 0, batch.length)
   }
 
-  /** The state of an active producer is read from its last batch, or from its last marker. */
+  /** Whether an active producer's state depends on this batch: its last data batch or marker. */
   #isLastOfProducer(source: Buffer, position: number): boolean {
     const producerId = producerIdAt(source, position)
     const last = producerId < 0 ? undefined : this.lastOfProducers.get(producerId)
@@ -244,16 +243,16 @@ interface OpenAborted {
 }
 
 /**
- * The transactions that a pass is inside of, as it reads a log from its start.
+ * Tracks the open transactions as a compaction pass reads the log.
  *
- * Invariant: a marker may go only when no batch of its transaction was read before it in this pass:
- * so an aborted record that is still on disk always has its marker behind it.
+ * Invariant: a marker may be removed only if this pass has read no batch of its transaction, so an
+ * aborted record on disk is always followed by its marker.
  */
 export class CleanedTransactions {
-  /** By rising first offset. */
+  /** The aborted transactions, ordered by first offset. */
   readonly #ranges: readonly AbortedRange[]
   #next = 0
-  /** By producer id. */
+  /** Keyed by producer ID. */
   readonly #aborted = new Map<number, OpenAborted>()
   readonly #committed = new Set<number>()
 
@@ -276,8 +275,8 @@ export class CleanedTransactions {
   }
 
   /**
-   * Reads a control batch; true when it may go. `type` is undefined when it has no record any
-   * more. `keep` is told the index entry of an abort marker that stays.
+   * Reads a control batch and returns true if it may be removed. `type` is undefined for an empty
+   * batch. `keep` receives the index entry of a retained abort marker.
    */
   mayDropMarker(
     producerId: number,
@@ -308,7 +307,7 @@ export class CleanedTransactions {
   }
 }
 
-/** The batch at `position` without records: what is kept for its producer's last sequence. */
+/** Copies the batch at `position` without its records, to preserve the producer's last sequence. */
 export function emptyBatch(source: Buffer, position: number): Buffer {
   const batch = Buffer.from(source.subarray(position, position + RECORDS_AT))
   const attributes = attributesAt(batch, 0) & KNOWN_ATTRIBUTES
@@ -323,13 +322,15 @@ export function emptyBatch(source: Buffer, position: number): Buffer {
 export interface Rebuild {
   /** The decompressed records of the batch. */
   readonly records: Buffer
-  /** One entry a record: 1 for those that stay. */
+  /** One entry per record: 1 if it is retained. */
   readonly kept: Uint8Array
-  /** KIP-534: set when the batch gets its horizon now. */
+  /** The delete horizon (KIP-534), if this pass assigns one. */
   readonly deleteHorizonMs: number | undefined
 }
 
-/** The batch at `position` with the kept records, of which there is at least one. */
+/**
+ * Rebuilds the batch at `position` from its retained records, of which there must be at least one.
+ */
 export function rebuildBatch(source: Buffer, position: number, rebuild: Rebuild): Buffer {
   const { records, kept, deleteHorizonMs } = rebuild
   const baseTimestamp = baseTimestampAt(source, position)
@@ -355,12 +356,12 @@ export function rebuildBatch(source: Buffer, position: number, rebuild: Rebuild)
   return frame(source, position, target.subarray(0, at), { count, maxTimestamp, deleteHorizonMs })
 }
 
-/** A record may grow by the longest timestamp delta and a longer length. */
+/** Upper bound for the rebuilt records, whose timestamp delta and length varints may grow. */
 function recordsBytesMax(records: Buffer, kept: Uint8Array, deleteHorizonMs: number | undefined) {
   return records.length + (deleteHorizonMs === undefined ? 0 : kept.length * 12)
 }
 
-/** The horizon takes the place of the base timestamp, so each delta is another. */
+/** Rewrites a record's timestamp delta, because the delete horizon replaces the base timestamp. */
 function writeRebased(
   records: Buffer,
   cursor: RecordCursor,
@@ -385,7 +386,7 @@ function frame(
   fields: { count: number; maxTimestamp: number; deleteHorizonMs: number | undefined },
 ): Buffer {
   const sent = CODECS[attributesAt(source, position) & CODEC_MASK]!
-  // Where this Node can only store a zstd frame, LZ4 keeps a compacted batch from growing.
+  // If this Node version cannot compress zstd, use LZ4 so that the batch does not grow.
   const codec: Codec = canCompress(sent) ? sent : 'lz4'
   const body = compress(codec, records)
   const batch = Buffer.allocUnsafe(RECORDS_AT + body.length)

@@ -1,10 +1,10 @@
 /**
- * Compaction of a node's logs by itself: at intervals the logs that are due are cleaned, the
- * dirtiest first, one at a time, in slices of the loop's time.
+ * Schedules background compaction. Periodically compacts the logs that are due, one at a time and
+ * dirtiest first.
  *
- * Invariants: at most one pass is under way, and a round has a bounded number of them. A log that
- * can't be cleaned stops no other: it is logged once, counted, and left alone while it has the
- * segments that it had then. Mending a replica cuts off those that are damaged.
+ * Invariants: at most one pass runs at a time, and each round has a bounded number of passes. An
+ * uncleanable log does not block the others: it is logged once, counted, and skipped until one of
+ * its segments is removed or replaced, for example by a repair.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 import { CorruptionError, isShortage, StorageError } from '../base/errors.ts'
@@ -20,9 +20,9 @@ import type { PartitionLog } from './partition-log.ts'
 import type { LogProbe } from './probe.ts'
 
 export interface CleaningOptions {
-  /** Between two looks for logs that are due. */
+  /** Interval between checks for logs that are due. */
   readonly intervalMs?: number
-  /** Most memory for the map of the newest offsets. */
+  /** Maximum memory for the map of each key's latest offset. */
   readonly mapBytesMax?: number
 }
 
@@ -33,13 +33,13 @@ export interface CleaningParts {
   readonly checkpoint: CleanerCheckpoint
   logs(): Iterable<PartitionLog>
   watermarkOf(log: PartitionLog): number
-  /** Every replica has what is committed of the log. */
+  /** Whether every replica has all committed records of the log. */
   areAllInSync(topic: string, partition: number): boolean
-  /** Undefined while it is not known: then no log is compacted. */
+  /** The time used for expiry. No log is compacted while it is undefined. */
   expiryTimeMs(): number | undefined
 }
 
-/** As Kafka's `log.cleaner.backoff.ms`. */
+/** The default of Kafka's `log.cleaner.backoff.ms`. */
 const INTERVAL_MS = 15_000
 const ROUND_MAX = 100
 
@@ -52,7 +52,7 @@ export class Cleaning {
   readonly #parts: CleaningParts
   readonly #intervalMs: number
   readonly #cleaner: Cleaner
-  /** Logs over which a pass failed, with the closed segments of that moment. */
+  /** Logs whose last pass failed, with their closed segments at that time. */
   readonly #uncleanable = new Map<PartitionLog, readonly CleanableSegment[]>()
   #timer: Timer | undefined = undefined
   #round: Promise<void> | undefined = undefined
@@ -80,20 +80,20 @@ export class Cleaning {
     })
   }
 
-  /** Resolves when no pass is under way any more: one that was has given up. */
+  /** Aborts the pass in progress and resolves when it has ended. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
     await this.#round
   }
 
-  /** Resolves when no pass is in this log, which was abandoned: its pass gives up by itself. */
+  /** Waits for any pass over an abandoned log, which aborts by itself. */
   async leave(log: PartitionLog): Promise<void> {
     this.#giveAnotherChance(log)
     if (this.#current?.log === log) await this.#current.done
   }
 
-  /** One round: every log that is due now, up to a limit. Never rejects for what a log has met. */
+  /** Compacts up to ROUND_MAX logs that are due. Storage errors and corruption do not reject. */
   async run(): Promise<void> {
     for (const { log } of await this.#due()) {
       if (this.#isStopped) return

@@ -1,9 +1,8 @@
 /**
- * What all logs of a node share, so that ten thousand idle ones cost little: open files behind a
- * limit, gather buffers lent for one turn, the window through which batch headers are read.
+ * Resources that all logs of a node share, so that thousands of idle logs are cheap: a bounded
+ * cache of open files, a pool of gather buffers, and a buffer for reading batch headers.
  *
- * Invariant: a file with unsynced bytes, or with an operation under way, is not closed to make
- * room.
+ * Invariant: a file with unsynced bytes or an operation in flight is never evicted.
  */
 import { assert } from '../base/assert.ts'
 import type { Disk, DiskFile } from '../base/disk.ts'
@@ -16,18 +15,18 @@ import type { LogProbe } from './probe.ts'
 import type { Segment } from './segment.ts'
 
 export const OPEN_FILES_MAX = 2000
-/** After a look at all in vain, so much of the limit is opened beyond it before the next one. */
+/** After a failed eviction, this fraction of the limit is opened before the next attempt. */
 const LOOK_AGAIN_AFTER = 1 / 32
 const WINDOW_BYTES = 16_384
 const WINDOW_READ_BYTES = 8192
-/** Indexes of closed segments kept in memory. */
+/** Memory limit for the indexes of closed segments. */
 const INDEX_MEMORY_BYTES = 67_108_864
 
 export class LogFile {
   readonly path: string
-  /** 'write' makes the file when it is missing. */
+  /** 'write' creates the file if it is missing. */
   mode: 'read' | 'write'
-  /** Has bytes that no sync has covered. */
+  /** The file has bytes that have not been fsynced. */
   isDirty = false
   isRecent = false
   pins = 0
@@ -40,13 +39,13 @@ export class LogFile {
     this.mode = mode
   }
 
-  /** Throws StorageError. */
+  /** Returns the open file, opening it if necessary. Throws StorageError. */
   use(): DiskFile {
     this.isRecent = true
     return this.open ?? this.#cache.openFile(this)
   }
 
-  /** For an operation that awaits: the file stays open until `unpin`. */
+  /** Keeps the file open until `unpin`, for an asynchronous operation. */
   pin(): DiskFile {
     const file = this.use()
     this.pins++
@@ -61,7 +60,7 @@ export class LogFile {
 
   isClosing = false
 
-  /** Now, or when the last pin is out. */
+  /** Closes the file now, or when its last pin is released. */
   close(): void {
     this.isClosing = this.pins > 0
     if (this.open === undefined || this.isClosing) return
@@ -75,7 +74,7 @@ export class FileCache {
   readonly #limit: number
   readonly #open: LogFile[] = []
   #hand = 0
-  /** With fewer open, none is looked for that may be closed. */
+  /** Eviction is not attempted while fewer files than this are open. */
   #lookFrom = 0
 
   constructor(disk: Disk, probe: LogProbe, limit = OPEN_FILES_MAX) {
@@ -111,7 +110,7 @@ export class FileCache {
     return opened
   }
 
-  /** The handles are void: the process that had them ended. For simulations. */
+  /** Drops all handles without closing them, after a simulated process crash. */
   forgetAll(): void {
     for (const file of this.#open.splice(0)) file.open = undefined
   }
@@ -123,8 +122,8 @@ export class FileCache {
   }
 
   /**
-   * Closes one that was not used since the hand came by, or else the first of those that may be
-   * closed. False when there is none: then one more is open.
+   * Closes one file, chosen by the clock (second chance) algorithm. Returns false if all files are
+   * dirty or pinned, in which case the cache exceeds its limit.
    */
   #evict(): boolean {
     let first = -1
@@ -158,7 +157,7 @@ export class FileCache {
 const POOL_CLASSES = [4096, 16_384, 65_536, 262_144]
 const POOL_BYTES_MAX = 16_777_216
 
-/** Gather buffers, lent from the first small append of a turn to its write. */
+/** A pool of gather buffers. A log holds one from its first small append until the write. */
 export class BufferPool {
   readonly #free: Buffer[][] = POOL_CLASSES.map(() => [])
   #freeBytes = 0
@@ -183,7 +182,7 @@ export class BufferPool {
   }
 }
 
-/** Batch headers of one file at a time. Each look-up begins with a reset, since files change. */
+/** A read buffer for batch headers. Each lookup starts with `reset`, because files change. */
 class HeaderWindow {
   readonly buffer = Buffer.allocUnsafeSlow(WINDOW_BYTES)
   #file: DiskFile | undefined
@@ -191,7 +190,7 @@ class HeaderWindow {
   #length = 0
   #readBytes = WINDOW_READ_BYTES
 
-  /** `firstBytes`: of the first read, where one header is likely to be all that is wanted. */
+  /** `firstBytes` is the size of the first read. It can be small if one header is enough. */
   reset(file: DiskFile, firstBytes = WINDOW_READ_BYTES): void {
     this.#file = file
     this.#readBytes = firstBytes
@@ -199,7 +198,7 @@ class HeaderWindow {
     this.#length = 0
   }
 
-  /** Where in `buffer` the header at `position` begins; -1 when fewer bytes than one are left. */
+  /** Returns the index in `buffer` of the header at `position`, or -1 if it is incomplete. */
   headerAt(position: number, limitBytes: number): number {
     assert(this.#file !== undefined && position >= 0)
     if (position + RECORDS_AT > limitBytes) return -1
@@ -213,7 +212,7 @@ class HeaderWindow {
   }
 }
 
-/** Indexes of closed segments that were loaded for readers, oldest first. */
+/** Limits the memory of closed segments' indexes by unloading the oldest loaded ones. */
 class IndexMemory {
   readonly #segments: Segment[] = []
   #bytes = 0
@@ -229,20 +228,18 @@ class IndexMemory {
   }
 }
 
-/** The checkpoints of a log, which a change of its end must not contradict. */
+/** Updates a log's checkpoints, which must stay consistent with truncations. */
 export interface CheckpointKeeper {
   /**
-   * Resolves when no durable checkpoint of the log has a recovery point or a start above `offset`.
-   * Else a crash after its end was cut there would look like damage.
+   * Resolves when the log's durable recovery point and log start offset are at most `offset`.
+   * Otherwise a crash after truncating there would look like corruption.
    */
   lower(directory: string, offset: number): Promise<void>
-  /** Resolves when it is durable that the log has to be compacted again from `offset` on. */
+  /** Durably records that the log must be compacted again from `offset`. */
   markDirty(directory: string, offset: number): Promise<void>
-  /** Resolves when the log's start is durable; false when it was set back meanwhile. */
+  /** Makes the log start offset durable. Returns false if it was lowered meanwhile. */
   saveStart(directory: string, offset: number): Promise<boolean>
-  /**
-   * The log was emptied and begins at `offset`: resolves when the checkpoints have that durably.
-   */
+  /** Durably records that the log was emptied and now starts at `offset`. */
   restart(directory: string, offset: number): Promise<void>
 }
 
@@ -253,13 +250,13 @@ export interface SharedOptions {
   readonly snapshotBytes?: number
 }
 
-/** What is saved of an active segment saves a start after a crash from reading more than this. */
+/** Bytes between snapshots of the active segment, which bounds the scan in crash recovery. */
 const SNAPSHOT_BYTES = 16_777_216
-/** Of the thread pool's 16. */
+/** Half of the thread pool's 16 threads. */
 const UPKEEP_SYNCS = 8
-/** Fewer would share fewer flushes of the device. */
+/** High enough for many fsyncs to share each device flush. */
 const FIRST_SYNCS = 64
-/** With more logs that wait for a sync, the pool has no thread for upkeep. */
+/** With more logs than this being fsynced, the thread pool has no capacity for maintenance. */
 const CROWDED_SYNCS = 16
 
 export class LogShared {
@@ -267,18 +264,18 @@ export class LogShared {
   readonly buffers = new BufferPool()
   readonly window = new HeaderWindow()
   readonly verdict = new BatchVerdict()
-  /** Syncs for which no record waits. */
+  /** Limits the maintenance fsyncs, which no request waits for. */
   readonly upkeepSyncs = new Slots(UPKEEP_SYNCS)
-  /** Of each log in this process: thousands may come at once, and logs in use pass them. */
+  /** Limits each log's first fsync, so that thousands of new logs do not delay active ones. */
   readonly firstSyncs = new Slots(FIRST_SYNCS)
-  /** Logs whose records wait for a sync. */
+  /** Number of logs with an fsync queued or in flight. */
   syncingLogs = 0
-  /** Files go one after another: many at once would hold up the syncs for which records wait. */
+  /** Serializes file deletions, because concurrent ones would delay record fsyncs. */
   readonly unlinks = new Slots(1)
   readonly indexes = new IndexMemory()
   readonly checkpoints: CheckpointKeeper | undefined
   readonly flushes: FlushSchedule | undefined
-  /** So much is written to a log between two checkpoints that save its producers and indexes. */
+  /** Bytes written to a log between checkpoints that save its producer state and indexes. */
   readonly snapshotBytes: number
 
   constructor(disk: Disk, probe: LogProbe, options: SharedOptions = {}) {

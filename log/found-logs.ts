@@ -1,11 +1,10 @@
 /**
- * What a start makes of the logs that it finds, and of those that it does not find: of two copies
- * in two directories the newest counts (`newestCopies`); one that no sync had reached has lost
- * nothing (`isNeverSynced`); and one whose directory is gone, though checkpoints name it, is
- * missing (`MissingLogs`).
+ * Classifies logs at startup. `newestCopies` chooses between copies in different directories,
+ * `isNeverSynced` identifies logs that had no durable data, and `MissingLogs` tracks logs that are
+ * in the checkpoints but have no directory.
  *
- * Invariant: the checkpoints name a missing log until it is made anew or taken out, so that every
- * start knows of it.
+ * Invariant: a missing log stays in the checkpoints until it is recreated or removed, so that every
+ * startup detects it.
  */
 import { assert } from '../base/assert.ts'
 import type { Disk } from '../base/disk.ts'
@@ -15,7 +14,7 @@ import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog, LogPlace } from './openings.ts'
 import { awayStem } from './removals.ts'
 
-/** What else tells the newer copy, the weightiest first: the larger number wins. */
+/** Ranks a copy of a log. The numbers are compared in order, and the larger one wins. */
 export type CopyRank = (copy: ListedLog) => readonly number[]
 
 export interface Copies {
@@ -23,7 +22,7 @@ export interface Copies {
   readonly older: readonly ListedLog[]
 }
 
-/** Of copies with the same rank the one that goes on for longer is newer; else the first. */
+/** Picks the newest copy of each log: by rank, then by the later log end, then the first listed. */
 export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: CopyRank): Copies {
   const byName = new Map<string, ListedLog[]>()
   for (const one of listed) {
@@ -55,7 +54,7 @@ function isAbove(one: readonly number[], other: readonly number[]): boolean {
   return at >= 0 && one[at]! > other[at]!
 }
 
-/** Its latest leader epoch, the base offset of its last segment, and the bytes of that. */
+/** Returns the copy's latest leader epoch, and the base offset and size of its last segment. */
 function endOf(disk: Disk, { parent, topic, partition }: ListedLog): number[] {
   const directory = `${parent}/${topic}-${partition}`
   const stored = readChecked(disk, `${directory}/${LEADER_EPOCHS}`)
@@ -71,15 +70,15 @@ function endOf(disk: Disk, { parent, topic, partition }: ListedLog): number[] {
 }
 
 /**
- * Directories that are gone, of logs that had durable records. Before a log is made anew the node
- * asks here, since an empty place does not mean that there never was a log.
+ * Logs that had durable records but whose directories are gone. The node checks here before it
+ * creates a log, because a missing directory does not prove that the log never existed.
  */
 export class MissingLogs {
   readonly #names = new Set<string>()
-  /** Logs that the start found; undefined unless checkpoints were lost that would name others. */
+  /** The logs found at startup. Set only if lost checkpoints might have listed others. */
   #found: ReadonlySet<string> | undefined
 
-  /** `takenOut`: stems of the names of logs that were removed, though checkpoints may name them. */
+  /** Finds the missing logs. `takenOut` has the name stems of logs that were deleted on purpose. */
   look(
     directories: readonly LogDirectory[],
     listed: readonly LogPlace[],
@@ -103,17 +102,17 @@ export class MissingLogs {
     }
   }
 
-  /** It had durable records here, or may have had. */
+  /** Whether the log is missing and had, or may have had, durable records. */
   has(name: string): boolean {
     return this.#names.has(name) || this.#found?.has(name) === false
   }
 
-  /** It is made anew, or taken out. True when checkpoints name it. */
+  /** Forgets a recreated or removed log. Returns true if the checkpoints list it. */
   delete(name: string): boolean {
     return this.#names.delete(name)
   }
 
-  /** These are missing, and no others are this node's. Returns the names of the others. */
+  /** Marks exactly these logs as missing, and returns the names that no longer are. */
   keep(names: ReadonlySet<string>): string[] {
     this.#found = undefined
     const unwanted = [...this.#names].filter((name) => !names.has(name))
@@ -123,13 +122,13 @@ export class MissingLogs {
   }
 }
 
-/** A file whose name was durable and whose bytes were not: without any, or with zeros. */
+/** Matches a file whose name was durable but whose content was not: it is empty or all zeros. */
 const NEVER_WRITTEN = /^\0*$/
 
 /**
- * The id of a log's topic becomes durable with its first records. A log without one, of which no
- * checkpoint shows a sync, has lost nothing that had to last, and may be of a topic that was
- * deleted while another took its name.
+ * A log's topic ID becomes durable with its first records. A log that has no ID and no checkpointed
+ * fsync has therefore lost no durable data. It may also belong to a deleted topic whose name has
+ * been reused.
  */
 export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogPlace): boolean {
   const name = `${place.topic}-${place.partition}`

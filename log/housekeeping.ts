@@ -1,11 +1,11 @@
 /**
- * What is done to one log in the background: retention, rolls by time, the files beside its
- * records, removal of files that were set aside.
+ * Background maintenance of one log: retention, time-based rolls, saving indexes and snapshots, and
+ * delayed file deletion.
  *
- * Invariants: everything here runs under the log's lock, one at a time, and touches no bytes that a
- * sync may be about. A segment goes only when a start after a crash would not miss it: its
- * successor's name and the state of producers there are durable, and the recovery point has passed
- * it. A pass ends early when a change of the log's end, or its close, waits for the lock.
+ * Invariants: everything here runs under the log's lock and touches no bytes that an fsync may be
+ * covering. A segment is deleted only if crash recovery does not need it: the next segment's file
+ * and producer snapshot are durable, and the recovery point is past it. A pass ends early if a
+ * truncation or close is waiting for the lock.
  */
 import { assert } from '../base/assert.ts'
 import type { Timer } from '../base/clock.ts'
@@ -29,7 +29,7 @@ import {
 } from './segment-files.ts'
 import { INDEX_SUFFIXES } from './segment-indexes.ts'
 
-/** Made durable together, before the next look whether something waits. */
+/** Segments that are fsynced together, between checks for operations waiting for the lock. */
 const GROUP_SEGMENTS = 16
 
 export class Housekeeping {
@@ -38,12 +38,12 @@ export class Housekeeping {
   readonly #isAwaited: () => boolean
   #bytesAtSnapshot = 0
   #isStopped = false
-  /** All is to be saved, even if something waits. */
+  /** The final save at close, which completes even if an operation is waiting. */
   #isLast = false
-  /** By path. Most logs have none. */
+  /** Timers for delayed deletions, keyed by path. Allocated lazily. */
   #removals: Map<string, Timer> | undefined = undefined
 
-  /** `isAwaited`: what is under way should end soon. */
+  /** `isAwaited` returns true if an operation is waiting and the current pass should end early. */
   constructor(state: LogState, appender: () => Appender, isAwaited: () => boolean) {
     this.#state = state
     this.#appender = appender
@@ -54,7 +54,7 @@ export class Housekeeping {
     return this.#isStopped || (!this.#isLast && this.#isAwaited())
   }
 
-  /** The active segment, when its first record is too old. Throws StorageError. */
+  /** Rolls the active segment if its first record is too old. Throws StorageError. */
   rollIfOld(nowMs: number): void {
     const { active, config, topic } = this.#state
     if (active.isEmpty) return
@@ -63,22 +63,22 @@ export class Housekeeping {
     this.#appender().roll(nowMs)
   }
 
-  /** Rejects with StorageError. */
+  /** Deletes the segments that retention has expired. Rejects with StorageError. */
   async retain(nowMs: number, highWatermark: number): Promise<void> {
     const state = this.#state
     const reasons = this.#expired(nowMs, highWatermark)
     const count = reasons.length
     if (count === 0) return
     if (count < state.segments.length) return this.#drop(reasons)
-    // The closed ones first: on a full disk that makes the room for a roll.
+    // Delete the closed segments first, which frees space for the roll on a full disk.
     if (count > 1) {
       await this.#drop(reasons.slice(0, -1))
-      // What was appended meanwhile is in the active one.
+      // Check again, because records may have been appended to the active segment meanwhile.
       const isStill = this.#expired(nowMs, highWatermark).length === state.segments.length
       if (this.#mustEnd() || !isStill) return
     }
     this.#appender().roll(nowMs)
-    // The new segment says where the log goes on: its name must last before the old one goes.
+    // The new segment's name holds the log end offset, so it must be durable before the deletion.
     await state.syncNames()
     await this.#drop(reasons.slice(-1))
   }
@@ -101,13 +101,13 @@ export class Housekeeping {
   }
 
   /**
-   * The log begins here, durably, before a segment goes: a start that misses one knows that it was
-   * lost. A full disk is no reason to keep them.
+   * Durably advances the log start offset before segments are deleted, so that recovery can tell a
+   * lost segment from a deleted one. A full disk does not prevent the deletion.
    */
   async #begin(offset: number): Promise<void> {
     const state = this.#state
     if (offset <= state.savedLogStart) return
-    // After DeleteRecords it begins further on already, which may not be durable yet.
+    // DeleteRecords may already have advanced it further, though not durably.
     if (offset > state.logStartOffset) {
       state.logStartOffset = offset
       state.epochs.truncateFromStart(offset)
@@ -128,12 +128,12 @@ export class Housekeeping {
       sizeBytes: segment.sizeBytes,
       largestTimestampMs: isNew(segment) ? nowMs : segment.largestTimestampMs(),
     }))
-    // Only what a start would not miss: see dropNeverSynced in recovery.ts.
+    // Never pass the recovery point: see dropNeverSynced in recovery.ts.
     const limit = Math.min(highWatermark, savedRecoveryPoint)
     return expiredSegments(facts, config, { nowMs, highWatermark: limit, logStartOffset })
   }
 
-  /** One at a time, each durable before the next: a crash leaves no hole. */
+  /** Deletes the oldest segment durably before the next one, so that a crash leaves no hole. */
   async #dropOldest(reason: DeletionReason): Promise<void> {
     const state = this.#state
     assert(state.segments.length > 1, 'the active segment stays')
@@ -148,7 +148,7 @@ export class Housekeeping {
     state.parts.probe.deletedSegments[reason]++
   }
 
-  /** Indexes that readers found wrong. */
+  /** Rebuilds the indexes that readers found to be invalid. */
   async rebuildIndexes(): Promise<void> {
     for (const segment of [...this.#state.segments]) {
       if (this.#mustEnd()) return
@@ -161,7 +161,7 @@ export class Housekeeping {
     return this.#state.segments.some(({ needsRebuild, isSealed }) => needsRebuild && isSealed)
   }
 
-  /** Whether `checkpoint` would find something to save: most logs of a node have nothing. */
+  /** Whether `checkpoint` may have something to save. Most logs have nothing. */
   isCheckpointDue(): boolean {
     const { epochs, segments, active } = this.#state
     if (epochs.unsavedFrom !== undefined) return true
@@ -169,13 +169,13 @@ export class Housekeeping {
     return true
   }
 
-  /** So much is to be written before producers and the active segment's indexes are saved again. */
+  /** Bytes written between saves of the producer snapshot and the active segment's indexes. */
   #snapshotBytes(): number {
     const { parts, shared } = this.#state
     return parts.maybe('log.early-snapshot') ? 1 : shared.snapshotBytes
   }
 
-  /** Saves what stands beside the records. Rejects with StorageError. */
+  /** Saves the leader epochs, indexes and producer snapshot. Rejects with StorageError. */
   async checkpoint(snapshotBytes = this.#snapshotBytes()): Promise<void> {
     const state = this.#state
     await saveEpochs(state)
@@ -198,7 +198,7 @@ export class Housekeeping {
     if (Math.abs(size - this.#bytesAtSnapshot) < snapshotBytes) return
     this.#bytesAtSnapshot = size
     active.saveIndexes()
-    // A start after a power loss goes on from them too; their names last with the snapshot's.
+    // Recovery resumes from these indexes. The snapshot's directory fsync covers their names.
     const { upkeepSyncs } = state.shared
     const paths = INDEX_SUFFIXES.map((suffix) => active.stem + suffix)
     await allOf([
@@ -219,7 +219,7 @@ export class Housekeeping {
     await this.#dropSnapshots()
   }
 
-  /** All before the newest that the saved recovery point has passed: a crash may come now. */
+  /** Deletes the snapshots older than the one that crash recovery would use now. */
   async #dropSnapshots(): Promise<void> {
     const state = this.#state
     const { looseSnapshots, savedRecoveryPoint } = state
@@ -231,8 +231,8 @@ export class Housekeeping {
   }
 
   /**
-   * All that a quick start needs, of a log that is written and synced. Indexes and producers are
-   * not: a start checks them by their sums, or else goes on from what was synced before.
+   * Saves everything that a synced log needs for a fast restart. Indexes and producer state need no
+   * fsync: startup verifies their checksums and otherwise falls back to older synced files.
    */
   async saveAll(): Promise<void> {
     const state = this.#state
@@ -246,12 +246,12 @@ export class Housekeeping {
     await this.checkpoint(Number.POSITIVE_INFINITY)
     const offset = state.logEndOffset
     if (offset === 0 || state.snapshotOffset === offset) return
-    // An older one of the same offset may be the only trace of producers whose records are deleted.
+    // Replace an existing snapshot atomically: it may be the only record of some producers.
     if (state.parts.disk.exists(snapshotPath(state, offset))) await this.#saveProducers()
     else writeSnapshot(state, offset)
   }
 
-  /** Readers and tools may still have the file open for a while. */
+  /** Deletes a file after a delay, because readers and tools may still have it open. */
   readonly removeLater = (path: string): void => {
     if (this.#isStopped) return // a start removes it
     const { parts, shared } = this.#state
@@ -273,7 +273,7 @@ export class Housekeeping {
     for (const timer of this.#removals?.values() ?? []) timer.cancel()
   }
 
-  /** What was to be removed later, now. After `stop`. */
+  /** Performs the delayed deletions immediately. Must be called after `stop`. */
   async removeNow(): Promise<void> {
     assert(this.#isStopped, 'no more is set aside')
     const paths = [...(this.#removals?.keys() ?? [])]
@@ -282,15 +282,15 @@ export class Housekeeping {
   }
 }
 
-/** What is not durable yet is the syncer's, which has to know whether there are gaps. */
+/** Segments with unsynced bytes are skipped, because the syncer relies on their `hasGaps` flag. */
 function isRebuildable(segment: Segment): boolean {
   const { needsRebuild, isSealed, isGone, syncedBytes, writtenBytes } = segment
   return needsRebuild && isSealed && !isGone && syncedBytes >= writtenBytes
 }
 
 /**
- * What stands beside the records of a closed segment, with the producers at its end, so that the
- * recovery point may pass it. The caller syncs the directory.
+ * Fsyncs a closed segment's indexes and the producer snapshot at its end, so that the recovery
+ * point can advance past it. The caller fsyncs the directory.
  */
 async function syncIndexes(state: LogState, segment: Segment): Promise<void> {
   const { disk } = state.parts

@@ -1,4 +1,4 @@
-/** What a log can tell without reading records: producers, transactions, the recovery point. */
+/** Queries that need no record reads: producers, aborted transactions and the recovery point. */
 import { CorruptionError } from '../base/errors.ts'
 import type { AbortedRange, LastOfProducer } from './cleaner.ts'
 import type { LogState } from './log-state.ts'
@@ -29,7 +29,7 @@ export function activeProducersOf(state: LogState): ActiveProducer[] {
   }))
 }
 
-/** For compaction: the batches that carry what must stay known. */
+/** Identifies each producer's last batch, which compaction must preserve. */
 export function lastOfProducersOf(state: LogState): ReadonlyMap<number, LastOfProducer> {
   const result = new Map<number, LastOfProducer>()
   for (const producer of state.producers.values()) {
@@ -40,8 +40,8 @@ export function lastOfProducersOf(state: LogState): ReadonlyMap<number, LastOfPr
 }
 
 /**
- * Aborted transactions that touch [fromOffset, toOffset). Throws CorruptionError when an index is
- * damaged; the segment then asks to be rebuilt.
+ * Returns the aborted transactions that overlap [fromOffset, toOffset). If a transaction index is
+ * corrupt, marks it for rebuilding and throws CorruptionError.
  */
 export function abortedRangesOf(
   state: LogState,
@@ -68,7 +68,7 @@ export function abortedRangesOf(
   return ranges
 }
 
-/** As far as the records are durable, and what stands beside them covers them. */
+/** The offset below which the records, leader epochs and closed segments' indexes are durable. */
 export function recoveryPointOf(state: LogState): number {
   const { segments, epochs, syncedOffset } = state
   let point = Math.min(syncedOffset, epochs.unsavedFrom ?? syncedOffset)

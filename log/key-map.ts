@@ -1,22 +1,22 @@
 /**
- * The newest offset of each key in the dirty part of a log, in memory that is set beforehand.
+ * The compaction key map: each key's latest offset in the dirty section, in preallocated memory.
  *
- * A key stands here as the first 16 bytes of its SHA-256: no two keys can be made to collide, so
- * no record is ever dropped for another's sake. Open addressing; nothing is ever removed.
+ * A key is represented by the first 16 bytes of its SHA-256, so collisions are too unlikely to drop
+ * another key's record. The table uses open addressing and never removes entries.
  *
- * Invariant: at least a tenth of the places is free, so that a search ends.
+ * Invariant: at least a tenth of the slots are free, so every probe sequence terminates.
  */
 import { hash } from 'node:crypto'
 import { assert } from '../base/assert.ts'
 
 const WORDS = 4
-/** Four words of the key and the offset. */
+/** Size of one slot: four 32-bit words of the key's hash, plus the offset. */
 export const KEY_MAP_PLACE_BYTES = 24
 const LOAD_MAX = 0.9
 
 export class KeyMap {
   readonly #words: Int32Array
-  /** Offset + 1; 0 is a free place. */
+  /** Stores offset + 1, so that 0 marks a free slot. */
   readonly #offsets: Float64Array
   readonly #mask: number
   readonly #sizeMax: number
@@ -35,12 +35,12 @@ export class KeyMap {
     return this.#size
   }
 
-  /** False, and nothing is changed, when the key is new and the map is full. */
+  /** Returns false, without changing anything, if the key is new and the map is full. */
   set(key: Uint8Array, offset: number): boolean {
     assert(offset >= 0)
     const place = this.#find(key)
     if (place >= 0) {
-      // Offsets come in rising order, but for what a truncation left; the newest wins.
+      // Keep the highest offset, in case a truncation made offsets arrive out of order.
       this.#offsets[place] = Math.max(this.#offsets[place]!, offset + 1)
       return true
     }
@@ -52,13 +52,13 @@ export class KeyMap {
     return true
   }
 
-  /** -1 when the key is not here. */
+  /** Returns the key's latest offset, or -1 if the key is absent. */
   get(key: Uint8Array): number {
     const place = this.#find(key)
     return place < 0 ? -1 : this.#offsets[place]! - 1
   }
 
-  /** The place of the key, or the complement of the free place that it would take. */
+  /** Returns the key's slot, or the bitwise complement of the free slot that it would take. */
   #find(key: Uint8Array): number {
     readDigest(key)
     const words = this.#words
@@ -79,7 +79,7 @@ export class KeyMap {
   }
 }
 
-/** The words of the key last looked for. */
+/** The hash of the most recently looked up key. */
 const digest = new Int32Array(WORDS)
 
 function readDigest(key: Uint8Array): void {

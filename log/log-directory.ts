@@ -1,8 +1,8 @@
 /**
- * One of a node's log directories: the lock on it, what its checkpoints hold, and syncs of its
- * names that many callers share.
+ * One of a node's log directories: its lock file, its checkpoints, and directory fsyncs that
+ * concurrent callers share.
  *
- * Invariant: while it is open no other process has it.
+ * Invariant: no other process uses the directory while it is open.
  */
 import type { Clock } from '../base/clock.ts'
 import { makeDurably, parentOf } from '../base/directories.ts'
@@ -26,10 +26,12 @@ import { Reserve } from './reserve.ts'
 import { FullDiskGate } from './shortage.ts'
 
 const LOCK = '.lock'
-/** A checkpoint and its sum are a few blocks each, and what they replace goes at once. */
+/**
+ * A small reserve is enough: a checkpoint takes a few blocks, and frees those of its old version.
+ */
 const RESERVE = { prefix: '.reserve-', pieces: 4 }
 
-/** Made with the first checkpoint of a build that saves starts first: older ones did not. */
+/** Marks a directory whose log start offsets are saved before segments are deleted. */
 const STARTS_KEPT = 'log-starts-kept'
 const KEPT = Buffer.from('1\n')
 
@@ -41,22 +43,22 @@ interface DirectoryParts {
 
 export class LogDirectory {
   readonly path: string
-  /** The last process that had it stopped in order. */
+  /** The previous process shut down cleanly. */
   readonly isClean: boolean
-  /** A node has run with it. */
+  /** A node has used this directory before. */
   readonly hasRun: boolean
-  /** As it was saved last: by which records expire. */
+  /** The last saved time used for expiry. */
   expiryTimeMs: number | undefined = undefined
-  /** Its disk takes `Orders` and `orders` for one name, as a Mac's does. */
+  /** The file system is case-insensitive, as is usual on macOS. */
   readonly ignoresCase: boolean
   readonly recoveryPoints: CheckpointTable
   readonly logStarts: CheckpointTable
   readonly watermarks: CheckpointTable
-  /** Below it, a log has been compacted. */
+  /** The offset below which each log has been compacted. */
   readonly cleaned: CheckpointTable
-  /** Out of the tables, perhaps still in the files. */
+  /** Logs that were removed from the tables but may still be in the checkpoint files. */
   readonly #forgotten = new Set<string>()
-  /** Open logs in it. */
+  /** Number of open logs in this directory. */
   logCount = 0
   readonly gate: FullDiskGate
   readonly #names: SharedWork
@@ -65,7 +67,7 @@ export class LogDirectory {
   readonly #lock: DiskLock
   readonly #reserve: Reserve
 
-  /** No log here has lost a segment before its later start was durable. */
+  /** Every segment deletion here was preceded by a durable log start offset. */
   areStartsKept: boolean
 
   private constructor(parts: DirectoryParts, path: string, lock: DiskLock, isClean: boolean) {
@@ -96,7 +98,7 @@ export class LogDirectory {
     this.cleaned = new CheckpointTable(disk, `${path}/${CLEANED}`)
   }
 
-  /** Made when missing. UserError when another process has it, StorageError. */
+  /** Creates the directory if necessary and locks it. Throws UserError if it is in use. */
   static async claim(path: string, parts: DirectoryParts): Promise<LogDirectory> {
     const { disk } = parts
     await makeDurably(disk, path)
@@ -110,7 +112,7 @@ export class LogDirectory {
       const mark = `${path}/${CLEAN_SHUTDOWN}`
       const isClean = disk.exists(mark)
       if (isClean) await disk.remove(mark)
-      // Also what a process before this one has made here, and could not make durable.
+      // This also persists any entries that the previous process created but did not fsync.
       await disk.syncDirectory(path)
       return new LogDirectory(parts, path, lock, isClean)
     } catch (error) {
@@ -119,7 +121,7 @@ export class LogDirectory {
     }
   }
 
-  /** Once more, with room that was kept, while the device is full. Rejects with StorageError. */
+  /** Runs `run`, retrying with reserved space while the disk is full. Rejects with StorageError. */
   async withRoom<T>(run: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
@@ -136,30 +138,30 @@ export class LogDirectory {
     return parentOf(directory) === this.path
   }
 
-  /** Resolves when the names in the directory last, as they were at the call. */
+  /** Resolves when the directory entries that existed at the time of the call are durable. */
   syncNames(): Promise<void> {
     return this.#names.request()
   }
 
-  /** The checkpoints that were damaged or missing. */
+  /** The checkpoints that were corrupt or missing. */
   damagedTables(): CheckpointTable[] {
     return this.#tables.filter(({ wasIntact }) => !wasIntact)
   }
 
-  /** What a start takes from the checkpoints for a log; -1: not known. */
+  /** The checkpointed recovery point of a log, or -1 if it is unknown. */
   recoveryPointOf(name: string): number {
     return this.recoveryPoints.wasIntact ? (this.recoveryPoints.get(name) ?? 0) : -1
   }
 
-  /** A sync has reached the log: it lasts, with the id of its topic. Undefined: not known. */
+  /** Whether the log and its topic ID were ever fsynced, or undefined if that is unknown. */
   wasSynced(name: string): boolean | undefined {
     const { recoveryPoints } = this
     return recoveryPoints.wasIntact ? recoveryPoints.get(name) !== undefined : undefined
   }
 
   /**
-   * Logs that have had durable records here, as far as that is known. Undefined: no checkpoint that
-   * would name them is intact.
+   * The logs that are known to have had durable records here. Undefined if no checkpoint that would
+   * list them is intact.
    */
   get rememberedLogs(): string[] | undefined {
     const { recoveryPoints, watermarks } = this
@@ -173,7 +175,7 @@ export class LogDirectory {
     return [this.cleaned, this.logStarts, this.watermarks, this.recoveryPoints]
   }
 
-  /** All that is set becomes durable; the recovery points last. Rejects with StorageError. */
+  /** Saves all checkpoints, ending with the recovery points. Rejects with StorageError. */
   async save(): Promise<void> {
     const forgotten = [...this.#forgotten]
     for (const table of this.#tables) await this.withRoom(() => table.save())
@@ -186,7 +188,7 @@ export class LogDirectory {
     for (const table of this.#tables) await this.withRoom(() => table.lower(name, offset))
   }
 
-  /** Resolves when it is durable that a log has no records, and begins at `offset`. */
+  /** Durably records that a log is empty and starts at `offset`. */
   async restart(name: string, offset: number): Promise<void> {
     this.cleaned.delete(name)
     this.logStarts.set(name, offset)
@@ -203,7 +205,7 @@ export class LogDirectory {
     this.expiryTimeMs = expiryTimeMs
   }
 
-  /** Before a log is made: the checkpoints on disk have no row of an earlier one of this name. */
+  /** Before a log is created, removes any checkpoint rows of an earlier log with that name. */
   async admit(name: string): Promise<void> {
     if (this.#forgotten.has(name)) await this.save()
   }
@@ -213,7 +215,7 @@ export class LogDirectory {
     if (this.#forgotten.size > 0) await this.save()
   }
 
-  /** In a checkpoint. */
+  /** The logs that appear in any checkpoint. */
   names(): Set<string> {
     return new Set(this.#tables.flatMap((table) => [...table.names()]))
   }
@@ -223,7 +225,7 @@ export class LogDirectory {
     this.#forgotten.add(name)
   }
 
-  /** The next start need not look for unfinished writes. */
+  /** Writes the clean shutdown marker, which lets the next startup skip recovery. */
   async markClean(): Promise<void> {
     const mark = `${this.path}/${CLEAN_SHUTDOWN}`
     await this.#disk.replaceFile(mark, Buffer.from('{"version":0}\n'))

@@ -1,10 +1,9 @@
 /**
- * The sparse index of one segment from offset to position: Kafka's `.index`, entries of an int32
- * offset relative to the segment's base (the last offset of the batch that starts at the position)
- * and an int32 position.
+ * A segment's sparse offset index, in Kafka's `.index` format. Each entry has the last offset of a
+ * batch relative to the segment's base offset (int32), and the batch's position (int32).
  *
- * Invariant: offsets and positions rise strictly. An index is a hint: the batch that an
- * entry names is checked before it is used.
+ * Invariant: offsets and positions are strictly increasing. An entry is only a hint, and is checked
+ * against its batch before use.
  */
 import { assert } from '../base/assert.ts'
 import { readInt32, writeInt32 } from './format.ts'
@@ -35,7 +34,7 @@ export class OffsetIndex {
     return this.#positions[entry]!
   }
 
-  /** `relativeOffset`: the last offset of the batch at `position`, less the segment's base. */
+  /** `relativeOffset` is the last offset of the batch at `position`, minus the base offset. */
   append(relativeOffset: number, position: number): void {
     if (this.#count > 0) {
       assert(relativeOffset > this.#offsets[this.#count - 1]!, 'index offsets rise')
@@ -76,7 +75,7 @@ export class OffsetIndex {
     this.#count = count
   }
 
-  /** The file's bytes from entry `from` on. */
+  /** Encodes the entries starting at `from`. */
   encode(from: number): Buffer {
     const bytes = Buffer.allocUnsafe((this.#count - from) * OFFSET_ENTRY_BYTES)
     for (let entry = from, at = 0; entry < this.#count; entry++, at += OFFSET_ENTRY_BYTES) {
@@ -87,8 +86,8 @@ export class OffsetIndex {
   }
 
   /**
-   * The leading entries of a file that can be right for a segment of `segmentBytes`: what follows
-   * the first impossible one is left out.
+   * Decodes an index file, stopping at the first entry that is impossible for a segment of
+   * `segmentBytes`.
    */
   static decode(bytes: Buffer, segmentBytes: number): OffsetIndex {
     const index = new OffsetIndex()

@@ -1,10 +1,9 @@
 /**
- * The logs that a start found, each opened once; those that could not be are kept in mind. What
- * failed for a reason that passes (no space, no free descriptor) is tried again, after a time that
- * doubles.
+ * Opens the logs found at startup and tracks those that fail. Transient failures (no disk space or
+ * file descriptors) are retried with exponential backoff.
  *
- * Invariant: a log is opened by one try at a time, and by none once it was given up: its directory
- * may be renamed then.
+ * Invariant: only one attempt to open a log runs at a time, and none runs after `giveUp`, because
+ * the directory may then be renamed.
  */
 import { Backoff } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
@@ -17,13 +16,13 @@ import type { PartitionLog } from './partition-log.ts'
 export interface LogPlace {
   readonly topic: string
   readonly partition: number
-  /** Where its directory lies. */
+  /** The log directory that contains this log. */
   readonly parent: string
 }
 
-/** A log directory that a start found. */
+/** A log found on disk at startup. */
 export interface ListedLog extends LogPlace {
-  /** 22 characters, base64url; undefined when `partition.metadata` is missing or damaged. */
+  /** 22 characters of base64url. Undefined if `partition.metadata` is missing or corrupt. */
   readonly topicId: string | undefined
 }
 
@@ -37,9 +36,9 @@ export interface FailedLog {
 export interface OpeningParts {
   readonly clock: Clock
   readonly logger: Logger
-  /** Rejects with what the log has met. */
+  /** Opens one log, and rejects with its error if that fails. */
   open(listed: ListedLog, config: LogConfig, isRetry: boolean): Promise<PartitionLog>
-  /** It is open now, and wanted. */
+  /** Receives a log that has been opened and is still needed. */
   adopt(log: PartitionLog): void
 }
 
@@ -50,14 +49,14 @@ const RETRY_MAX_MS = 60_000
 interface Failure extends FailedLog {
   readonly listed: ListedLog
   readonly backoff: Backoff
-  /** Undefined: not in this process. */
+  /** When to retry, or undefined if this process will not retry. */
   readonly dueMs: number | undefined
 }
 
 export class Openings {
   readonly #parts: OpeningParts
   readonly #failures = new Map<string, Failure>()
-  /** Tries under way, by name. */
+  /** Attempts in flight, keyed by log name. */
   readonly #tries = new Map<string, Promise<void>>()
   #configOf: (topic: string) => LogConfig = () => {
     throw new Error('logs are opened before they are opened again')
@@ -67,7 +66,7 @@ export class Openings {
     this.#parts = parts
   }
 
-  /** Every one, few at a time. Never rejects for what a log has met. */
+  /** Opens all logs with limited concurrency. Failures are recorded instead of thrown. */
   async openAll(
     listed: readonly ListedLog[],
     configOf: (topic: string) => LogConfig,
@@ -82,9 +81,9 @@ export class Openings {
     this.#configOf = configOf // it may change until the next try
   }
 
-  /** Those that are due. */
+  /** Retries the failed logs whose backoff has elapsed. */
   async retry(): Promise<void> {
-    // A fraction is no reason to wait for the next look.
+    // Allow 1 ms of slack, so that a retry that is almost due does not wait for the next tick.
     const nowMs = this.#parts.clock.monotonicMs() + 1
     const due = [...this.#failures.values()].filter(({ listed, dueMs }) => {
       return dueMs !== undefined && dueMs <= nowMs && !this.#tries.has(nameOf(listed))
@@ -144,23 +143,23 @@ export class Openings {
     return [...this.#failures.values()]
   }
 
-  /** The directory of one that could not be opened; undefined when there is none. */
+  /** The directory of a log that failed to open, or undefined if there is none. */
   failedAt(name: string): string | undefined {
     return this.#failures.get(name)?.directory
   }
 
-  /** It could not be opened yet, and is tried again. */
+  /** Whether the log failed to open and will be retried. */
   isAwaited(name: string): boolean {
     return this.#failures.get(name)?.dueMs !== undefined
   }
 
-  /** The log is no longer this node's. Resolves when no try is under way. */
+  /** Stops retrying a log that this node no longer hosts, and waits for any attempt in flight. */
   async giveUp(name: string): Promise<void> {
     this.#failures.delete(name)
     await this.#tries.get(name)
   }
 
-  /** As `giveUp`, of all that failed. Says whether there were any. */
+  /** Gives up on all failed logs and returns whether there were any. */
   async close(): Promise<boolean> {
     const hadFailures = this.#failures.size > 0
     this.#failures.clear()

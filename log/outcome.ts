@@ -1,6 +1,4 @@
-/**
- * The context and the outcome of an append. Both are reused by the caller: no object an append.
- */
+/** The context and outcome of an append. Callers reuse both objects to avoid allocations. */
 import type { RecordError } from './batch.ts'
 
 /** `append` fills every field. */
@@ -15,7 +13,7 @@ export class AppendOutcome {
   logAppendTimeMs = -1
   logStartOffset = -1
   isDuplicate = false
-  /** The log has other bytes than were handed in: recompressed, or renumbered. */
+  /** The stored batch differs from the input, because it was recompressed or renumbered. */
   isRewritten = false
   recordCount = 0
   sizeBytes = 0
@@ -28,7 +26,7 @@ export interface AppendContext {
   allowsZstd: boolean
 }
 
-/** Nothing was appended. `logStartOffset` is -1 where the log was not asked. */
+/** Fills in the outcome of a rejected append. `logStartOffset` is -1 if no log was involved. */
 export function refuse(outcome: AppendOutcome, error: number, logStartOffset = -1): void {
   outcome.error = error
   outcome.message = undefined

@@ -1,4 +1,4 @@
-/** What the logs of a node count: plain fields, read by the metrics page. */
+/** Counters for a node's logs. They are plain fields that the metrics endpoint reads. */
 import { Histogram, SECONDS_BUCKETS } from '../base/metrics.ts'
 import type { DeletionReason } from './retention.ts'
 
@@ -6,7 +6,7 @@ export class LogProbe {
   appendedBatches = 0
   appendedRecords = 0
   appendedBytes = 0
-  /** Batches of idempotent producers that were answered from the cache. */
+  /** Retried batches of idempotent producers that were recognised as duplicates. */
   duplicateBatches = 0
   refusedBatches = 0
   /** Calls of `write` that reached the disk. */
@@ -15,7 +15,7 @@ export class LogProbe {
   syncs = 0
   readBatches = 0
   readBytes = 0
-  /** Fetches that found their place without the index, and those that did not. */
+  /** Fetches that found their position through a hint, and those that needed the index. */
   hintHits = 0
   hintMisses = 0
   rolledSegments = 0
@@ -25,41 +25,38 @@ export class LogProbe {
     start_offset: 0,
     compaction: 0,
   }
-  /** Logs opened after an unclean stop, and the bytes that had to be scanned for it. */
+  /** Logs recovered after an unclean shutdown, and the bytes that recovery scanned. */
   recoveredLogs = 0
   recoveredBytes = 0
-  /** Damaged bytes met by a reader: never served. */
+  /** Reads that found corrupt bytes, which are never served. */
   corruptReads = 0
-  /** Bytes cut off behind the recovery point after an unclean stop: an unfinished write. */
+  /** Torn writes that recovery truncated past the recovery point, and their size. */
   truncatedTails = 0
   truncatedTailBytes = 0
-  /** Damage below the recovery point found while opening: kept, not served. */
+  /** Corrupt ranges found while opening logs. They are kept but not served. */
   corruptSegments = 0
-  /** Indexes, snapshots and checkpoints that were damaged or missing, and made again. */
+  /** Indexes, snapshots and checkpoints that were corrupt or missing and were rebuilt. */
   rebuiltIndexes = 0
   rebuiltSnapshots = 0
   rebuiltCheckpoints = 0
-  /**
-   * Checkpoints of a log directory, and ids of topics, that were damaged: nothing can make them
-   * again.
-   */
+  /** Corrupt log directory checkpoints and topic IDs, which cannot be rebuilt. */
   damagedCheckpoints = 0
-  /** Look-ups that found a wrong index entry and went on without it. */
+  /** Invalid index entries that lookups skipped. */
   distrustedIndexEntries = 0
-  /** Logs out of service after a failed write or sync. */
+  /** Logs taken offline by a failed write or fsync. */
   failedLogs = 0
-  /** Appends refused because the disk was full. */
+  /** Appends rejected because the disk was full. */
   fullDiskRefusals = 0
-  /** Passes of compaction that came to their end, and those that gave up. */
+  /** Compaction passes that completed, and those that were aborted. */
   cleanings = 0
   abandonedCleanings = 0
   cleanedReadBytes = 0
   cleanedWrittenBytes = 0
-  /** Records that compaction took away. */
+  /** Records removed by compaction. */
   cleanedRecords = 0
-  /** Gauge: dirty bytes / all bytes of the dirtiest compacted log, at the last look. */
+  /** Gauge: the highest dirty ratio of any compacted log at the last check. */
   dirtiestRatio = 0
-  /** Gauge: logs that compaction had to leave alone. */
+  /** Gauge: logs that compaction skips because of an error. */
   uncleanableLogs = 0
   openFiles = 0
   expiredProducers = 0

@@ -1,9 +1,9 @@
 /**
- * The producer snapshot file of a log: Kafka's `NNN.snapshot`, the state of all producers before
- * offset NNN. Kafka keeps one batch of each; the others that we know follow its entries, under the
- * same CRC, where its reader does not look.
+ * Producer snapshots in Kafka's `NNN.snapshot` format: the state of all producers at offset NNN.
+ * Kafka stores only each producer's last batch. The earlier cached batches follow in a trailer that
+ * the same CRC covers and that Kafka's reader ignores.
  *
- * Invariant: a snapshot whose CRC is wrong, or that breaks an invariant of Producers, is not used.
+ * Invariant: a snapshot that fails its CRC or violates an invariant of Producers is not used.
  */
 import { crc32c } from '../base/crc32c.ts'
 import { readInt16, readInt32, readInt64, writeInt16, writeInt32, writeInt64 } from './format.ts'
@@ -14,7 +14,7 @@ const CRC_AT = 2
 const COUNT_AT = 6
 const ENTRIES_AT = 10
 const ENTRY_BYTES = 46
-/** 'odra': what follows the entries is ours. */
+/** 'odra' in ASCII, which marks the start of the trailer. */
 const TRAILER_MARK = 0x6f647261
 const TRAILER_HEADER_BYTES = 8
 const TRAILER_ENTRY_BYTES = 12
@@ -69,7 +69,7 @@ function writeOlder(bytes: Buffer, at: number, producer: Producer): number {
   return position
 }
 
-/** Fills `producers`, which is empty; false, and empty again, when the bytes can't be right. */
+/** Fills the empty `producers`. If the bytes are invalid, returns false and leaves it empty. */
 export function decodeSnapshot(bytes: Buffer, producers: Producers, nowMs: number): boolean {
   if (bytes.length < ENTRIES_AT || readInt16(bytes, 0) !== VERSION) return false
   if (crc32c(bytes.subarray(COUNT_AT)) !== readInt32(bytes, CRC_AT) >>> 0) return false

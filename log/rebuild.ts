@@ -1,6 +1,5 @@
 /**
- * What can be made again from the records: indexes, the state of producers, leader epochs. Damaged
- * batches are passed over.
+ * Rebuilds indexes, producer state and leader epochs from the records, skipping corrupt batches.
  */
 import { assert } from '../base/assert.ts'
 import { allOf } from './background.ts'
@@ -22,9 +21,9 @@ import type { AbortedEntry } from './transactions.ts'
 import { noteCut } from './truncated-end.ts'
 
 /**
- * From the records, when the checkpoint is damaged. Epochs of damaged records are not found. A
- * leader with such a log would make the others cut what they have of them, so its end counts as
- * cut.
+ * Rebuilds the leader epochs after their checkpoint was lost. The epochs of corrupt records cannot
+ * be recovered, and a leader without them would make its followers truncate those records. Any
+ * corrupt bytes are therefore reported as a truncation.
  */
 export async function rebuildEpochs(state: LogState): Promise<void> {
   const { parts, epochs } = state
@@ -50,7 +49,7 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   state.cutBytes += damagedBytes
 }
 
-/** Offset, time and transaction index of a closed segment, from its records. */
+/** Rebuilds the offset, time and transaction indexes of a closed segment from its records. */
 export async function rebuildSegment(state: LogState, segment: Segment): Promise<void> {
   assert(segment.isSealed, 'the active segment has its indexes in memory')
   // Running out of file descriptors must not interrupt the scan and leave partial indexes.
@@ -104,10 +103,7 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
   segment.needsRebuild = false
 }
 
-/**
- * The state of producers before `offset`: from the newest snapshot that holds, and the records
- * since.
- */
+/** Computes the producer state at `offset` from the newest usable snapshot and later records. */
 export async function producersAt(
   state: LogState,
   offset: number,
@@ -155,8 +151,8 @@ export async function rebuildProducers(state: LogState): Promise<void> {
 }
 
 /**
- * Before segments go: the state of producers that only they have is in a durable snapshot at each
- * base that the log may begin at when a crash interrupts that.
+ * Ensures that a durable producer snapshot exists at each of `bases`. Called before segments are
+ * deleted, with every offset at which the log could start if a crash interrupts the deletion.
  */
 export async function ensureSnapshots(state: LogState, bases: readonly number[]): Promise<void> {
   const ensure = async (offset: number) => {
@@ -168,7 +164,7 @@ export async function ensureSnapshots(state: LogState, bases: readonly number[])
   await state.syncNames()
 }
 
-/** A durable snapshot of the producers before `offset`. */
+/** Writes a durable snapshot of the producer state at `offset`. */
 export async function makeSnapshot(state: LogState, offset: number): Promise<void> {
   const producers = await producersAt(state, offset)
   await state.parts.disk.replaceFile(snapshotPath(state, offset), encodeSnapshot(producers))

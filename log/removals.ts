@@ -1,10 +1,10 @@
 /**
- * Logs that are taken out of their directories: the name changes at once, so that a log of the same
- * name can be made; the files go in the background, or stay under a name that ends in `-stray`.
+ * Deletes and quarantines logs. The directory is renamed first, so that a log with the same name
+ * can be created. Its files are then deleted in the background, or kept with the suffix `-stray`.
  *
- * Invariants: what is done under one name follows each other, and a directory is renamed only when
- * nothing is under way in it. While checkpoints on disk may name a log that was taken out,
- * something shows that it was: else a start would miss it (found-logs.ts).
+ * Invariants: operations on one name are serialized, and a directory is renamed only when no I/O is
+ * in flight in it. While the checkpoints may still list a removed log, evidence of the removal
+ * stays on disk; otherwise startup would report it as missing (found-logs.ts).
  */
 import type { Clock } from '../base/clock.ts'
 import { parentOf } from '../base/directories.ts'
@@ -20,7 +20,7 @@ import type { PartitionLog } from './partition-log.ts'
 import { ShortageRetries } from './shortage.ts'
 
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
-/** A folder's name may have 255 bytes, whatever the file system, and a topic's nearly as many. */
+/** A directory name is limited to 255 bytes, and a topic name can be almost that long. */
 const STEM_LENGTH_MAX = 255 - '.'.length - 32 - '-delete'.length
 
 export interface RemovalParts {
@@ -29,17 +29,17 @@ export interface RemovalParts {
   readonly random: Random
   readonly logger: Logger
   readonly directories: readonly LogDirectory[]
-  /** As LogShared. */
+  /** See `LogShared.unlinks`. */
   readonly unlinks: Slots
-  /** Resolves when nothing is under way in it: it would go on, by name, in the next log's files. */
+  /** Waits for the log's I/O to end, since it could otherwise touch a new log at the same path. */
   leave(name: string, log: PartitionLog | undefined): Promise<void>
 }
 
 export class Removals {
   readonly #parts: RemovalParts
-  /** Changes of names under way, by `keyOf` the name. */
+  /** Renames in flight, keyed by `keyOf(name)`. */
   readonly #renames = new Map<string, Promise<void>>()
-  /** By path. */
+  /** Directory deletions in flight, keyed by path. */
   readonly #removals = new Map<string, Promise<void>>()
   readonly #retries: ShortageRetries
   /** Renamed directories whose new names a shortage has kept from being synced. */
@@ -56,8 +56,8 @@ export class Removals {
   }
 
   /**
-   * `log`: undefined when it is not open; then it lies in `parent`, or wherever it is found.
-   * Rejects with StorageError.
+   * Deletes or quarantines a log. If it is not open, `log` is undefined, and it is taken from
+   * `parent` or from whichever directory contains it. Rejects with StorageError.
    */
   takeOut(
     name: string,
@@ -74,7 +74,7 @@ export class Removals {
         if (log !== undefined) parent.logCount--
         const startOffset = log?.logStartOffset ?? parent.logStarts.get(name) ?? 0
         parent.forget(name)
-        // Its new name stays, and would count for the next log of this name too.
+        // Save first: a `-stray` directory remains, so it cannot serve as evidence of one removal.
         if (how.keeps) await this.#saveForgotten(parent)
         const away = await this.#rename(parent, name, how.keeps ? 'stray' : 'delete')
         if (!how.keeps) this.removeLater(parent, away)
@@ -89,7 +89,7 @@ export class Removals {
 
   #parentOf(name: string, log: PartitionLog | undefined): LogDirectory | undefined {
     const { disk, directories } = this.#parts
-    // Not by asking for it: a disk that ignores letter case would show the log of another topic.
+    // List the directory: on a case-insensitive disk, `exists` could match another topic's log.
     const isIn = (path: string) => disk.list(path).some((entry) => entry.name === name)
     return directories.find((parent) => {
       if (log !== undefined) return parentOf(log.directory) === parent.path
@@ -128,7 +128,7 @@ export class Removals {
     return away
   }
 
-  /** A full disk may need the room of what is removed: it goes all the same. */
+  /** Removes the log from the checkpoints. Errors are only logged, as the deletion frees space. */
   async #saveForgotten(parent: LogDirectory): Promise<void> {
     try {
       await parent.saveForgotten()
@@ -186,7 +186,7 @@ export class Removals {
     })
   }
 
-  /** Resolves when nothing is under way. */
+  /** Resolves when no rename or deletion is in flight. */
   async close(): Promise<void> {
     this.#retries.stop()
     await Promise.allSettled(this.#renames.values())
@@ -194,10 +194,10 @@ export class Removals {
   }
 }
 
-/** The next log may differ in letter case only, which some disks ignore. */
+/** Ignores case, because on some disks a new log's name may collide in everything but case. */
 const keyOf = (name: string): string => name.toLowerCase()
 
-/** What is left of a log's name when it is taken out: a long topic loses its end. */
+/** The part of a log's name that a removed directory keeps. Long topic names are shortened. */
 export function awayStem(name: string): string {
   const dash = name.lastIndexOf('-')
   const partition = name.slice(dash)

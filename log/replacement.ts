@@ -1,9 +1,10 @@
 /**
- * How compaction puts a segment in the place of others, and what a start makes of the files that a
- * crash left in between. Names go `.cleaned` (unfinished: removed by a start) -> `.swap` (complete:
- * a start moves it to its place, and removes what it covers) -> final; old files go by `.deleted`.
+ * Replaces segments with a compacted one, and completes or undoes an interrupted replacement at
+ * startup. New files start as `.cleaned` (incomplete; startup deletes them), become `.swap`
+ * (complete; startup installs them and deletes the segments they cover), and then lose the suffix.
+ * Old files are renamed to `.deleted`.
  *
- * Invariant: each step is durable before the next begins, so that a crash leaves the old segments
+ * Invariant: each step is durable before the next begins, so a crash leaves either the old segments
  * or the new one, never a mixture.
  */
 
@@ -26,11 +27,9 @@ import { LOG_SUFFIX, type Segment } from './segment.ts'
 import { removeIfThere, snapshotPath, syncFile } from './segment-files.ts'
 import { forgetSums, INDEX_SUFFIXES, SUMS_SUFFIX } from './segment-indexes.ts'
 
-/**
- * Each batch gets an index entry: what compaction leaves has gaps, so its offsets need a witness.
- */
+/** Indexes every batch. A compacted segment has gaps, so only the index can confirm its offsets. */
 const EVERY_BATCH = -1
-/** Index entries that are written together: a segment of small batches has a million. */
+/** Index entries are saved in chunks, because a segment of small batches can have a million. */
 const ENTRIES_PER_SAVE = 4096
 const FILE_SUFFIXES = [LOG_SUFFIX, ...INDEX_SUFFIXES]
 
@@ -58,13 +57,13 @@ export class Replacement implements CleanedSegment {
     state.openReplacements++
   }
 
-  /** The temporary file names are free again. */
+  /** Records that the temporary file names are no longer in use. */
   finish(state: LogState): void {
     if (this.#isOpen) state.openReplacements--
     this.#isOpen = false
   }
 
-  /** Appends bytes that are no batch: they mark a hole that a repair could not fill. */
+  /** Appends bytes that are not a valid batch, to mark a hole that a repair could not fill. */
   appendInvalid(bytes: Buffer): void {
     const { segment } = this
     segment.file.use().write(bytes, 0, bytes.length, segment.writtenBytes)
@@ -119,8 +118,8 @@ export class Replacement implements CleanedSegment {
 }
 
 /**
- * Under the log's lock. False when `replaced` is not in the log any more. Rejects with
- * StorageError: the log is as it was.
+ * Makes the replacement durable. The caller holds the log's lock. Returns false if `replaced` has
+ * left the log. A StorageError leaves the log unchanged.
  */
 export async function prepareReplacement(
   state: LogState,
@@ -138,7 +137,7 @@ export async function prepareReplacement(
   segment.noteTimeAtClose()
   segment.saveIndexes(CLEANED_SUFFIX)
   await syncFiles(state, segment.stem, CLEANED_SUFFIX)
-  // Not all batches of a producer stay, but its last five are known for as long as it is.
+  // Compaction may remove a producer's last five batches, so a snapshot must preserve them.
   await ensureSnapshots(state, [segment.nextOffset])
   await state.tombstones.raise(cleaned.deletionsGoneTo)
   segment.file.isDirty = false
@@ -146,7 +145,10 @@ export async function prepareReplacement(
   return true
 }
 
-/** Under the same lock. Rejects with StorageError: only a start can tell what the log is then. */
+/**
+ * Installs the replacement, under the same lock. After a StorageError, only recovery can tell which
+ * files make up the log.
+ */
 export async function swapIn(
   state: LogState,
   replaced: readonly CleanableSegment[],
@@ -160,15 +162,14 @@ export async function swapIn(
   const from = (state.segments as readonly CleanableSegment[]).indexOf(replaced[0]!)
   const old = state.segments.slice(from, from + replaced.length)
   assert(from >= 0 && old.at(-1) === replaced.at(-1), 'what is replaced is in the log')
-  // The log file is the last: where it has its `.swap` name, the indexes have theirs or are made
-  // again.
+  // Rename the log file last, so that a `.log.swap` implies that its indexes were renamed too.
   for (const suffix of [...INDEX_SUFFIXES, LOG_SUFFIX]) {
     const path = segment.stem + suffix
     if (!disk.exists(path + CLEANED_SUFFIX)) continue
     await retries.run(() => disk.rename(path + CLEANED_SUFFIX, path + SWAP_SUFFIX))
   }
   await retries.run(() => state.syncNames())
-  // Readers go on in the old files until the new one is in its place.
+  // Readers keep using the old files until the new one is in place.
   for (const gone of old) await retries.run(() => gone.file.pin())
   const slices = new Slices(state.parts.clock)
   try {
@@ -196,7 +197,7 @@ export async function swapIn(
   }
 }
 
-/** The same segment under its final name. */
+/** Returns a Segment for the replacement under its final name. */
 function placed(state: LogState, cleaned: Segment): Segment {
   const segment = state.newSegment(cleaned.baseOffset)
   segment.writtenBytes = segment.sizeBytes = segment.syncedBytes = cleaned.writtenBytes
@@ -209,9 +210,9 @@ function placed(state: LogState, cleaned: Segment): Segment {
 }
 
 /**
- * Out of the log, durably: renamed to `.deleted` now, removed later by `remove`. The log file
- * first: indexes without one are swept away by a start, one without its indexes would have to be
- * read.
+ * Durably removes a segment by renaming its files to `.deleted`; `remove` deletes them later. The
+ * log file goes first: startup deletes orphaned indexes, but would have to scan a log file that has
+ * none.
  */
 export async function setAside(
   state: LogState,
@@ -253,7 +254,7 @@ export async function discard(state: LogState, cleaned: CleanedSegment): Promise
   }
 }
 
-/** Syncs the files of a segment that exist under this suffix. */
+/** Fsyncs those of a segment's files that exist with this suffix. */
 async function syncFiles(state: LogState, stem: string, suffix: string): Promise<void> {
   const { disk } = state.parts
   for (const kind of FILE_SUFFIXES) await syncFile(state, stem + kind + suffix)
@@ -265,8 +266,8 @@ export const SWAP_SUFFIX = '.swap'
 export const DELETED_SUFFIX = '.deleted'
 
 /**
- * At a start. `names`: of the files in the log's directory. True when they changed. Rejects with
- * StorageError.
+ * Cleans up interrupted replacements at startup. `names` lists the log's directory. Returns true if
+ * any file changed. Rejects with StorageError.
  */
 export async function finishSwaps(state: LogState, names: readonly string[]): Promise<boolean> {
   const { disk } = state.parts
@@ -289,8 +290,8 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
     if (!name.endsWith(SWAP_SUFFIX) || swaps.includes(name)) continue
     const path = `${state.directory}/${name}`
     if (!disk.exists(path)) continue
-    // Of a replacement whose log file is in its place already, or of one that never got so far:
-    // then the old indexes are still there.
+    // This index belongs to a replacement whose log file is already in place, or to one that never
+    // reached `.swap`. In the second case the old index still exists.
     const place = path.slice(0, -SWAP_SUFFIX.length)
     const stem = path.slice(0, state.directory.length + 21)
     if (disk.exists(stem + LOG_SUFFIX) && !disk.exists(place)) disk.rename(path, place)
@@ -354,7 +355,7 @@ async function finishSwap(
   })
 }
 
-/** The last step: from `.swap` to the names of a segment. The log file is the first. */
+/** The last step of a replacement: removes the `.swap` suffixes, starting with the log file. */
 export async function renameSwapped(state: LogState, stem: string): Promise<void> {
   const { disk } = state.parts
   for (const suffix of [LOG_SUFFIX, ...INDEX_SUFFIXES]) {

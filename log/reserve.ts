@@ -1,12 +1,12 @@
 /**
- * Room kept on a device for what must go on when it is full: the note that a topic is deleted, or
- * the checkpoint that lets segments go, needs a few bytes before it frees many. Pieces of a file
- * system's blocks lie in a directory; one is given up for each write that met a full device, and
- * made again when there is room.
+ * Reserves disk space for small writes that must succeed on a full disk, such as the record of a
+ * topic deletion or the checkpoint that allows segments to be deleted. The reserve is a set of
+ * small files ("pieces"). One is released for each write that finds the disk full, and is recreated
+ * when there is space.
  *
- * Invariants: giving up is synchronous, so that nothing else takes the room before the write is
- * repeated; it needs no room itself: an empty file takes the place of a piece, and is the empty
- * file for the next one. No call rejects because of the device.
+ * Invariants: releasing is synchronous, so nothing else takes the space before the write is
+ * retried. It needs no space itself: an empty file is renamed over the piece, and then serves as
+ * the empty file for the next one. Storage errors never cause a call to reject.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
@@ -20,19 +20,19 @@ export interface ReserveOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly directory: string
-  /** Of the names of its files, where the directory is not its own. */
+  /** File name prefix, for a reserve that shares its directory with other files. */
   readonly prefix?: string
-  /** How many pieces; `RESERVE_PIECES` when absent. */
+  /** Number of pieces. Defaults to `RESERVE_PIECES`. */
   readonly pieces?: number
 }
 
 export const RESERVE_PIECES = 8
-/** A few blocks of any file system. */
+/** Large enough to span a few blocks on any file system. */
 export const RESERVE_PIECE_BYTES = 32_768
 const EMPTY = 'empty'
 const FIRST_FILL_MS = 1000
 const FILL_MS = 10_000
-/** Not the last that others have: a reserve is for later. */
+/** The reserve is refilled only with this much free space, so it never takes the last bytes. */
 const SPARE_BYTES = 4 * RESERVE_PIECES * RESERVE_PIECE_BYTES
 
 export class Reserve {
@@ -40,13 +40,13 @@ export class Reserve {
   readonly #prefix: string
   readonly #most: number
   readonly #pieces: string[] = []
-  /** A file without content. */
+  /** Path of the empty file that is renamed over the next piece to release it. */
   #empty: string | undefined
   #timer: Timer | undefined
   #filling: Promise<void> = Promise.resolve()
   #isClosed = false
 
-  /** What a process before this one left is there. */
+  /** Adopts the pieces that a previous process left. */
   constructor(options: ReserveOptions) {
     this.#options = options
     this.#prefix = options.prefix ?? ''
@@ -70,7 +70,7 @@ export class Reserve {
     return this.#pieces.length
   }
 
-  /** True when there is some room more than before. */
+  /** Releases one piece. Returns true if that freed space. */
   giveUp(): boolean {
     const empty = this.#empty
     const piece = this.#pieces.at(-1)
@@ -115,7 +115,7 @@ export class Reserve {
     const file = this.#options.disk.open(path, 'write')
     if (this.#empty === path) this.#empty = undefined
     try {
-      // Synced, so that the room is taken and not only spoken of.
+      // The fsync forces the file system to allocate the blocks.
       file.write(noise(RESERVE_PIECE_BYTES), 0, RESERVE_PIECE_BYTES, 0)
       await file.sync()
       if (file.size() === RESERVE_PIECE_BYTES) this.#pieces.push(path)
@@ -128,7 +128,7 @@ export class Reserve {
     }
   }
 
-  /** A power loss can take back the name of a piece that was the empty file: then it is full. */
+  /** Creates the empty file. It may exist with content if a power loss undid a rename. */
   async #makeEmpty(path: string): Promise<void> {
     const file = this.#options.disk.open(path, 'write')
     try {
@@ -158,7 +158,7 @@ export class Reserve {
     })
   }
 
-  /** The pieces stay. */
+  /** Stops refilling. The pieces stay on disk. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
@@ -166,7 +166,7 @@ export class Reserve {
   }
 }
 
-/** Takes its room also where the file system compresses. */
+/** Generates incompressible bytes, which take up space even on a compressing file system. */
 function noise(bytes: number): Buffer {
   const buffer = Buffer.alloc(bytes)
   for (let i = 0, state = 1; i < bytes; i++) {

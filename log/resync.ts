@@ -1,6 +1,6 @@
 /**
- * Finds the next intact batch behind damaged bytes. A header alone proves nothing, so a candidate
- * counts only when its CRC is right and its offsets fit the segment.
+ * Finds the next intact batch after corrupt bytes. A plausible header proves nothing, so a
+ * candidate is accepted only if its CRC is valid and its offsets fit the segment.
  */
 import { crc32c } from '../base/crc32c.ts'
 import type { DiskFile } from '../base/disk.ts'
@@ -29,7 +29,7 @@ export interface IntactBatch {
   readonly sizeBytes: number
 }
 
-/** The first intact batch at or behind `from` whose base offset is at least `leastOffset`. */
+/** Finds the first intact batch at or after `from` whose base offset is at least `leastOffset`. */
 export function resync(
   bounds: Bounds,
   file: DiskFile,

@@ -1,6 +1,6 @@
 /**
- * Reads a segment from a position to its end in large pieces, on the thread pool, and checks every
- * batch as a start after a crash must: format, CRC, offsets, epochs.
+ * Scans a segment in large chunks on the thread pool, validating each batch as crash recovery
+ * requires: its format, CRC, offsets and leader epoch.
  */
 import { crc32c } from '../base/crc32c.ts'
 import {
@@ -21,28 +21,26 @@ const CHUNK_BYTES = 1_048_576
 
 export interface ScanStart {
   readonly position: number
-  /** Base offset of the batch there, or the least it may have. */
+  /** Base offset of the batch at `position`, or its minimum if gaps are allowed. */
   readonly offset: number
-  /** No batch is of an older epoch than the one before it. */
+  /** The minimum leader epoch, since epochs never decrease within a log. */
   readonly epoch: number
   readonly allowsGaps: boolean
-  /** Ends behind the batches of one read of so many bytes (of one batch, where it is larger). */
+  /** If set, the scan ends after one read of this size, or after one batch if that is larger. */
   readonly pieceBytes?: number
 }
 
 export interface ScanEnd {
-  /** Behind the last good batch. */
+  /** The position after the last valid batch. */
   readonly position: number
-  /** Offset behind the last good batch; `ScanStart.offset` when there was none. */
+  /** The offset after the last valid batch, or `ScanStart.offset` if there was none. */
   readonly offset: number
   readonly epoch: number
-  /** What follows is no batch that could stand there. Else the segment ended. */
+  /** The scan stopped at bytes that are not a valid next batch. */
   readonly isDamaged: boolean
 }
 
-/**
- * The batch lies at buffer[at, end), valid during the call only. `true` ends the scan behind it.
- */
+/** Receives the batch in buffer[at, end), valid only during the call. Return true to stop. */
 export type VisitBatch = (
   buffer: Buffer,
   at: number,
@@ -52,7 +50,7 @@ export type VisitBatch = (
   lastOffset: number,
 ) => boolean | undefined
 
-/** Up to the first batch that could not stand there. Throws StorageError. */
+/** Visits batches up to the first invalid one. Throws StorageError. */
 export async function scanSegment(
   segment: Segment,
   start: ScanStart,
@@ -110,8 +108,7 @@ function isGood(
 }
 
 /**
- * Every intact batch from a batch boundary on. Damaged bytes are passed over; returns how many
- * there were.
+ * Visits every intact batch from a batch boundary on. Skips corrupt bytes and returns their count.
  */
 export async function scanIntact(
   segment: Segment,

@@ -1,10 +1,9 @@
 /**
- * Reads all logs of a node in the background, slowly: so damage in records that no client reads is
- * found while another replica still has them. The store's maintenance calls it. Each segment is
- * read once after a start found it or it was closed, and then once in an interval; so is the active
- * one.
+ * The scrubber slowly reads all logs in the background, so that corruption in records that no
+ * client reads is found while another replica still has them. Each segment is read after startup,
+ * after it is closed, and then once per interval. The active segment is included.
  *
- * One segment is read at a time, and no faster than `log.scrub.bytes.per.second`.
+ * One segment is read at a time, throttled to `log.scrub.bytes.per.second`.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
@@ -15,9 +14,9 @@ import type { LogProbe } from './probe.ts'
 import { verifySegment } from './repair/verification.ts'
 
 export interface ScrubPace {
-  /** Whether a segment that was whole then, by the monotonic clock, is to be read again. */
+  /** Whether a segment last verified at this monotonic time should be read again. */
   isDue(scrubbedMs: number): boolean
-  /** After so many bytes. False: no more is wanted. */
+  /** Throttles the scan after `bytes` were read. Returns false to stop it. */
   rest(bytes: number): Promise<boolean>
 }
 
@@ -36,7 +35,7 @@ export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGen
     const verification = await verifySegment(state, segment, pace.rest.bind(pace))
     if (verification === undefined) continue
     if (verification.holes.length === 0 && known.length === 0) {
-      // A segment that was closed meanwhile has an end that was not read.
+      // If the segment was closed during the scan, its end has not been read.
       const isRead = verification.isSealed === segment.isSealed
       if (isRead) segment.scrubbedMs = state.parts.clock.monotonicMs()
       continue
@@ -48,9 +47,9 @@ export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGen
 }
 
 export interface ScrubbingOptions {
-  /** 0: off. Looked at again after each piece. */
+  /** The read rate, or 0 to disable scrubbing. Checked after each chunk. */
   bytesPerSecond(): number
-  /** For how long a segment counts as whole after it was read. */
+  /** How long to wait before a verified segment is read again. */
   intervalMs(): number
 }
 
@@ -61,7 +60,7 @@ export interface ScrubbingParts {
   logs(): Iterable<PartitionLog>
 }
 
-/** From the end of a round over all logs to the next: for what was closed, or damaged, since. */
+/** Pause between rounds. Each round picks up newly closed or corrupt segments. */
 const ROUND_MS = 10_000
 
 export class Scrubber {
@@ -79,7 +78,7 @@ export class Scrubber {
     this.#endedMs = parts.clock.monotonicMs()
   }
 
-  /** Begins a round when it is time, and none is under way. For the store's maintenance. */
+  /** Starts a round if one is due and none is running. Called by the store's maintenance. */
   look(): void {
     const { clock } = this.#parts
     if (this.#isStopped || this.#round !== undefined) return
@@ -90,7 +89,7 @@ export class Scrubber {
     })
   }
 
-  /** Resolves when nothing is read any more. */
+  /** Stops scrubbing and resolves when no read is in flight. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -98,7 +97,7 @@ export class Scrubber {
     await this.#round
   }
 
-  /** One round over all logs. Never rejects for what a log has met. */
+  /** Runs one round over all logs. Storage errors are logged instead of thrown. */
   async run(): Promise<void> {
     if (this.#options.bytesPerSecond() === 0) return
     for (const log of [...this.#parts.logs()]) {
@@ -116,12 +115,12 @@ export class Scrubber {
     }
   }
 
-  /** As ScrubPace. */
+  /** See `ScrubPace.isDue`. */
   isDue(scrubbedMs: number): boolean {
     return this.#parts.clock.monotonicMs() - scrubbedMs >= this.#options.intervalMs()
   }
 
-  /** As ScrubPace. */
+  /** See `ScrubPace.rest`. */
   async rest(bytes: number): Promise<boolean> {
     const bytesPerSecond = this.#options.bytesPerSecond()
     if (bytesPerSecond === 0 || this.#isStopped) return false

@@ -1,4 +1,4 @@
-/** The files of a log by name: made, removed, and the snapshot files of its producers. */
+/** Helpers that create, fsync and remove a log's segment, snapshot and leader epoch files. */
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
 import { LEADER_EPOCHS, readIfThere, writeRebuildable } from './checkpoints.ts'
@@ -10,7 +10,9 @@ import { forgetSums, INDEX_SUFFIXES, SUMS_SUFFIX, saveGaps } from './segment-ind
 
 const SNAPSHOT_SUFFIX = '.snapshot'
 
-/** An empty segment, whose name says where the log goes on. It is durable after the next sync. */
+/**
+ * Creates an empty segment file, whose name records its base offset. Durable after the next sync.
+ */
 export function makeFile(state: LogState, segment: Segment): void {
   segment.file.mode = 'write'
   segment.file.use()
@@ -21,7 +23,7 @@ export function snapshotPath(state: LogState, offset: number): string {
   return `${state.directory}/${segmentName(offset)}${SNAPSHOT_SUFFIX}`
 }
 
-/** True when the producers are now as they were before `offset`. */
+/** Loads the producer snapshot at `offset`. Returns false if it is missing or corrupt. */
 export function loadSnapshot(
   state: LogState,
   offset: number,
@@ -39,7 +41,7 @@ export function loadSnapshot(
   return false
 }
 
-/** Removes the files of a segment at once. The caller syncs their names. */
+/** Deletes a segment's files immediately. The caller fsyncs the directory. */
 export async function removeSegment(state: LogState, segment: Segment): Promise<void> {
   segment.isGone = true
   segment.file.isDirty = false
@@ -51,7 +53,7 @@ export async function removeSegment(state: LogState, segment: Segment): Promise<
   assert(!disk.exists(segment.stem + LOG_SUFFIX), 'a removed file is gone')
 }
 
-/** Of a segment that stays. That it has gaps must not be forgotten for a moment. */
+/** Deletes a live segment's indexes, but keeps a `.sums` file that records offset gaps. */
 export async function removeIndexes(state: LogState, segment: Segment): Promise<void> {
   const { disk } = state.parts
   const keepsSums = segment.hasGaps && disk.exists(segment.stem + SUMS_SUFFIX)
@@ -73,7 +75,7 @@ export async function removeIfThere(state: LogState, path: string): Promise<void
   }
 }
 
-/** Makes durable what a file holds, when it exists. Its name is another matter. */
+/** Fsyncs a file's content if the file exists. Does not fsync its directory entry. */
 export async function syncFile(state: LogState, path: string): Promise<void> {
   const { disk } = state.parts
   if (!disk.exists(path)) return
@@ -86,8 +88,9 @@ export async function syncFile(state: LogState, path: string): Promise<void> {
 }
 
 /**
- * Before records behind a gap count as durable: a start would take the gap for the end of the log.
- * The caller syncs the names, which may begin at once.
+ * Durably records that a segment has gaps. This must happen before records after a gap count as
+ * durable, or recovery would truncate at the gap. The caller fsyncs the directory, and may do so
+ * concurrently.
  */
 export async function makeGapsDurable(state: LogState, segment: Segment): Promise<void> {
   saveGaps(segment, state.parts.disk)
@@ -96,7 +99,7 @@ export async function makeGapsDurable(state: LogState, segment: Segment): Promis
   segment.areGapsDurable = true
 }
 
-/** Offsets of the snapshot files, rising. */
+/** Offsets of the snapshot files, in ascending order. */
 export function snapshotOffsets(state: LogState): number[] {
   const offsets: number[] = []
   for (const { name } of state.parts.disk.list(state.directory)) {
@@ -110,15 +113,15 @@ export function isFull(error: unknown): error is StorageError {
   return error instanceof StorageError && error.code === 'ENOSPC'
 }
 
-/** A start goes on all the same. */
+/** Logs that the disk is full. Startup continues regardless. */
 export function sayFull(state: LogState, error: StorageError): void {
   const message = 'A log is opened on a full disk: what stands beside its records is made later.'
   state.parts.logger.warn(message, { ...state.fields(), error: error.message })
 }
 
 /**
- * While a log is opened: indexes in memory serve as well as those in files. Where a full disk does
- * not take them, maintenance makes them again. Throws other StorageErrors.
+ * Saves indexes while a log is being opened. If the disk is full, they stay in memory and
+ * maintenance rebuilds the files later. Other StorageErrors are thrown.
  */
 export function saveLater(state: LogState, segment: Segment, save: () => void): void {
   try {
@@ -132,12 +135,12 @@ export function saveLater(state: LogState, segment: Segment, save: () => void): 
   }
 }
 
-/** The producers as they are before `offset`; not synced. Throws StorageError. */
+/** Writes the producer snapshot for `offset` without an fsync. Throws StorageError. */
 export function writeSnapshot(state: LogState, offset: number): void {
   const { disk } = state.parts
   const path = snapshotPath(state, offset)
   const bytes = encodeSnapshot(state.producers)
-  // What a full disk left there may be longer.
+  // A file left over from a full disk may be longer than the new snapshot.
   if (disk.exists(path)) disk.rename(path, `${path}.deleted`)
   const file = disk.open(path, 'write')
   try {
@@ -148,7 +151,7 @@ export function writeSnapshot(state: LogState, offset: number): void {
   state.isDirectoryDirty = true
 }
 
-/** The leader epochs, when the file lacks some. Under the log's lock. Rejects with StorageError. */
+/** Saves the leader epochs if they changed. Needs the log's lock. Rejects with StorageError. */
 export async function saveEpochs(state: LogState): Promise<void> {
   const { epochs, directory, parts } = state
   if (epochs.unsavedFrom === undefined) return

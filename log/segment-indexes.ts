@@ -1,10 +1,10 @@
 /**
- * The index files of a segment (`.index`, `.timeindex`, `.txnindex`): written as tails, read when
- * first needed, made again from batch headers when they can't be trusted. Kafka's index files have
- * no checksum, and a wrong time or transaction index gives wrong answers, not only slow ones. So
- * `.sums`, a small file of ours, has the length and the CRC-32C of each, under a CRC of its own.
+ * A segment's index files (`.index`, `.timeindex`, `.txnindex`). They are appended incrementally
+ * and loaded on first use. Kafka's index files have no checksum, yet a corrupt time or transaction
+ * index causes wrong results. An additional `.sums` file therefore stores the length and CRC-32C of
+ * each index, and has a CRC of its own.
  *
- * Invariant: an index whose bytes do not match is made again from the records.
+ * Invariant: an index that fails its checksum is rebuilt from the records.
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -32,7 +32,7 @@ const TIME_INDEX_SUFFIX = '.timeindex'
 const ABORTED_SUFFIX = '.txnindex'
 export const SUMS_SUFFIX = '.sums'
 export const INDEX_SUFFIXES = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, ABORTED_SUFFIX, SUMS_SUFFIX]
-/** They vouch for no byte of a segment that may have gaps. */
+/** A `.sums` file that covers no bytes and records only that the segment may have gaps. */
 const SUMS_OF_NOTHING: Sums = {
   logBytes: 0,
   nextOffset: 0,
@@ -46,10 +46,10 @@ const SUMS_OF_NOTHING: Sums = {
   abortedBytes: 0,
   abortedCrc: 0,
 }
-/** For segments whose interval is not known any more. */
+/** Index interval for rebuilt indexes, whose original interval is unknown. */
 const REBUILD_INTERVAL_BYTES = 4096
 
-/** Writes what the files lack, then the sums. Not synced. Throws StorageError. */
+/** Appends the unsaved index entries and writes `.sums`, without an fsync. Throws StorageError. */
 export function saveIndexes(segment: Segment, disk: Disk, suffix: string): void {
   const { index, timeIndex, saved } = segment
   assert(index !== undefined && timeIndex !== undefined, 'only loaded indexes are saved')
@@ -61,7 +61,7 @@ export function saveIndexes(segment: Segment, disk: Disk, suffix: string): void 
   if (isSaved && suffix === '') return
   const indexTail = index.encode(saved.index)
   const timeTail = timeIndex.encode(saved.time)
-  // Kafka's tools need both files beside a segment, even when they are empty.
+  // Kafka's tools need both files next to a segment, even if they are empty.
   writeTail(disk, segment.stem + INDEX_SUFFIX + suffix, indexTail, saved.index * OFFSET_ENTRY_BYTES)
   writeTail(
     disk,
@@ -100,19 +100,19 @@ function writeSums(segment: Segment, disk: Disk, sums: Sums, suffix = ''): void 
   segment.areGapsSaid = sums.gaps === 1
 }
 
-/** The sums on disk say that there may be gaps, whatever else they say. Not synced. */
+/** Sets the gaps flag in the `.sums` file, keeping its other fields. Does not fsync. */
 export function saveGaps(segment: Segment, disk: Disk): void {
   if (segment.areGapsSaid) return
   const before = readSums(segment, disk)
   writeSums(segment, disk, before === undefined ? SUMS_OF_NOTHING : { ...before, gaps: 1 })
 }
 
-/** The sums vouch for nothing any more. */
+/** Invalidates the saved indexes by overwriting the `.sums` file. */
 export function forgetSums(segment: Segment, disk: Disk): void {
   writeSums(segment, disk, SUMS_OF_NOTHING)
 }
 
-/** Before a segment is read: a gap in it may be where compaction was, and not where it ends. */
+/** Whether the `.sums` file allows offset gaps, so that recovery must not truncate at one. */
 export function mayHaveGaps(segment: Segment, disk: Disk): boolean {
   const bytes = readIfThere(disk, segment.stem + SUMS_SUFFIX)
   return bytes !== undefined && decodeSums(bytes)?.gaps !== 0
@@ -144,7 +144,7 @@ function sumsOf(segment: Segment): Sums {
   }
 }
 
-/** The beginning of a file, as long as the sums have it. Undefined when it does not match. */
+/** Reads the first `bytes` bytes of a file. Returns undefined if they do not match `crc`. */
 function prefix(disk: Disk, path: string, bytes: number, crc: number): Buffer | undefined {
   if (bytes === 0) return Buffer.alloc(0)
   const content = readIfThere(disk, path)
@@ -152,7 +152,7 @@ function prefix(disk: Disk, path: string, bytes: number, crc: number): Buffer | 
   return crc32c(content, 0, bytes) === crc ? content.subarray(0, bytes) : undefined
 }
 
-/** What the file says, even if the segment has since become shorter. */
+/** The contents of the `.sums` file, even if the segment has since become shorter. */
 export function storedSums(segment: Segment, disk: Disk): Sums | undefined {
   const bytes = readIfThere(disk, segment.stem + SUMS_SUFFIX)
   return bytes === undefined ? undefined : decodeSums(bytes)
@@ -165,9 +165,9 @@ export function readSums(segment: Segment, disk: Disk): Sums | undefined {
 }
 
 /**
- * Fills the segment's indexes from the files as far as the sums vouch for them; they may cover the
- * beginning of the segment only. Undefined when they vouch for nothing, or not for all where no
- * part is wanted: then offset and time index are not filled.
+ * Loads the parts of the indexes that the `.sums` file covers, which may be only the start of the
+ * segment. Returns undefined, without loading the offset and time indexes, if verification fails,
+ * or if coverage is partial and `isPartWanted` is false.
  */
 export function loadSaved(segment: Segment, disk: Disk, isPartWanted = true): Sums | undefined {
   const sums = readSums(segment, disk)
@@ -204,7 +204,7 @@ function loadAborted(segment: Segment, disk: Disk, sums: Sums): boolean {
   return segment.aborted !== undefined
 }
 
-/** For readers: from the files, else from the headers, which is slow and counted. */
+/** Loads the indexes from their files, or else rebuilds them from the batch headers (slow). */
 export function loadIndexes(segment: Segment, parts: SegmentParts): void {
   if (loadSaved(segment, parts.disk, false) !== undefined) {
     segment.countSinceLastEntry()
@@ -215,7 +215,7 @@ export function loadIndexes(segment: Segment, parts: SegmentParts): void {
   rebuildFromHeaders(segment, parts)
 }
 
-/** Offset and time index of all that is written, from the headers alone. Damage is passed over. */
+/** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
 function rebuildFromHeaders(segment: Segment, parts: SegmentParts): void {
   const { window } = parts.shared
   const end = segment.nextOffset
@@ -257,7 +257,7 @@ export function forgetIndexes(segment: Segment): void {
   saved.logBytes = -1
 }
 
-/** The files have nothing of the indexes any more, or nothing that may stay. */
+/** Marks all indexes as unsaved, because their files are gone or invalid. */
 export function forgetSaved(segment: Segment): void {
   const { saved } = segment
   saved.index = saved.time = saved.aborted = 0
@@ -286,8 +286,8 @@ const FIELD_NAMES = [
 const SUMS_BYTES = FIELDS_AT + FIELD_NAMES.length * 8
 
 /**
- * `logBytes` of the segment are covered; `nextOffset` follows them; `gaps` 1: offsets may be
- * missing.
+ * The `.sums` file. It covers the first `logBytes` of the segment, which end before `nextOffset`.
+ * `gaps` is 1 if offsets may be missing.
  */
 export type Sums = Record<(typeof FIELD_NAMES)[number], number>
 
@@ -302,7 +302,7 @@ export function encodeSums(sums: Sums): Buffer {
   return bytes
 }
 
-/** Undefined when the bytes are not what was written. */
+/** Returns undefined if the bytes are malformed or fail their CRC. */
 export function decodeSums(bytes: Buffer): Sums | undefined {
   if (bytes.length !== SUMS_BYTES || readInt32(bytes, 0) !== MARK) return undefined
   if (readInt32(bytes, 4) !== VERSION) return undefined

@@ -1,8 +1,9 @@
 /**
- * All logs of a node's log directories: found, opened, made, removed, and their checkpoints.
+ * The log manager: discovers, opens, creates and deletes the logs in a node's log directories, and
+ * writes their checkpoints.
  *
- * Invariant: a recovery point is written only after what it relies on (the records below it, their
- * leader epochs) is durable.
+ * Invariant: a recovery point is checkpointed only after the records below it and their leader
+ * epochs are durable.
  */
 import { assert } from '../base/assert.ts'
 import { type Clock, delay, type Timer } from '../base/clock.ts'
@@ -39,21 +40,21 @@ export interface StoreParts {
   readonly random: Random
   readonly logger: Logger
   maybe(name: string): boolean
-  /** As World. */
+  /** See `World.spendYoung`. */
   spendYoung?(bytes: number): void
 }
 
 export interface StoreOptions {
-  /** Each is made when missing, and locked for this process. */
+  /** The log directories. Each is created if it is missing, and locked by this process. */
   readonly directories: readonly string[]
   readonly parts: StoreParts
-  /** How often offset checkpoints are written when they changed. */
+  /** Interval at which changed offset checkpoints are written. */
   readonly checkpointMs?: number
-  /** How often retention and rolls by time are looked at. */
+  /** Interval between checks for retention and time-based segment rolls. */
   readonly maintenanceMs?: number
   /** Number of segment files that are kept open. */
   readonly openFilesMax?: number
-  /** Undefined: as Kafka's defaults. 'off': compacted topics keep all records. */
+  /** Compaction options, by default Kafka's. With 'off', compacted topics keep all records. */
   readonly cleaning?: CleaningOptions | 'off'
 }
 
@@ -61,29 +62,29 @@ export type { CopyRank } from './found-logs.ts'
 export type { FailedLog, ListedLog } from './openings.ts'
 
 /**
- * What the owner of the partitions knows: asked for at checkpoints and by retention. Undefined: not
- * known now, and the checkpoint stays as it is.
+ * Returns a log's high watermark, for checkpoints and retention. Undefined means that it is
+ * currently unknown, and leaves the checkpoint unchanged.
  */
 export type WatermarkOf = (log: PartitionLog) => number | undefined
 
 export interface UpkeepOptions {
   readonly scrubbing?: ScrubbingOptions
-  /** The time by which records expire: by default the clock's. Undefined: not known, none does. */
+  /** The time used for expiry, by default the clock's. Nothing expires while it is undefined. */
   expiryTimeMs?(): number | undefined
-  /** Every replica has what is committed of the log; until then its tombstones stay. */
+  /** Whether every replica has all committed records. Tombstones are kept until they do. */
   areAllInSync?(topic: string, partition: number): boolean
 }
 
 const CHECKPOINT_MS = 5000
 const MAINTENANCE_MS = 300_000
-/** How often the time by which records expire is saved. */
+/** Interval at which the time used for expiry is saved. */
 const SAVE_TIME_MS = 600_000
-/** By this time nothing is old. */
+/** A time at which nothing has expired yet. */
 const LONG_AGO_MS = 0
 const CLOSE_PARALLEL = 32
-/** With `UPKEEP_SYNCS` less than the threads of the pool: the rest is for those who wait. */
+/** Together with `UPKEEP_SYNCS`, this leaves threads in the pool for I/O that requests wait for. */
 const UPKEEP_PARALLEL = 4
-/** At each checkpoint, however many records wait for the disk. */
+/** Number of small logs that each checkpoint saves regardless of the fsync load. */
 const SMALL_SAVES_MIN = 100
 const CROWDED_MS = 20
 const NAME = /^([a-zA-Z0-9._-]{1,249})-(\d{1,10})$/
@@ -99,20 +100,20 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #logParts: ReadonlyMap<LogDirectory, LogParts>
   readonly #directories: readonly LogDirectory[]
   readonly #logs = new Map<string, PartitionLog>()
-  /** Of no partition here any more, and kept as they are. */
+  /** Logs that no longer belong to a partition on this node and are kept unchanged. */
   readonly #retired = new Map<string, PartitionLog>()
   readonly #openings: Openings
-  /** Logged once, however often they are looked at. */
+  /** Corrupt topic ID files that have already been logged. */
   readonly #damagedIds = new Set<string>()
   readonly #foreign: ForeignDirectories
-  /** Of the logs that a start has found, by directory. */
+  /** Topic IDs of the logs found at startup, keyed by directory. */
   readonly #topicIds = new Map<string, string>()
-  /** Bytes of logs that no sync had reached, and that the start has removed, by name. */
+  /** Sizes of the never-synced logs that were removed at startup, keyed by name. */
   readonly #neverSynced = new Map<string, number>()
   /** Directories that a failed `create` left behind. */
   readonly #unfinished = new Set<string>()
   readonly #missing = new MissingLogs()
-  /** Names of logs that ended, when they were opened, before what was known to be committed. */
+  /** Names of the logs that were missing committed records when they were opened. */
   readonly #short = new Set<string>()
   readonly #out: Removals
   readonly #flushes: FlushSchedule
@@ -125,11 +126,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #timer: Timer | undefined
   #upkeep: Promise<void> = Promise.resolve()
   #lastMaintenanceMs = 0
-  /** Of writes to a full disk, when maintenance was last considered. */
+  /** The count of full-disk rejections at the last maintenance check. */
   #refusals = 0
-  /** The last checkpoint has passed over logs. */
+  /** The last checkpoint skipped some logs. */
   #areSavesLeft = false
-  /** Those that were found. */
+  /** The logs found at startup have been opened. */
   #areOpened = false
   #isClosed = false
 
@@ -163,7 +164,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     if (cleaning !== 'off') {
       const { probe } = this
       const logs = () => this.logs()
-      // What compaction relies on is known to be committed after a crash too.
+      // Use the checkpointed high watermark, so that compaction is still valid after a crash.
       const watermarkOf = (log: PartitionLog) => {
         const { parent, name } = this.#placeOf(log.directory)
         return Math.min(this.#watermarkOf(log) ?? 0, parent.watermarks.get(name) ?? 0)
@@ -177,7 +178,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     }
   }
 
-  /** Locks the directories (UserError when another process has one) and reads the checkpoints. */
+  /** Locks the directories and reads the checkpoints. Throws UserError if one is in use. */
   static async open(options: StoreOptions): Promise<LogStore> {
     const directories: LogDirectory[] = []
     try {
@@ -202,27 +203,27 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     }
   }
 
-  /** The time by which records expired when that was last looked at; undefined: never. */
+  /** The last saved time used for expiry, or undefined if none was saved. */
   get expiryTimeMs(): number | undefined {
     const known = this.#directories.flatMap(({ expiryTimeMs }) => expiryTimeMs ?? [])
     return known.length === 0 ? undefined : Math.max(...known)
   }
 
-  /** How the last process ended that had these directories. */
+  /** How the previous process that used these directories ended. */
   get lastEnd(): 'none' | 'stopped' | 'crashed' {
     const used = this.#directories.filter(({ isClean, hasRun }) => isClean || hasRun)
     if (used.length === 0) return 'none'
     return used.every(({ isClean }) => isClean) ? 'stopped' : 'crashed'
   }
 
-  /** Of the names of folders: on one of its disks at least. */
+  /** Whether any log directory is on a case-insensitive file system. */
   get ignoresCase(): boolean {
     return this.#directories.some((directory) => directory.ignoresCase)
   }
 
   /**
-   * Opens every log found, few at a time. One that can't be opened is in `failedLogs`. Of one that
-   * lies in two directories the newer copy, as far as `rank` knows.
+   * Opens all logs on disk with limited concurrency. Failures are listed in `failedLogs`. If a log
+   * exists in two directories, `rank` helps to choose the newer copy.
    */
   async openLogs(configOf: (topic: string) => LogConfig, rank: CopyRank = () => []): Promise<void> {
     const { disk } = this.#parts
@@ -239,7 +240,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#areOpened = true
   }
 
-  /** Directories of deleted logs, with the names that those had. */
+  /** Lists the directories of deleted logs, with their original names. */
   #takenOut(): { directory: LogDirectory; name: string; path: string }[] {
     return this.#directories.flatMap((directory) =>
       this.#parts.disk
@@ -251,7 +252,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     )
   }
 
-  /** What can't be renamed stays as it is, and is not opened. */
+  /** Quarantines older copies of logs. A copy that cannot be renamed is left unopened. */
   async #setAsideCopies(copies: readonly ListedLog[]): Promise<void> {
     const { logger } = this.#parts
     const counts = new Map<string, number>()
@@ -272,7 +273,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     }
   }
 
-  /** Removes those that their owner makes again, and returns the others. */
+  /** Removes never-synced logs, which their owner will recreate, and returns the others. */
   async #dropNeverSynced(listed: readonly ListedLog[]): Promise<ListedLog[]> {
     const { disk, logger } = this.#parts
     const kept: ListedLog[] = []
@@ -349,21 +350,21 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /**
-   * It had durable records, as far as checkpoints know, and there is no directory of it: `create`
-   * would forget them.
+   * Whether the checkpoints show that the log had durable records, but its directory is gone.
+   * `create` discards that information.
    */
   isMissing(topic: string, partition: number): boolean {
     return this.#missing.has(`${topic}-${partition}`)
   }
 
-  /** When it was opened it ended before what an earlier run knew to be committed. */
+  /** Whether the log, when opened, lacked records that an earlier run knew to be committed. */
   isShort(topic: string, partition: number): boolean {
     return this.#short.has(`${topic}-${partition}`)
   }
 
   /**
-   * These logs are missing, and no others are this node's. Resolves when checkpoints name them,
-   * until they are made anew. Rejects with StorageError.
+   * Keeps exactly these logs marked as missing until they are recreated. Resolves once the
+   * checkpoints list them. Rejects with StorageError.
    */
   async keepMissing(names: ReadonlySet<string>): Promise<void> {
     for (const name of this.#missing.keep(names)) this.#forget(name)
@@ -385,12 +386,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     for (const directory of this.#directories) directory.forget(name)
   }
 
-  /** Called for each log that could not be opened at the start, and is open now. */
+  /** Sets the listener for logs that failed to open at startup and were opened by a retry. */
   onOpened(listener: (log: PartitionLog) => void): void {
     this.#onOpened = listener
   }
 
-  /** Its log could not be opened yet; that is tried again by itself. */
+  /** Whether the log failed to open and will be retried automatically. */
   isAwaited(topic: string, partition: number): boolean {
     return this.#openings.isAwaited(`${topic}-${partition}`)
   }
@@ -400,7 +401,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return [...this.#listing()]
   }
 
-  /** The same while the loop turns: there may be thousands, and their files cold. */
+  /** Like `listed`, but yields to the event loop, since there may be thousands of cold files. */
   async #list(): Promise<ListedLog[]> {
     const slices = new Slices(this.#parts.clock)
     const found: ListedLog[] = []
@@ -447,7 +448,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return this.#logs.values()
   }
 
-  /** The watermark of the last run's checkpoint; 0 when there is none. */
+  /** The checkpointed high watermark, or 0 if there is none. */
   checkpointedWatermark(topic: string, partition: number): number {
     const name = `${topic}-${partition}`
     const log = this.#logs.get(name)
@@ -455,10 +456,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /**
-   * A new, empty log in the directory with the fewest logs. Rejects with StorageError. It is
-   * durable with its first records: until then a power loss may take it, and its owner makes it
-   * again. While there is one that could not be opened, in whatever directory, none is made: later
-   * starts would find both.
+   * Creates an empty log in the directory with the fewest logs. The log becomes durable with its
+   * first records; if a power loss removes it before that, its owner recreates it.
+   *
+   * Rejects with StorageError, also if a log of this name failed to open in any directory, because
+   * the next startup would find both.
    */
   async create(options: {
     topic: string
@@ -499,7 +501,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     }
   }
 
-  /** With the topic's id in it. */
+  /** Creates the log's directory and writes the topic ID to it. */
   async #makeDirectory(directory: string, topicId: string): Promise<void> {
     const { disk } = this.#parts
     if (disk.exists(directory)) throw occupied(disk, directory)
@@ -539,7 +541,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return this.#directories.reduce((best, one) => (one.logCount < best.logCount ? one : best))
   }
 
-  /** It stays where it is, and nothing of it is deleted or compacted; `get` has it no more. */
+  /** Takes a log out of service but keeps its files, exempt from retention and compaction. */
   retire(topic: string, partition: number): void {
     const name = `${topic}-${partition}`
     const log = this.#logs.get(name)
@@ -548,12 +550,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#retired.set(name, log)
   }
 
-  /** One that is kept and out of service. */
+  /** Returns a log that was taken out of service by `retire`. */
   retired(topic: string, partition: number): PartitionLog | undefined {
     return this.#retired.get(`${topic}-${partition}`)
   }
 
-  /** In service again, as it was. */
+  /** Puts a retired log back into service. */
   reinstate(topic: string, partition: number): void {
     const name = `${topic}-${partition}`
     const log = this.#retired.get(name)
@@ -563,17 +565,16 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /**
-   * Renames the log's directory away, as soon as nothing is under way in it; its files are removed
-   * in the background. A log of the same name can be made at once. Rejects with StorageError.
+   * Renames the log's directory once no operation is in flight, and removes its files in the
+   * background. A log with the same name can be created immediately. Rejects with StorageError.
    */
   delete(topic: string, partition: number): Promise<void> {
     return this.#takeOut(topic, partition, false)
   }
 
   /**
-   * Takes out a log that is not this node's, and keeps its files under a name that ends in
-   * `-stray`: should it be the metadata that is wrong, its records are not lost. Rejects with
-   * StorageError.
+   * Quarantines a log that is not assigned to this node. Its directory gets the suffix `-stray`, so
+   * no records are lost if the metadata turns out to be wrong. Rejects with StorageError.
    */
   setAside(topic: string, partition: number): Promise<void> {
     return this.#takeOut(topic, partition, true)
@@ -597,9 +598,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await log.settled()
   }
 
-  /**
-   * Starts checkpoints, retention, compaction and, where asked for, scrubbing in the background.
-   */
+  /** Starts background checkpoints, retention, compaction and, optionally, scrubbing. */
   startMaintenance(watermarkOf: WatermarkOf, upkeep: UpkeepOptions = {}): void {
     const { scrubbing } = upkeep
     this.#watermarkOf = watermarkOf
@@ -635,11 +634,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   async #tick(): Promise<void> {
     const { clock, logger } = this.#parts
     try {
-      // These may take long.
+      // These can be slow, so they are not awaited.
       void this.#openings.retry()
       this.#scrubber?.look()
       const isDue = clock.monotonicMs() - this.#lastMaintenanceMs >= this.#maintenanceMs
-      // What was deleted meanwhile may be all the room that there is to be had.
+      // On a full disk, run retention early: it may be the only way to free space.
       const isFull =
         this.probe.fullDiskRefusals > this.#refusals ||
         this.#directories.some(({ gate }) => gate.isFull)
@@ -659,21 +658,21 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     }
   }
 
-  /** Where the clock may be wrong after a restart, it tells how far it has leaped. */
+  /** Saves the time used for expiry, so that a clock jump across a restart can be detected. */
   async #saveExpiryTime(notWithinMs: number): Promise<void> {
     const nowMs = this.#expiryTimeMs()
     if (nowMs === undefined || Math.abs(nowMs - (this.expiryTimeMs ?? 0)) < notWithinMs) return
     await Promise.all(this.#directories.map((one) => one.saveExpiryTime(nowMs)))
   }
 
-  /** A few at once. What one log meets stops no other, and the loop keeps turning. */
+  /** Runs `run` on each log, a few at a time. A StorageError in one does not stop the others. */
   async #eachLog(run: (log: PartitionLog) => Promise<void>): Promise<void> {
     const { clock, logger } = this.#parts
     const slices = new Slices(clock)
     const logs = this.#logs.values()
     const worker = async () => {
       for (const log of logs) {
-        // A log that is closed saves all, and more of them at once.
+        // Closing the logs saves everything anyway, and with more concurrency.
         if (this.#isClosed) return
         try {
           await run(log)
@@ -697,17 +696,17 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /**
-   * Resolves when each directory has recovery points: from then on it is damage when they are gone.
-   * Rejects with StorageError.
+   * Creates the recovery point checkpoint in each directory. From then on, a missing checkpoint
+   * counts as corruption. Rejects with StorageError.
    */
   async makeRecoveryPoints(): Promise<void> {
     await Promise.all(this.#directories.map((one) => one.withRoom(() => one.recoveryPoints.make())))
   }
 
   /**
-   * Writes the checkpoints that changed. Small logs have only their leader epochs to save, but
-   * thousands at once: they wait while records do, and at last for the next checkpoint. Rejects
-   * with StorageError.
+   * Writes the changed checkpoints. Thousands of small logs may need to save their leader epochs at
+   * the same time, so they yield to record fsyncs and may be deferred to the next checkpoint.
+   * Rejects with StorageError.
    */
   async checkpoint(): Promise<void> {
     const { clock } = this.#parts
@@ -738,21 +737,21 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const slices = new Slices(this.#parts.clock)
     for (const [name, log] of [...this.#logs, ...this.#retired]) {
       if (slices.isOver()) await slices.rest()
-      // It may have gone meanwhile, and nothing may name it then.
+      // The log may have been removed meanwhile, and must then not be checkpointed.
       if (!this.#has(name, log) || !directory.holds(log.directory)) continue
-      // While the end is being changed, the tables stay as that change has made them.
+      // During a truncation, keep the values that the truncation has set.
       if (log.isEndChanging) continue
       const point = log.recoveryPoint
-      // The next start has to miss them too.
+      // Keep the old start offset, so that the next startup also detects the lost records.
       const start = log.isFrontLost ? log.savedLogStart : log.logStartOffset
       points.set(log, { point, start })
-      // A log in this table was synced (`wasSynced`), also at 0.
+      // An entry here, even at offset 0, means that the log was synced (see `wasSynced`).
       if (log.isLasting) directory.recoveryPoints.set(name, point)
       else directory.recoveryPoints.delete(name)
       if (start > 0) directory.logStarts.set(name, start)
       else directory.logStarts.delete(name)
       const watermark = this.#retired.has(name) ? undefined : this.#watermarkOf(log)
-      // What a power loss may take is not claimed: other records may come in its place.
+      // Cap it at the synced offset: after a power loss, other records may take those offsets.
       if (watermark !== undefined) {
         directory.watermarks.set(name, Math.min(watermark, log.syncedOffset))
       }
@@ -760,20 +759,20 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await directory.save()
     for (const [log, { point, start }] of points) {
       const name = nameOf(log)
-      // Not when it was lowered, or the log removed, meanwhile.
+      // Skip logs that were removed, and values that were lowered, during the write.
       if (!this.#has(name, log)) continue
       if (directory.recoveryPoints.get(name) === point) log.recoveryPointSaved(point)
       if ((directory.logStarts.get(name) ?? 0) >= start) log.logStartSaved(start)
     }
   }
 
-  /** As CheckpointKeeper. */
+  /** See `CheckpointKeeper.lower`. */
   async lower(directory: string, offset: number): Promise<void> {
     const { parent, name } = this.#placeOf(directory)
     await parent.lower(name, offset)
   }
 
-  /** As CheckpointKeeper. */
+  /** See `CheckpointKeeper.markDirty`. */
   async markDirty(directory: string, offset: number): Promise<void> {
     const { parent, name } = this.#placeOf(directory)
     const cleanedTo = parent.cleaned.get(name)
@@ -782,7 +781,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await parent.cleaned.save()
   }
 
-  /** As CheckpointKeeper. */
+  /** See `CheckpointKeeper.saveStart`. */
   async saveStart(directory: string, offset: number): Promise<boolean> {
     const { parent, name } = this.#placeOf(directory)
     const isOurs = () => this.#logs.get(name)?.directory === directory
@@ -793,14 +792,14 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return isOurs() && (logStarts.get(name) ?? 0) >= offset
   }
 
-  /** As CheckpointKeeper. */
+  /** See `CheckpointKeeper.restart`. */
   async restart(directory: string, offset: number): Promise<void> {
     const { parent, name } = this.#placeOf(directory)
     if (this.#logs.get(name)?.directory !== directory) return // it was deleted meanwhile
     await parent.restart(name, offset)
   }
 
-  /** As CleanerCheckpoint. */
+  /** Implements `CleanerCheckpoint`. */
   firstDirtyOffset(topic: string, partition: number): number | undefined {
     const log = this.get(topic, partition)
     return log === undefined
@@ -808,7 +807,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       : this.#placeOf(log.directory).parent.cleaned.get(nameOf(log))
   }
 
-  /** As CleanerCheckpoint. */
+  /** Implements `CleanerCheckpoint`. */
   setFirstDirtyOffset(topic: string, partition: number, offset: number): void {
     const log = this.get(topic, partition)
     if (log !== undefined) this.#placeOf(log.directory).parent.cleaned.set(nameOf(log), offset)
@@ -820,7 +819,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return { parent, name: directory.slice(parent.path.length + 1) }
   }
 
-  /** False when the storage of one failed, now or before, which that log has reported. */
+  /** Closes all logs. Returns false if any has had a storage error, which it logs itself. */
   async #closeLogs(): Promise<boolean> {
     const waiting = [...this.#logs.values(), ...this.#retired.values()]
     const slices = new Slices(this.#parts.clock)
@@ -841,8 +840,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /**
-   * Syncs and closes all logs, writes checkpoints and the clean-shutdown marks, lets go of the
-   * locks. Logs that have failed hold up nothing: their directory has no mark.
+   * Fsyncs and closes all logs, writes the checkpoints and clean shutdown markers, and releases the
+   * locks. A failed log does not block the shutdown, but prevents the markers.
    */
   async close(): Promise<void> {
     if (this.#isClosed) return
@@ -860,7 +859,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     try {
       await this.checkpoint()
       for (const directory of this.#directories) {
-        // Where no log was opened, all is as the process before this one has left it.
+        // If the logs were never opened, keep the shutdown state of the previous process.
         if (isClean && (this.#areOpened || directory.isClean)) await directory.markClean()
       }
     } catch (error) {

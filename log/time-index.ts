@@ -1,9 +1,9 @@
 /**
- * The sparse index of one segment from time to offset: Kafka's `.timeindex`, entries of an int64
- * timestamp and an int32 relative offset. An entry says: no record up to that offset is younger
- * than the timestamp, and the batch that ends at that offset is the first that reaches it.
+ * A segment's sparse time index, in Kafka's `.timeindex` format: an int64 timestamp and an int32
+ * relative offset per entry. No record up to that offset has a larger timestamp, and the batch that
+ * ends at that offset is the first to reach it.
  *
- * Invariant: timestamps rise strictly, offsets do not fall.
+ * Invariant: timestamps are strictly increasing, and offsets never decrease.
  */
 import { assert } from '../base/assert.ts'
 import { readInt32, readInt64, writeInt32, writeInt64 } from './format.ts'
@@ -47,7 +47,7 @@ export class TimeIndex {
     this.#count++
   }
 
-  /** The last entry whose timestamp is at or below; -1 when there is none. */
+  /** The last entry whose timestamp is at most `timestampMs`, or -1 if there is none. */
   floor(timestampMs: number): number {
     let low = 0
     let high = this.#count
@@ -69,7 +69,7 @@ export class TimeIndex {
     while (this.#count > 0 && this.#offsets[this.#count - 1]! > relativeOffset) this.#count--
   }
 
-  /** The file's bytes from entry `from` on. */
+  /** Encodes the entries starting at `from`. */
   encode(from: number): Buffer {
     const bytes = Buffer.allocUnsafe((this.#count - from) * TIME_ENTRY_BYTES)
     for (let entry = from, at = 0; entry < this.#count; entry++, at += TIME_ENTRY_BYTES) {
@@ -79,10 +79,7 @@ export class TimeIndex {
     return bytes
   }
 
-  /**
-   * The leading entries of a file that keep the order; what follows the first that does not is left
-   * out.
-   */
+  /** Decodes a time index file, stopping at the first entry that is out of order. */
   static decode(bytes: Buffer): TimeIndex {
     const index = new TimeIndex()
     const capacity = Math.floor(bytes.length / TIME_ENTRY_BYTES)

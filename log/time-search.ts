@@ -1,6 +1,6 @@
 /**
- * ListOffsets by time (KIP-79, KIP-734): the time index leads to a place at or before the answer,
- * the records from there on give it.
+ * Timestamp lookups for ListOffsets (KIP-79, KIP-734). The time index gives a position at or before
+ * the result, and the records are scanned from there.
  */
 import { CODECS, DecompressionError, decompress } from './compression.ts'
 import {
@@ -18,9 +18,7 @@ import { RecordCursor } from './record-cursor.ts'
 import { scanIntact } from './scan.ts'
 import { Found, type Segment } from './segment.ts'
 
-/**
- * Records of one batch are at most this large once decompressed; else the batch answers as a whole.
- */
+/** A batch that decompresses to more than this is treated as a single record. */
 const DECOMPRESSED_BYTES_MAX = 268_435_456
 
 export interface FoundOffset {
@@ -29,7 +27,7 @@ export interface FoundOffset {
   readonly leaderEpoch: number
 }
 
-/** The first record below `upTo` that is not older than `timestampMs`. */
+/** Finds the first record below `upTo` whose timestamp is at least `timestampMs`. */
 export async function searchTime(
   state: LogState,
   timestampMs: number,
@@ -55,7 +53,7 @@ export async function searchTime(
   return undefined
 }
 
-/** Position of the batch of the last time index entry that is not younger; 0 when none is. */
+/** Position of the batch of the last time index entry at or before `timestampMs`, or 0. */
 function startOf(segment: Segment, timestampMs: number): number {
   const time = segment.timeIndex!
   const entry = time.floor(timestampMs)
@@ -65,7 +63,7 @@ function startOf(segment: Segment, timestampMs: number): number {
   return found.outcome === 'batch' ? found.position : 0
 }
 
-/** The first of the youngest records below `upTo`. */
+/** Finds the first record with the largest timestamp below `upTo`. */
 export async function searchMaxTimestamp(
   state: LogState,
   upTo: number,
@@ -101,7 +99,7 @@ async function atOffset(
     result = firstInBatch(buffer, at, end, maxTimestampAt(buffer, at), least)
     return true
   })
-  // The start of the log may lie behind it in the same batch.
+  // The log start offset may be past that record, within the same batch.
   return result ?? youngest(segment, least, segment.nextOffset)
 }
 

@@ -1,7 +1,7 @@
 /**
- * A start that cuts off the end of a log reports it to the controller, since records may be lost
- * with it, and what is left may not be the log's own. The process may end before that is dealt
- * with: so a file beside the log is durable before the cut, until then.
+ * When recovery truncates a log, the node reports it to the controller, because records may be lost
+ * and the remaining tail may be misdirected writes. The process could crash before that is handled,
+ * so a marker file is made durable before the truncation and kept until then.
  */
 import { StorageError } from '../base/errors.ts'
 import { readIfThere } from './checkpoints.ts'
@@ -10,7 +10,9 @@ import { isFull, removeIfThere, sayFull } from './segment-files.ts'
 
 export const CUT_NOTE = 'end-cut'
 
-/** Not for a log without checkpoints, which is no replica. Rejects with StorageError. */
+/**
+ * Writes the marker, unless the log is not a replica (no checkpoints). Rejects with StorageError.
+ */
 export async function noteCut(state: LogState, bytes: number): Promise<void> {
   if (state.shared.checkpoints === undefined) return
   try {
@@ -21,14 +23,14 @@ export async function noteCut(state: LogState, bytes: number): Promise<void> {
   }
 }
 
-/** Of a log that has a note. */
+/** Returns the number of truncated bytes recorded in an existing marker. */
 export function notedBytes(state: LogState): number {
   const text = readIfThere(state.parts.disk, pathOf(state))?.toString('latin1') ?? ''
-  // It is there, whatever became of its bytes.
+  // A corrupt marker still proves that a truncation happened.
   return /^[1-9]\d{0,14}\n$/.test(text) ? Number(text) : 1
 }
 
-/** If it can't be removed, the next start reports the cut again. */
+/** Removes the marker. If that fails, the next startup reports the truncation again. */
 export async function removeNote(state: LogState): Promise<void> {
   try {
     await removeIfThere(state, pathOf(state))
