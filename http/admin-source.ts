@@ -1,4 +1,4 @@
-/** What the HTTP pages show of a node. */
+/** Supplies the HTTP endpoints with data from a node. */
 
 import { type Exposition, PrometheusMetrics } from '../base/real/exposition.ts'
 import type { World } from '../base/world.ts'
@@ -19,10 +19,12 @@ export class NodeAdmin implements AdminSource {
   readonly #source: Source
   readonly #metrics: PrometheusMetrics
   readonly #kafkaMetrics: PrometheusMetrics
-  /** Undefined: the pages ask for no login. */
+  /** Undefined if HTTP authentication is disabled. */
   readonly #doorman: Doorman | undefined
 
-  /** `metrics`: the page that parts of the node may add to; our families are put on it. */
+  /**
+   * `metrics` is the registry shared with other components. The node's families are added to it.
+   */
   constructor(node: Node, world: World, metrics: PrometheusMetrics) {
     this.#node = node
     this.#metrics = metrics
@@ -86,7 +88,7 @@ export class NodeAdmin implements AdminSource {
       epoch: quorum.leaderEpoch,
       highWatermark: quorum.highWatermark,
       appliedOffset: partitions.image.offset,
-      // Only the leader knows how far the others are.
+      // Only the leader knows the offsets of the other voters.
       voters: quorum.voters.map(({ nodeId, directoryId, logEndOffset }) => ({
         nodeId,
         directoryId,

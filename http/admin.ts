@@ -1,10 +1,10 @@
 /**
- * HTTP on each node: health, metrics and the JSON that the command line reads. It answers from what
- * the node knows already; no request reaches the data path.
+ * The HTTP server on each node: health checks, metrics, and the JSON API that the CLI reads. It
+ * responds from state that the node already has, so no request reaches the data path.
  *
- * A page in somebody's browser must not be able to read a node on the same machine: requests whose
- * Host is neither an IP address, nor localhost, nor a name that was configured, are refused. Whoever
- * is slow, sends what is not asked for, or does not read, costs a bounded amount and is cut off.
+ * To prevent DNS rebinding, a request is rejected unless its Host is an IP address, localhost or a
+ * configured name. Clients that are slow, send unexpected data or do not read their responses use
+ * bounded resources and are disconnected.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { isIP } from 'node:net'
@@ -20,9 +20,9 @@ export interface Readiness {
   readonly reasons: readonly string[]
 }
 
-/** What the pages show. All but `drain` are reads. */
+/** The data behind the endpoints. Everything except `drain` is read-only. */
 export interface AdminSource {
-  /** Why somebody may not see them; undefined: they may. Health is for everybody. */
+  /** Returns the reason to deny access, or undefined to allow it. Health checks are public. */
   refusalOf(visitor: Visitor): Promise<HttpRefusal | undefined>
   readiness(): Readiness
   metrics(exposition: Exposition): Promise<readonly Buffer[]>
@@ -36,10 +36,10 @@ export interface AdminSource {
   groups(): unknown
   /** May return a promise, because the lag comes from the partition leaders. */
   group(name: string): unknown | undefined
-  /** Of the whole cluster. */
+  /** The throughput of the whole cluster. */
   throughput(): Promise<unknown>
   config(): unknown
-  /** Moves all that the node leads to others; false when that was not done in time. */
+  /** Moves all leadership to other nodes. Returns false on a timeout. */
   drain(timeoutMs: number): Promise<boolean>
 }
 
@@ -48,16 +48,16 @@ export const DRAIN_PATH = '/api/v1/drain'
 export const DRAIN_HEADER = 'x-odradek-drain'
 const DRAIN_MAX_MS = 600_000
 const HEADER_BYTES_MAX = 8192
-/** How long a request may take to arrive; its headers half of that. */
+/** Time limit for receiving a request. The headers must arrive within half of it. */
 const REQUEST_TIMEOUT_MS = 10_000
-/** In one request's time, how often it is looked at. */
+/** How many times per request timeout the connections are checked. */
 const CHECKS = 10
-/** Neither a byte in nor a byte out. */
+/** Idle timeout: no bytes in either direction. */
 const SILENCE_MS = 15_000
 const KEEP_ALIVE_MS = 5_000
 const CONNECTIONS_MAX = 256
 const REQUESTS_PER_CONNECTION_MAX = 1_000
-/** Answers that were made and not read yet, in all. */
+/** Limit on the total size of responses that clients have not read yet. */
 const UNSENT_BYTES_MAX = 64 * 1024 * 1024
 
 interface Answer {
@@ -100,7 +100,7 @@ export class AdminServer {
   #port = 0
   #unsentBytes = 0
 
-  /** `hosts`: names beside localhost and addresses under which people may open the pages. */
+  /** `hosts` are the allowed Host names, in addition to localhost and IP addresses. */
   constructor(logger: Logger, hosts: readonly string[], requestTimeoutMs = REQUEST_TIMEOUT_MS) {
     this.#logger = logger
     this.#hosts = new Set(['localhost', ...hosts.map((host) => host.toLowerCase())])
@@ -127,7 +127,7 @@ export class AdminServer {
     return this.#port
   }
 
-  /** From now on there is more to say than that the process lives. */
+  /** Attaches the node. Until then, only the health checks are available. */
   show(source: AdminSource): void {
     this.#source = source
   }
@@ -206,8 +206,8 @@ export class AdminServer {
   }
 
   /**
-   * The one command: from this machine alone, and with a header that a page of another site can't
-   * make a browser send.
+   * The only endpoint that changes state. It accepts only loopback connections, and requires a
+   * header that a cross-site page cannot make a browser send.
    */
   async #drain(request: IncomingMessage): Promise<Answer> {
     const limit = Number(request.headers[DRAIN_HEADER])
@@ -270,7 +270,7 @@ function page(source: AdminSource, path: string, accept: string): Answer | Promi
   }
 }
 
-/** One topic, one group. */
+/** Serves the endpoint for a single topic or group. */
 async function named(source: AdminSource, path: string): Promise<Answer> {
   const match = /^\/api\/v1\/(topics|groups)\/([^/]+)$/.exec(path)
   const name = match === null ? undefined : decode(match[2]!)
@@ -290,8 +290,8 @@ async function metrics(
 }
 
 /**
- * Whether these pages can be reached from other machines. Throws UserError when they can and nobody
- * said that they may: there is no TLS.
+ * Returns whether the address is reachable from other machines. Since there is no TLS, throws
+ * UserError if it is and `http.insecure` is not set.
  */
 export function isReachable(host: string, port: number, isAllowed: boolean): boolean {
   if (host === 'localhost' || isLoopback(host)) return false

@@ -1,9 +1,9 @@
 /**
- * Who may open the HTTP pages where they ask for a login: the users that clients log in as, with a password
- * or a token, who may describe the cluster where rights are checked.
+ * Authentication and authorization for the HTTP endpoints. They accept the same users as Kafka
+ * clients, with a password or a token. If ACLs are enabled, the user needs Describe on the cluster.
  *
- * A browser sends a password by itself, also for a page of another site; what such a page asks for is
- * refused. There are no cookies.
+ * Browsers send saved passwords automatically, so cross-site requests are rejected. No cookies are
+ * used.
  */
 import { type Clock, delay } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -17,22 +17,22 @@ export interface DoormanParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly users: UsersPort
-  /** Undefined: who is known may see everything. */
+  /** Undefined if authorization is disabled, so that every authenticated user has access. */
   readonly rights: RightsPort | undefined
   readonly tokens: TokenVerifier | undefined
-  /** How long who is refused waits for the answer. */
+  /** Delay before responding to a failed authentication. */
   readonly failedLoginDelayMs: number
   randomBytes(count: number): Buffer
 }
 
 export interface Visitor {
-  /** Headers. */
+  /** The Authorization and Sec-Fetch-Site headers. */
   readonly authorization: string | undefined
   readonly fetchSite: string | undefined
   readonly address: string
 }
 
-/** Why somebody is not let in. */
+/** The reason why access is denied. */
 export type HttpRefusal = 'unknown' | 'forbidden' | 'cross-site'
 
 const FOREIGN: readonly (string | undefined)[] = ['cross-site', 'same-site']
@@ -47,7 +47,7 @@ export class Doorman {
     this.#audit = new Audit(parts.clock, parts.logger)
   }
 
-  /** Undefined: come in. */
+  /** Returns undefined if access is allowed. */
   async refusalOf(visitor: Visitor): Promise<HttpRefusal | undefined> {
     const { authorization, address: host } = visitor
     if (FOREIGN.includes(visitor.fetchSite)) return 'cross-site'

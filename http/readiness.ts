@@ -1,11 +1,11 @@
 /**
- * Whether a node is as good as it gets: open for clients, and all its replicas in sync. Who restarts
- * nodes one after the other waits for it, however long it takes: with the next one gone, what only
- * two others have would be down to one. Whether the process has to be started again is `/livez`.
+ * The readiness check: the node serves clients and all its replicas are in sync. A rolling restart
+ * must wait for it, however long that takes, or stopping the next node could leave a partition with
+ * a single in-sync replica. Whether the process needs a restart is a matter for `/livez`.
  */
 import type { MetadataImage } from '../metadata/image.ts'
 
-/** What is missing; empty when nothing is. */
+/** Returns the reasons why the node is not ready; empty if it is ready. */
 export function lacksOf(
   nodeId: number,
   image: Pick<MetadataImage, 'brokers' | 'topics'>,
@@ -21,12 +21,12 @@ export function lacksOf(
   return reasons
 }
 
-/** Replicas here that their leaders do not count on, though the partition needs them. */
+/** Counts this node's replicas that are needed but are not in the ISR. */
 function outOfSync(nodeId: number, { topics }: Pick<MetadataImage, 'topics'>): number {
   let count = 0
   for (const { partitions } of topics.values()) {
     for (const { leader, replicas, isr, addingReplicas } of partitions) {
-      // One that a partition is moved to is missed by nobody yet.
+      // A replica that a reassignment is adding is not needed yet.
       const isNeeded = replicas.includes(nodeId) && !addingReplicas.includes(nodeId)
       if (isNeeded && leader >= 0 && !isr.includes(nodeId)) count++
     }

@@ -1,6 +1,6 @@
 /**
- * The families of `/metrics`: one list, read at each scrape. A name here is an interface:
- * dashboards, rules and alerts of other people rely on it.
+ * The metric families of `/metrics`, collected on each scrape. Their names are a public interface:
+ * users' dashboards, recording rules and alerts rely on them.
  */
 import type { Metrics } from '../../base/metrics.ts'
 import { GroupLags } from '../group-lags.ts'
@@ -15,7 +15,7 @@ import { SERVER_FAMILIES } from './server.ts'
 import { type Family, type ScrapedNode, Source, type SourceParts } from './source.ts'
 import { TRANSACTION_FAMILIES } from './transactions.ts'
 
-/** In the order of the page. Families of a new part of the node join with a list of their own. */
+/** In output order. A new component adds its own list here. */
 export const FAMILIES: readonly Family[] = [
   ...NODE_FAMILIES,
   ...HEALTH_FAMILIES,
@@ -28,7 +28,7 @@ export const FAMILIES: readonly Family[] = [
   ...TRANSACTION_FAMILIES,
 ]
 
-/** What the lists of families read of this node. */
+/** Creates the source from which the families read this node's state. */
 export function sourceOf(node: ScrapedNode, parts: SourceParts): Source {
   const lags = new GroupLags({
     clock: parts.clock,
@@ -38,7 +38,7 @@ export function sourceOf(node: ScrapedNode, parts: SourceParts): Source {
   return new Source(node, { ...parts, lags })
 }
 
-/** Shows each family of a list on this page. */
+/** Registers the families with a metrics registry. */
 export function registerFamilies(
   metrics: Metrics,
   families: readonly Family[],

@@ -1,4 +1,4 @@
-/** Families of consumer groups whose coordinator is this node, and of their lag. */
+/** Metrics for the consumer groups that this node coordinates, including their lag. */
 import type { Labels } from '../../base/metrics.ts'
 import type { GroupFigures } from '../../coordinator/group/group-reads.ts'
 import { MISMATCHES } from '../../coordinator/table.ts'
@@ -6,7 +6,7 @@ import { STORE_OPERATIONS } from '../../coordinator/timed-kv.ts'
 import { errorName } from '../../wire/errors.ts'
 import { type Family, type Source, single } from './source.ts'
 
-/** With more committed offsets than this, lag is given by topic. */
+/** With more committed offsets than this, lag is reported per topic instead of per partition. */
 const OFFSET_SERIES_MAX = 10_000
 
 const GROUPS: readonly Family[] = [
@@ -200,7 +200,7 @@ function* sumsByTopic({ node, lags }: Source): Generator<[Labels, number]> {
   }
 }
 
-/** 0 when the group has read all; undefined when nothing is known. */
+/** Returns the age of the oldest unread record: 0 if there is none, undefined if unknown. */
 function oldestMs(
   { lags }: Source,
   { groupId, offsets }: GroupFigures,

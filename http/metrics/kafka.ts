@@ -1,8 +1,9 @@
 /**
- * The families of `/metrics/kafka`: the names that dashboards for Kafka query already. Those of
- * kafka_exporter, which is one program for a whole cluster: what a partition's leader knows comes
- * from its leader, what concerns the cluster from the controller alone, so that a sum over the
- * nodes is right. And those of the JMX exporter, which every broker shows for itself.
+ * The metric families of `/metrics/kafka`, under the names that existing Kafka dashboards query.
+ *
+ * kafka_exporter runs once per cluster. To keep sums over the nodes correct, only the leader
+ * reports its partition metrics, and only the controller its cluster metrics. The JMX exporter's
+ * metrics are reported by every broker for itself.
  */
 import type { MetricType } from '../../base/metrics.ts'
 import type { PartitionImage } from '../../metadata/image.ts'
@@ -325,7 +326,7 @@ function perPartition(
   }
 }
 
-/** As in Kafka: once for the broker, once for each topic. */
+/** As in Kafka, emits one series for the broker and one for each topic. */
 function flow(name: string, help: string, read: (partition: ScrapedPartition) => number): Family {
   return {
     name: `kafka_server_brokertopicmetrics_${name}_total`,
@@ -382,7 +383,7 @@ function* partitionsOf(source: Source): Generator<PartitionImage> {
   for (const topic of source.node.partitions.image.topics.values()) yield* topic.partitions
 }
 
-/** How many replicas may leave the ISR before acks=all is refused; not a number where not led. */
+/** How many replicas can leave the ISR before acks=all is rejected; NaN on a follower. */
 function isrMargin(partition: ScrapedPartition): number {
   return partition.isLeader ? partition.isr.length - partition.minIsr : Number.NaN
 }

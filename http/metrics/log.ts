@@ -1,4 +1,4 @@
-/** Families of the logs on this node's disks. */
+/** Metrics for the logs on this node's disks. */
 import type { Histogram } from '../../base/metrics.ts'
 import { type Family, type Source, single } from './source.ts'
 
@@ -177,7 +177,7 @@ function perTopic(
   for (const [topic, sum] of sums) emit({ topic }, sum)
 }
 
-/** The logs of all directories share their counters: with several, `dir` says so. */
+/** All log directories share one histogram, so `dir` is 'all' if there are several. */
 function perDirectory(name: string, help: string, read: (source: Source) => Histogram): Family {
   return {
     name,

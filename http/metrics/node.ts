@@ -1,4 +1,4 @@
-/** Families of the node as a whole: which it is, what it runs on, and its part in the cluster. */
+/** Node-level metrics: identity, runtime, and the node's role in the cluster. */
 import { getHeapStatistics } from 'node:v8'
 import { REVISION, VERSION } from '../../node/version.ts'
 import { type Family, type Source, single } from './source.ts'
@@ -74,7 +74,7 @@ const CLOCK: readonly Family[] = [
   ),
 ]
 
-/** The metadata log, as its port shows it; how its members agree is for families-raft.ts. */
+/** The state of the metadata log. Metrics of the Raft protocol itself are in raft.ts. */
 const METADATA: readonly Family[] = [
   single(
     'odradek_raft_term',
@@ -114,7 +114,7 @@ const METADATA: readonly Family[] = [
   ),
 ]
 
-/** Shown by the controller alone. */
+/** Controller metrics. Only the active controller reports the cluster-wide values. */
 const CONTROLLER: readonly Family[] = [
   single(
     'odradek_controller_active',

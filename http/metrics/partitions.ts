@@ -142,7 +142,7 @@ const PER_PARTITION: readonly Family[] = [
   },
 ]
 
-/** What this node leads or hosts, in numbers. */
+/** Counts of the partitions that this node leads or hosts. */
 const COUNTS: readonly Family[] = [
   single('odradek_replicas', 'gauge', 'Number of partition replicas on this node.', ({ node }) =>
     count(node.partitions.all(), () => true),

@@ -1,4 +1,4 @@
-/** Families of the group that keeps the metadata log, of elections, and of calls between nodes. */
+/** Metrics for the metadata quorum's Raft group, elections, and RPCs between nodes. */
 import type { Family, Source } from './source.ts'
 
 const RPC: readonly Family[] = [

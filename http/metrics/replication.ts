@@ -1,10 +1,10 @@
-/** Families of replication between nodes, and of the quorum of the metadata log. */
+/** Metrics for partition replication and for the metadata quorum. */
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 interface Follower {
   readonly partition: ScrapedPartition
   readonly nodeId: number
-  /** How many records it lacks; undefined while it has not said where it is. */
+  /** Lag in records; undefined until the follower has reported its position. */
   readonly lag: number | undefined
   readonly isCaughtUp: boolean
   readonly caughtUpMs: number
@@ -140,7 +140,7 @@ const QUORUM: readonly Family[] = [
 
 export const REPLICATION_FAMILIES: readonly Family[] = [...REPLICAS, ...QUORUM]
 
-/** Who follows the partitions that this node leads. */
+/** Yields the followers of the partitions that this node leads. */
 function* followers({ node }: Source): Generator<Follower> {
   for (const partition of node.partitions.all()) {
     if (!partition.isLeader) continue

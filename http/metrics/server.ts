@@ -1,4 +1,4 @@
-/** Families of the server that clients talk to: requests by API, connections, waits. */
+/** Metrics for the Kafka server: requests by API, connections and delayed requests. */
 import type { Histogram } from '../../base/metrics.ts'
 import type { ApiCounters } from '../../kafka/server/probe.ts'
 import { errorName } from '../../wire/errors.ts'
@@ -154,7 +154,7 @@ function* apis({ node }: Source): Generator<ApiCounters> {
   for (const api of node.server.probe.apis) if (api !== undefined) yield api
 }
 
-/** APIs without a request yet are left out: 15 lines each. */
+/** Omits APIs that have had no request, since each would add 15 lines. */
 function perApi(name: string, help: string, read: (api: ApiCounters) => Histogram): Family {
   return {
     name,

@@ -1,6 +1,6 @@
 /**
- * What the families of metrics read: a node, as narrow as they need it, and a few things that are
- * kept between scrapes. Nothing here changes anything.
+ * The read-only view of a node from which metric families are collected, and the few values that
+ * are cached between scrapes.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Disk, DiskSpace } from '../../base/disk.ts'
@@ -29,7 +29,7 @@ import type { GroupLags } from '../group-lags.ts'
 
 export type Emit = (labels: Labels, value: number | Histogram) => void
 
-/** One family: its name, type and help are an interface to dashboards and alerts. */
+/** A metric family. Dashboards and alerts rely on its name, type and help text. */
 export interface Family {
   readonly name: string
   readonly type: MetricType
@@ -37,7 +37,7 @@ export interface Family {
   collect(source: Source, emit: Emit): void
 }
 
-/** A replica, as metrics see it. */
+/** The fields of a replica that metrics read. */
 export type ScrapedPartition = Pick<
   Partition,
   | 'topic'
@@ -60,7 +60,7 @@ export type ScrapedPartition = Pick<
   | 'lastStableOffset'
   | 'waitingProduces'
 > & {
-  /** While it leads: what it knows of its followers. */
+  /** The state of the followers, while this replica is the leader. */
   readonly leader:
     | {
         readonly remotes: readonly Pick<
@@ -88,7 +88,7 @@ export interface ScrapedNode {
     readonly image: MetadataImage
     all(): Iterable<ScrapedPartition>
     find(topic: string, index: number): ScrapedPartition | undefined
-    /** Logs that other nodes are to have. */
+    /** Number of reassigned logs that are kept until the new replicas catch up. */
     readonly movedAway: number
   }
   readonly server: { readonly probe: ServerProbe }
@@ -122,16 +122,16 @@ export interface ScrapedNode {
       readonly time: { readonly aheadMs: number }
     }
   }
-  /** Held by the controller on this node, by kind. */
+  /** Leader elections held by this node's controller, by kind. */
   readonly elections: Readonly<Record<ElectionKind, number>>
-  /** By quota. */
+  /** Total time for which clients were throttled, by quota. */
   readonly throttledSeconds: Readonly<Record<string, number>>
 }
 
-/** With this many partitions on a node, or fewer, each has series of its own. */
+/** Up to this many partitions on a node, each partition gets its own series. */
 const PARTITION_SERIES_MAX = 2000
 const SPACE_KEPT_MS = 5000
-/** Two scrapes at once see the same. */
+/** Cached so that concurrent scrapes see the same value. */
 const LOAD_KEPT_MS = 1000
 
 export type SourceParts = Pick<World, 'clock' | 'disk' | 'certificateEndsMs'>
@@ -167,7 +167,7 @@ export class Source {
     return count > PARTITION_SERIES_MAX ? 'topic' : 'partition'
   }
 
-  /** topic and partition: the same object at each scrape. */
+  /** Returns the topic and partition labels, reusing the same object across scrapes. */
   labelsOf(partition: ScrapedPartition): FixedLabels {
     let labels = this.#labels.get(partition)
     if (labels === undefined) {
@@ -186,7 +186,7 @@ export class Source {
     this.#labelsLimit = 2 * Math.max(PARTITION_SERIES_MAX, this.#labels.size)
   }
 
-  /** Partitions that this node leads, as the metadata has them. */
+  /** Yields the metadata of the partitions that this node leads. */
   *ledImages(): Generator<PartitionImage> {
     const { image } = this.node.partitions
     for (const topic of image.topics.values()) {
@@ -200,7 +200,7 @@ export class Source {
     return this.node.quorum.leaderId === this.node.settings.nodeId
   }
 
-  /** Share of the time in which the event loop was busy, since the page before this one. */
+  /** Returns the event loop utilization since the previous scrape. */
   busyRatio(): number {
     const nowMs = this.clock.monotonicMs()
     if (nowMs - this.#loadAtMs > LOAD_KEPT_MS) {
@@ -212,7 +212,7 @@ export class Source {
     return this.#busy
   }
 
-  /** As it was a moment ago: a look at a disk takes time, and this page has none. */
+  /** Returns a cached value and refreshes it in the background, so a scrape never waits for I/O. */
   spaceOf(directory: string): DiskSpace | undefined {
     const nowMs = this.clock.monotonicMs()
     if (nowMs - this.#spacesAtMs > SPACE_KEPT_MS) {
@@ -222,20 +222,20 @@ export class Source {
     return this.#spaces.get(directory)
   }
 
-  /** Resolves when the next page will show fresh figures. */
+  /** Refreshes the cached disk space for the next scrape. */
   async lookAtDisks(): Promise<void> {
     for (const directory of this.node.settings.logDirectories) {
       try {
         this.#spaces.set(directory, await this.#disk.space(directory))
       } catch {
-        // The directory is out of reach: no figure is better than an old one.
+        // The directory is inaccessible. A missing value is better than a stale one.
         this.#spaces.delete(directory)
       }
     }
   }
 }
 
-/** A family of one series. */
+/** Defines a family with a single series. */
 export function single(
   name: string,
   type: MetricType,

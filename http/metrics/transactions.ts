@@ -1,4 +1,4 @@
-/** Families of transactions whose coordinator is this node. */
+/** Metrics for the transactions that this node coordinates. */
 import { type Family, type Source, single } from './source.ts'
 
 const SECOND_MS = 1000
