@@ -114,7 +114,7 @@ export class Demo {
   topic = TOPIC
   readonly tally = new Tally()
   readonly #name: string
-  /** The topic was made for this run. */
+  /** Whether this run created the topic. */
   #isOwn = false
   readonly #cluster: Cluster
   readonly #run: DemoRun
@@ -132,7 +132,7 @@ export class Demo {
     this.#name = `demo-orders-${cluster.clock.nowMs().toString(36)}`
   }
 
-  /** Until the time is over and everything was read; the figures at the end. */
+  /** Runs until the time is up and everything has been consumed, then returns the totals. */
   async run(shared: Shared): Promise<{ lost: number; duplicated: number; lag: number }> {
     await this.#makeTopic()
     say(`orders go to ${this.topic}, ${this.#run.rate} a second; kill nodes, and look on`)
@@ -152,7 +152,7 @@ export class Demo {
     return { lost, duplicated, lag }
   }
 
-  /** Deletes the topic, unless it was there before. */
+  /** Deletes the topic if this run created it. */
   async remove(): Promise<void> {
     if (!this.#isOwn) return
     const topics = [{ name: this.topic, topicId: ZERO_UUID }]
@@ -164,7 +164,7 @@ export class Demo {
     )
   }
 
-  /** Somebody's own orders are left alone, unless they are named. */
+  /** Creates the topic. An existing `orders` topic is used only if the user named it. */
   async #makeTopic(): Promise<void> {
     const { topic } = this.#run
     this.topic = topic ?? TOPIC
@@ -174,7 +174,7 @@ export class Demo {
     this.#isOwn = await this.#make(this.topic)
   }
 
-  /** False when it is there already. */
+  /** Creates a topic. Returns false if it already exists. */
   async #make(name: string): Promise<boolean> {
     const controller = await this.#cluster.controller()
     const { timeoutMs } = this.#cluster.options
@@ -291,7 +291,7 @@ export class Demo {
   }
 }
 
-/** What a cluster under faults answers; anything else is a mistake of this program. */
+/** Whether an error is expected from a cluster with faults. Any other is a bug in the demo. */
 function isExpected(error: unknown): boolean {
   return error instanceof KafkaError || error instanceof ClientError
 }

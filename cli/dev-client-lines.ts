@@ -1,6 +1,6 @@
 /**
- * What `odradek dev --secure` prints to paste, for each client. `npm run interop -- --secured` runs
- * the lines as they are printed.
+ * The configuration snippets that `odradek dev --secure` prints for each client. `npm run interop
+ * -- --secured` runs them exactly as printed.
  */
 import { type DevSecurity, MECHANISM } from './dev-security.ts'
 
@@ -119,16 +119,16 @@ function librdkafkaSettings({ authority, user, password }: DevSecurity): [string
   ]
 }
 
-/** A dictionary in Python, and an object in JavaScript. */
+/** Formats librdkafka settings as a literal that is valid in both Python and JavaScript. */
 function librdkafkaLiteral(address: string, security: DevSecurity): string {
   const pairs = [['bootstrap.servers', address], ...librdkafkaSettings(security)]
   return `{${pairs.map((pair) => pair.map(quoted).join(': ')).join(', ')}}`
 }
 
-/** A string in Python and in JavaScript. */
+/** Formats a string literal that is valid in both Python and JavaScript. */
 const quoted = (text: string) => `'${text.replace(/['\\]/g, '\\$&')}'`
 
-/** Double quotes where they are enough, since cmd.exe knows no others. */
+/** Quotes a shell argument, preferring double quotes because cmd.exe supports no others. */
 function shellWord(text: string): string {
   if (/^[\w./:-]+$/.test(text)) return text
   return /["$`!]/.test(text) ? `'${text.replaceAll("'", "'\\''")}'` : `"${text}"`

@@ -1,4 +1,4 @@
-/** One node of `odradek dev`: its ports, its settings file, its process. */
+/** One node of `odradek dev`: its ports, its configuration file and its process. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -18,13 +18,13 @@ export interface DevPlan {
   readonly kafka: string
   readonly cluster: string
   readonly httpPort: number
-  /** Undefined: clients and nodes talk in the clear. */
+  /** If undefined, all connections use plaintext. */
   readonly security?: DevSecurity
 }
 
 const NODE_PORT_STEP = 100
 const CLUSTER_PORT_OFFSET = 1
-const HTTP_PORT_OFFSET = 552 // 9644 beside 9092
+const HTTP_PORT_OFFSET = 552 // Kafka port 9092 gives HTTP port 9644.
 const HOST = '127.0.0.1'
 
 export function planNodes(root: string, count: number, firstPort: number): readonly DevPlan[] {
@@ -41,8 +41,8 @@ export function planNodes(root: string, count: number, firstPort: number): reado
 }
 
 /**
- * Throws UserError when `root` has records of a cluster with another number of nodes: fewer would
- * wait for a majority, and more would follow without a vote.
+ * Throws UserError if `root` holds the data of a cluster with a different number of nodes. Fewer
+ * nodes might wait for a majority, and additional ones would join only as observers.
  */
 export function expectNodes(root: string, count: number): void {
   if (!existsSync(root)) return
@@ -56,8 +56,8 @@ export function expectNodes(root: string, count: number): void {
 }
 
 /**
- * Throws UserError when nodes of `root` run: their settings would be written anew, and who starts one
- * of them again would have another.
+ * Throws UserError if nodes in `root` are running. Their configuration files would be overwritten,
+ * so a restarted node would come back with different settings.
  */
 export function expectIdle(root: string): void {
   if (!existsSync(root)) return
@@ -73,8 +73,8 @@ export function expectIdle(root: string): void {
 }
 
 /**
- * Throws UserError when somebody listens where a node of `plans` is to: who asked there later would
- * take the answers of another cluster for those of the nodes that are started now.
+ * Throws UserError if a planned HTTP port is in use. Otherwise, responses from another cluster
+ * could be mistaken for those of the new nodes.
  */
 export async function expectFree(plans: readonly Pick<DevPlan, 'httpPort'>[]): Promise<void> {
   for (const { httpPort } of plans) {
@@ -97,7 +97,7 @@ function isTaken(port: number): Promise<boolean> {
   })
 }
 
-/** Throws UserError when one of `names` is a setting that the nodes of `plans` can't share. */
+/** Throws UserError if one of `names` is a setting that `odradek dev` chooses for each node. */
 export function expectShared(names: readonly string[], plans: readonly DevPlan[]): void {
   const chosen = new Set([...Object.keys(chosenFor(plans[0]!, plans)), 'log.dir'])
   chosen.delete('sasl.enabled.mechanisms')
@@ -108,9 +108,9 @@ export function expectShared(names: readonly string[], plans: readonly DevPlan[]
 }
 
 export interface NodeEnd {
-  /** For a process: 0 when it stopped as asked. */
+  /** The exit code, which is 0 after a requested stop. */
   readonly code: number
-  /** For people. */
+  /** A human-readable description of how the process ended. */
   readonly how: string
 }
 
@@ -128,17 +128,17 @@ export class DevNode {
     const text = fileOf(plan, all, splitFlags(settings))
     if (plan.security === undefined) writeFileSync(this.#file, text)
     else writeSecret(this.#file, text)
-    rmSync(cutsFileOf(this.#file), { force: true }) // left by the last run
+    rmSync(cutsFileOf(this.#file), { force: true }) // Left over from the previous run.
     const level = process.env['ODRADEK_LOG_LEVEL'] ?? 'warn'
     const flags = settings.flatMap((text) => ['--set', text])
     const program = fileURLToPath(PROGRAM)
     this.#child = spawn(
       process.execPath,
       [program, 'start', this.#file, '--profile', 'dev', '--log-level', level, ...flags],
-      // A group of its own: Ctrl-C reaches this process alone, which then stops the nodes. On Windows
-      // that is a console of its own, which nobody wants to see.
-      // A channel: when this process is killed it breaks, and the node stops by itself.
-      // The level is meant for here: a node would take it for a setting.
+      // A separate process group means that Ctrl-C reaches only this process, which then stops the
+      // nodes. On Windows it also creates a console, which is hidden. The IPC channel closes if
+      // this process is killed, and the node then stops. The log level variable is for this process
+      // only: a node would interpret it as a setting.
       {
         stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
         detached: true,
@@ -166,9 +166,9 @@ export class DevNode {
     return `npx odradek start ${this.#file} --profile dev`
   }
 
-  /** In order: its leaders move, its logs are closed. */
+  /** Starts a controlled shutdown, in which the node moves leadership away and closes its logs. */
   stop(): void {
-    // Any signal ends a process of Windows at once; a node without its parent stops by itself.
+    // On Windows any signal kills the process, so disconnect instead, which makes the node stop.
     if (process.platform !== 'win32') this.#signal('SIGTERM')
     else if (this.#child.connected) this.#child.disconnect()
   }
@@ -181,7 +181,9 @@ export class DevNode {
     if (this.#child.exitCode === null && this.#child.signalCode === null) this.#child.kill(name)
   }
 
-  /** Undefined when the node ended before. Throws UserError when it takes too long. */
+  /**
+   * Waits for readiness. Returns undefined if the node exits first; throws UserError on timeout.
+   */
   async ready(timeoutMs: number): Promise<ReadyNode | undefined> {
     let timer: NodeJS.Timeout | undefined
     const isLate = new Promise<never>((_, reject) => {
@@ -192,7 +194,7 @@ export class DevNode {
   }
 }
 
-/** What each node has for itself, or all must agree on. */
+/** Returns the settings that are specific to a node or on which all nodes must agree. */
 function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string, string> {
   const { security } = plan
   const name = security === undefined ? 'PLAINTEXT' : 'SASL_SSL'
@@ -209,14 +211,14 @@ function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string, strin
   }
 }
 
-/** The settings of a node, those of `--set` too: who starts it again has the same node. */
+/** Renders a node's configuration file, including `--set` values so that a restart keeps them. */
 export function fileOf(
   plan: DevPlan,
   all: readonly DevPlan[],
   shared: Readonly<Record<string, string>>,
 ): string {
   const note = '# Written by odradek dev at each start: pass --set key=value to change a setting.\n'
-  // A path of Windows has backslashes, which begin an escape in such a file.
+  // Escape the backslashes in Windows paths, as the properties format requires.
   const lines = Object.entries({ ...chosenFor(plan, all), ...shared }).map(
     ([name, value]) => `${name}=${value.replaceAll('\\', '\\\\')}\n`,
   )

@@ -1,7 +1,7 @@
 /**
- * What `odradek dev --secure` makes before its nodes start, in the folder `security` beside theirs:
- * an authority and a certificate for each node, and a user with a password. The authority and the
- * user stay the same from start to start.
+ * Generates the credentials for `odradek dev --secure` in a `security` directory next to the nodes'
+ * data: a CA, a certificate for each node, and a user with a password. The CA and the user are
+ * reused across restarts.
  */
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -13,9 +13,9 @@ import { identityUri } from '../proto/certificates.ts'
 import { makeAuthority, makeCertificate } from '../security/certificate-maker.ts'
 
 export interface DevSecurity {
-  /** Paths. */
+  /** The path of the CA certificate. */
   readonly authority: string
-  /** For Kafka's tools, and ours. */
+  /** The path of the client properties file, for Kafka's tools and for this CLI. */
   readonly clientFile: string
   readonly user: string
   readonly password: string
@@ -26,7 +26,7 @@ const USER = 'admin'
 export const MECHANISM = 'SCRAM-SHA-512'
 const AUTHORITY_NAME = 'odradek dev'
 const AUTHORITY_DAYS = 7300
-/** Made anew at each start. */
+/** The validity of node certificates, which are reissued at each start. */
 const NODE_DAYS = 825
 const PASSWORD_BYTES = 18
 const KEY_BYTES = 32
@@ -68,12 +68,12 @@ export function prepareSecurity(root: string, nodeIds: readonly number[]): DevSe
   return { authority, clientFile, user: USER, password, clusterId }
 }
 
-/** For secrets in the metadata log. */
+/** The key file that encrypts secrets in the metadata log. */
 const keysIn = (folder: string) => join(folder, 'secrets.key')
 
 const certificateOf = (folder: string, nodeId: number) => join(folder, `node-${nodeId}.pem`)
 
-/** Beside the addresses: what makes a node of `odradek dev` a secured one. */
+/** Returns the settings, other than listeners, that secure a node of `odradek dev`. */
 export function secureSettings(
   root: string,
   nodeId: number,
@@ -90,7 +90,7 @@ export function secureSettings(
     'authorizer.class.name': AUTHORIZER,
     'secrets.key.file': keysIn(resolve(root, 'security')),
     'super.users': `User:${user}`,
-    // PLAIN is for sarama, which has no SCRAM without another library and an adapter for it.
+    // PLAIN is enabled for Sarama, which needs an extra library and an adapter for SCRAM.
     'sasl.enabled.mechanisms': `${MECHANISM},PLAIN`,
     'sasl.first.users': `${MECHANISM}=[name=${user},password=${password}]`,
   }
@@ -115,7 +115,7 @@ function passwordIn(clientFile: string): string | undefined {
   return / password="([^"]+)"/.exec(config ?? '')?.[1]
 }
 
-/** Of the cluster that is there, or was about to be. */
+/** Returns the ID of the existing cluster, or of one that was configured but never started. */
 function clusterIdOf(root: string): string | undefined {
   return (
     settingIn(join(root, '1', 'meta.properties'), 'cluster.id') ??
@@ -128,7 +128,7 @@ function settingIn(file: string, name: string): string | undefined {
   return parseProperties(readFileSync(file, 'utf8')).find((one) => one.name === name)?.value
 }
 
-/** Also where the file is there and others could read it. */
+/** Writes a file that only its owner can read, tightening the mode if it already exists. */
 export function writeSecret(file: string, text: string): void {
   if (existsSync(file)) chmodSync(file, 0o600)
   writeFileSync(file, text, { mode: 0o600 })
