@@ -1,6 +1,6 @@
 /**
- * Changes of settings while nodes run (KIP-226, KIP-339): what a change makes of the values that are
- * there, and why it may be refused. Pure: it returns values and changes nothing.
+ * Dynamic configuration changes (KIP-226, KIP-339): computes the new values or rejects the change.
+ * These functions have no side effects.
  */
 import { INVALID_CONFIG, INVALID_REQUEST } from '../wire/errors.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
@@ -15,7 +15,7 @@ export const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
 const OPERATION_NAMES = ['SET', 'DELETE', 'APPEND', 'SUBTRACT']
 
-/** `brokerDefault`: what holds for all brokers. */
+/** `brokerDefault` is the cluster-wide default for all brokers. */
 export type ResourceKind = 'topic' | 'broker' | 'brokerDefault' | 'group' | 'clientMetrics'
 
 export interface SettingChange {
@@ -29,7 +29,7 @@ export interface Refused {
   readonly message: string
 }
 
-/** New values by name; null: back to the default. Names whose value stays are left out. */
+/** The new values by name. Null restores the default, and unchanged settings are omitted. */
 export type Changes = ReadonlyMap<string, string | null>
 
 type Overrides = ReadonlyMap<string, string>
@@ -55,11 +55,11 @@ export function settingOf(kind: ResourceKind, name: string): Setting | undefined
     : tables[kind].get(name)
 }
 
-/** What Kafka says to a bad value: 42 for brokers (KAFKA-13609) and client metrics, else 40. */
+/** Kafka returns INVALID_REQUEST for bad broker (KAFKA-13609) and client metrics values. */
 const errorFor = (kind: ResourceKind): number =>
   kind === 'topic' || kind === 'group' ? INVALID_CONFIG : INVALID_REQUEST
 
-/** IncrementalAlterConfigs for one resource. `settings` are in force on the broker. */
+/** Handles IncrementalAlterConfigs for one resource. `settings` are the broker's current ones. */
 export function alterIncrementally(
   kind: ResourceKind,
   current: Overrides,
@@ -84,7 +84,7 @@ export function alterIncrementally(
   return checked(kind, current, next, settings)
 }
 
-/** AlterConfigs: the whole set of values; what is not named goes back to its default. */
+/** Handles AlterConfigs, which replaces all values. Omitted settings revert to their defaults. */
 export function alterWhole(
   kind: ResourceKind,
   current: Overrides,
@@ -103,7 +103,7 @@ export function alterWhole(
   return checked(kind, current, next, settings)
 }
 
-/** Settings of a new topic. */
+/** Validates the settings of a new topic. */
 export function checkNewTopicConfigs(
   configs: readonly { readonly name: string; readonly value: string | null }[],
   settings: Settings,
@@ -153,7 +153,7 @@ function changedValue(
   }
 }
 
-/** What a list begins with that was not set on the resource itself. */
+/** Returns the inherited value of a list setting that the resource does not override. */
 function inheritedList(kind: ResourceKind, setting: Setting, settings: Settings): string | null {
   if (kind === 'broker' || kind === 'brokerDefault') return settings.raw(setting.name)
   return effectiveValue(setting, new Map(), settings)
@@ -165,7 +165,7 @@ const elements = (text: string | null): string[] =>
     .map((element) => element.trim())
     .filter((element) => element !== '')
 
-/** Checks the values that differ, then those that have to fit each other. */
+/** Validates each changed value, and then the constraints between settings. */
 function checked(
   kind: ResourceKind,
   current: Overrides,
@@ -190,9 +190,9 @@ function checked(
 
 function checkOne(kind: ResourceKind, name: string, value: string | null): Refused | undefined {
   const setting = settingOf(kind, name)
-  // A value that an older release stored can always be taken back.
+  // A setting stored by an older release can always be deleted.
   if (setting === undefined && value === null) return undefined
-  // Kafka keeps settings of brokers that it does not know, for plugins of theirs.
+  // Kafka stores unknown broker settings, because plugins may use them.
   if (setting === undefined && (kind === 'broker' || kind === 'brokerDefault')) return undefined
   if (setting === undefined) return { error: errorFor(kind), message: UNKNOWN[kind] + name }
   if (kind === 'broker' || kind === 'brokerDefault') {
@@ -209,7 +209,7 @@ function checkOne(kind: ResourceKind, name: string, value: string | null): Refus
   return message === undefined ? undefined : { error: errorFor(kind), message }
 }
 
-/** Rules between settings of a topic. */
+/** Checks the constraints between a topic's settings. */
 function checkTopic(overrides: Overrides, settings: Settings): string | undefined {
   const number = (name: string) =>
     BigInt(effectiveValue(tables.topic.get(name)!, overrides, settings) ?? '0')
@@ -224,7 +224,7 @@ function checkTopic(overrides: Overrides, settings: Settings): string | undefine
   return undefined
 }
 
-/** A group's setting lies between the broker's `.min.` and `.max.` of the same name. */
+/** Checks that group settings are within the broker's corresponding `.min.` and `.max.` bounds. */
 function checkGroup(overrides: Overrides, settings: Settings): string | undefined {
   for (const [name, text] of overrides) {
     const setting = tables.group.get(name)

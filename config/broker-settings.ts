@@ -1,4 +1,4 @@
-/** All settings of a broker: Kafka's, by subject, and ours. */
+/** All broker settings: Kafka's, which are defined by subject in `broker/`, and Odradek's own. */
 import { CLUSTER_SETTINGS } from './broker/cluster.ts'
 import { GROUPS_SETTINGS } from './broker/groups.ts'
 import { LOG_SETTINGS } from './broker/log.ts'
@@ -14,7 +14,7 @@ import type { Setting } from './definition.ts'
 
 const byName = (one: Setting, other: Setting) => (one.name < other.name ? -1 : 1)
 
-/** By name. */
+/** All broker settings, sorted by name. */
 export const BROKER_SETTINGS: readonly Setting[] = [
   ...CLUSTER_SETTINGS,
   ...GROUPS_SETTINGS,
@@ -29,7 +29,7 @@ export const BROKER_SETTINGS: readonly Setting[] = [
   ...SETTINGS_WITHOUT_EFFECT,
 ].sort(byName)
 
-/** Names of one thing in several units, the preferred first. */
+/** Settings that express the same value in different units, in order of precedence. */
 const FAMILIES: readonly (readonly string[])[] = [
   ['log.retention.ms', 'log.retention.minutes', 'log.retention.hours'],
   ['log.roll.ms', 'log.roll.hours'],

@@ -1,4 +1,4 @@
-/** Settings of a subscription to metrics of clients (KIP-714). */
+/** The settings of a client metrics subscription (KIP-714). */
 import { CLUSTER, int, list, MEDIUM, type Setting } from './definition.ts'
 import { anyList } from './validators.ts'
 

@@ -1,5 +1,6 @@
 /**
- * What a setting is: one definition drives parsing, checks, DescribeConfigs, changes and the docs.
+ * The definition of a setting, which drives parsing, validation, DescribeConfigs, dynamic changes
+ * and the documentation.
  */
 import type { Validator } from './validators.ts'
 
@@ -14,7 +15,7 @@ export type SettingType =
   | 'CLASS'
   | 'PASSWORD'
 
-/** DescribeConfigs' numbers. */
+/** The type codes used in DescribeConfigs responses. */
 export const TYPE_CODES: Readonly<Record<SettingType, number>> = {
   BOOLEAN: 1,
   STRING: 2,
@@ -29,35 +30,35 @@ export const TYPE_CODES: Readonly<Record<SettingType, number>> = {
 
 export type Importance = 'HIGH' | 'MEDIUM' | 'LOW'
 
-/** How it may be changed while nodes run. */
+/** The dynamic update mode: whether a setting can change at run time, and at what scope. */
 export type Mode = 'read-only' | 'per-broker' | 'cluster-wide'
 
-/** Another name under which a value may be given, in other units perhaps. */
+/** Another setting that can supply the value, possibly in a different unit. */
 export interface Synonym {
   readonly name: string
-  /** The value under this name counts so many of ours. */
+  /** The factor that converts the synonym's unit to this setting's unit. */
   readonly times: number
 }
 
 export interface Setting {
   readonly name: string
   readonly type: SettingType
-  /** As text; null: none. */
+  /** The default as text, or null if there is none. */
   readonly default: string | null
   readonly validator: Validator | null
   readonly importance: Importance
   readonly mode: Mode
-  /** In the order in which they are looked at, after the setting's own name. */
+  /** The synonyms in order of precedence. The setting's own name comes before all of them. */
   readonly synonyms: readonly Synonym[]
-  /** Not shown by DescribeConfigs unless it was set. */
+  /** Whether DescribeConfigs hides the setting unless it has been set. */
   readonly isInternal: boolean
-  /** Only by AlterConfigs, never in a file; not shown until set. */
+  /** Whether it can be set only through AlterConfigs, not in a file. It is hidden until set. */
   readonly isDynamicOnly: boolean
-  /** Why it changes nothing here; undefined when it does what Kafka does. */
+  /** The reason why the setting has no effect, or undefined if it works as in Kafka. */
   readonly noEffect: string | undefined
-  /** Why our default is not Kafka's, and what Kafka's is. */
+  /** Kafka's default and the reason for ours, if the two differ. */
   readonly deviation: { readonly kafkaDefault: string | null; readonly reason: string } | undefined
-  /** One sentence or two. */
+  /** A description of one or two sentences. */
   readonly documentation: string
 }
 
@@ -68,14 +69,14 @@ export interface Extras {
   deviation?: { kafkaDefault: string | null; reason: string }
 }
 
-/** A definition whose sentence is still missing. */
+/** A setting definition that does not have its description yet. */
 export interface Unexplained {
   is(documentation: string, extras?: Extras): Setting
-  /** Accepted, with one line in the log. */
+  /** Marks the setting as accepted but ignored. Setting it logs one line. */
   hasNoEffect(reason: string, extras?: Extras): Setting
 }
 
-/** The default as text. */
+/** Defines a setting whose default is given as text. */
 export function defineAs(
   type: SettingType,
   name: string,
@@ -127,7 +128,7 @@ export const bool: Define<boolean | null> = define('BOOLEAN')
 export const text: Define<string | null> = define('STRING')
 export const int: Define<number | null> = define('INT')
 export const short: Define<number | null> = define('SHORT')
-/** Text where the number is beyond what a double holds exactly. */
+/** Defines a LONG setting. Give the default as a string if a double cannot hold it exactly. */
 export const long: Define<number | string | null> = define('LONG')
 export const double: Define<number | string | null> = define('DOUBLE')
 export const list: Define<string | null> = define('LIST')
@@ -140,5 +141,5 @@ export const LOW = 'LOW'
 export const FIXED = 'read-only'
 export const PER_BROKER = 'per-broker'
 export const CLUSTER = 'cluster-wide'
-/** The largest LONG: "never", "no limit". */
+/** The largest LONG, which means "never" or "no limit". */
 export const LONG_MAX = '9223372036854775807'

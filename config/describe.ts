@@ -1,8 +1,8 @@
 /**
- * Rows of DescribeConfigs (and of CreateTopics 5+): the value in force, where it comes from, and
- * what else was looked at. Tools show these rows as they are, so sources, order and gaps follow
- * Kafka's (KIP-226, KIP-569), also where they surprise: a topic whose retention comes from
- * `log.retention.hours` has the right value and the source "default".
+ * Builds the entries of DescribeConfigs (and CreateTopics v5+) responses: the effective value, its
+ * source and its synonyms. Tools display these entries unchanged, so sources, order and omissions
+ * follow Kafka (KIP-226, KIP-569) even where that is surprising. For example, a topic whose
+ * retention comes from `log.retention.hours` has the correct value but the source "default".
  */
 import { BROKER_SETTINGS, brokerSynonyms } from './broker-settings.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
@@ -29,7 +29,7 @@ export interface DescribedSetting {
   readonly documentation: string | null
 }
 
-/** Null or empty: all. */
+/** The requested setting names. Null or an empty list means all settings. */
 export type WantedNames = readonly string[] | null
 
 type Overrides = ReadonlyMap<string, string>
@@ -61,8 +61,8 @@ function row(
 }
 
 /**
- * What the broker's layers hold under the name and its relatives, strongest layer first. Relatives
- * that come before the first entry of the name itself are left out.
+ * Lists the broker's values for a setting and its synonyms, in layer precedence order. Synonyms
+ * that precede the first entry for the setting itself are omitted.
  */
 function brokerEntries(settings: Settings, name: string): DescribedSynonym[] {
   const found: DescribedSynonym[] = []
@@ -76,7 +76,7 @@ function brokerEntries(settings: Settings, name: string): DescribedSynonym[] {
   return first === -1 ? [] : found.slice(first)
 }
 
-/** A resource's own value before the broker's. */
+/** Describes a setting for which the resource's own value takes precedence over the broker's. */
 function overriddenRow(
   setting: Setting,
   overrides: Overrides,
@@ -129,7 +129,7 @@ export function describeClientMetrics(
   )
 }
 
-/** `isDefault`: only what was set for all brokers. */
+/** Describes a broker's settings or, with `isDefault`, only the cluster-wide defaults. */
 export function describeBroker(
   settings: Settings,
   names: WantedNames,
@@ -152,7 +152,7 @@ export function describeBroker(
   return [...rows, ...unknownOfBroker(settings, names, isDefault)]
 }
 
-/** What was set under names of no setting: for plugins, so it may be a secret, and is not shown. */
+/** Describes unknown settings. Their values are hidden, since they may be secrets of a plugin. */
 function unknownOfBroker(
   settings: Settings,
   names: WantedNames,

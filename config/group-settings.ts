@@ -1,4 +1,4 @@
-/** Settings of a group; the broker settings of the same meaning give the defaults. */
+/** Per-group settings. Their defaults come from the corresponding broker settings. */
 import { bool, CLUSTER, int, MEDIUM, type Setting, text } from './definition.ts'
 import { atLeast, oneOf, shareOffsetReset } from './validators.ts'
 

@@ -1,11 +1,11 @@
-/** Listeners and voters, as Kafka writes them: `NAME://host:port` and `id@host:port`. */
+/** Parses listeners (`NAME://host:port`) and voters (`id@host:port`) in Kafka's syntax. */
 import { UserError } from '../base/errors.ts'
 
 export interface ListenerAddress {
   readonly name: string
-  /** '' is every interface. */
+  /** An empty string means all interfaces. */
   readonly host: string
-  /** 0: any that is free (not where it is advertised). */
+  /** Port 0 picks a free port. It cannot be advertised. */
   readonly port: number
 }
 
@@ -18,7 +18,7 @@ export interface VoterAddress {
 const PORT_MAX = 65_535
 const EXAMPLE = 'write for example PLAINTEXT://127.0.0.1:9092'
 
-/** Throws UserError, which names `setting`. */
+/** Parses a list of listeners. Throws a UserError that names `setting`. */
 export function parseListeners(setting: string, elements: readonly string[]): ListenerAddress[] {
   const listeners = elements.map((element) => {
     const match = /^([\w.-]+):\/\/(\[[0-9a-fA-F:.%]+\]|[^:/\s]*):(\d{1,5})$/.exec(element)
@@ -35,7 +35,7 @@ export function parseListeners(setting: string, elements: readonly string[]): Li
   return listeners
 }
 
-/** NAME:PROTOCOL pairs. */
+/** Parses comma-separated NAME:PROTOCOL pairs. */
 export function parseProtocolMap(setting: string, text: string): Map<string, string> {
   const protocols = new Map<string, string>()
   for (const pair of text.split(',').map((part) => part.trim())) {
@@ -51,7 +51,7 @@ export function parseProtocolMap(setting: string, text: string): Map<string, str
   return protocols
 }
 
-/** `1@host:9093`; each id once. */
+/** Parses voters such as `1@host:9093`. IDs must be unique. */
 export function parseVoters(setting: string, elements: readonly string[]): VoterAddress[] {
   const voters = elements.map((element) => {
     const match = /^(\d{1,10})@(\[[0-9a-fA-F:.%]+\]|[^:/@\s]+):(\d{1,5})$/.exec(element)

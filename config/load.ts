@@ -1,7 +1,6 @@
 /**
- * Puts a node's settings together: flag, then environment, then file, then profile, then default.
- * An unknown name or a bad value stops the start with a sentence that says where it stands and what
- * to write.
+ * Loads a node's settings. The order of precedence is flags, environment, file, profile, defaults.
+ * An unknown name or invalid value fails startup with an error that gives its location and a fix.
  */
 import { UserError } from '../base/errors.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
@@ -21,23 +20,25 @@ import { nearestName } from './suggest.ts'
 export type Profile = 'dev' | 'test' | 'prod'
 
 export interface SettingsSources {
-  /** The text of a properties file, and how to call it in a sentence. */
+  /** The contents of a properties file, and its path for use in messages. */
   readonly file?: { readonly path: string; readonly text: string }
   readonly environment?: Readonly<Record<string, string | undefined>>
-  /** `key=value` of `--set`, split. */
+  /** The parsed `--set key=value` flags. */
   readonly flags?: Readonly<Record<string, string>>
   readonly profile?: Profile
 }
 
 const FEW_PARTITIONS = '8'
-/** For commands, in the same shell from which a node may be started. */
+/**
+ * Variables for CLI commands. They are ignored, since a node may be started from the same shell.
+ */
 const OF_COMMANDS: ReadonlySet<string> = new Set([
   'ODRADEK_BOOTSTRAP',
   'ODRADEK_COMMAND_CONFIG',
   'ODRADEK_LOG_LEVEL',
 ])
 
-/** What a profile sets for so many nodes, below everything that a person wrote. */
+/** Returns a profile's settings for a cluster of `nodes` nodes. Explicit settings override them. */
 export function profileSettings(profile: Profile, nodes: number): Readonly<Record<string, string>> {
   if (profile === 'prod') return {}
   const replicas = String(Math.min(3, nodes))
@@ -57,11 +58,11 @@ export function profileSettings(profile: Profile, nodes: number): Readonly<Recor
 interface Given {
   readonly name: string
   readonly value: string
-  /** "line 3 of server.properties", "the flag --set x". */
+  /** The origin of the value, such as "line 3 of server.properties" or "the flag --set x". */
   readonly place: string
 }
 
-/** Throws UserError. */
+/** Merges and validates the settings from all sources. Throws UserError. */
 export function loadSettings(sources: SettingsSources): Settings {
   const { values, notes } = mergeSources(sources)
   const nodeId = values.get('node.id') ?? values.get('broker.id')
@@ -104,7 +105,7 @@ function fromFile(file: SettingsSources['file']): Given[] {
   }))
 }
 
-/** The last one counts, as in Kafka; whoever copied the file may not know. */
+/** Warns about duplicate keys, since users may not expect the last one to win, as in Kafka. */
 function repeatedIn(file: SettingsSources['file']): string[] {
   if (file === undefined) return []
   const lines = new Map<string, number[]>()
@@ -121,13 +122,13 @@ function repeatedIn(file: SettingsSources['file']): string[] {
 const fromFlags = (flags: Readonly<Record<string, string>>): Given[] =>
   Object.entries(flags).map(([name, value]) => ({ name, value, place: `--set ${name}` }))
 
-/** `KAFKA_LOG_RETENTION_MS` and, stronger, `ODRADEK_LOG_RETENTION_MS`. */
+/** Reads variables such as `KAFKA_LOG_RETENTION_MS`. The `ODRADEK_` prefix takes precedence. */
 function fromEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
   notes: string[],
 ): Given[] {
   const found: Given[] = []
-  // Images of Kafka have three ways to write the same: the strongest comes last.
+  // Container images use three prefixes. Later ones in this list override earlier ones.
   for (const prefix of ['KAFKA_CFG_', 'KAFKA_', 'ODRADEK_']) {
     for (const variable of Object.keys(environment).sort()) {
       const value = environment[variable]
@@ -136,7 +137,7 @@ function fromEnvironment(
       if (isOfService(variable, value)) continue
       if (prefix === 'KAFKA_' && variable.startsWith('KAFKA_CFG_')) continue
       const name = settingName(variable.slice(prefix.length))
-      // Other programs use KAFKA_ variables for themselves (KAFKA_HEAP_OPTS): they are no mistake.
+      // Unknown KAFKA_ variables are not errors: other programs use them (KAFKA_HEAP_OPTS).
       const isOurs = prefix === 'ODRADEK_' || isMissed(name, value)
       if (!isOurs && brokerSetting(name) === undefined) {
         notes.push(`The environment variable ${variable} names no setting and is not used.`)
@@ -145,7 +146,7 @@ function fromEnvironment(
       found.push({ name, value, place: `the environment variable ${variable}` })
     }
   }
-  // Confluent's and Apache's images, and Bitnami's.
+  // The Confluent and Apache images use CLUSTER_ID; Bitnami's uses KAFKA_KRAFT_CLUSTER_ID.
   const name = environment['CLUSTER_ID'] === undefined ? 'KAFKA_KRAFT_CLUSTER_ID' : 'CLUSTER_ID'
   const clusterId = environment[name]
   const isCluster = /^[A-Za-z0-9_-]{22}$/.test(clusterId ?? '')
@@ -155,7 +156,7 @@ function fromEnvironment(
   return found
 }
 
-/** The note for the log, if there is one. Throws UserError. */
+/** Validates one setting and returns a note for the log, if there is one. Throws UserError. */
 function check(name: string, value: string, place: string): string | undefined {
   const setting = brokerSetting(name)
   if (setting === undefined) {

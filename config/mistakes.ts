@@ -1,10 +1,10 @@
 /**
- * What people write into a settings file and mean otherwise, each with the sentence that says what to
- * write. A setting that protects something is refused where nothing here would protect it.
+ * Detects common configuration mistakes and explains how to fix them. A setting that is meant to
+ * protect something is rejected if Odradek would not enforce it.
  */
 import type { Setting } from './definition.ts'
 
-/** Settings of Kafka that ended with ZooKeeper or with a release before 4.0, by their beginning. */
+/** Kafka settings that were removed with ZooKeeper or before Kafka 4.0, matched by prefix. */
 const GONE: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/^zookeeper\./, 'there is no ZooKeeper here, nor in Kafka 4: remove it'],
   [
@@ -34,15 +34,18 @@ const GONE: readonly (readonly [pattern: RegExp, why: string])[] = [
   ],
 ]
 
-/** Of those, what would be missed in the environment too, where other programs have names of their own. */
+/**
+ * Removed settings that are errors even in the environment, where unknown names are usually ignored
+ * because other programs may use them.
+ */
 const MISSED = /^(zookeeper\.connect|advertised\.(host\.name|port))$/
 
-/** What Kubernetes adds for each service beside a pod: one may be called `odradek`, or `kafka`. */
+/** Matches the variables that Kubernetes injects for a service named `odradek` or `kafka`. */
 const OF_SERVICE = /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)(_|$)/
 
 const CLASS_OF_JVM = 'classes of the JVM can not be loaded, and without it everything is allowed'
 
-/** Nothing here does what these are for. */
+/** Protective settings that are not implemented, with the reason for rejecting each. */
 const PROTECTIONS: Readonly<Record<string, string>> = {
   'create.topic.policy.class.name': CLASS_OF_JVM,
   'alter.config.policy.class.name': CLASS_OF_JVM,
@@ -53,7 +56,7 @@ const PROTECTIONS: Readonly<Record<string, string>> = {
 
 const PATHS: ReadonlySet<string> = new Set(['log.dir', 'log.dirs', 'metadata.log.dir'])
 
-/** Why there is no setting of this name, if that is known. */
+/** Explains why a setting name is unknown, if there is a known explanation. */
 export function unknownNameReason(name: string): string | undefined {
   const gone = GONE.find(([pattern]) => pattern.test(name))
   if (gone !== undefined) return gone[1]
@@ -63,17 +66,17 @@ export function unknownNameReason(name: string): string | undefined {
   return `that is a name for the environment; in a file write ${settingName(variable[1]!)}`
 }
 
-/** It stood for more than a node can do without, though it is no setting here. */
+/** Whether an unknown setting is too important to be ignored. */
 export const isMissed = (name: string, value: string): boolean =>
   value.trim() !== '' && MISSED.test(name)
 
 export const isOfService = (variable: string, value: string): boolean =>
   OF_SERVICE.test(variable) || /^(tcp|udp):\/\//.test(value)
 
-/** `LOG_RETENTION_MS` is `log.retention.ms`. */
+/** Converts a variable name such as `LOG_RETENTION_MS` to `log.retention.ms`. */
 export const settingName = (variable: string) => variable.toLowerCase().replaceAll('_', '.')
 
-/** Why a value that passes all rules can't be meant so; undefined: it may be. */
+/** Explains why an otherwise valid value must be a mistake, or returns undefined. */
 export function mistakeIn(name: string, value: string): string | undefined {
   const protection = PROTECTIONS[name]
   if (protection !== undefined && value.trim() !== '') {
@@ -93,7 +96,7 @@ export function mistakeIn(name: string, value: string): string | undefined {
   return undefined
 }
 
-/** What may be meant otherwise, in a text that works as it is; undefined: nothing. */
+/** Returns a warning for a value that is valid but probably not what the user intended. */
 export function remarkOn({ name, type }: Setting, value: string): string | undefined {
   if (type === 'PASSWORD' || PATHS.has(name)) return undefined
   const text = value.trim()
@@ -118,7 +121,7 @@ function mistakeInPath(path: string): string | undefined {
   return undefined
 }
 
-/** What may be wrong with a value that was refused by its rule. */
+/** Suggests what may be wrong with a value that failed validation. */
 export function hintFor(value: string): string {
   if (/^(["']).*\1$/.test(value.trim())) return '; leave the quotes out'
   if (/\s#/.test(value)) return '; a comment needs a line of its own'

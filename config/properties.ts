@@ -1,11 +1,14 @@
-/** Java's properties files, as Kafka reads them: escapes, continued lines, comments, three separators. */
+/**
+ * Parses Java properties files as Kafka does, with escapes, continuation lines, comments and all
+ * three separators.
+ */
 import { UserError } from '../base/errors.ts'
 import { brokerSetting } from './settings.ts'
 
 export interface Property {
   readonly name: string
   readonly value: string
-  /** Of the first line of the entry, from 1. */
+  /** The 1-based number of the entry's first line. */
   readonly line: number
 }
 
@@ -16,28 +19,28 @@ interface LogicalLine {
 
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' }
 
-/** How a line with a setting begins; options of a login module, which go on over lines, look so too. */
+/** Matches the start of a setting. Continued JAAS login module options can match as well. */
 const SETTING = /^([a-z]+(?:\.[a-z]+)+) *=/
 
-/** The text of a file, in whatever encoding an editor has saved it. */
+/** Decodes a file that was saved as UTF-8, UTF-16 or Latin-1. */
 export function textOfFile(bytes: Buffer): string {
   const isLittle = bytes[0] === 0xff && bytes[1] === 0xfe
   const isBig = bytes[0] === 0xfe && bytes[1] === 0xff
   if (!isLittle && !isBig) {
     const text = bytes.toString('utf8')
-    // An old editor on Windows: there each byte is a letter.
+    // Invalid UTF-8 suggests a single-byte encoding from an old Windows editor.
     return text.includes('\uFFFD') ? bytes.toString('latin1') : text
   }
   const even = bytes.subarray(0, bytes.length - (bytes.length % 2))
   return (isBig ? Buffer.from(even).swap16() : even).toString('utf16le')
 }
 
-/** In the order of the file; a name may come twice (the last one counts). Throws UserError. */
+/** Returns entries in file order, including duplicates (the last one wins). Throws UserError. */
 export function parseProperties(text: string): Property[] {
   return logicalLines(text).map(parseEntry)
 }
 
-/** Comments and blank lines dropped, continued lines joined. */
+/** Drops comments and blank lines, and joins continuation lines. */
 function logicalLines(text: string): LogicalLine[] {
   const lines: LogicalLine[] = []
   let open: LogicalLine | undefined
@@ -67,7 +70,7 @@ function endsOpen(part: string): boolean {
   return /(?:^|[^\\])(?:\\\\)*\\$/.test(part)
 }
 
-/** The name ends at the first '=', ':' or blank that is not escaped. */
+/** Parses one entry. The name ends at the first unescaped '=', ':' or whitespace. */
 function parseEntry({ text, line }: LogicalLine): Property {
   let end = 0
   while (end < text.length && !/[=: \t\f]/.test(text[end]!)) end += text[end] === '\\' ? 2 : 1

@@ -1,4 +1,4 @@
-/** Limits of users, clients and addresses (Kafka's quotas). */
+/** Kafka's quota settings for users, clients and IP addresses. */
 import { CLUSTER, double, int, LONG_MAX, long, MEDIUM, type Setting } from './definition.ts'
 import { atLeast } from './validators.ts'
 

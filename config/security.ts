@@ -1,6 +1,6 @@
 /**
- * What the settings ask of clients, where it is more than there is: a node that went on would be open
- * where somebody believes it closed.
+ * Rejects security settings that cannot be enforced. A node that started anyway would be open while
+ * its operator believed it to be secured.
  */
 import { UserError } from '../base/errors.ts'
 import type { AuthorizerOptions } from '../security/authorizer.ts'
@@ -11,7 +11,7 @@ import type { Settings } from './settings.ts'
 
 const OF_ONE_LISTENER = /^listener\.name\.[^.]+\.(?=(ssl|sasl|connections\.max\.reauth)\.)/
 
-/** Those that a change while nodes run would not put in force. */
+/** Security settings for which a dynamic change would not take effect. */
 const AT_START: ReadonlySet<string> = new Set([
   'sasl.enabled.mechanisms',
   'ssl.cipher.suites',
@@ -20,14 +20,14 @@ const AT_START: ReadonlySet<string> = new Set([
   'ssl.principal.mapping.rules',
 ])
 
-/** Whether a setting protects only from the next start on; `listener.name.X.` is looked through. */
+/** Whether a security setting needs a restart. Any `listener.name.X.` prefix is ignored. */
 export const protectsFromStart = (name: string): boolean =>
   AT_START.has(name.replace(OF_ONE_LISTENER, ''))
 
-/** Whose rules are followed here. */
+/** The Kafka authorizer whose semantics Odradek implements. */
 export const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 
-/** Undefined: rights are not checked. Throws UserError. */
+/** Returns the authorizer options, or undefined if authorization is disabled. Throws UserError. */
 export function rightsIn(
   settings: Pick<Settings, 'text' | 'boolean' | 'isSet'>,
 ): AuthorizerOptions | undefined {
@@ -56,7 +56,7 @@ export function rightsIn(
   return { superUsers, allowsWithoutAcl: settings.boolean('allow.everyone.if.no.acl.found') }
 }
 
-/** `protocols` are those of the listeners for clients. Throws UserError. */
+/** Validates security settings for the client listeners' `protocols`. Throws UserError. */
 export function checkSecurity(
   settings: Pick<Settings, 'text' | 'optionalText' | 'list' | 'statics'>,
   protocols: ReadonlySet<string | undefined>,
@@ -105,7 +105,7 @@ function checkLogin(settings: Pick<Settings, 'list' | 'optionalText'>): void {
   if (names.includes('OAUTHBEARER')) checkTokens(settings)
 }
 
-/** Where one of these were missing, tokens that were made for others would open this cluster. */
+/** Requires an issuer and an audience, or tokens issued for other services would be accepted. */
 function checkTokens(settings: Pick<Settings, 'list' | 'optionalText'>): void {
   const issuer = settings.optionalText('sasl.oauthbearer.expected.issuer')
   if (issuer === null || settings.list('sasl.oauthbearer.expected.audience').length === 0) {

@@ -1,9 +1,9 @@
 /**
- * The settings of a node: what the file, the environment and the flags say, checked against the
- * tables in `config/`, with the changes that were made while nodes run on top.
+ * The settings of a node: the values from the file, environment and flags, validated against the
+ * definitions in `config/`, with dynamic changes layered on top.
  *
- * A Settings never changes. It holds text, as given; values are parsed when they are asked for, and
- * were checked when they came in, so a getter does not fail.
+ * A Settings object is immutable. It stores values as text and parses them on access. The values
+ * were validated on entry, so getters do not fail.
  */
 import { assert } from '../base/assert.ts'
 import { UserError } from '../base/errors.ts'
@@ -27,23 +27,23 @@ const NOTHING: Overrides = new Map()
 const LOOPBACK: readonly string[] = ['localhost', '127.0.0.1', '::1', '[::1]']
 const byName = new Map(BROKER_SETTINGS.map((setting) => [setting.name, setting]))
 
-/** The definition of a broker setting; `listener.name.X.` and `NAME` share one. */
+/** Returns the definition of a broker setting, ignoring any `listener.name.X.` prefix. */
 export function brokerSetting(name: string): Setting | undefined {
   return byName.get(name) ?? byName.get(name.replace(/^listener\.name\.[^.]+\./, ''))
 }
 
-/** Kafka passes these on to plugins, and to parts of other distributions, which do not exist here. */
+/** Whether a setting is for a plugin or another Kafka distribution, neither of which applies. */
 export const isPluginSetting = (name: string): boolean =>
   /^(rsm\.config|rlmm\.config|confluent|cruise\.control\.metrics)\./.test(name)
 
-/** Checks one value by type and rule: the complaint, or undefined. */
+/** Validates a value's type and constraints. Returns an error message, or undefined if valid. */
 export function complaintOf(setting: Setting, value: string | null): string | undefined {
   const parsed = parseValue(setting.name, setting.type, value)
   if ('complaint' in parsed) return parsed.complaint
   return setting.validator?.check(setting.name, parsed.value)
 }
 
-/** Where a value comes from, in DescribeConfigs' numbers. */
+/** The config source codes used in DescribeConfigs responses. */
 export const SOURCE = {
   topic: 1,
   broker: 2,
@@ -54,31 +54,31 @@ export const SOURCE = {
   group: 8,
 } as const
 
-/** The layers of a broker's settings, the strongest first. */
+/** One source of broker settings. Layers are ordered from highest to lowest precedence. */
 export interface Layer {
   readonly source: number
   get(name: string): string | undefined
 }
 
-/** What a node says of its settings when it starts. */
+/** Information about the settings that a node logs at startup. */
 export interface SettingsOrigin {
-  /** Sentences for the log: what is accepted without effect. */
+  /** Log messages about settings that are accepted but have no effect. */
   readonly notes?: readonly string[]
-  /** The file that they were read from; undefined: none. */
+  /** The file from which the settings were read, if any. */
   readonly file?: string | undefined
 }
 
 export class Settings {
-  /** As given, by name, with what the profile and the derived names add. */
+  /** The static settings by name, including profile values and derived settings. */
   readonly statics: Overrides
   readonly origin: SettingsOrigin
   readonly #own: Overrides
   readonly #clusterDefaults: Overrides
   readonly layers: readonly Layer[]
-  /** What was asked for, by name. */
+  /** A cache of parsed values, by name. */
   readonly #values = new Map<string, ParsedValue | null>()
 
-  /** The values must have been checked; `loadSettings` does. */
+  /** The values must already be validated, as `loadSettings` does. */
   constructor(
     statics: Overrides,
     origin: SettingsOrigin = {},
@@ -101,19 +101,19 @@ export class Settings {
     return this.origin.notes ?? []
   }
 
-  /** The same node with settings that were changed while nodes run: for all brokers, and for it. */
+  /** Returns a copy with the given cluster-wide and per-broker dynamic settings. */
   withDynamic(clusterDefaults: Overrides, own: Overrides): Settings {
     return new Settings(this.statics, this.origin, clusterDefaults, own)
   }
 
-  /** Names that were set while nodes run and are in no table: Kafka keeps them for plugins. */
+  /** Returns the names of unknown dynamic settings, which Kafka stores for plugins. */
   unknownDynamicNames(isDefault: boolean): Set<string> {
     const own = isDefault ? [] : [...this.#own.keys()]
     const names = [...own, ...this.#clusterDefaults.keys()]
     return new Set(names.filter((name) => brokerSetting(name) === undefined))
   }
 
-  /** The text in force; null: none. The name must be in the tables. */
+  /** Returns the effective value as text, or null if there is none. The setting must exist. */
   raw(name: string): string | null {
     assert(brokerSetting(name) !== undefined, `${name} is a setting`)
     for (const layer of this.layers) {
@@ -123,7 +123,7 @@ export class Settings {
     return null
   }
 
-  /** Was it given, in whatever way, rather than left at its default? */
+  /** Whether any source sets a value, rather than leaving the default. */
   isSet(name: string): boolean {
     return this.layers.slice(0, -1).some((layer) => layer.get(name) !== undefined)
   }
@@ -139,7 +139,7 @@ export class Settings {
     return value
   }
 
-  /** LONGs beyond what a double holds become Number.MAX_SAFE_INTEGER. */
+  /** Returns a numeric setting. LONG values are clamped to the safe integer range. */
   number(name: string): number {
     const value = this.#value(name)
     if (typeof value === 'bigint') {
@@ -185,17 +185,17 @@ export class Settings {
     return given === null ? this.logDirectories[0]! : withoutSlash(given)
   }
 
-  /** Those that clients may use. */
+  /** The listeners that clients can use. */
   get clientListeners(): ListenerAddress[] {
     const internal = this.#controllerNames()
     return this.#listeners().filter((listener) => !internal.has(listener.name))
   }
 
-  /** What a listener for clients asks of them. */
+  /** Returns the security requirements of a client listener. */
   securityOf(listener: string): {
     readonly isEncrypted: boolean
     readonly mechanisms: readonly Mechanism[]
-    /** As in Kafka, who logs in is not asked for a certificate. */
+    /** As in Kafka, clients that authenticate with SASL are not asked for a certificate. */
     readonly certificates: CertificateDemand
   } {
     const protocol = this.#protocols().get(listener) ?? 'PLAINTEXT'
@@ -209,13 +209,13 @@ export class Settings {
     }
   }
 
-  /** The one for traffic between nodes. */
+  /** The listener for traffic between nodes. */
   get controllerListener(): ListenerAddress | undefined {
     const internal = this.#controllerNames()
     return this.#listeners().find((listener) => internal.has(listener.name))
   }
 
-  /** What clients are told; hosts as given, ports may be 0 where `listeners` has 0. */
+  /** The listeners advertised to clients. Hosts are as configured, and a port may still be 0. */
   get advertisedListeners(): ListenerAddress[] {
     const internal = this.#controllerNames()
     const given = this.list('advertised.listeners')
@@ -223,12 +223,12 @@ export class Settings {
     return all.filter((listener) => !internal.has(listener.name))
   }
 
-  /** Empty: this node votes alone. */
+  /** The configured voters. If the list is empty, this node is the only voter. */
   get voters(): VoterAddress[] {
     return parseVoters('controller.quorum.voters', this.list('controller.quorum.voters'))
   }
 
-  /** undefined: no HTTP. */
+  /** The address of the HTTP server, or undefined if it is disabled. */
   get httpAddress(): { readonly host: string; readonly port: number } | undefined {
     const address = this.text('http.address')
     if (address === '') return undefined
@@ -237,7 +237,7 @@ export class Settings {
     return { host, port: Number(address.slice(colon + 1)) }
   }
 
-  /** Rules between settings. Throws UserError with a sentence that says what to write. */
+  /** Checks the constraints between settings. Throws a UserError that explains the fix. */
   checkTogether(): void {
     if (this.optionalText('node.id') === null) {
       throw new UserError('node.id is missing: write for example node.id=1')
@@ -271,8 +271,8 @@ export class Settings {
   }
 
   /**
-   * Kafka 4 finds its voters by these servers. Here they are listed with their ids: a node that went on
-   * without would found a cluster of its own beside the others.
+   * Kafka 4 discovers voters through the bootstrap servers, but Odradek needs them listed with
+   * their IDs. A node that started without that list would form a separate cluster.
    */
   #checkBootstrap(): void {
     const servers = this.list('controller.quorum.bootstrap.servers')
@@ -285,7 +285,7 @@ export class Settings {
     )
   }
 
-  /** An address of this node, by what its listeners say. */
+  /** Whether an address refers to this node, according to its listeners. */
   #isItself(server: string): boolean {
     const [, host, port] = /^(.*):(\d+)$/.exec(server) ?? []
     const advertised = parseListeners('advertised.listeners', this.list('advertised.listeners'))
@@ -294,7 +294,10 @@ export class Settings {
     return isHere && Number(port) === this.controllerListener?.port
   }
 
-  /** Nodes meet at the controller's listener, also those that do not vote: replicas are fetched there. */
+  /**
+   * Checks the settings for a multi-node cluster. Every node needs a controller listener, even if
+   * it is not a voter, because replication uses that listener too.
+   */
   #checkCompany(): void {
     this.#checkBootstrap()
     if (!this.isController && this.voters.length === 0) {
@@ -366,10 +369,10 @@ export class Settings {
   }
 }
 
-/** One directory is written in one way, and locked once. */
+/** Strips trailing slashes, so that a directory has one spelling and is locked only once. */
 const withoutSlash = (path: string): string => path.replace(/(?<=[^/\\:])[/\\]+$/, '')
 
-/** A controller's listener needs no entry in the map, as in Kafka. */
+/** Checks a listener's protocol. As in Kafka, a controller listener needs no entry in the map. */
 function checkProtocol(
   name: string,
   protocols: ReadonlyMap<string, string>,

@@ -1,4 +1,6 @@
-/** The topic setting in which an operator gives up corrupt records that no replica has intact. */
+/**
+ * The topic setting that lists corrupt offset ranges to skip when no replica has an intact copy.
+ */
 import type { DamagedRange } from '../log/log-state.ts'
 import type { Validator } from './validators.ts'
 

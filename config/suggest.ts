@@ -1,6 +1,6 @@
-/** The name that was most likely meant. */
+/** Suggests the intended name for a misspelled one. */
 
-/** How many letters must be put in, left out or changed (Levenshtein). */
+/** Returns the Levenshtein distance: the number of insertions, deletions and substitutions. */
 export function editDistance(one: string, other: string): number {
   let previous = Array.from({ length: other.length + 1 }, (_, at) => at)
   for (let i = 1; i <= one.length; i++) {
@@ -14,7 +14,7 @@ export function editDistance(one: string, other: string): number {
   return previous[other.length]!
 }
 
-/** The nearest name, unless even that is far from what was written. */
+/** Returns the closest known name, or undefined if none is close enough. */
 export function nearestName(name: string, known: Iterable<string>): string | undefined {
   let best: string | undefined
   let bestDistance = Math.max(3, Math.floor(name.length / 3)) + 1

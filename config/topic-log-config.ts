@@ -1,7 +1,4 @@
-/**
- * A topic's settings in force: its own, else the broker's synonyms in their order, else the
- * default.
- */
+/** Resolves a topic's effective settings: its overrides, then broker synonyms, then defaults. */
 import { assert } from '../base/assert.ts'
 import type { LogConfig } from '../log/config.ts'
 import type { DamagedRange } from '../log/log-state.ts'
@@ -26,8 +23,8 @@ export function topicSetting(name: string): Setting | undefined {
 }
 
 /**
- * The text in force; null: none. The first synonym that has a value in any layer counts, so that
- * milliseconds win over hours in whatever layer.
+ * Returns the effective value as text, or null if there is none. The first synonym with a value in
+ * any layer wins, so milliseconds take precedence over hours regardless of layer.
  */
 export function effectiveValue(
   setting: Setting,
@@ -43,10 +40,10 @@ export function effectiveValue(
   return setting.default
 }
 
-/** As `effectiveValue`, of a topic. */
+/** An alias of `effectiveValue` for topic settings. */
 const topicValue = effectiveValue
 
-/** A negative number is "no limit" in every unit. */
+/** Converts a value to another unit. A negative number means "no limit" in every unit. */
 function scaled(value: string, times: number): string {
   if (times === 1) return value
   const number = BigInt(value.trim())

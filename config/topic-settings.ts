@@ -1,4 +1,4 @@
-/** Kafka's settings of a topic. Each names the broker settings that give its default. */
+/** Kafka's topic settings. Each lists the broker settings that supply its default. */
 import {
   bool,
   CLUSTER,
@@ -189,7 +189,7 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
   ),
 ]
 
-/** All settings of a topic: Kafka's, and ours. */
+/** All topic settings: Kafka's and Odradek's own. */
 export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
   list(SKIP_RANGES, '', skipRanges, MEDIUM, CLUSTER).is(

@@ -1,13 +1,14 @@
 /**
- * What values a setting takes. A check returns the complaint, or undefined. Complaints read as
- * Kafka's do, since tools show them; `describe` is the form in which the docs list the rule.
+ * Validators for setting values. `check` returns an error message, or undefined if the value is
+ * valid. The messages resemble Kafka's, since tools display them. `describe` returns the rule as it
+ * appears in the documentation.
  */
 import { normalAddress } from '../security/quotas.ts'
 import type { SettingType } from './definition.ts'
 
 export interface Validator {
   describe(): string
-  /** `value` has been parsed: a number for numbers, a boolean, text, or the elements of a list. */
+  /** `value` is already parsed into a number, boolean, string or list. */
   check(name: string, value: ParsedValue | null): string | undefined
 }
 
@@ -18,7 +19,7 @@ const invalid = (name: string, value: unknown, reason: string) =>
 
 const oneLine = (values: readonly string[]) => values.join(', ')
 
-/** From `low` to `high`, both included; absent: no bound. */
+/** Accepts numbers from `low` to `high` inclusive. Without `high`, there is no upper bound. */
 export function between(low: number, high?: number, alsoAllowed?: number): Validator {
   return {
     describe() {
@@ -44,7 +45,7 @@ export function between(low: number, high?: number, alsoAllowed?: number): Valid
 
 export const atLeast = (low: number): Validator => between(low)
 
-/** One of a few words. */
+/** Accepts one of the given words. */
 export function oneOf(...words: string[]): Validator {
   return {
     describe: () => `[${oneLine(words)}]`,
@@ -55,7 +56,7 @@ export function oneOf(...words: string[]): Validator {
   }
 }
 
-/** One of a few words, in any case. */
+/** Accepts one of the given words, ignoring case. */
 export function oneOfAnyCase(...words: string[]): Validator {
   return {
     describe: () => `(case insensitive) [${oneLine(words)}]`,
@@ -69,7 +70,7 @@ export function oneOfAnyCase(...words: string[]): Validator {
 
 export type Refusal = 'null' | 'empty' | 'duplicates'
 
-/** A list: what it refuses, and which elements it takes (empty: any). */
+/** Accepts a list of `words` (any elements if empty), except for the cases in `refuses`. */
 export function listOf(words: readonly string[], ...refuses: Refusal[]): Validator {
   return {
     describe() {
@@ -125,7 +126,7 @@ export const nonNullText: Validator = {
   },
 }
 
-/** `0:1,1:2` (partition and broker), or `*`. */
+/** Accepts `partition:broker` pairs such as `0:1,1:2`, or `*`. */
 export const throttledReplicas: Validator = {
   describe: () => '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
   check(name, value) {
@@ -143,8 +144,8 @@ export const throttledReplicas: Validator = {
 const HOST_AND_COUNT = /^\s*\[?([^\s[\]]+?)\]?\s*:\s*(\d{1,9})\s*$/
 
 /**
- * `10.0.0.1:5,[::1]:7`, by the usual form of the address. What names no address is left out: a value
- * may have been stored before there was a rule.
+ * Parses `10.0.0.1:5,[::1]:7` into counts by normalized address. Invalid entries are skipped,
+ * because the value may have been stored before it was validated.
  */
 export function countsByAddress(text: string): ReadonlyMap<string, number> {
   const counts = new Map<string, number>()
@@ -165,7 +166,7 @@ export const addressCounts: Validator = {
   },
 }
 
-/** Share groups: where to begin. */
+/** Accepts an offset reset strategy for share groups. */
 export const shareOffsetReset: Validator = {
   describe: () => '[latest, earliest, by_duration:PnDTnHnMn.nS]',
   check(name, value) {
@@ -178,7 +179,7 @@ export const shareOffsetReset: Validator = {
   },
 }
 
-/** `host:port`; '' means that it is off. */
+/** Accepts `host:port`, or an empty string to disable the feature. */
 export const hostAndPort: Validator = {
   describe: () => 'host:port, or empty',
   check(name, value) {
@@ -200,7 +201,7 @@ const INTEGER_LIMITS: Partial<Record<SettingType, readonly [bigint, bigint]>> = 
 
 export type Parsed = { readonly value: ParsedValue | null } | { readonly complaint: string }
 
-/** Text to value, by type alone. LONGs are bigint when they are not safe as a number. */
+/** Parses text by type, without validators. A LONG outside the safe range becomes a bigint. */
 export function parseValue(name: string, type: SettingType, raw: string | null): Parsed {
   if (raw === null) return { value: null }
   const trimmed = raw.trim()

@@ -1,4 +1,4 @@
-/** Nodes, controllers, the metadata quorum. */
+/** Broker settings for nodes, controllers and the metadata quorum. */
 import {
   FIXED,
   HIGH,

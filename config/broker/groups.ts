@@ -1,4 +1,4 @@
-/** Groups and their coordinators. */
+/** Broker settings for consumer groups and the group coordinator. */
 import { FIXED, HIGH, int, LOW, long, MEDIUM, type Setting, short, text } from '../definition.ts'
 import { atLeast } from '../validators.ts'
 

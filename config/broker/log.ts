@@ -1,4 +1,4 @@
-/** Logs on disk, and the defaults of topics. */
+/** Broker settings for log storage, including the defaults for topics. */
 import {
   bool,
   CLUSTER,

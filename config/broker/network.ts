@@ -1,4 +1,4 @@
-/** Listeners, connections, requests. */
+/** Broker settings for listeners, connections and requests. */
 import {
   bool,
   FIXED,

@@ -1,4 +1,4 @@
-/** Quotas, and connections of clients. */
+/** Broker settings for quotas and client connections. */
 import { CLUSTER, FIXED, int, LOW, MEDIUM, type Setting, text } from '../definition.ts'
 import { addressCounts, atLeast } from '../validators.ts'
 

@@ -1,4 +1,4 @@
-/** Authentication and encryption. */
+/** Broker settings for authentication and encryption. */
 import {
   bool,
   FIXED,

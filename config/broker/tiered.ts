@@ -1,4 +1,4 @@
-/** Tiered storage, which does not exist here. */
+/** Broker settings for tiered storage, which is not supported. */
 import { double, FIXED, LOW, long, type Setting } from '../definition.ts'
 import { atLeast, between } from '../validators.ts'
 

@@ -1,4 +1,4 @@
-/** Topics, replication, fetching, metrics. */
+/** Broker settings for topics, replication, fetching and metrics. */
 import {
   bool,
   CLUSTER,

@@ -1,4 +1,4 @@
-/** Producers and transactions. */
+/** Broker settings for producers and transactions. */
 import { bool, CLUSTER, FIXED, HIGH, int, LOW, type Setting, short } from '../definition.ts'
 import { atLeast } from '../validators.ts'
 

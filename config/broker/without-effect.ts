@@ -1,6 +1,6 @@
 /**
- * Settings of a Kafka broker that are accepted and change nothing here, by the reason: name, type, default (`-`: none),
- * importance, how it is changed, and which values it takes.
+ * Kafka broker settings that are accepted but have no effect, grouped by reason. Each row gives the
+ * name, type, default (`-` for none), importance, update mode and valid values.
  */
 import { assert } from '../../base/assert.ts'
 import {
@@ -338,7 +338,7 @@ client telemetry is not collected.
   telemetry.max.bytes int 1048576 low fixed >=1
 `
 
-/** Which values these take is no number, and no word of the table. */
+/** Validators for settings whose valid values cannot be expressed in the table. */
 const CHECKS: Readonly<Record<string, Validator>> = {
   'group.consumer.assignors': anyList('null', 'empty', 'duplicates'),
   'group.consumer.migration.policy': oneOfAnyCase(

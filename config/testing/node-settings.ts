@@ -1,4 +1,4 @@
-/** For tests: the settings of one whole node. By default it is alone, on free ports of this machine. */
+/** Node settings for tests. The default is a single node on free local ports. */
 import { loadSettings } from '../load.ts'
 import type { Settings } from '../settings.ts'
 
@@ -10,12 +10,12 @@ const DEFAULTS = {
   'http.address': '',
 }
 
-/** `flags`: what is to be otherwise, `log.dirs` at least. */
+/** `flags` overrides the defaults and must include at least `log.dirs`. */
 export function nodeSettings(flags: Readonly<Record<string, string>>): Settings {
   return loadSettings({ profile: 'test', flags: { ...DEFAULTS, ...flags } })
 }
 
-/** Of a node on a simulated machine `HOST`, with Kafka's ports. */
+/** Returns the settings of a node on a simulated host, using Kafka's default ports. */
 export function simNodeSettings(
   { id, host = `node-${id}` }: { readonly id: number; readonly host?: string },
   flags: Readonly<Record<string, string>>,
