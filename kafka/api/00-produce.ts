@@ -1,6 +1,6 @@
 // Produce, v3-13
-// v3 record batches v2; v5 log start offset; v7 zstd; v8 record errors (KIP-467); v9 flexible;
-// v10 leader hints (KIP-951); v11 and v12 transactions of version 2 (KIP-890); v13 topic ids (KIP-516)
+// v3 record batches v2; v5 log start offset; v7 zstd; v8 record errors (KIP-467); v9 flexible; v10
+// leader hints (KIP-951); v11 and v12 transaction version 2 (KIP-890); v13 topic IDs (KIP-516)
 import {
   array,
   int16,
@@ -74,7 +74,7 @@ export const produce = defineApi({
   key: 0,
   name: 'Produce',
   versions: [3, 13],
-  // Older librdkafka looks for v0 to v2, which are refused all the same (KAFKA-18659).
+  // Older librdkafka needs v0 to v2 to be advertised, though they are rejected (KAFKA-18659).
   advertised: [0, 13],
   flexibleSince: 9,
   request,

@@ -96,7 +96,7 @@ export const listOffsets = defineApi({
   }),
 })
 
-/** The special timestamps, and the version that brought each. */
+/** The special timestamps, and the version that introduced each. */
 const SPECIAL_SINCE: { readonly [timestamp: number]: number } = {
   [-1]: 1, // latest
   [-2]: 1, // earliest
@@ -135,7 +135,7 @@ async function offsetOf(
   }
 }
 
-/** Clients before v5 do not know that a new leader may have to find out its watermark first. */
+/** Clients before v5 do not know OFFSET_NOT_AVAILABLE, which a new leader may return. */
 function knownError(error: number, version: number): number {
   return error === OFFSET_NOT_AVAILABLE && version < 5 ? LEADER_NOT_AVAILABLE : error
 }
@@ -145,8 +145,8 @@ function refusal(partitionIndex: number, errorCode: number): Answer {
 }
 
 /**
- * Partitions that are asked for twice get no offset but one refusal (as in Kafka), since clients
- * read by partition.
+ * Finds partitions listed twice. As in Kafka, each gets a single error instead of an offset, since
+ * clients index the response by partition.
  */
 function duplicatesOf(request: ListOffsetsRequest): ReadonlySet<string> {
   const seen = new Set<string>()

@@ -1,7 +1,7 @@
 // Metadata, v0-13
-// v1 rack, controller, internal topics, null for all topics; v2 cluster id; v4 auto-creation flag;
-// v5 offline replicas; v7 leader epoch; v8 authorized operations (KIP-430); v9 flexible;
-// v10 topic ids; v11 cluster operations moved to DescribeCluster; v12 ask by id; v13 top-level error
+// v1 rack, controller, internal topics, null for all topics; v2 cluster ID; v4 auto-creation flag;
+// v5 offline replicas; v7 leader epoch; v8 authorized operations (KIP-430); v9 flexible; v10 topic
+// IDs; v11 cluster operations moved to DescribeCluster; v12 lookup by topic ID; v13 top-level error
 import {
   INVALID_REQUEST,
   INVALID_TOPIC_EXCEPTION,
@@ -102,7 +102,7 @@ export const metadata = defineApi({
   },
   async handle(context, request) {
     const { topics: asked } = request
-    // Creating takes time: what is told of nodes and of leaders has to be of one moment after it.
+    // Creation takes time, so read brokers and leaders afterwards, from one consistent state.
     const created = await createMissing(context, request)
     const liveness = livenessOf(context.broker.cluster, context.listener)
     const topics = answerTopics(context, request, created, liveness)
@@ -137,7 +137,7 @@ function answerTopics(
   const { topics: asked } = request
   const { rights } = context
   const port = context.broker.topics
-  // v0 has no null: it is an empty list that means all topics.
+  // v0 has no null: an empty list means all topics.
   if (asked === null || (context.apiVersion === 0 && asked.length === 0)) {
     return port.names().flatMap((name) => {
       const topic = rights.allows('describe', 'topic', name) ? port.describe(name) : undefined
@@ -152,7 +152,7 @@ function answerTopics(
         : port.describeById(topic.topicId)
     if (isRefused(context, topic)) return refused(context, request, topic, INVALID_REQUEST)
     const name = topic.topicId === ZERO_UUID ? topic.name : found?.name
-    // Whether there is such a topic is not told either.
+    // Do not reveal whether the topic exists.
     if (typeof name === 'string' && !rights.check('describe', 'topic', name)) {
       return refused(context, request, topic, TOPIC_AUTHORIZATION_FAILED)
     }
@@ -164,7 +164,7 @@ function answerTopics(
   })
 }
 
-/** Before v12 topics have names and nothing else. */
+/** Before v12, topics can be requested only by name. */
 function isRefused(context: HandlerContext, { name, topicId }: AskedTopic): boolean {
   return context.apiVersion < 12 && (name === null || topicId !== ZERO_UUID)
 }
@@ -173,9 +173,7 @@ function missingError(name: string): number {
   return topicNameFault(name) === undefined ? UNKNOWN_TOPIC_OR_PARTITION : INVALID_TOPIC_EXCEPTION
 }
 
-/**
- * Creates the topics that a client names and that do not exist, if it may; returns their errors.
- */
+/** Auto-creates the requested topics that do not exist, if allowed. Returns their error codes. */
 async function createMissing(
   context: HandlerContext,
   request: MetadataRequest,
@@ -201,9 +199,9 @@ async function createMissing(
     wanted.size === 0 ? [] : await created(topics.autoCreate(context, [...wanted])),
   )
   for (const name of refused) errors.set(name, TOPIC_AUTHORIZATION_FAILED)
-  // Kafka answers LEADER_NOT_AVAILABLE when it has just created a topic. Here this node has it by
-  // now, most often, and then clients are told at once: all of them take that, and none waits. If
-  // it does not yet, the client asks again.
+  // Kafka returns LEADER_NOT_AVAILABLE for a topic that it has just created. This node usually has
+  // the topic by now and describes it immediately, which all clients accept and which saves them a
+  // wait. The error is used only if it does not, and the client then retries.
   return new Map(
     names.map((name) => {
       const error = errors.get(name) ?? UNKNOWN_TOPIC_OR_PARTITION
@@ -212,7 +210,7 @@ async function createMissing(
   )
 }
 
-/** While no topic can be made, the client still gets those that exist. */
+/** If topics cannot be created at the moment, the client still gets those that exist. */
 async function created(
   creation: Promise<ReadonlyMap<string, number>>,
 ): Promise<ReadonlyMap<string, number>> {
@@ -232,7 +230,7 @@ function refused(
 ): TopicAnswer {
   return {
     errorCode,
-    // Versions that have no null answer with an empty name.
+    // Versions without a nullable name get an empty one.
     name: name ?? (errorCode === INVALID_REQUEST ? '' : null),
     topicId,
     isInternal: name !== null && isInternalTopic(name),
@@ -281,12 +279,12 @@ function partitionAnswer(
     isrNodes: partition.isr,
     offlineReplicas: offlineAnswer(partition, liveness),
   }
-  // Clients before v6 do not know that a leader may lack their listener.
+  // Clients before v6 do not know LISTENER_NOT_FOUND.
   if (version < 6 && answer.errorCode === LISTENER_NOT_FOUND) {
     answer.errorCode = LEADER_NOT_AVAILABLE
   }
   if (version > 0) return answer
-  // v0 clients fail on nodes that are not among the brokers.
+  // v0 clients fail on replicas that are not in the broker list.
   const isAlive = (nodeId: number) => liveness.get(nodeId) === true
   const isWhole = [...partition.replicas, ...partition.isr].every(isAlive)
   if (answer.errorCode === NONE && !isWhole) answer.errorCode = REPLICA_NOT_AVAILABLE

@@ -103,13 +103,13 @@ type AnswerTopic = OffsetCommitResponse['topics'][number]
 
 interface ScreenedTopic {
   readonly asked: AskedTopic
-  /** One per partition asked for: why it is refused, or NONE where the group decides. */
+  /** One error code per requested partition; NONE if it is passed to the coordinator. */
   readonly errors: readonly number[]
-  /** What the group is asked, with the topic's name. */
+  /** The part that is passed to the coordinator, with the topic's name resolved. */
   readonly accepted: AskedTopic | undefined
 }
 
-/** Sorts out what a group is not asked: partitions that do not exist, offsets beyond 2^53. */
+/** Filters out partitions that do not exist and offsets beyond 2^53. */
 export function screen(data: DataPort, asked: AskedTopic): ScreenedTopic {
   const isById = asked.topicId !== ZERO_UUID
   const topic = isById ? data.topicById(asked.topicId) : data.topic(asked.name)
@@ -118,7 +118,7 @@ export function screen(data: DataPort, asked: AskedTopic): ScreenedTopic {
     if (partitionIndex < 0 || partitionIndex >= topic.partitionCount) {
       return UNKNOWN_TOPIC_OR_PARTITION
     }
-    // Larger ones were saturated when they were read.
+    // Larger offsets were clamped during decoding.
     return committedOffset < Number.MAX_SAFE_INTEGER ? NONE : INVALID_REQUEST
   })
   const partitions = asked.partitions.filter((_, index) => errors[index] === NONE)
@@ -129,7 +129,7 @@ export function screen(data: DataPort, asked: AskedTopic): ScreenedTopic {
   return { asked, errors, accepted }
 }
 
-/** In the order of the request. */
+/** Builds the topic's response, with partitions in request order. */
 export function answer(
   { asked, errors }: ScreenedTopic,
   committed: AnswerTopic['partitions'] = [],

@@ -95,7 +95,7 @@ export const offsetFetch = defineApi({
   request,
   response,
   rights: {
-    // Until v7 there is one group.
+    // Up to v7, a request has a single group.
     whole: [
       {
         to: 'describe',
@@ -144,7 +144,7 @@ export const offsetFetch = defineApi({
   },
 })
 
-/** Of topics that the client may know of. */
+/** Fetches the offsets of the topics that the client is authorized to describe. */
 async function offsetsOf(
   context: HandlerContext,
   request: OffsetFetchRequest,
@@ -180,7 +180,7 @@ function byName(topics: OldTopics): AskedTopic[] {
   return topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
 }
 
-/** Until v7 there is one group; v1 has no place for its error but the partitions. */
+/** Up to v7 there is a single group. v1 can report the group's error only per partition. */
 function singleAnswer(
   version: number,
   request: OffsetFetchRequest,
@@ -204,7 +204,7 @@ function refusal(partitionIndex: number, errorCode: number) {
   return { partitionIndex, committedOffset: -1, metadata: '', errorCode }
 }
 
-/** Groups know topics by name. Nothing is asked about ids that are not known. */
+/** Resolves a topic ID to the name that the coordinator uses. Unknown IDs are dropped. */
 function named(data: DataPort, asked: AskedTopic): AskedTopic[] {
   const topic = data.topicById(asked.topicId)
   return topic === undefined ? [] : [{ ...asked, name: topic.name }]
@@ -215,7 +215,7 @@ function withTopicIds(
   group: GroupAnswer,
   asked: readonly AskedTopic[],
 ): GroupAnswer {
-  // Offsets of topics that were deleted have no id to be told under.
+  // Offsets of deleted topics are omitted, since there is no topic ID to return them under.
   const known = group.topics.flatMap((topic) => {
     const topicId = data.topic(topic.name ?? '')?.id
     return topicId === undefined ? [] : [{ ...topic, topicId }]

@@ -1,6 +1,6 @@
 // FindCoordinator, v0-6
-// v1 key types, error message; v3 flexible; v4 many keys (KIP-699); v5 transactions of version 2;
-// v6 share groups
+// v1 key types, error message; v3 flexible; v4 batched keys (KIP-699); v5 transaction version 2; v6
+// share groups
 import type { Resource } from '../../security/acls.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
@@ -50,7 +50,7 @@ const response = struct({
 export type FindCoordinatorRequest = Infer<typeof request>
 export type FindCoordinatorResponse = Written<typeof response>
 
-/** By key type. */
+/** Indexed by key type. */
 const KINDS: readonly {
   readonly port: 'groups' | 'transactions'
   readonly resource: Resource
@@ -83,11 +83,11 @@ export const findCoordinator = defineApi({
     const response = await find(context, { ...request, coordinatorKeys })
     if (!isSingle) return response
     const { key: _, ...single } = response.coordinators![0]!
-    // As in Kafka: before v4 the name of no error, afterwards nothing.
+    // As in Kafka, the error message on success is 'NONE' before v4.
     const errorMessage = single.errorCode === 0 ? 'NONE' : single.errorMessage
     return { throttleTimeMs: response.throttleTimeMs, ...single, errorMessage }
   },
-  // The topic of the coordinators could not be made.
+  // Returned if the coordinator's internal topic could not be created.
   unavailableCode: COORDINATOR_NOT_AVAILABLE,
   refuse({ apiVersion }, { coordinatorKeys }, { errorCode, message }) {
     if (apiVersion < 4) return nowhere(errorCode, message)
@@ -100,7 +100,7 @@ export const findCoordinator = defineApi({
   },
 })
 
-/** Only who may know of a group or a transaction learns where its coordinator is. */
+/** Finding a coordinator requires Describe on the group or transactional ID. */
 async function find(
   context: HandlerContext,
   request: FindCoordinatorRequest,

@@ -58,7 +58,7 @@ export const joinGroup = defineApi({
   rights: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   async handle(context, request) {
     const { apiVersion } = context
-    // v0 has no rebalance timeout: the session's stands for both.
+    // v0 has no rebalance timeout, so the session timeout is used for both.
     const rebalanceTimeoutMs =
       apiVersion === 0 ? request.sessionTimeoutMs : request.rebalanceTimeoutMs
     const response = await context.broker.groups.joinGroup(context, {

@@ -48,7 +48,7 @@ export const syncGroup = defineApi({
   response,
   rights: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   handle(context, request) {
-    // KIP-559: from v5 on members say what they believe to have agreed on.
+    // From v5 on, members must send the protocol type and name (KIP-559).
     const isSilent = request.protocolType === null || request.protocolName === null
     if (context.apiVersion >= 5 && isSilent) {
       return { errorCode: INCONSISTENT_GROUP_PROTOCOL, assignment: EMPTY_BYTES }

@@ -1,6 +1,6 @@
 // DescribeGroups, v0-6
-// v3 authorized operations (KIP-430); v4 static members; v5 flexible; v6 error message, and 69 for a
-// group that does not exist (KIP-1043)
+// v3 authorized operations (KIP-430); v4 static members; v5 flexible; v6 error message, and
+// GROUP_ID_NOT_FOUND for a group that does not exist (KIP-1043)
 import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
 import {
   array,

@@ -1,6 +1,5 @@
 // SaslHandshake, v0-1
-// v0 the messages of the mechanism follow without headers; v1 they travel in SaslAuthenticate
-// (KIP-152)
+// v0 SASL messages follow without Kafka headers; v1 they are wrapped in SaslAuthenticate (KIP-152)
 import { ILLEGAL_SASL_STATE } from '../../wire/errors.ts'
 import { array, int16, string, struct } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
@@ -9,8 +8,8 @@ const request = struct({ mechanism: string() })
 const response = struct({ errorCode: int16(), mechanisms: array(string()) })
 
 /**
- * A login is the connection's first work (`kafka/server/login.ts`): who asks later renews it, and then the
- * messages have headers.
+ * The connection handles the initial authentication itself (`kafka/server/login.ts`). This handler
+ * serves only re-authentication, which requires v1.
  */
 export const saslHandshake = defineApi({
   key: 17,

@@ -26,10 +26,9 @@ const response = struct({
   zkMigrationReady: bool({ since: 3, tag: 3, ignorable: true }),
 })
 
-/** What a client's software may be called, and its version (KIP-511). */
+/** The valid form of a client's software name and version (KIP-511). */
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
 
-/** Whether a client's software name or version is well-formed. */
 function isSoftware(text: string): boolean {
   return SOFTWARE.test(text)
 }

@@ -1,6 +1,6 @@
 // CreateTopics, v2-7
-// v2 is the first since 4.0; v5 flexible, settings in the answer (KIP-525); v6 quota errors (KIP-599);
-// v7 topic ids
+// v2 is the oldest version in Kafka 4.0; v5 flexible, configs in the response (KIP-525); v6 quota
+// errors (KIP-599); v7 topic IDs
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
 import {
   array,

@@ -51,7 +51,7 @@ export const deleteTopics: Api<typeof request, typeof response> = defineApi({
   rights: {
     parts: [
       { list: 'topics', answers: 'responses', needs: deletion(topicName) },
-      // Until v5.
+      // Used up to v5.
       { list: 'topicNames', answers: 'responses', needs: deletion((name: string) => name) },
     ],
   },
@@ -65,7 +65,7 @@ export const deleteTopics: Api<typeof request, typeof response> = defineApi({
     if (context.apiVersion >= 3) return response
     return {
       ...response,
-      // Older clients do not know that deletion can be switched off.
+      // Older clients do not know TOPIC_DELETION_DISABLED.
       responses: response.responses.map((topic) =>
         topic.errorCode === TOPIC_DELETION_DISABLED
           ? { ...topic, errorCode: INVALID_REQUEST }
@@ -83,7 +83,7 @@ export const deleteTopics: Api<typeof request, typeof response> = defineApi({
   }),
 })
 
-/** Who may see that there is no such topic is told so. */
+/** The ACLs for a deletion. Describe is enough to learn that the topic does not exist. */
 function deletion<T>(nameOf: (topic: T, naming: Naming) => string | undefined): readonly Need<T>[] {
   const missing = (topic: T, naming: Naming) => {
     const name = nameOf(topic, naming)

@@ -1,5 +1,5 @@
 // InitProducerId, v0-5
-// v2 flexible; v3 bump of an epoch (KIP-360); v4 PRODUCER_FENCED; v5 transactions of version 2
+// v2 flexible; v3 epoch bump (KIP-360); v4 PRODUCER_FENCED; v5 transaction version 2
 import { CLUSTER_NAME } from '../../security/acls.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
@@ -58,7 +58,7 @@ export const initProducerId = defineApi({
   },
   async handle(context, request) {
     if (request.transactionalId === '') return refusal(INVALID_REQUEST)
-    // Both are given, or neither (KIP-360).
+    // The producer ID and epoch must be given together or not at all (KIP-360).
     if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
       return refusal(INVALID_REQUEST)
     }
@@ -67,12 +67,12 @@ export const initProducerId = defineApi({
       return context.broker.transactions.initProducerId(context, { ...request, transactionalId })
     }
     const answer = await context.broker.producers.initProducerId(context, request)
-    // A producer without a transactional id has no coordinator to look for; so it is told to wait.
+    // A producer without a transactional ID has no coordinator to find, so tell it to wait.
     return answer.errorCode === COORDINATOR_NOT_AVAILABLE
       ? refusal(COORDINATOR_LOAD_IN_PROGRESS)
       : answer
   },
-  // Producers that know no other code here try this one again.
+  // All producers retry this error, even those that know no other one here.
   unavailableCode: COORDINATOR_LOAD_IN_PROGRESS,
   refuse: (_context, _request, { errorCode }) => refusal(errorCode),
 })

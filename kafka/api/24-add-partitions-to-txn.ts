@@ -1,6 +1,6 @@
 // AddPartitionsToTxn, v0-5
-// v2 PRODUCER_FENCED; v3 flexible; v4 many transactions, and the question whether partitions are in
-// one (KIP-890): brokers alone send it; v5 TRANSACTION_ABORTABLE
+// v2 PRODUCER_FENCED; v3 flexible; v4 batched transactions and verification (KIP-890), sent only by
+// brokers; v5 TRANSACTION_ABORTABLE
 import { CLUSTER_NAME } from '../../security/acls.ts'
 import {
   INVALID_REQUEST,

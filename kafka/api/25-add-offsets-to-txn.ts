@@ -34,7 +34,7 @@ export const addOffsetsToTxn = defineApi({
   handle: async (context, request) => ({
     errorCode: await context.broker.transactions.addOffsets(context, request),
   }),
-  // The topic of offsets could not be made.
+  // Returned if the offsets topic could not be created.
   unavailableCode: COORDINATOR_NOT_AVAILABLE,
   refuse: (_context, _request, { errorCode }) => ({ errorCode }),
 })

@@ -1,5 +1,6 @@
 // EndTxn, v0-5
-// v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE; v5 a new epoch at each end (KIP-890)
+// v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE; v5 epoch bump on every commit or abort
+// (KIP-890)
 import {
   bool,
   type Infer,

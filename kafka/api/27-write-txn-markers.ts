@@ -1,6 +1,6 @@
-// WriteTxnMarkers, v1-2: from the coordinator of a transaction to the leaders of its partitions, and
-// from administrators who abort one that hangs (KIP-664)
-// v2 version of the transaction (KIP-890)
+// WriteTxnMarkers, v1-2: sent by a transaction coordinator to partition leaders, and by
+// administrators to abort a hanging transaction (KIP-664)
+// v2 transaction version (KIP-890)
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   COORDINATOR_LOAD_IN_PROGRESS,
@@ -58,7 +58,7 @@ export const writeTxnMarkers = defineApi({
   },
   names: ({ markers }) => markers.map(({ producerId }) => `producer ${producerId}`),
   async handle(context, { markers }) {
-    // Only the coordinator knows that a transaction is committed.
+    // Clients may only abort: only the coordinator knows whether a transaction committed.
     const aborts = markers.filter(({ transactionResult }) => !transactionResult)
     const written = await context.broker.transactions.writeMarkers({ markers: aborts })
     let next = 0

@@ -1,6 +1,6 @@
 // TxnOffsetCommit, v0-5
-// v2 leader epoch; v3 flexible, the member (KIP-447); v4 TRANSACTION_ABORTABLE; v5 adds the group to
-// the transaction by itself (KIP-890)
+// v2 leader epoch; v3 flexible, group member (KIP-447); v4 TRANSACTION_ABORTABLE; v5 implicitly
+// adds the group to the transaction (KIP-890)
 import { INVALID_GROUP_ID } from '../../wire/errors.ts'
 import {
   array,

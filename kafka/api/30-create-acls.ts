@@ -1,5 +1,5 @@
 // CreateAcls, v1-3
-// v1 patterns of names (KIP-290); v2 flexible; v3 resources of the kind user (KIP-373)
+// v1 resource patterns (KIP-290); v2 flexible; v3 user resources (KIP-373)
 import { aclWords } from '../../security/acls.ts'
 import { SECURITY_DISABLED } from '../../wire/errors.ts'
 import {

@@ -1,5 +1,5 @@
 // DeleteAcls, v1-3
-// v1 patterns of names (KIP-290); v2 flexible; v3 resources of the kind user (KIP-373)
+// v1 resource patterns (KIP-290); v2 flexible; v3 user resources (KIP-373)
 import { type AclFilter, aclWords } from '../../security/acls.ts'
 import { SECURITY_DISABLED } from '../../wire/errors.ts'
 import {
@@ -72,7 +72,7 @@ function refuse({ filters }: DeleteAclsRequest, { errorCode, message: errorMessa
   return { filterResults: filters.map(() => ({ errorCode, errorMessage, matchingAcls: [] })) }
 }
 
-/** In the words of ACLs. */
+/** Converts a filter from the request to an AclFilter. */
 export function filterOf(asked: DeleteAclsRequest['filters'][number]): AclFilter {
   return {
     resourceType: asked.resourceTypeFilter,

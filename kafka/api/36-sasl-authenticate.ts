@@ -12,7 +12,7 @@ const response = struct({
   sessionLifetimeMs: int64({ since: 1, ignorable: true, default: 0 }),
 })
 
-/** As SaslHandshake: answered by the connection until somebody has logged in, and then to renew that. */
+/** As with SaslHandshake, this handler serves only re-authentication. */
 export const saslAuthenticate = defineApi({
   key: 36,
   name: 'SaslAuthenticate',

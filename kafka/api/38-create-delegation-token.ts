@@ -1,5 +1,5 @@
 // CreateDelegationToken, v1-3
-// v2 flexible; v3 for somebody else (KIP-373)
+// v2 flexible; v3 tokens for another owner (KIP-373)
 import {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
@@ -54,7 +54,7 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
   names: (request) => [`a token of ${ownerOf(request) ?? 'the sender'}`],
   handle(context, request) {
     const { principal, relogin, rights, broker } = context
-    // A token makes no other: its end would mean nothing.
+    // A token must not create another token, or its expiry would be meaningless.
     if (relogin?.isByToken === true || principal === ANONYMOUS) {
       return noToken(DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
     }
@@ -67,7 +67,7 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
   refuse: (_context, _request, { errorCode }) => noToken(errorCode),
 })
 
-/** `User:alice`; undefined: who asks. */
+/** Returns a principal such as `User:alice`, or undefined if the requester is the owner. */
 export function ownerOf({
   ownerPrincipalType: type,
   ownerPrincipalName: name,

@@ -14,7 +14,7 @@ const response = struct({
 export type RenewTokenRequest = Infer<typeof request>
 export type TokenEndResponse = Written<typeof response>
 
-/** Who may do it is decided with the token: its owner, and whom the owner named. */
+/** Needs no ACL: the token's owner and its renewers may renew it. */
 export const renewDelegationToken: Api<typeof request, typeof response> = defineApi({
   key: 39,
   name: 'RenewDelegationToken',
@@ -23,7 +23,7 @@ export const renewDelegationToken: Api<typeof request, typeof response> = define
   request,
   response,
   rights: {},
-  // The request names it by its password alone.
+  // The request identifies the token only by its HMAC, which is a secret.
   names: () => ['a token'],
   handle(context, request) {
     if (context.relogin?.isByToken === true) {

@@ -13,7 +13,7 @@ const response = struct({
 
 export type ExpireTokenRequest = Infer<typeof request>
 
-/** As RenewDelegationToken. */
+/** Authorized in the same way as RenewDelegationToken. */
 export const expireDelegationToken: Api<typeof request, typeof response> = defineApi({
   key: 40,
   name: 'ExpireDelegationToken',
@@ -22,7 +22,7 @@ export const expireDelegationToken: Api<typeof request, typeof response> = defin
   request,
   response,
   rights: {},
-  // The request names it by its password alone.
+  // The request identifies the token only by its HMAC, which is a secret.
   names: () => ['a token'],
   handle(context, request) {
     if (context.relogin?.isByToken === true) {

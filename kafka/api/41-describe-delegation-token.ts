@@ -1,5 +1,5 @@
 // DescribeDelegationToken, v1-3
-// v2 flexible; v3 who asked for it (KIP-373)
+// v2 flexible; v3 token requester (KIP-373)
 import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, NONE } from '../../wire/errors.ts'
 import {
   array,

@@ -1,5 +1,5 @@
 // ElectLeaders, v0-2
-// v1 kind of election, top-level error (KIP-460); v2 flexible
+// v1 election type, top-level error (KIP-460); v2 flexible
 import { INVALID_REQUEST, NONE } from '../../wire/errors.ts'
 import {
   array,
@@ -36,7 +36,7 @@ const response = struct({
 export type ElectLeadersRequest = Infer<typeof request>
 export type ElectLeadersResponse = Written<typeof response>
 
-/** Kinds of election. */
+/** Election types. */
 export const PREFERRED_ELECTION = 0
 export const UNCLEAN_ELECTION = 1
 
@@ -62,7 +62,7 @@ export const electLeaders: Api<typeof request, typeof response> = defineApi({
     refused(apiVersion, request, errorCode, message),
 })
 
-/** An error of the whole is told of each partition too: v0 has no other place for it. */
+/** Repeats a top-level error for each partition, since v0 has no top-level error field. */
 function refused(
   version: number,
   { topicPartitions }: ElectLeadersRequest,

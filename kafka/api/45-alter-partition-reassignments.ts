@@ -20,7 +20,7 @@ const request = struct({
     name: string(),
     partitions: array({
       partitionIndex: int32(),
-      // Null cancels a reassignment under way.
+      // Null cancels a reassignment in progress.
       replicas: array(int32(), { nullable: true, default: null }),
     }),
   }),

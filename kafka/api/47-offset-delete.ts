@@ -57,7 +57,7 @@ export const offsetDelete = defineApi({
         partitions: partitions.filter(({ partitionIndex }) => exists(name, partitionIndex)),
       }))
       .filter(({ partitions }) => partitions.length > 0)
-    // The group is asked even about nothing: it may not exist, which is an error of its own.
+    // Ask the coordinator even if no partition is left, to find out whether the group exists.
     const response = await groups.offsetDelete(context, { ...request, topics })
     if (response.errorCode !== NONE) return response
     const answers = new Map(

@@ -33,8 +33,8 @@ export type DescribeUsersRequest = Infer<typeof request>
 export type DescribeUsersResponse = Written<typeof response>
 
 /**
- * Where clients are not known nobody is told of users. Kafka's tool for users asks all the same when it
- * shows their quotas.
+ * The response on listeners without authentication, which reveals no users. It is not a top-level
+ * error, because Kafka's tool also sends this request when it describes user quotas.
  */
 function hidden({ users }: DescribeUsersRequest): DescribeUsersResponse {
   const results = [...(users ?? [])].map(({ name: user }) => ({

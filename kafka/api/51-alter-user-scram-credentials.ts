@@ -48,7 +48,7 @@ export const alterUserScramCredentials: Api<typeof request, typeof response> = d
   }),
 })
 
-/** Each once, in the order in which the request names them. */
+/** Returns the distinct user names in request order. */
 export const usersOf = ({ deletions, upsertions }: AlterUsersRequest): string[] => [
   ...new Set([...deletions, ...upsertions].map(({ name }) => name)),
 ]

@@ -57,10 +57,10 @@ const response = struct({
 export type DescribeQuorumRequest = Infer<typeof request>
 export type DescribeQuorumResponse = Written<typeof response>
 
-/** The one log that a quorum keeps. */
+/** The only log that the quorum replicates. */
 const TOPIC = '__cluster_metadata'
 const PARTITION = 0
-/** The first version with directory ids and addresses, which may not be dropped silently. */
+/** The first version with directory IDs and addresses, which older versions cannot encode. */
 const DIRECTORIES_SINCE = 2
 
 export const describeQuorum: Api<typeof request, typeof response> = defineApi({

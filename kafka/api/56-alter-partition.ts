@@ -1,5 +1,5 @@
-// AlterPartition, v2-3 (KIP-497): from a partition's leader to the controller
-// v3 broker epochs of the replicas in sync (KIP-903)
+// AlterPartition, v2-3 (KIP-497): sent by a partition leader to the controller
+// v3 broker epochs of the ISR members (KIP-903)
 import type { Written } from '../../wire/schema.ts'
 import { array, type Infer, int8, int16, int32, int64, struct, uuid } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'

@@ -1,5 +1,5 @@
 // UpdateFeatures, v0-2 (KIP-584)
-// v1 kind of upgrade in place of allowDowngrade, validateOnly (KIP-778); v2 without results
+// v1 upgrade type instead of allowDowngrade, validateOnly (KIP-778); v2 no per-feature results
 import { INVALID_REQUEST, NONE } from '../../wire/errors.ts'
 import {
   array,
@@ -39,13 +39,13 @@ const response = struct({
 export type UpdateFeaturesRequest = Infer<typeof request>
 export type UpdateFeaturesResponse = Written<typeof response>
 
-/** Kinds of upgrade (`upgradeType`). A safe downgrade loses no metadata. */
+/** Values of `upgradeType`. A safe downgrade loses no metadata. */
 export const UPGRADE = 1
 export const SAFE_DOWNGRADE = 2
 export const UNSAFE_DOWNGRADE = 3
 
 const UPGRADE_TYPES: ReadonlySet<number> = new Set([UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE])
-/** The last version that tells of each feature, though all are updated or none. */
+/** The last version with a result per feature. Updates are atomic in every version. */
 const RESULTS_UNTIL = 1
 
 type Update = UpdateFeaturesRequest['featureUpdates'][number]
@@ -89,7 +89,7 @@ export const updateFeatures: Api<typeof request, typeof response> = defineApi({
   }),
 })
 
-/** v0 says that a downgrade is allowed, and means a safe one. */
+/** In v0, `allowDowngrade` means a safe downgrade. */
 function inLatestShape(
   { feature, maxVersionLevel, allowDowngrade, upgradeType }: Update,
   { apiVersion }: { readonly apiVersion: number },

@@ -98,7 +98,7 @@ export const describeCluster = defineApi({
     return {
       errorCode: NONE,
       clusterId: cluster.clusterId,
-      // Unlike Metadata it tells operators when the quorum has no leader.
+      // Unlike Metadata, report -1 when the quorum has no leader, so that operators see it.
       controllerId: cluster.controllerId === -1 ? -1 : controllerAnswer(cluster, liveness),
       brokers: cluster
         .brokers(context.listener)

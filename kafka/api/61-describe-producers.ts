@@ -57,7 +57,7 @@ export const describeProducers = defineApi({
       {
         list: 'topics',
         answers: 'topics',
-        // What can't be a topic's name is told so.
+        // An invalid topic name gets INVALID_TOPIC_EXCEPTION, not an authorization error.
         needs: [
           {
             to: 'read',

@@ -1,6 +1,6 @@
-// BrokerRegistration, v0-4 (KIP-631): from a broker that starts to the controller
-// v1 ZooKeeper migration (never set here); v2 log directories (KIP-858);
-// v3 epoch of the registration before (KIP-966); v4 features whose least version is 0
+// BrokerRegistration, v0-4 (KIP-631): sent by a starting broker to the controller
+// v1 ZooKeeper migration (never set here); v2 log directories (KIP-858); v3 previous broker epoch
+// (KIP-966); v4 features whose minimum version is 0
 import {
   array,
   bool,
@@ -17,7 +17,7 @@ import {
 } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
 
-/** Far from Kafka's own tags, which others pass over. */
+/** An Odradek extension, far above Kafka's own tags. Receivers ignore unknown tags. */
 const REPORTS_REPLICAS_TAG = 10_000
 
 const request = struct({
@@ -34,7 +34,7 @@ const request = struct({
   isMigratingZkBroker: bool({ since: 1 }),
   logDirs: array(uuid(), { since: 2, ignorable: true }),
   previousBrokerEpoch: int64({ since: 3, default: -1, ignorable: true }),
-  /** Ours: before it is unfenced the broker says which replicas it lacks (`ReplicaReport`). */
+  /** Whether the broker reports its missing replicas (`ReplicaReport`) before it is unfenced. */
   reportsReplicas: bool({ tag: REPORTS_REPLICAS_TAG, ignorable: true }),
 })
 

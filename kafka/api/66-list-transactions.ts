@@ -1,5 +1,5 @@
 // ListTransactions, v0-2 (KIP-664)
-// v1 how long they have been open; v2 a pattern of ids (KIP-1152)
+// v1 duration filter; v2 transactional ID pattern (KIP-1152)
 import {
   array,
   type Infer,

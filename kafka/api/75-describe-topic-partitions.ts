@@ -102,7 +102,7 @@ export const describeTopicPartitions = defineApi({
       const operations = operationsOn(context.rights, 'topic', name)
       const topic = context.broker.topics.describe(name)
       if (topic === undefined) {
-        // Gone since the listing began: of no interest unless it was named.
+        // A topic deleted since the listing began is omitted, unless the request named it.
         if (request.topics.length > 0) topics.push(refused(name, missingError(name), operations))
         continue
       }
@@ -122,8 +122,9 @@ export const describeTopicPartitions = defineApi({
 type TopicAnswer = DescribeTopicPartitionsResponse['topics'][number]
 
 /**
- * The topics to describe from the cursor on, sorted; undefined when the cursor makes no sense. Of all
- * topics those that the client may see, or the next cursor would name another.
+ * Returns the sorted topic names from the cursor on, or undefined if the cursor is invalid. When
+ * listing all topics, unauthorized ones are left out first, so that the next cursor cannot leak
+ * one.
  */
 function namesFrom(
   context: HandlerContext,
@@ -148,7 +149,7 @@ function missingError(name: string): number {
   return topicNameFault(name) === undefined ? UNKNOWN_TOPIC_OR_PARTITION : INVALID_TOPIC_EXCEPTION
 }
 
-/** As in Kafka the operations on a topic are told even if there is none, but not of a bad cursor. */
+/** As in Kafka, authorized operations are returned for unknown topics, but not for a bad cursor. */
 function refused(name: string, errorCode: number, operations = NOT_REQUESTED): TopicAnswer {
   return {
     errorCode,

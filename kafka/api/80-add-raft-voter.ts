@@ -1,5 +1,5 @@
 // AddRaftVoter, v0-1 (KIP-853)
-// v1 may answer before the change is committed
+// v1 may respond before the change is committed
 import {
   array,
   bool,

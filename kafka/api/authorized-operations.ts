@@ -1,11 +1,11 @@
 /**
- * The bit fields of authorized operations (KIP-430): bit n stands for the operation of code n. Without
- * ACLs every client may do all that a kind of resource supports.
+ * The bit fields of authorized operations (KIP-430): bit n stands for the operation with code n.
+ * Without ACLs, every client may perform all operations that the resource type supports.
  */
 import { CLUSTER_NAME, OPERATIONS, type Operation } from '../../security/acls.ts'
 import type { ClientRights } from '../rights.ts'
 
-/** Not asked for. */
+/** The value when the client did not request authorized operations. */
 export const NOT_REQUESTED = -2147483648
 
 const SUPPORTED = {
@@ -31,7 +31,7 @@ const SUPPORTED = {
   ],
 } as const satisfies Record<string, readonly Operation[]>
 
-/** What the client may do with the resource. */
+/** Returns the operations that the client may perform on the resource. */
 export function operationsOn(
   rights: ClientRights,
   on: keyof typeof SUPPORTED,
@@ -44,7 +44,7 @@ export function operationsOn(
   return field
 }
 
-/** Of the cluster they are told to those who may see it. */
+/** Cluster operations are returned only to clients with Describe on the cluster. */
 export function clusterOperations(rights: ClientRights, isRequested: boolean): number {
   if (!isRequested) return NOT_REQUESTED
   return rights.check('describe', 'cluster') ? operationsOn(rights, 'cluster') : 0

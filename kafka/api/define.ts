@@ -1,6 +1,6 @@
 /**
- * What an API is: its key, its versions, its schemas, its handler. Codecs are compiled when a
- * version is first used.
+ * The definition of a Kafka API: its key, versions, schemas and handler. The codecs of a version
+ * are compiled on first use.
  */
 import { type Codec, compile } from '../../wire/compile.ts'
 import type { CompileOptions } from '../../wire/generate.ts'
@@ -20,10 +20,10 @@ export interface RequestConnection {
   closeAfterLateRequest(): void
 }
 
-/** The client, and the broker that serves it. One object per request. */
+/** Describes the client and its request. There is one object per request. */
 export interface RequestContext {
   readonly clientId: string | null
-  /** As Kafka shows it: the address, without port. */
+  /** The client's address without the port, as Kafka reports it. */
   readonly clientHost: string
   /** Name of the listener that the connection came in on. */
   readonly listener: string
@@ -36,17 +36,17 @@ export interface RequestContext {
   nowMs(): number
 }
 
-/** A handler's context: the request's, the broker, and the APIs of the listener. */
+/** The request context, plus the broker and the APIs that the listener serves. */
 export interface HandlerContext extends RequestContext {
   readonly broker: Broker
   readonly apis: readonly Api[]
-  /** Of the client. */
+  /** The client's authorization checks. */
   readonly rights: ClientRights
-  /** Undefined: it has no login that could be renewed. */
+  /** SASL re-authentication; undefined if the connection did not authenticate with SASL. */
   readonly relogin?: Relogin | undefined
 }
 
-/** Why a request, or a part of it, is not answered as it was meant. */
+/** The error for a request, or for a part of one. */
 export interface Failure {
   readonly errorCode: number
   readonly message: string
@@ -55,24 +55,24 @@ export interface Failure {
 export interface ApiDefinition<Q extends Struct, S extends Struct> {
   readonly key: number
   readonly name: string
-  /** First and last version that is served. */
+  /** The first and last supported versions. */
   readonly versions: readonly [first: number, last: number]
-  /** What ApiVersions shows, where it differs. */
+  /** The range reported by ApiVersions, if it differs from `versions`. */
   readonly advertised?: readonly [first: number, last: number]
-  /** First flexible version (KIP-482); absent: none. */
+  /** The first flexible version (KIP-482), if there is one. */
   readonly flexibleSince?: number
-  /** Response header 0 also in flexible versions. ApiVersions only. */
+  /** Use response header v0 even in flexible versions. Only ApiVersions does this. */
   readonly hasPlainResponseHeader?: boolean
   readonly request: Q & Field
   readonly response: S & Field
   /**
-   * Validates what belongs to the wire, asks the broker once, shapes the answer. Absent for the hot
-   * codecs (Produce, Fetch), which the server handles by itself. Undefined: no answer.
+   * Validates the request, calls the broker once, and builds the response. Absent for Produce and
+   * Fetch, which the server handles on its own fast path, and for inter-broker APIs.
    */
   readonly handle?: (context: HandlerContext, request: Infer<Q>) => Written<S> | Promise<Written<S>>
   /**
-   * The answer to who lacks a right, and when the broker rejects `handle` with Unavailable. Absent:
-   * that is a fault.
+   * Builds the error response when authorization fails or `handle` rejects with Unavailable. If it
+   * is absent, either case is a bug.
    */
   readonly refuse?: (
     context: Pick<HandlerContext, 'apiVersion' | 'rights'>,
@@ -80,11 +80,11 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
     failure: Failure,
   ) => Written<S>
   /**
-   * For the audit log: what a change is about, where `rights` do not name it. Names alone: values
-   * may be secrets.
+   * Returns the changed resources for the audit log, if `rights` does not name them. Must return
+   * only names, because values may be secrets.
    */
   readonly names?: (request: Infer<Q>) => readonly string[]
-  /** What clients are told in place of the code that Unavailable has. */
+  /** The error code that clients get instead of the one in Unavailable. */
   readonly unavailableCode?: number
 }
 
@@ -100,7 +100,7 @@ export interface Api<Q extends Struct = Struct, S extends Struct = Struct>
   responseCodec(version: number): Codec<Infer<S>, Written<S>>
 }
 
-/** Makes an API of its literal. */
+/** Creates an Api from its definition. */
 export function defineApi<Q extends Struct, S extends Struct>(
   definition: ApiDefinition<Q, S> & { readonly rights: RightsOf<Infer<Q>, Written<S>> },
 ): Api<Q, S> {

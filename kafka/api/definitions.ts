@@ -1,6 +1,6 @@
 /**
- * All APIs that are defined: those that clients are served (registry.ts, and login-apis.ts where they
- * log in), and those that only nodes speak among each other, which a client never sees.
+ * All defined APIs: those served to clients (registry.ts, plus login-apis.ts on SASL listeners),
+ * and the inter-broker APIs, which are never exposed to clients.
  */
 import { alterPartition } from './56-alter-partition.ts'
 import { brokerRegistration } from './62-broker-registration.ts'
@@ -18,7 +18,7 @@ export const internalApis: readonly Api[] = [
   allocateProducerIds,
 ]
 
-/** In the order of their keys. */
+/** Sorted by API key. */
 export const definitions: readonly Api[] = [...registry, ...loginApis, ...internalApis].sort(
   (a, b) => a.key - b.key,
 )

@@ -1,8 +1,8 @@
-/** What a client is told of leaders, replicas and the controller, seen from its listener. */
+/** Reports leaders, replicas and the controller to a client, as seen from its listener. */
 import { LEADER_NOT_AVAILABLE, LISTENER_NOT_FOUND, NONE } from '../../wire/errors.ts'
 import type { ClusterPort, PartitionDescription } from '../control.ts'
 
-/** The brokers of a listener at one moment: node id to whether it is alive (not fenced). */
+/** A snapshot of a listener's brokers: maps each node ID to whether it is alive (not fenced). */
 export type Liveness = ReadonlyMap<number, boolean>
 
 export function livenessOf(cluster: ClusterPort, listener: string): Liveness {
@@ -10,9 +10,9 @@ export function livenessOf(cluster: ClusterPort, listener: string): Liveness {
 }
 
 /**
- * A broker that takes requests for the controller, and that this client can reach: the one that the
- * cluster names, or else any; -1 when none is alive. It is named while there is no controller too:
- * it waits for the next one, and clients that read -1 give up (kafkajs).
+ * Returns a reachable broker to report as the controller: the one that the cluster names, or else
+ * any live one, or -1 if there is none. A broker is named even while there is no controller,
+ * because it waits for the next one, whereas some clients (KafkaJS) give up on -1.
  */
 export function controllerAnswer({ controllerId }: ClusterPort, alive: Liveness): number {
   if (alive.get(controllerId) === true) return controllerId
@@ -20,7 +20,7 @@ export function controllerAnswer({ controllerId }: ClusterPort, alive: Liveness)
   return -1
 }
 
-/** Replicas that are out of service, or on nodes that this client can't reach, count as gone. */
+/** Returns the replicas that are offline or on nodes that this client cannot reach. */
 export function offlineAnswer(
   { replicas, offlineReplicas }: PartitionDescription,
   alive: Liveness,
@@ -30,11 +30,11 @@ export function offlineAnswer(
 
 export interface LeaderAnswer {
   readonly errorCode: number
-  /** -1 with an error. */
+  /** -1 if there is an error. */
   readonly leaderId: number
 }
 
-/** A leader that this client can't reach is none to it. */
+/** A leader that this client cannot reach is reported as no leader. */
 export function leaderAnswer({ leaderId }: PartitionDescription, alive: Liveness): LeaderAnswer {
   if (alive.get(leaderId) === true) return { errorCode: NONE, leaderId }
   const isHidden = leaderId >= 0 && !alive.has(leaderId)

@@ -1,6 +1,6 @@
 /**
- * APIs that are served only where clients log in: the login, changes of users, and tokens. On a
- * listener without a login anybody could make a user.
+ * APIs served only on SASL listeners: authentication, credential changes and delegation tokens. On
+ * an unauthenticated listener, anybody could otherwise create a user.
  */
 import { saslHandshake } from './17-sasl-handshake.ts'
 import { saslAuthenticate } from './36-sasl-authenticate.ts'

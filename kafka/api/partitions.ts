@@ -1,4 +1,4 @@
-/** Finds the partition that a request names on this node, or the error that the client is told. */
+/** Looks up a requested partition on this node, or returns the error code for the client. */
 import { NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
 import type { DataPort, PartitionPort } from '../broker.ts'
 
@@ -6,7 +6,7 @@ export type FoundPartition =
   | { readonly partition: PartitionPort; readonly error: typeof NONE }
   | { readonly partition: undefined; readonly error: number }
 
-/** `currentLeaderEpoch` is the client's, -1 when it gives none (KIP-320). */
+/** `currentLeaderEpoch` comes from the client, and is -1 if it sent none (KIP-320). */
 export function findPartition(
   data: DataPort,
   topicName: string,

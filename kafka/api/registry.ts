@@ -1,4 +1,4 @@
-/** All APIs that this release serves, in the order of their keys. */
+/** All APIs that this release serves, sorted by API key. */
 import { produce } from './00-produce.ts'
 import { fetch } from './01-fetch.ts'
 import { listOffsets } from './02-list-offsets.ts'

@@ -1,14 +1,14 @@
-/** A login again on a connection that has one (KIP-368), as handlers see it. */
+/** SASL re-authentication (KIP-368), as handlers see it. */
 export interface ReloginAnswer {
   readonly errorCode: number
   readonly errorMessage: string | null
   readonly authBytes: Buffer
-  /** 0: the login has no end. */
+  /** 0 if the session does not expire. */
   readonly sessionLifetimeMs: number
 }
 
 export interface Relogin {
-  /** By a delegation token (KIP-48). */
+  /** Whether the client authenticated with a delegation token (KIP-48). */
   readonly isByToken: boolean
   begin(mechanism: string): { readonly errorCode: number; readonly mechanisms: readonly string[] }
   step(message: Buffer): Promise<ReloginAnswer>

@@ -1,27 +1,26 @@
 /**
- * What an API asks of its client: the rights that a request needs, and how it names what they are
- * for. Declared by each API and checked at one gate (`kafka/gate.ts`); a handler sees what is
- * allowed alone.
+ * Types with which each API declares the ACLs that a request needs and the resources they apply to.
+ * They are checked in one place (`kafka/gate.ts`), so a handler sees only the authorized parts.
  */
 import { CLUSTER_NAME, type Operation, type Resource } from '../../security/acls.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 
-/** One right. `T`: what has to have it, the request or one part of it. */
+/** One required permission. `T` is the request, or the part of it, that needs the permission. */
 export interface Need<T> {
   readonly to: Operation
   readonly on: Resource
   /**
-   * What the resource is called. Undefined: this one does not need the right. Not given: the
-   * cluster. 'any', in `or` alone: there is one, whichever it is.
+   * Returns the resource name, or undefined if the permission is not needed. If absent, the
+   * resource is the cluster. 'any', which is valid only in `or`, matches any resource of the type.
    */
   readonly name?: 'any' | ((asked: T, naming: Naming) => string | undefined)
-  /** Who has one of these rights does not need it. */
+  /** Alternative permissions, any one of which is sufficient. */
   readonly or?: readonly Need<T>[]
 }
 
 export interface Naming {
   readonly apiVersion: number
-  /** Undefined: there is none. */
+  /** Returns the name of the topic with this ID, or undefined if there is none. */
   topicOf(id: string): string | undefined
   hasTopic(name: string): boolean
 }
@@ -31,30 +30,30 @@ type ListsOf<T> = {
 }[keyof T]
 type PartOf<L> = NonNullable<L> extends readonly (infer E)[] ? E : never
 
-/** Parts of a request that are allowed, or refused, one by one. */
+/** Parts of a request that are authorized individually. */
 type PartsOf<Q, S> = {
   [K in ListsOf<Q>]: {
     readonly list: K
-    /** Where the answer speaks of them. */
+    /** The list in the response that holds the results for these parts. */
     readonly answers: ListsOf<S>
     readonly needs: readonly Need<PartOf<Q[K]>>[]
-    /** With one of them refused, the others are not tried: they get this error. */
+    /** If one part is denied, the others are not attempted and get this error. */
     readonly othersGet?: (part: PartOf<Q[K]>, naming: Naming) => number
   }
 }[ListsOf<Q>]
 
 interface Checked<Q, S> {
-  /** For the request as a whole, in this order. */
+  /** Permissions for the whole request, checked in this order. */
   readonly whole?: readonly Need<Q>[]
   readonly parts?: readonly PartsOf<Q, S>[]
-  /** What the handler itself looks at, by `context.rights`, since the answer depends on it. */
+  /** Permissions that the handler checks with `context.rights`, since they shape the response. */
   readonly within?: readonly Pick<Need<Q>, 'to' | 'on'>[]
 }
 
-/** 'anybody': also before a login. 'nodes': no client may ask it, whatever its rights. */
+/** 'anybody' is allowed even before authentication. 'nodes' is never allowed for clients. */
 export type RightsOf<Q, S> = 'anybody' | 'nodes' | Checked<Q, S>
 
-/** As the gate reads it. */
+/** The untyped form of `RightsOf` that the gate reads. */
 export type Rights =
   | 'anybody'
   | 'nodes'
@@ -69,7 +68,7 @@ export type Rights =
       readonly within?: readonly Pick<Need<never>, 'to' | 'on'>[]
     }
 
-/** A topic that is named by its id, or else by its name. Of an unknown id the handler says so. */
+/** Returns the name of a topic given by ID or by name. The handler reports unknown IDs. */
 export function topicName(
   { name, topicId }: { readonly name: string | null; readonly topicId: string },
   { topicOf }: Naming,
@@ -84,12 +83,10 @@ interface ConfigResource {
 
 const TOPIC_CONFIG = 2
 const GROUP_CONFIG = 32
-/**
- * Brokers, their loggers, client metrics. Other kinds have no settings, and the handler says so.
- */
+/** Brokers, broker loggers and client metrics. The handler rejects unknown resource types. */
 const CLUSTER_CONFIGS: ReadonlySet<number> = new Set([4, 8, 16])
 
-/** To look at settings, or to change them. */
+/** Returns the permissions needed to describe or alter configs. */
 export function configNeeds(
   to: 'describeConfigs' | 'alterConfigs',
 ): readonly Need<ConfigResource>[] {
@@ -106,7 +103,7 @@ export function configNeeds(
   ]
 }
 
-/** Of resources that are changed. */
+/** Returns the names of the changed configs, for the audit log. */
 export function settingNames(request: {
   readonly resources: readonly (ConfigResource & {
     readonly configs: readonly { readonly name: string }[]

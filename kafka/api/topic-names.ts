@@ -1,9 +1,9 @@
-/** What a topic may be called (as Kafka's Topic.validate), and which topics are the cluster's own. */
+/** Topic name validation (as in Kafka's Topic.validate), and the names of internal topics. */
 
 const NAME_LENGTH_MAX = 249
 const PATTERN = /^[a-zA-Z0-9._-]+$/
 
-/** The reason why `name` is no topic name, for people; undefined when it is one. */
+/** Returns an error message if `name` is not a valid topic name, and otherwise undefined. */
 export function topicNameFault(name: string): string | undefined {
   if (name === '') return 'A topic needs a name'
   if (name === '.' || name === '..') return `No topic can be called '.' or '..'`

@@ -1,6 +1,6 @@
 /**
- * For tests of handlers: a broker of which each test gives the parts it needs. Anything else that is
- * asked fails, so a handler can't ask more than the test expects.
+ * A fake broker for handler tests. Each test supplies the parts that it needs, and any other access
+ * throws, so a handler cannot use more than the test expects.
  */
 import type { Infer, Struct, Written } from '../../../wire/schema.ts'
 import type { Broker, DataPort, PartitionPort, TopicPort } from '../../broker.ts'
@@ -24,7 +24,7 @@ import type { Api, HandlerContext } from '../define.ts'
 import { registry } from '../registry.ts'
 import { FakeController } from './fake-controller.ts'
 
-/** An object that has `given`, and throws for whatever else is looked up. */
+/** Returns an object with the properties of `given` that throws on access to any other. */
 function only<T extends object>(kind: string, given: Partial<T> = {}): T {
   return new Proxy(given, {
     get(target, name) {
@@ -65,7 +65,7 @@ export function fakeBroker(parts: FakeParts): Broker {
 export const fakePartition = (given: Partial<PartitionPort>): PartitionPort =>
   only('partition', given)
 
-/** Topics by name and id, each with `partitionCount` partitions, of which `hosted` are here. */
+/** A fake DataPort. Each topic has `count` partitions, of which `hosted` are on this node. */
 export function fakeData(
   topics: readonly { name: string; id: string; count: number; hosted?: PartitionPort[] }[],
 ): Partial<DataPort> {
@@ -96,7 +96,7 @@ export function partition(index: number, given: Partial<PartitionDescription> = 
   }
 }
 
-/** The look-ups of a TopicsPort over these topics. */
+/** Implements the lookups of a TopicsPort for these topics. */
 export function fakeTopics(topics: readonly TopicDescription[]): Partial<TopicsPort> {
   return {
     isAutoCreating: () => true,
@@ -121,8 +121,8 @@ export const CLUSTER: Partial<ClusterPort> = {
 }
 
 /**
- * Sends a request through the wire forms of `version`: it is encoded and decoded, handled, and the
- * answer encoded and decoded again, so an answer that this version can't say fails.
+ * Calls a handler with the request and the response both passed through the codecs of `version`, so
+ * that a response which this version cannot encode fails the test.
  */
 export async function ask<Q extends Struct, S extends Struct>(
   api: Api<Q, S>,

@@ -1,4 +1,4 @@
-/** For tests: a controller that answers as a test says, and nothing else. */
+/** A fake controller that handles only the APIs that a test has scripted. */
 import type { Infer, Struct, Written } from '../../../wire/schema.ts'
 import type { Caller, ControllerPort } from '../../control.ts'
 import type { Api } from '../define.ts'
@@ -12,12 +12,12 @@ export class FakeController implements ControllerPort {
   readonly #answers = new Map<number, { api: Api; answer: Answer<Struct, Struct> }>()
   readonly #otherwise: (name: string) => Error
 
-  /** `otherwise`: what all else is rejected with. */
+  /** `otherwise` creates the error for all other requests. */
   constructor(otherwise = (name: string) => new Error(`${name} was not expected`)) {
     this.#otherwise = otherwise
   }
 
-  /** From now on. */
+  /** Sets the handler for an API. */
   on<Q extends Struct, S extends Struct>(api: Api<Q, S>, answer: Answer<Q, S>): this {
     this.#answers.set(api.key, { api, answer: answer as Answer<Struct, Struct> })
     return this

@@ -1,16 +1,16 @@
-/** For tests: rights that a test gives, and what was asked of them. */
+/** Fake authorization for tests. Records every check. */
 import { CLUSTER_NAME, type Operation, type Resource } from '../../../security/acls.ts'
 import type { ClientRights } from '../../rights.ts'
 
 export class FakeRights implements ClientRights {
   readonly #allows: (to: Operation, on: Resource, name: string) => boolean
   readonly #topics: Readonly<Record<string, string>>
-  /** `operation resource name`; of what was only looked at too. */
+  /** Every check as `operation resource name`, including those made with `allows`. */
   readonly asked = new Set<string>()
-  /** For the audit log. */
+  /** The denials that would go to the audit log. */
   readonly refused: string[] = []
 
-  /** `topics`: names by id. */
+  /** `topics` maps topic IDs to names. */
   constructor(
     allows: (to: Operation, on: Resource, name: string) => boolean,
     topics: Readonly<Record<string, string>> = {},

@@ -1,6 +1,7 @@
 /**
- * The long run of the fuzzer: node dist/kafka/api/testing/fuzz-run.js [--minutes 10] [--seed text]
- * Ends with 1 when a request is not handled as it should be, takes over a second of CPU, or memory grows.
+ * Runs the fuzzer for a long time:
+ * node dist/kafka/api/testing/fuzz-run.js [--minutes 10] [--seed text]
+ * Exits with 1 if a request is mishandled or takes over a second of CPU time, or if memory grows.
  */
 import { realClock } from '../../../base/real/clock.ts'
 import { realRandom } from '../../../base/real/random.ts'
@@ -9,7 +10,7 @@ import { definitions } from '../definitions.ts'
 import { checkRequest, type FuzzedRequest, Fuzzer } from './fuzz.ts'
 
 const BATCH = 5_000
-/** Of this process's own time: on a busy machine the clock says nothing. */
+/** CPU time, because wall clock time is meaningless on a busy machine. */
 const SLOW_MICROSECONDS = 1_000_000
 const GROWTH_BYTES_MAX = 256 * 1024 * 1024
 

@@ -1,7 +1,7 @@
 /**
- * A structure-aware fuzzer of the wire: makes requests that are right from the schemas of the
- * registry, then breaks them where it hurts: counts, lengths, varints, tags, UTF-8, cuts. What comes
- * out is for decoders (`checkRequest`) and for a listening server (`fuzzFrame`).
+ * A structure-aware fuzzer for the wire protocol. It generates valid requests from the registry's
+ * schemas, then corrupts counts, lengths, varints, tags and UTF-8, or truncates them. The output is
+ * used for decoders (`checkRequest`) and for a listening server (`fuzzFrame`).
  */
 import { assert } from '../../../base/assert.ts'
 import type { Random } from '../../../base/random.ts'
@@ -13,14 +13,17 @@ import type { Api } from '../define.ts'
 
 type MarkKind = 'uvarint' | 'int16' | 'int32' | 'text'
 
-/** A place in a frame that is worth breaking. */
+/** A position in a frame that is worth corrupting. */
 interface Mark {
   readonly at: number
   readonly bytes: number
   readonly kind: MarkKind
 }
 
-/** Notes where lengths, counts and strings are written. Marks in tagged fields may be off: harmless. */
+/**
+ * Records where lengths, counts and strings are written. Marks in tagged fields may be inexact,
+ * which is harmless.
+ */
 class MarkingWriter extends Writer {
   readonly marks: Mark[] = []
 
@@ -67,7 +70,7 @@ export interface FuzzedRequest {
   readonly version: number
   /** Size, header and message. */
   readonly frame: Buffer
-  /** Where the message begins; the header may be broken too. */
+  /** The offset of the message body. The header may be corrupt too. */
   readonly bodyStart: number
   readonly isBroken: boolean
 }
@@ -99,7 +102,7 @@ const FIXED = [-1, -2, 0, 1, 0x7f, 0x7fff, 0x7fff_ffff, -0x8000_0000, 1_000_000]
 const BAD_TEXT = [0x80, 0xc0, 0xc1, 0xed, 0xf5, 0xff]
 const DEPTH_MAX = 6
 
-/** Values for fields by their names, which mean something to whoever is asked. */
+/** Meaningful values by field name, such as the names of topics that exist. */
 export type Vocabulary = Readonly<Record<string, readonly unknown[]>>
 
 export class Fuzzer {
@@ -113,7 +116,7 @@ export class Fuzzer {
     this.#vocabulary = vocabulary
   }
 
-  /** A message that is well formed, of any API and version. */
+  /** Returns a well-formed message of a random API and version. */
   message(): { api: Api; version: number; body: unknown } {
     const { api, version } = this.#some()
     return { api, version, body: this.#value(api.request, version, 0) }
@@ -125,7 +128,7 @@ export class Fuzzer {
     return { api, version: first + this.#random.below(last - first + 1) }
   }
 
-  /** A request of any API and version; broken more often than not. */
+  /** Returns a request of a random API and version. Most are corrupted. */
   next(): FuzzedRequest {
     const { api, version } = this.#some()
     const { frame, bodyStart, marks } = this.#right(api, version)
@@ -134,7 +137,7 @@ export class Fuzzer {
     for (let rounds = 1 + this.#random.below(3); rounds > 0; rounds--) {
       broken = this.#breakOnce(broken, rounds === 1 ? marks : [])
     }
-    // A wrong size is the server's affair; decoders get what is there.
+    // Usually fix the size prefix: only the server checks it, and decoders never see it.
     if (broken.length >= 4 && this.#random.below(16) !== 0) {
       broken.writeInt32BE(broken.length - 4, 0)
     }
@@ -207,7 +210,7 @@ export class Fuzzer {
       return Array.from({ length: this.#random.below(3) }, () => this.#pick(known))
     }
     const value = this.#pick(known)
-    // One word may be a text in one API, and a number in another.
+    // The same field name may be a string in one API and a number in another.
     const isOther = typeof value === 'string' && field.kind === 'float64'
     return isOther || (value === null && !isNullable(field, version))
       ? this.#value(field, version, depth)
@@ -233,7 +236,7 @@ export class Fuzzer {
       case 2: // remove
         return splice(frame, at, 1 + random.below(8), Buffer.alloc(0))
       case 3: {
-        // repeat a part
+        // Duplicate a range of bytes.
         const length = random.below(frame.length - at + 1)
         return splice(frame, at, 0, frame.subarray(at, at + length))
       }
@@ -267,7 +270,7 @@ export class Fuzzer {
     }
   }
 
-  /** A tagged section: some known numbers, some unknown, sometimes very many, sometimes unsorted. */
+  /** Generates tagged fields with known and unknown tags, sometimes very many or out of order. */
   #tags(): Buffer {
     const random = this.#random
     const writer = new Writer()
@@ -294,9 +297,9 @@ function splice(frame: Buffer, at: number, removed: number, inserted: Uint8Array
 }
 
 /**
- * Decodes the message of a fuzzed request in each way there is, and checks that they agree: all
- * refuse it with WireError, or all return the same, which also survives a way there and back.
- * Returns whether it was accepted; throws AssertionFailed, or whatever else came out of a decoder.
+ * Decodes a fuzzed request with every decoder and checks that they agree: either all throw
+ * WireError, or all return the same value, which must also survive a round trip. Returns whether
+ * the request was accepted. Throws AssertionFailed, or any unexpected error from a decoder.
  */
 export function checkRequest({ api, version, frame, bodyStart, isBroken }: FuzzedRequest): boolean {
   const codec = api.requestCodec(version)
@@ -310,7 +313,7 @@ export function checkRequest({ api, version, frame, bodyStart, isBroken }: Fuzze
   if (!eager.isAccepted) return false
   const json = JSON.stringify(eager.value)
   assert(JSON.stringify(lazy.value) === json, 'eager and lazy decoding return the same')
-  // Saturated numbers and lost unknown tags make other bytes, but not another message.
+  // Clamped numbers and dropped unknown tags change the bytes, but not the decoded message.
   const again = codec.decode(codec.encode(eager.value))
   assert(JSON.stringify(again) === json, 'what was read can be written and read again')
   return true

@@ -1,4 +1,4 @@
-/** For tests of each API: requests that Kafka wrote, and the error codes of an answer. */
+/** Helpers for API tests: golden requests encoded by Kafka, and the error codes in a response. */
 import { readLines } from '../../../wire/testing/golden.ts'
 import type { Api } from '../define.ts'
 
@@ -8,7 +8,7 @@ interface GoldenMessage {
   readonly hex: string
 }
 
-/** Requests that Kafka wrote, as handlers get them. */
+/** Returns the golden requests of an API version, decoded as handlers receive them. */
 export function requestsOf(api: Api, version: number): unknown[] {
   const codec = api.requestCodec(version)
   const file = `golden/${String(api.key).padStart(2, '0')}-${api.name}.jsonl`
@@ -23,7 +23,7 @@ export function requestsOf(api: Api, version: number): unknown[] {
     })
 }
 
-/** All that an answer has, wherever they are. */
+/** Returns all error codes in a response, at any depth. */
 export function errorCodesOf(value: unknown): number[] {
   if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return []
   return Object.entries(value).flatMap(([name, inner]) => {
