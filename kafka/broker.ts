@@ -115,7 +115,10 @@ export interface PartitionPort {
   /** Adding the same waiter twice has no further effect. */
   addDataWaiter(waiter: DataWaiter): void
   removeDataWaiter(waiter: DataWaiter): void
-  /** Reports corruption found by a read. The replica repairs, resigns or goes offline. */
+  /**
+   * Reports corruption found by a read, whose client gets KAFKA_STORAGE_ERROR. The replica repairs
+   * the log, hands over leadership or fences itself.
+   */
   onCorruption(error: unknown): void
 
   /**

@@ -121,7 +121,7 @@ export class DisownedLogs {
       if (topicId !== undefined && owner?.partitions[partition] !== undefined) {
         const log = store.get(topic, partition)
         if (log !== undefined) await this.leave(topicId, log)
-        else this.#unreadable.add(keyOf(topicId, partition)) // the next start looks again
+        else this.#unreadable.add(keyOf(topicId, partition)) // retried at the next start
       } else if (topicId !== undefined && this.#isDeleted(topicId)) {
         logger.info('The log of a topic that was deleted is removed.', { topic, partition })
         await this.#remove(topic, partition)

@@ -381,7 +381,7 @@ export class Node {
     const registered =
       member.brokerEpoch(image) < 0 ? undefined : image.brokers.get(settings.nodeId)
     if (isHeard && registered !== undefined) await marks.settle(registered)
-    this.#sample() // nothing is led here before
+    this.#sample() // take the first sample before this node leads anything
     member.session.ready()
     await member.session.whenUnfenced()
     this.#diskGenerations.start()

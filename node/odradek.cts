@@ -1,11 +1,13 @@
 #!/usr/bin/env node
 /**
- * What the command `odradek` runs: says how many threads the pool has, then starts the program.
- * Syncs of many partitions run side by side there, and four are too few. Only here can it be said:
- * Node reads ES modules on that pool, so in `cli/main.ts` its size may be settled already.
+ * The entry point of the `odradek` command: sets the size of libuv's thread pool, then starts the
+ * program. The fsyncs of many partitions run concurrently on that pool, and the default of four
+ * threads is too few. The size must be set here, because Node reads ES modules on the pool, so it
+ * may already be fixed when `cli/main.ts` runs.
  *
- * The program is one file, with what V8 made of it beside it (`deploy/release/program.ts`): to load
- * its 650 modules one by one takes three times as long. They are loaded where they are newer.
+ * The program is a single bundle with a V8 code cache next to it (`deploy/release/program.ts`).
+ * Loading its 650 modules individually takes three times as long, and is done only if they are
+ * newer than the bundle.
  */
 const { readdirSync, readFileSync, statSync } = require('node:fs') as typeof import('node:fs')
 const { createRequire } = require('node:module') as typeof import('node:module')
@@ -14,14 +16,14 @@ const { Script } = require('node:vm') as typeof import('node:vm')
 
 const PROGRAM = join(__dirname, 'program.cjs')
 const COMPILED = join(__dirname, 'program.v8')
-/** Of the digest with which the program ends. */
+/** Length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 if (isNewest()) run()
 else import('../cli/main.js')
 
-/** False when the compiler has run since, or when there is no such file. */
+/** False if the bundle is missing, or the compiler has run since it was built. */
 function isNewest(): boolean {
   const writtenMs = writtenAtMs(PROGRAM)
   const dist = join(__dirname, '..')
@@ -35,15 +37,15 @@ function writtenAtMs(path: string): number {
 }
 
 function run(): void {
-  const source = readFileSync(PROGRAM, 'latin1') // which is quick, and all of it is ASCII
+  const source = readFileSync(PROGRAM, 'latin1') // fast, and the bundle is pure ASCII
   const cachedData = compiled(source.slice(-SUM_LENGTH))
   const script = new Script(source, { filename: 'program.cjs', ...(cachedData && { cachedData }) })
   script.runInThisContext()(createRequire(PROGRAM), PROGRAM)
 }
 
 /**
- * What V8 made of the program with this digest. V8 itself compares the length of the program, its
- * own version and its flags, and compiles anew where they differ; but not the platform.
+ * Returns the V8 code cache for the bundle with this digest. V8 itself checks the source length,
+ * its own version and its flags, and recompiles on a mismatch, but it does not check the platform.
  */
 function compiled(sum: string): Buffer | undefined {
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`

@@ -24,7 +24,7 @@ const AT_ONCE = 64
 /** Error codes after which a report is not retried. */
 const HEARD: ReadonlySet<number> = new Set([
   NONE,
-  FENCED_LEADER_EPOCH, // the image with the newer epoch brings the next report
+  FENCED_LEADER_EPOCH, // the image with the newer epoch triggers a new report
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 ])

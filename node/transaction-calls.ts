@@ -136,7 +136,7 @@ export class TransactionCalls implements MarkerWriter {
       // Not all clients retry these errors, but all retry NOT_ENOUGH_REPLICAS on the same node.
       case CONCURRENT_TRANSACTIONS:
         return adds ? error : NOT_ENOUGH_REPLICAS
-      case PRODUCER_FENCED: // is not for answers about records
+      case PRODUCER_FENCED: // not valid in a Produce response
         return INVALID_PRODUCER_EPOCH
       case COORDINATOR_LOAD_IN_PROGRESS:
       case COORDINATOR_NOT_AVAILABLE:
@@ -181,7 +181,7 @@ export class TransactionCalls implements MarkerWriter {
     const { partitions } = this.#parts
     const topic = partitions.topic(telling.topic)
     if (topic === undefined || telling.index >= topic.partitionCount) {
-      this.#finish(telling) // deleted: nobody reads it any more
+      this.#finish(telling) // the partition was deleted
       return
     }
     const { leaderId, leaderEpoch } = partitions.leader(topic, telling.index)
@@ -245,7 +245,7 @@ export class TransactionCalls implements MarkerWriter {
 
   /** Keeps one call in flight per node, and batches the markers that arrive in the meantime. */
   async #serve(nodeId: number): Promise<void> {
-    await Promise.resolve() // all partitions of a transaction are in the first call
+    await Promise.resolve() // let all markers of a transaction join the first call
     for (;;) {
       const waiting = this.#waiting.get(nodeId)!
       const now = waiting.splice(0, MARKERS_MAX).filter((telling) => this.#isWanted(telling))

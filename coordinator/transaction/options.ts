@@ -59,9 +59,9 @@ export interface TransactionParts {
 
 /** Why a transaction was aborted. */
 const ABORT_REASONS = [
-  'client', // as its producer asked
+  'client', // requested by the producer
   'timeout',
-  'fenced', // another producer has taken the transactional id
+  'fenced', // another producer took over the transactional ID
 ] as const
 export type AbortReason = (typeof ABORT_REASONS)[number]
 

@@ -264,7 +264,7 @@ export class TestNode {
     const { folder, pump } = this.#parts
     if (folder === undefined) return undefined
     const tell = (settle: () => void) => {
-      this.#host.disk.tell(settle) // later, while the process is frozen
+      this.#host.disk.tell(settle) // deferred while the process is paused
       pump.wake()
     }
     return new FolderDisk({ disk: new RealDisk(), folder, tell })

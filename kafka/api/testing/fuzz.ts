@@ -229,7 +229,7 @@ export class Fuzzer {
     if (choice < 6 && marks.length > 0) return this.#breakMark(frame, this.#pick(marks))
     const at = random.below(frame.length + 1)
     switch (choice % 5) {
-      case 0: // cut
+      case 0: // truncate
         return Buffer.from(frame.subarray(0, at))
       case 1: // insert
         return splice(frame, at, 0, random.bytes(1 + random.below(16)))
