@@ -1,10 +1,10 @@
 /**
- * The follower's end of the stream to one leader: subscribes the partitions that this node follows
- * there, appends what comes, and reports the position of each replica.
+ * The follower's side of the replication stream to one leader. Subscribes to the partitions that
+ * this node follows there, appends the records it receives, and reports each replica's position.
  *
- * Invariants: a record is appended only under a subscription in the partition's present epoch, to a
- * log that the leader has compared with its own; a position is reported only after it is as safe as
- * the topic asks. A message that came for an earlier subscription is dropped.
+ * Invariants: records are appended only under a subscription in the partition's current epoch, to a
+ * log that the leader has checked for divergence. A position is reported only once it is as durable
+ * as the topic requires. Messages for an earlier subscription are dropped.
  */
 import { assert } from '../base/assert.ts'
 import { Backoff } from '../base/backoff.ts'
@@ -20,14 +20,14 @@ import type { Partition } from './partition.ts'
 import type { ReplicationProbe } from './probe.ts'
 import type { ReplicaTransport } from './transport.ts'
 
-/** After this many bytes the leader gets a credit, if no other message carries it before. */
+/** Backpressure: after this many bytes, send a credit even if there is nothing else to send. */
 const CREDIT_BYTES = 256 * 1024
 const RECONNECT_MS = 20
 const RECONNECT_MAX_MS = 500
-/** After an error that news of the metadata should end: then it is tried again without them. */
+/** Delay before retrying a subscription if no metadata update resolves its error first. */
 const RETRY_MS = 500
 
-/** A leader deals with a message at once. */
+/** Limits the work per message, because the leader handles each message synchronously. */
 const SUBSCRIPTIONS_PER_MESSAGE = 250
 
 export interface FetcherParts {
@@ -37,11 +37,11 @@ export interface FetcherParts {
   readonly logger: Logger
   readonly probe: ReplicationProbe
   readonly transport: ReplicaTransport
-  /** Of this node's registration; -1 while it has none. */
+  /** This node's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
 }
 
-/** One stream's handler: so that messages of an earlier stream of the fetcher can be recognised. */
+/** Each stream has its own handler, so that messages from an earlier stream can be ignored. */
 class FetchStream implements RpcStreamHandler {
   readonly #fetcher: Fetcher
   stream: RpcStream | undefined
@@ -54,7 +54,7 @@ class FetchStream implements RpcStreamHandler {
     this.#fetcher.onStreamMessage(this, message)
   }
 
-  /** A follower's messages are small, and as many as its leader asks for: it never waits. */
+  /** A follower sends few, small messages, so it never waits for the stream to drain. */
   onDrain(): void {}
 
   onClose(error: RpcError | undefined): void {
@@ -69,7 +69,7 @@ export class Fetcher implements LeaderSink, Flushable {
   readonly #followed = new Map<Partition, Followed>()
   readonly #byHandle = new Map<number, Followed>()
   readonly #writer = new MessageWriter()
-  /** With something to send at the end of the turn. */
+  /** The partitions with something to send at the end of the turn. */
   #listed: Followed[] = []
   #stream: FetchStream | undefined
   #streamCount = 0
@@ -97,12 +97,12 @@ export class Fetcher implements LeaderSink, Flushable {
     return this.#stream !== undefined
   }
 
-  /** The partition has a subscription, admitted as far as is known here. */
+  /** Whether the partition has a subscription that the leader has not rejected so far. */
   isSubscribed(partition: Partition): boolean {
     return this.#followed.get(partition)?.handle !== 0
   }
 
-  /** The partition follows this leader in its present epoch. */
+  /** Starts following this leader for the partition's current epoch. */
   add(partition: Partition): void {
     assert(partition.leaderId === this.leaderId, 'a partition follows its leader')
     const before = this.#followed.get(partition)
@@ -137,7 +137,7 @@ export class Fetcher implements LeaderSink, Flushable {
     followed.isLeaving = false
   }
 
-  /** Something is to be sent for it at the end of the turn. */
+  /** Queues the partition to send a message at the end of the turn. */
   list(followed: Followed): void {
     if (followed.isListed) return
     followed.isListed = true
@@ -145,7 +145,7 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#wake()
   }
 
-  /** Something went wrong that may pass. */
+  /** Resubscribes after a delay, following a transient error. */
   retryLater(followed: Followed): void {
     this.#retries.add(followed)
     if (this.#retryTimer !== undefined || this.#isClosed) return
@@ -157,7 +157,7 @@ export class Fetcher implements LeaderSink, Flushable {
     })
   }
 
-  /** The leader has come (back): no reason to wait. */
+  /** Skips the reconnect backoff, because the leader is known to be available. */
   reconnectNow(): void {
     this.#backoff.reset()
     if (this.#timer === undefined || this.#stream !== undefined) return
@@ -175,7 +175,7 @@ export class Fetcher implements LeaderSink, Flushable {
     if (this.#followed.size === 0) return
     this.#dealtWithBytes = 0
     this.#toldBytes = 0
-    // Before this process is registered the leader could not tell it from the one before.
+    // Without a broker epoch, the leader could not tell this process from its predecessor.
     const isKnown = this.#parts.brokerEpoch() >= 0
     const handler = new FetchStream(this)
     handler.stream = isKnown ? this.#parts.transport.open(this.leaderId, handler) : undefined
@@ -325,7 +325,7 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#byHandle.get(handle)?.onTombstones(from)
   }
 
-  /** The leader has ended this subscription. */
+  /** Removes and returns a subscription that the leader has ended. */
   #taken(handle: number): Followed | undefined {
     const followed = this.#byHandle.get(handle)
     if (followed === undefined) return undefined
@@ -334,14 +334,14 @@ export class Fetcher implements LeaderSink, Flushable {
     return followed
   }
 
-  /** The end of the turn: everything goes into one message, apart from very many subscriptions. */
+  /** Sends this turn's updates in one message. Excess subscriptions wait for a later turn. */
   flush(): void {
     const listed = this.#listed
     this.#listed = []
     for (const followed of listed) followed.isListed = false
     const stream = this.#stream?.stream
     if (stream === undefined || this.#isClosed) return
-    // None while a broker that was unregistered registers again.
+    // There is no broker epoch while an unregistered broker is registering again.
     const brokerEpoch = this.#parts.brokerEpoch()
     if (brokerEpoch >= 0 && brokerEpoch !== this.#toldBrokerEpoch) this.#sayHello()
     let subscriptionsLeft = SUBSCRIPTIONS_PER_MESSAGE
@@ -362,7 +362,7 @@ export class Fetcher implements LeaderSink, Flushable {
         this.#writer.position(followed.handle, position, log.savedLogStart)
       }
     }
-    // The leader's loop turns in between, and so does this one.
+    // Send the rest later, so that the event loops of both nodes get a turn in between.
     if (this.#listed.length > 0) this.#parts.clock.soon(() => this.#wake())
     const isDue = this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES
     if (this.#writer.isEmpty && !isDue) return
@@ -378,7 +378,7 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#writer.subscribe(followed.subscription(this.#handleFor(followed)))
   }
 
-  /** Before it drops records it asks to leave the ISR. */
+  /** Asks to leave the ISR, which a replica must do before it drops records. */
   #leave(followed: Followed): void {
     if (followed.handle !== 0) return
     const { topicId, index } = followed.partition

@@ -1,10 +1,10 @@
 /**
- * A replica that follows: `Followed` is its subscription at the leader of one epoch, and cuts the
- * log where it has parted from the leader's; `FollowerRole` is what the replica itself keeps of its
+ * The follower side of a replica. `Followed` is its subscription to the leader of one epoch, and
+ * truncates the log where it diverges. `FollowerRole` holds what the replica knows about its
  * leader.
  *
- * Invariants: leader epochs alone decide where to cut (KIP-101, KIP-279), never the watermark; the
- * watermark of a leader counts in its epoch only; the same progress is reported once.
+ * Invariants: leader epochs decide where to truncate (KIP-101, KIP-279), never the high watermark.
+ * A leader's high watermark is valid only in its epoch. Unchanged progress is not reported twice.
  */
 import { assert } from '../base/assert.ts'
 import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../log/format.ts'
@@ -12,7 +12,7 @@ import type { Subscribe } from './messages.ts'
 import type { Partition } from './partition.ts'
 import type { FollowLink } from './role.ts'
 
-/** The fetcher of a Followed. */
+/** The Fetcher, as a Followed sees it. */
 export interface FollowerStream {
   list(followed: Followed): void
   unsubscribe(followed: Followed, isFailed: boolean): void
@@ -23,15 +23,17 @@ export interface FollowerStream {
 export class Followed implements FollowLink {
   readonly partition: Partition
   readonly epoch: number
-  /** Of its subscription; 0 while it has none. */
+  /** The subscription handle, or 0 while there is no subscription. */
   handle = 0
-  /** The last one for which the leader has sent something. */
+  /** The last handle for which the leader has sent something. */
   heardHandle = 0
-  /** Its handle is of a request to leave the ISR, which the leader answers when that is done. */
+  /**
+   * The handle belongs to a request to leave the ISR, which the leader answers once that is done.
+   */
   isLeaving = false
-  /** It has something to send at the end of the turn. */
+  /** Queued to send something at the end of the turn. */
   isListed = false
-  /** The replica has another leader, or none, now. */
+  /** The replica no longer follows this leader. */
   isOver = false
   readonly #stream: FollowerStream
 
@@ -44,7 +46,7 @@ export class Followed implements FollowLink {
 
   subscription(handle: number): Subscribe {
     const { topicId, index, log, isToBeMended } = this.partition
-    // What is to be fetched again does not count.
+    // Records that will be refetched must not count as replicated.
     const position = isToBeMended ? 0 : this.partition.position
     assert(position <= log.logEndOffset, 'a position is within the log')
     return {
@@ -63,7 +65,7 @@ export class Followed implements FollowLink {
     return this.handle !== 0 && this.heardHandle === this.handle
   }
 
-  /** The leader has all that is in this log, as far as it can be compared. */
+  /** The leader has compared this log with its own and found no divergence. */
   get isCompared(): boolean {
     return this.heardHandle !== 0
   }
@@ -77,14 +79,14 @@ export class Followed implements FollowLink {
     this.#stream.retryLater(this)
   }
 
-  /** The leader takes it out of the ISR; it comes back when it is mended. */
+  /** Leaves the ISR because of corruption. The replica rejoins after the repair. */
   onDamage(): void {
     if (this.isLeaving) return
     this.#stream.unsubscribe(this, true)
     this.#stream.list(this)
   }
 
-  /** The answer to a leave. */
+  /** Handles the response to a request to leave the ISR. */
   onLeft(error: number): void {
     this.isLeaving = false
     if (error !== 0) {
@@ -98,7 +100,10 @@ export class Followed implements FollowLink {
     this.#stream.remove(this.partition)
   }
 
-  /** The leader's log has `endOffset` as the end of `epoch`, its largest that is not above ours. */
+  /**
+   * Truncates after a divergence. `epoch` is the leader's largest epoch not above this log's
+   * latest, and `endOffset` is where it ends in the leader's log.
+   */
   onDiverged(epoch: number, endOffset: number): void {
     const { log } = this.partition
     const own = log.endOffsetForEpoch(epoch)
@@ -107,8 +112,8 @@ export class Followed implements FollowLink {
   }
 
   /**
-   * The leader lacks tombstones below `from`. A log that ends before them, and has not been without
-   * them itself, may have what they deleted.
+   * The leader has removed tombstones below `from`. A log that ends before that offset may still
+   * hold the deleted records and must start over, unless its own `tombstonesFrom` is as high.
    */
   onTombstones(from: number): void {
     const { log, end } = this.partition
@@ -121,7 +126,7 @@ export class Followed implements FollowLink {
     this.#cut(() => end.beginAnew())
   }
 
-  /** The leader does not have what would come next. */
+  /** Handles a fetch offset that is outside the leader's log. */
   onOutOfRange(logStartOffset: number, logEndOffset: number): void {
     const { partition } = this
     if (partition.logEndOffset < logStartOffset) {
@@ -134,9 +139,9 @@ export class Followed implements FollowLink {
   }
 
   /**
-   * A log that ends within the leader's next batch goes on from where that batch begins. Either it
-   * is empty: DeleteRecords moved the leader's start there, and this replica was away, or lost what
-   * it had. Or its end is no batch of the leader's, but what a device wrote to a wrong place.
+   * Returns true, and truncates to the batch's base offset, if this log ends inside the leader's
+   * next batch. Either the log is empty and DeleteRecords moved the leader's start offset into that
+   * batch, or the log ends with a misdirected write instead of one of the leader's batches.
    */
   mustBeginBefore(source: Buffer, start: number, end: number): boolean {
     const { partition } = this
@@ -154,12 +159,12 @@ export class Followed implements FollowLink {
     return true
   }
 
-  /** The log has been cut, perhaps still on the word of an earlier leader: now it can go on. */
+  /** Resubscribes after a truncation, which an earlier leader may have requested. */
   onCut(): void {
     if (this.handle === 0) this.#stream.list(this)
   }
 
-  /** `change` resolves with false when it can't be yet. */
+  /** Runs a truncation. `change` resolves with false if it has to be retried later. */
   #cut(change: () => Promise<boolean>): void {
     assert(this.handle === 0, 'no subscription while the log is cut')
     this.#retryUnless(change())
@@ -171,7 +176,7 @@ export class Followed implements FollowLink {
         if (!isOk && !this.isOver) this.#stream.retryLater(this)
       },
       (error: unknown) => {
-        // The replica has reported a failure of its storage.
+        // A storage failure has already been reported by the replica.
         if (this.partition.failure === undefined) throw error
       },
     )
@@ -184,7 +189,7 @@ export class FollowerRole {
   #toldLogStart = -1
   #leaderWatermark = 0
 
-  /** Where records come from, and progress is reported to. */
+  /** The subscription that delivers records and receives progress reports. */
   get link(): FollowLink | undefined {
     return this.#link
   }
@@ -200,7 +205,7 @@ export class FollowerRole {
     if (this.#link === link) this.#link = undefined
   }
 
-  /** Of a leader that may have had records which its successor has not. */
+  /** Forgets the old leader's high watermark, since its successor may lack some of its records. */
   forgetWatermark(): void {
     this.#leaderWatermark = 0
   }
@@ -209,17 +214,17 @@ export class FollowerRole {
     if (highWatermark > this.#leaderWatermark) this.#leaderWatermark = highWatermark
   }
 
-  /** The leader has committed more than is here, so this replica is not in sync. */
+  /** The leader's high watermark is past this log's end, so this replica is not in sync. */
   isBehind(writtenOffset: number): boolean {
     return this.#link !== undefined && writtenOffset < this.#leaderWatermark
   }
 
-  /** What the leader has committed, as far as it is here. */
+  /** The follower's high watermark: the leader's, limited to what is written here. */
   watermark(writtenOffset: number): number {
     return Math.min(this.#leaderWatermark, writtenOffset)
   }
 
-  /** At the end of a turn: reports what has changed. */
+  /** Reports any progress to the leader. Called at the end of a turn. */
   tell(position: number, logStartOffset: number): void {
     if (this.#link === undefined) return
     if (position === this.#toldPosition && logStartOffset === this.#toldLogStart) return

@@ -1,9 +1,9 @@
 /**
- * The in-sync replicas of a partition as its leader knows them: what the controller has decided,
- * and what the leader has asked for, without an answer yet (KIP-497).
+ * A partition's in-sync replicas (ISR) as its leader knows them: the set that the controller has
+ * committed, and any pending proposal (KIP-497).
  *
- * Invariant: until the controller's answer is known the watermark counts the members of both sets
- * (the maximal ISR), so that it is right whichever of them is in force.
+ * Invariant: while a proposal is pending, the high watermark waits for the union of both sets (the
+ * maximal ISR), so it is correct whichever of them is in effect.
  */
 import { assert } from '../base/assert.ts'
 import type { Logger } from '../base/logger.ts'
@@ -19,23 +19,23 @@ import {
 
 export interface IsrMember {
   readonly nodeId: number
-  /** Of the registration in which the member was seen to be in sync; -1 not known. */
+  /** The broker epoch in which the member was seen to be in sync, or -1 if it is unknown. */
   readonly brokerEpoch: number
 }
 
-/** What a leader proposes to the controller: AlterPartition (56). */
+/** An ISR change that a leader proposes to the controller (AlterPartition). */
 export interface IsrChange {
   readonly topicId: string
   readonly index: number
   readonly leaderEpoch: number
   readonly partitionEpoch: number
   readonly isr: readonly IsrMember[]
-  /** Of the committed one, who is no longer in it. */
+  /** The members of the committed ISR that this change removes. */
   readonly leaving?: readonly number[]
 }
 
 export interface IsrVerdict {
-  /** A Kafka error code; with 0 the rest is what holds now. */
+  /** A Kafka error code. If it is 0, the other fields are the partition's current state. */
   readonly error: number
   readonly leaderEpoch: number
   readonly partitionEpoch: number
@@ -44,13 +44,15 @@ export interface IsrVerdict {
 
 export interface IsrPort {
   /**
-   * Never rejects: a controller that can't be reached is an error code that may pass (7, 41). The
-   * change may have been made whatever a passing error says.
+   * Never rejects. An unreachable controller yields REQUEST_TIMED_OUT or NOT_CONTROLLER, and the
+   * change may have been applied despite either error.
    */
   alterPartition(change: IsrChange): Promise<IsrVerdict>
 }
 
-/** One line for all partitions that were decided together: a slow follower leaves many at once. */
+/**
+ * Logs ISR shrinks in one line, because a slow follower leaves many partitions at the same time.
+ */
 export function sayLeaving(
   logger: Logger,
   changes: readonly IsrChange[],
@@ -88,22 +90,22 @@ export class Isr {
     return this.#proposed
   }
 
-  /** One proposal at a time. */
+  /** Only one proposal may be pending at a time. */
   get canPropose(): boolean {
     return this.#proposed === undefined
   }
 
-  /** No other replica is in it, or would be by what is proposed: so no other is elected. */
+  /** The leader is the only member of the maximal ISR, so no other replica will be elected. */
   get isSole(): boolean {
     return this.#committed.length === 1 && (this.#proposed?.length ?? 1) === 1
   }
 
-  /** A member of what is decided, or of what is proposed. */
+  /** Whether the node is in the maximal ISR: the committed or the proposed one. */
   counts(nodeId: number): boolean {
     return this.#committed.includes(nodeId) || this.#proposed?.includes(nodeId) === true
   }
 
-  /** As of the image, or of an answer. Older than what is known is ignored. */
+  /** Applies an ISR from the metadata image or a response. Returns false if it is stale. */
   decided(isr: readonly number[], partitionEpoch: number): boolean {
     if (partitionEpoch <= this.#partitionEpoch) return false
     assert(isr.length > 0, 'an ISR is never empty')
@@ -119,14 +121,14 @@ export class Isr {
     this.#proposed = isr
   }
 
-  /** What to do after the controller has refused. */
+  /** Handles a rejected proposal: retry it, wait for the metadata image, or drop it. */
   refused(error: number): 'again' | 'image' | 'dropped' {
     assert(error !== 0, 'a refusal has a code')
     if (this.#proposed === undefined) return 'dropped'
     switch (error) {
       case NOT_CONTROLLER:
       case REQUEST_TIMED_OUT:
-        // It may have been made: when asked again, the partition epoch shows it.
+        // The change may have been applied. The partition epoch will reveal that on a retry.
         return 'again'
       case INVALID_UPDATE_VERSION:
       case FENCED_LEADER_EPOCH:
@@ -135,7 +137,7 @@ export class Isr {
       case UNKNOWN_TOPIC_ID:
         return 'image'
       default:
-        // Refused for its content (a fenced or unknown broker): nothing was changed.
+        // The proposal itself was invalid (a fenced or unknown broker), so nothing changed.
         this.#proposed = undefined
         return 'dropped'
     }

@@ -1,10 +1,10 @@
 /**
- * A replica in its role as the leader in one epoch: the other replicas, the in-sync set, and the
- * watermark that follows from them.
+ * A replica's state as the leader of one epoch: its followers, the ISR and the high watermark.
  *
- * Invariants: the watermark is at most the position of each member of the maximal ISR, and a
- * position counts only when its log was compared in this epoch; while the ISR is smaller than the
- * minimum the watermark stands (KIP-966), so that every former member has all that is committed.
+ * Invariants: the high watermark is at most the position of every member of the maximal ISR, and a
+ * position counts only after that follower's log was checked for divergence in this epoch. The high
+ * watermark does not advance while the ISR is below min.insync.replicas (KIP-966), so that eligible
+ * former members have all committed records.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -14,16 +14,16 @@ import type { Subscribe } from './messages.ts'
 import type { ReplicationProbe } from './probe.ts'
 import { type Feed, RemoteReplica } from './remote-replica.ts'
 
-/** How long a proposal waits after one that was refused or got lost. */
+/** Delay before the next ISR proposal after one was rejected or lost. */
 const PROPOSE_AGAIN_MS = 200
 
 /**
- * A follower whose stream broke and that does not come back, though its session with the controller
- * is alive: a link is cut. Longer than a call anew takes, much shorter than
- * replica.lag.time.max.ms.
+ * How long a follower may stay disconnected before it is removed from the ISR. This handles a
+ * broken link to a follower whose controller session is still alive. It is longer than a reconnect
+ * takes, and much shorter than replica.lag.time.max.ms.
  */
 const AWAY_MAX_MS = 1500
-/** The leader, and one more copy of what is acknowledged. */
+/** Minimum ISR after removing disconnected followers: the leader and one more copy. */
 const TWO = 2
 
 export interface LeaderParts {
@@ -32,13 +32,11 @@ export interface LeaderParts {
   readonly probe: ReplicationProbe
   readonly isr: IsrPort
   readonly lagMaxMs: () => number
-  /**
-   * The controller would take it into an ISR: registered, and neither fenced nor on its way out.
-   */
+  /** Whether the node may join an ISR: it is registered, not fenced and not shutting down. */
   isEligible(nodeId: number): boolean
 }
 
-/** The partition that a Leader works for. */
+/** The partition, as its Leader sees it. */
 export interface Led {
   readonly topic: string
   readonly topicId: string
@@ -46,23 +44,23 @@ export interface Led {
   readonly highWatermark: number
   readonly logStartOffset: number
   readonly logEndOffset: number
-  /** How many replicas acks=all asks for. */
+  /** The number of in-sync replicas that acks=all requires. */
   readonly minIsr: number
-  /** A position or the ISR has changed: the watermark may move at the end of this turn. */
+  /** A position or the ISR changed, so the high watermark may advance at the end of this turn. */
   onIsrOrPosition(): void
-  /** Something has to be looked at in a while: see `Leader.watch`. */
+  /** Requests periodic calls to `Leader.watch`. */
   onWatch(): void
 }
 
 export interface LeaderTerm {
   readonly nodeId: number
   readonly epoch: number
-  /** The end of the log when the epoch began. */
+  /** The log end offset when the epoch began. */
   readonly startOffset: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
   readonly partitionEpoch: number
-  /** The log has records of epochs that have not been: their headers are damaged. */
+  /** The log has records with epochs later than this one, so their headers are corrupt. */
   readonly isUnfit: boolean
 }
 
@@ -71,16 +69,16 @@ export class Leader {
   readonly startOffset: number
   readonly isr: Isr
   readonly isUnfit: boolean
-  /** At the end of the last turn too few were in sync. */
+  /** The ISR was below the minimum at the end of the last turn. */
   isUnderMin = false
   readonly #nodeId: number
   readonly #led: Led
   readonly #parts: LeaderParts
   #remotes: readonly RemoteReplica[]
   #isOver = false
-  /** Monotonic; a proposal is made, or made again, not before. */
+  /** The earliest monotonic time for the next proposal or retry. */
   #proposeAtMs = 0
-  /** The proposal has no answer yet. */
+  /** An AlterPartition request is in flight. */
   #isAsking = false
   #isWatched = false
   #leavers: { readonly nodeId: number; readonly tell: () => void }[] = []
@@ -109,12 +107,12 @@ export class Leader {
     return undefined
   }
 
-  /** Any follower for which the watermark waits has a stream. */
+  /** Whether any follower in the maximal ISR is connected. */
   get isFollowed(): boolean {
     return this.#remotes.some(({ nodeId, feed }) => feed !== undefined && this.isr.counts(nodeId))
   }
 
-  /** The image has other replicas, or another ISR, in the same epoch. */
+  /** Applies new replicas or a new ISR from the metadata image, within the same leader epoch. */
   update(
     replicas: readonly number[],
     isr: readonly number[],
@@ -146,7 +144,7 @@ export class Leader {
       )
   }
 
-  /** `ownPosition` is this replica's. */
+  /** Computes the high watermark. `ownPosition` is the leader's own position. */
   watermark(ownPosition: number, minIsr: number, current: number): number {
     assert(minIsr >= 1, 'a leader counts itself')
     if (this.isr.committed.length < minIsr) return current
@@ -157,7 +155,7 @@ export class Leader {
     return Math.max(current, lowest)
   }
 
-  /** The end of a turn in which the log may have grown. */
+  /** Called at the end of a turn in which the log may have grown. */
   onWritten(): void {
     const endOffset = this.#led.logEndOffset
     for (const remote of this.#remotes) {
@@ -173,7 +171,7 @@ export class Leader {
     for (const remote of this.#remotes) remote.feed?.onWatermark()
   }
 
-  /** The follower's log has been compared with this one, and may go on from its end. */
+  /** Attaches a follower whose log has passed the divergence check. */
   attach(remote: RemoteReplica, feed: Feed, subscribe: Subscribe, brokerEpoch: number): void {
     assert(subscribe.leaderEpoch === this.epoch, 'a subscription is for this epoch')
     remote.feed?.end(0)
@@ -195,8 +193,8 @@ export class Leader {
   }
 
   /**
-   * A follower is about to drop records. `tell` is called when it is neither in the ISR nor in one
-   * that was proposed; it does not join again before it has subscribed anew.
+   * Removes a follower that is about to drop records from the ISR, and calls `tell` once it is in
+   * neither the committed nor a proposed ISR. It cannot rejoin until it subscribes again.
    */
   leave(nodeId: number, tell: () => void): void {
     const remote = this.remote(nodeId)
@@ -228,7 +226,7 @@ export class Leader {
     }
   }
 
-  /** Of the in-sync followers that are near and have the offset: the one with most; -1 none. */
+  /** The most advanced nearby in-sync follower that has `fetchOffset`, or -1 if there is none. */
   furthestOf(isNear: (nodeId: number) => boolean, fetchOffset: number): number {
     let best: RemoteReplica | undefined
     for (const remote of this.#remotes) {
@@ -241,7 +239,7 @@ export class Leader {
     return best?.nodeId ?? -1
   }
 
-  /** Lowest log start of the replicas that count: what DeleteRecords waits for (KIP-107). */
+  /** The lowest log start offset in the maximal ISR, which DeleteRecords waits for (KIP-107). */
   lowWatermark(ownLogStart: number): number {
     let lowest = ownLogStart
     for (const remote of this.#remotes) {
@@ -257,7 +255,7 @@ export class Leader {
       remote.brokerEpoch >= 0 &&
       remote.position >= this.startOffset &&
       remote.position >= this.#led.highWatermark &&
-      // What is deleted does not come back with another leader.
+      // Deleted records must not reappear if this replica becomes the leader.
       remote.logStartOffset >= this.#led.logStartOffset &&
       this.#parts.isEligible(remote.nodeId)
     )
@@ -279,7 +277,7 @@ export class Leader {
     return false
   }
 
-  /** Called now and then while it returns true: members that lag leave the ISR, others join it. */
+  /** Shrinks or expands the ISR as needed. Called periodically for as long as it returns true. */
   watch(nowMs: number): boolean {
     if (this.#isOver) return false
     this.#tellStart()
@@ -288,7 +286,7 @@ export class Leader {
     return this.#isWatched
   }
 
-  /** A replica joins with the start of the log durable; retention may have moved that since. */
+  /** Resends the log start offset to lagging non-members, which need it to join the ISR. */
   #tellStart(): void {
     for (const remote of this.#remotes) {
       if (this.isr.counts(remote.nodeId)) continue
@@ -306,7 +304,7 @@ export class Leader {
     this.#ask(this.isr.proposed!)
   }
 
-  /** The ISR that should be; undefined when it is. */
+  /** The ISR to propose, or undefined if no change is needed. */
   #wanted(nowMs: number): readonly number[] | undefined {
     const lagMaxMs = this.#parts.lagMaxMs()
     const { committed } = this.isr
@@ -336,9 +334,7 @@ export class Leader {
     return wanted
   }
 
-  /**
-   * Without members that can't be reached, where writers wait for them and enough others are left.
-   */
+  /** Removes disconnected members if writes are waiting for them and enough others remain. */
   #withoutAway(inSync: readonly number[], nowMs: number): readonly number[] {
     const { highWatermark, logEndOffset, minIsr } = this.#led
     if (highWatermark === logEndOffset) return inSync
@@ -361,7 +357,7 @@ export class Leader {
       isr: isr.map((nodeId) => this.#memberOf(nodeId)),
       leaving: committed.filter((nodeId) => !isr.includes(nodeId)),
     })
-    // The port never rejects.
+    // `alterPartition` never rejects.
     void asked.then((verdict) => {
       this.#isAsking = false
       if (!this.#isOver) this.#onVerdict(verdict, partitionEpoch)
@@ -376,7 +372,7 @@ export class Leader {
     const { error } = verdict
     if (error === 0) {
       assert(verdict.leaderEpoch <= this.epoch || verdict.partitionEpoch > askedAt, 'epochs rise')
-      // A verdict of a later epoch is for the next term; the image brings it.
+      // Ignore a result for a later leader epoch; the metadata image will deliver it.
       if (verdict.leaderEpoch === this.epoch) {
         this.isr.decided(verdict.isr, verdict.partitionEpoch)
         this.#tellLeavers()
@@ -396,7 +392,7 @@ export class Leader {
     this.#watchIfNeeded()
   }
 
-  /** Another epoch begins, or the replica goes. */
+  /** Ends the term because a new epoch begins or the replica is closed. */
   end(error: number): void {
     this.#isOver = true
     for (const remote of this.#remotes) remote.feed?.end(error)

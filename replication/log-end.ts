@@ -1,10 +1,10 @@
 /**
- * Changes to the end of a follower's log: cut where it has parted from the leader's, begun anew
- * where the leader's begins, taken back to what is whole.
+ * Truncates a follower's log: where it diverges from the leader's, to restart at the leader's log
+ * start offset, or to remove a corrupt tail.
  *
- * Invariants: leader epochs decide where a log is cut, never this file; committed records that the
- * leader lacks are cut only as objection.ts allows it; others are dropped, to be fetched again,
- * only when it is out of the ISR and the controller will not elect it.
+ * Invariants: leader epochs, not this module, determine the point of divergence. Committed records
+ * that the leader lacks are truncated only if objection.ts allows it. Records are dropped for
+ * refetching only once the replica is out of the ISR and the controller will not elect it.
  */
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
@@ -17,7 +17,7 @@ import type { Watermark } from './watermark.ts'
 /** No part of the log can be kept. */
 const NOTHING = -1
 
-/** The replica. */
+/** The replica, as LogEnd sees it. */
 export interface EndOwner {
   readonly topic: string
   readonly index: number
@@ -26,16 +26,16 @@ export interface EndOwner {
   readonly leaderEpoch: number
   readonly watermark: Watermark
   readonly state: ReplicaState
-  /** Reports to the controller that records will be dropped here. True: done, in this epoch. */
+  /** Tells the controller that records will be dropped. True if it confirms in this epoch. */
   reportDropping(): Promise<boolean>
   /**
-   * Reports to the controller that the leader lacks committed records. True: it leads on, in this
-   * epoch; false: that is over. Waits for a controller.
+   * Tells the controller that the leader lacks committed records, waiting until one is available.
+   * Resolves with true if the leader stays in this epoch, and false if the epoch has ended.
    */
   objectToLeader(): Promise<boolean>
   /** Has the leader verify its copy of this log from `fromOffset` on. */
   checkLeader(fromOffset: number): Promise<'intact' | 'corrupt' | 'unknown'>
-  /** The last change is over: a role that waited for it begins. */
+  /** Called after the last pending truncation, so that a deferred role change can proceed. */
   onEndChanged(): void
   onStorageFailed(error: unknown): void
 }
@@ -45,7 +45,7 @@ export class LogEnd {
   readonly #impairment: Impairment
   readonly #parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>
   readonly #objection: Objection
-  /** Under way. */
+  /** Number of truncations in progress. */
   #changes = 0
   #isUncertaintyReported = false
 
@@ -60,26 +60,26 @@ export class LogEnd {
     this.#objection = new Objection(owner, parts)
   }
 
-  /** It can't be cut, since there is no room for a copy of committed records. */
+  /** Truncation is blocked, because there is no disk space to quarantine committed records. */
   get isWithoutRoom(): boolean {
     return this.#objection.isWithoutRoom
   }
 
-  /** The end of the log is not certain: the replica is truncating, if it has not failed. */
+  /** A truncation is in progress, so the log end offset is not reliable. */
   get isChanging(): boolean {
     return this.#changes > 0
   }
 
   /**
-   * Cuts the log of a follower where the leader's parted from it. True when the log ends there, or
-   * at the start of the batch that holds the offset; false: not now, since the leader lacks
+   * Truncates a follower's log where it diverges from the leader's: at `offset`, or at the start of
+   * the batch that contains it. Returns false if it must wait because the leader lacks committed
    * records.
    */
   async cut(offset: number): Promise<boolean> {
     assert(offset >= 0, 'an offset of the log')
     const { log, watermark } = this.#owner
     const isCommitted = offset < watermark.sure
-    // What compaction has dropped is outdated by committed records, and some of them go.
+    // Compaction may have removed records that the truncated ones superseded, so refetch all.
     const isAllOutdated = isCommitted && log.config.isCompacted
     const from = isAllOutdated ? log.logStartOffset : offset
     if (isCommitted && !(await this.#objection.allowsCut(from))) return false
@@ -91,24 +91,24 @@ export class LogEnd {
     return true
   }
 
-  /** The leader's log ends before this one begins: nothing of it is of use. As `cut`. */
+  /** Empties the log because the leader's log ends before this one starts. Returns like `cut`. */
   async startOver(leaderStartOffset: number, leaderEndOffset: number): Promise<boolean> {
     assert(leaderEndOffset < this.#owner.log.logStartOffset, 'the logs have nothing in common')
-    // What is before the start was deleted, so it was committed.
+    // Only committed records are deleted, so everything below the log start offset was committed.
     if (!(await this.#objection.allowsCut(leaderEndOffset))) return false
     return this.restartAt(leaderStartOffset)
   }
 
-  /** What is from there on the leader has otherwise, and whole: it is fetched again. */
+  /**
+   * Truncates at `offset` to refetch records of which the leader has a different, intact version.
+   */
   async dropFrom(offset: number): Promise<boolean> {
     assert(offset >= 0, 'an offset of the log')
     await this.#cutAt(offset)
     return true
   }
 
-  /**
-   * What is here may have been deleted while this replica was away: the leader has what is left.
-   */
+  /** Empties the log, because the replica may have missed tombstones while it was offline. */
   beginAnew(): Promise<boolean> {
     const { topic, index: partition, log } = this.#owner
     const message =
@@ -118,7 +118,7 @@ export class LogEnd {
     return this.restartAt(log.logStartOffset)
   }
 
-  /** The leader's log begins behind the end of this one: nothing of it is of use. */
+  /** Empties the log and restarts it at `offset`. */
   async restartAt(offset: number): Promise<boolean> {
     assert(offset >= 0, 'an offset of the leader')
     this.#parts.probe.truncations++
@@ -156,13 +156,13 @@ export class LogEnd {
     if (owner.state !== 'closed' && this.#changes === 0) owner.onEndChanged()
   }
 
-  /** The controller has been told that the last start cut off the end of the log. */
+  /** Called once the controller knows that recovery truncated the log. */
   async onUncertaintyReported(): Promise<void> {
     this.#isUncertaintyReported = true
     if (!this.#impairment.isEndUncertain) await this.#owner.log.forgetCut()
   }
 
-  /** The replica leads: others compare theirs with its log from now on. */
+  /** Accepts the log as it is on becoming the leader, since followers will now match it. */
   trust(): void {
     if (this.#impairment.isFrontLost) {
       this.#impairment.isFrontLost = false
@@ -227,7 +227,7 @@ export class LogEnd {
     await log.forgetCut()
   }
 
-  /** Its first records are gone: all is fetched again, from where the leader's log begins. */
+  /** Refetches the whole log from the leader, because no part of it can be kept. */
   async #fetchAll(): Promise<void> {
     const { log, watermark } = this.#owner
     this.#sayMended(0)

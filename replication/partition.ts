@@ -1,12 +1,12 @@
 /**
- * One replica of a partition on this node: its log, its state (`ReplicaState` in role.ts), how far
- * it is committed, and the requests that wait for that. All calls are synchronous, apart from those
- * that cut the log; the disk's sync is the only other thing that takes time.
+ * One replica of a partition on this node: its log, its state (`ReplicaState` in role.ts), its high
+ * watermark, and the delayed requests that wait for it (Kafka's purgatory). Apart from truncation
+ * and fsync, state changes are synchronous.
  *
- * Invariants: the high watermark never passes the position of an in-sync replica, and goes back
- * only when an unclean election has made the log shorter; an answer to acks=all leaves after the
- * watermark has passed its records, an answer to acks=1 after they are in the page cache; a replica
- * whose storage failed takes no write again.
+ * Invariants: the high watermark never passes the position of an in-sync replica, and decreases
+ * only when an unclean election has shortened the log. An acks=all response is sent after the high
+ * watermark has passed its records, and an acks=1 response after they are in the page cache. A
+ * replica whose storage has failed accepts no more writes.
  */
 import { assert } from '../base/assert.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
@@ -46,7 +46,7 @@ import { Watermark } from './watermark.ts'
 import { WritableReplica } from './writable.ts'
 import { type Yielder, Yielding } from './yielding.ts'
 
-/** Out of sync no writer waits for this replica, but those of others wait behind a large sync. */
+/** Bytes per fsync while a follower catches up. A larger fsync would delay other partitions. */
 const CATCH_UP_SYNC_BYTES = 200_000
 
 export class Partition
@@ -60,14 +60,14 @@ export class Partition
   readonly #parts: PartitionParts
   readonly #deletions: Deletions
   readonly #impairment: Impairment
-  /** While it is being cut, a role that the image gives waits. */
+  /** Handles truncation. A role change from the metadata image waits until it has finished. */
   readonly end: LogEnd
   readonly watermark: Watermark
   #leadership: Leadership = NOBODY
-  /** The term in which this replica leads. */
+  /** The leader state, while this replica leads. */
   #leader: Leader | undefined
   readonly #following = new FollowerRole()
-  /** The watermark waits for former leaders that may still answer readers. */
+  /** Holds back the high watermark while a former leader may still be serving consumers. */
   readonly hold: Hold
   readonly #yielding: Yielding
   readonly #repair: Repair
@@ -81,7 +81,7 @@ export class Partition
     index: number
     log: PartitionLog
     nodeId: number
-    /** From the checkpoint of the last run; 0 when there is none. */
+    /** The checkpointed high watermark, or 0 if there is none. */
     highWatermark: number
     minInsyncReplicas: number
     parts: PartitionParts
@@ -117,27 +117,27 @@ export class Partition
     return this.#leader === undefined ? 'following' : 'leading'
   }
 
-  /** It has the lead, though it may have failed since. */
+  /** Whether this replica is the leader, even if its storage has since failed. */
   get isLeader(): boolean {
     return this.#leader !== undefined
   }
 
-  /** Why its storage takes nothing more; undefined while it does. */
+  /** The storage error that took this replica offline, if any. */
   get failure(): unknown {
     return this.#failure
   }
 
-  /** Some of its records can't be read. */
+  /** Whether some of the replica's records are corrupt. */
   get isDamaged(): boolean {
     return this.#impairment.damagedFrom !== undefined || this.log.needsRepair
   }
 
-  /** As a follower it has to have records from its leader again. */
+  /** Whether this replica, as a follower, has to refetch records from the leader. */
   get isToBeMended(): boolean {
     return !this.#impairment.isNone
   }
 
-  /** As a follower it waits for room: see objection.ts. */
+  /** Whether this follower is waiting for disk space. See objection.ts. */
   get isWithoutRoom(): boolean {
     return this.end.isWithoutRoom
   }
@@ -150,7 +150,7 @@ export class Partition
     return this.#leadership.leaderEpoch
   }
 
-  /** As of the last image that named this replica. */
+  /** The partition epoch in the last metadata image that listed this replica. */
   get partitionEpoch(): number {
     return this.#leadership.partitionEpoch
   }
@@ -159,7 +159,7 @@ export class Partition
     return this.#leadership.replicas
   }
 
-  /** A leader learns of changes before the image has them. */
+  /** The committed ISR. A leader learns of changes before they reach the metadata image. */
   get isr(): readonly number[] {
     return this.#leader?.isr.committed ?? this.#leadership.isr
   }
@@ -172,12 +172,14 @@ export class Partition
     return this.watermark.shown
   }
 
-  /** Below the watermark, and below what is not decided of open transactions. */
+  /**
+   * The last stable offset (LSO): at most the high watermark, and before undecided transactions.
+   */
   get lastStableOffset(): number {
     return this.log.lastStableOffset(this.highWatermark)
   }
 
-  /** The metadata image names a leader or replicas. Older than what is known is ignored. */
+  /** Applies the leader, replicas and ISR from the metadata image, ignoring stale epochs. */
   lead(next: Leadership): void {
     const known = this.#leadership
     if (this.state === 'closed' || next.leaderEpoch < known.leaderEpoch) return
@@ -204,7 +206,7 @@ export class Partition
     this.#leader = undefined
     this.tail.clear()
     before?.end(NOT_LEADER_OR_FOLLOWER)
-    // While the log is being cut its end is not certain: the role begins after that.
+    // During a truncation the log end offset is unknown, so leadership starts afterwards.
     if (this.#leadership.leaderId === this.#nodeId && !this.end.isChanging) this.#startLeading()
     if (before !== undefined && this.leaderId !== this.#nodeId) {
       this.#failWaiters(NOT_LEADER_OR_FOLLOWER)
@@ -218,7 +220,7 @@ export class Partition
     this.end.trust()
     assert(this.#leader === undefined, 'a term begins after the one before')
     assert(!this.end.isChanging, 'a leader knows where its log ends')
-    // What is committed and not here any more was lost on purpose, or with damage.
+    // Committed records missing here were lost to an unclean election or to corruption.
     this.watermark.lead(this.log.logEndOffset)
     const isUnfit = this.log.latestEpoch > leaderEpoch
     if (isUnfit) this.#impairment.note(this.log.endOffsetForEpoch(leaderEpoch).endOffset)
@@ -237,19 +239,18 @@ export class Partition
     }
     this.wake()
     if (this.hold.check()) this.#parts.onWatch(this)
-    // The controller may not know, since it has elected this replica.
+    // The controller elected this replica, so it may not know about the failure.
     if (this.#failure !== undefined) this.#parts.onFailure(this, this.#failure)
   }
 
-  /** Every replica has what is committed. */
+  /** Whether every replica is in the ISR. */
   get areAllInSync(): boolean {
     const { isr } = this
     return this.#leadership.replicas.every((nodeId) => isr.includes(nodeId))
   }
 
   /**
-   * A new leader has the watermark of its predecessor once it has passed its epoch's start
-   * (KIP-207).
+   * A new leader's high watermark is reliable once it reaches its epoch's start offset (KIP-207).
    */
   get isWatermarkKnown(): boolean {
     return this.#leader === undefined || this.highWatermark >= this.#leader.startOffset
@@ -259,22 +260,22 @@ export class Partition
     return this.#leader?.isr.counts(nodeId) === true
   }
 
-  /** No other node can have taken over without this node's knowledge. */
+  /** While the lease holds, no other node can have become the leader unnoticed. */
   get holdsLease(): boolean {
     const { leaseUntilMs, clock } = this.#parts
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return true
     return clock.monotonicMs() < leaseUntilMs()
   }
 
-  /** Whatever lies behind the end of this log was never committed. */
+  /** Whether it is certain that no record past this log's end was ever committed. */
   get isSureOfEnd(): boolean {
     if (!this.holdsLease) return false
     return this.#leadership.replicas.length === 1 || this.#yielding.isOver(this.#parts.clock)
   }
 
-  /** May this follower go on from the end of its log? */
+  /** Decides whether a follower may resume fetching from the end of its log. */
   admit(followerId: number, subscribe: Subscribe): Admission {
-    // Others must not cut their logs for one with damaged epochs.
+    // Followers must not truncate to match a log with corrupt epochs.
     const canServe = this.state !== 'failed' && this.#leader?.isUnfit === false
     if (subscribe.leaderEpoch === this.leaderEpoch) {
       this.#yielding.onShown(followerId)
@@ -322,7 +323,7 @@ export class Partition
     this.#parts.onWatch(this)
   }
 
-  /** Members that lag leave the ISR, others join it. True while that may still happen. */
+  /** Periodic check that shrinks or expands the ISR. Returns true while more checks are needed. */
   watch(nowMs: number): boolean {
     const leader = this.#leader
     if (leader === undefined) return false
@@ -332,16 +333,16 @@ export class Partition
     return leader.watch(nowMs) || isHeldBack
   }
 
-  /** 0, or the error with which an append of a client would end now. */
+  /** The error code with which a client's append would be rejected now, or 0. */
   override refusal(acks: number): number {
     const refusal = this.#refusal(acks)
     if (refusal !== 0 || !this.#isForgotten) return refusal
-    // With acks=all followers have to agree, which would know of a later epoch; if there are any.
+    // acks=all is safe while followers are connected, because they would know of a newer epoch.
     return acks !== -1 || this.#isDeserted ? NOT_LEADER_OR_FOLLOWER : 0
   }
 
   protected override refusalOfCoordinator(): number {
-    // Not `refusal`: a coordinator that gets NOT_LEADER_OR_FOLLOWER ends, and this one may go on.
+    // Skip the lease check: NOT_LEADER_OR_FOLLOWER would stop a coordinator that may continue.
     return this.#refusal(-1)
   }
 
@@ -356,7 +357,7 @@ export class Partition
     return 0
   }
 
-  /** This node was away for so long (stopped, or cut off) that others lead by now. */
+  /** This node's lease expired so long ago (a pause or a partition) that another node may lead. */
   get #isForgotten(): boolean {
     const { leaseUntilMs, clock } = this.#parts
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return false
@@ -364,14 +365,14 @@ export class Partition
   }
 
   /**
-   * None of the followers for which it would wait has a stream. Alone in its ISR it goes on, since
+   * No in-sync follower is connected. This is false for a leader that is alone in its ISR, because
    * no other replica is elected then.
    */
   get #isDeserted(): boolean {
     return this.#leader !== undefined && this.isr.length > 1 && !this.#leader.isFollowed
   }
 
-  /** A partition with fewer replicas than the setting asks for has what it can (KIP-966). */
+  /** The effective min.insync.replicas, capped at the number of replicas (KIP-966). */
   get minIsr(): number {
     return Math.min(this.minInsyncReplicas, this.#leadership.replicas.length)
   }
@@ -380,7 +381,7 @@ export class Partition
     return lastOffset < this.highWatermark
   }
 
-  /** The end of the turn: one write, one sync under way, the watermark, the answers. */
+  /** Ends a turn: writes, starts a group commit, advances the high watermark and responds. */
   flush(): void {
     const { state } = this
     if (state === 'closed') this.#failWaiters(NOT_LEADER_OR_FOLLOWER)
@@ -405,7 +406,7 @@ export class Partition
         this.#fail(error)
         return
       }
-      // The disk is full: what was gathered in this turn is gone from the log again.
+      // The disk is full, and the batches gathered in this turn were removed from the log.
       this.tail.clear()
       this.onFull()
       this.written.failFrom(this.log.logEndOffset, KAFKA_STORAGE_ERROR)
@@ -414,7 +415,7 @@ export class Partition
     }
   }
 
-  /** Others may have room: once an epoch the controller is asked to let them lead. */
+  /** Asks the controller, once per epoch, to move leadership to a replica that may have space. */
   protected override onFull(): void {
     this.#impairment.sayFull(this.log.shortage)
     if (this.#leader === undefined || this.isr.length < 2) return
@@ -430,7 +431,7 @@ export class Partition
     this.#parts.onWaiting(this)
   }
 
-  /** Where this replica stands, as far as its topic's durability asks. */
+  /** The offset this replica can acknowledge: fsynced with `flush=group`, otherwise written. */
   get position(): number {
     return this.log.config.flush === 'group' ? this.log.syncedOffset : this.log.writtenOffset
   }
@@ -452,7 +453,7 @@ export class Partition
     if (isUnderMin !== leader.isUnderMin) {
       leader.isUnderMin = isUnderMin
       this.replicated.release(this.highWatermark)
-      // They may well be replicated later, but that is not certain.
+      // The records may still be replicated later, but that cannot be guaranteed.
       if (isUnderMin) this.replicated.failAll(NOT_ENOUGH_REPLICAS_AFTER_APPEND)
     }
     if (this.replicated.size > 0) this.replicated.release(this.highWatermark)
@@ -464,22 +465,22 @@ export class Partition
     this.#deletions.release(this.lowWatermark)
   }
 
-  /** Deleted records can't be read at a former leader, nor come back with another one. */
+  /** Deleted records can neither be read from a former leader nor reappear under a new one. */
   get #isDeletionSure(): boolean {
     const isEnough = this.#leader === undefined || this.#leader.isr.committed.length >= this.minIsr
     return isEnough && !this.hold.mayBeRead
   }
 
-  /** As a follower. */
+  /** Advances a follower's high watermark and reports its position to the leader. */
   #follow(): void {
-    // While the log is cut, what goes counts no more.
+    // Do not advance during a truncation, which is about to remove records.
     const isCut = this.state === 'truncating'
     const next = isCut ? 0 : this.#following.watermark(this.log.writtenOffset)
     if (this.watermark.raise(next)) this.wakeReaders()
     this.#following.tell(this.position, this.log.savedLogStart)
   }
 
-  /** The fetcher that brings this replica what its leader has. */
+  /** Attaches the fetcher subscription that delivers the leader's records. */
   follow(link: FollowLink): void {
     assert(this.#leader === undefined, 'a leader follows nobody')
     this.#following.begin(link, this.position, this.log.savedLogStart)
@@ -490,7 +491,7 @@ export class Partition
     this.wake() // it may have left a sync for later
   }
 
-  /** The leader's batches in source[start, end). Throws CorruptionError, StorageError. */
+  /** Appends the leader's batches in source[start, end). Throws CorruptionError or StorageError. */
   appendFetched(source: Buffer, start: number, end: number): void {
     assert(this.state === 'following', 'only a follower takes batches as they are')
     const before = this.log.logEndOffset
@@ -527,12 +528,12 @@ export class Partition
     } else this.#following.link?.onCut()
   }
 
-  /** Answers produces whose time is up. True while some still wait. */
+  /** Times out delayed produce and DeleteRecords requests. Returns true if some still wait. */
   expire(monotonicMs: number): boolean {
     const before = this.replicated.size
     this.replicated.expire(monotonicMs, REQUEST_TIMED_OUT)
     this.#parts.probe.producesExpired += before - this.replicated.size
-    // Clients look for the leader anew; they would ask the same node again when their time is up.
+    // This error makes clients refresh metadata. After a timeout they would retry this node.
     if (this.#isForgotten && this.#isDeserted) this.replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
     if (this.#leader !== undefined) this.#releaseDeletions()
     this.#deletions.expire(monotonicMs, REQUEST_TIMED_OUT)
@@ -546,13 +547,13 @@ export class Partition
       if (currentLeaderEpoch > this.leaderEpoch) return UNKNOWN_LEADER_EPOCH
     }
     if (this.#leader !== undefined) {
-      // A successor may have deleted what is still here, and its answer has waited until now.
+      // A new leader may already have acknowledged the deletion of records that are still here.
       return this.#isForgotten && !this.#leader.isr.isSole ? NOT_LEADER_OR_FOLLOWER : 0
     }
-    // While it fetches records again, not all that readers have seen is here.
+    // A follower that is refetching lacks some records that consumers have already seen.
     const { isWhole, shown } = this.watermark
     const isWell = this.state === 'following' && isWhole && shown <= this.log.writtenOffset
-    // Nor may it serve what its leader has deleted while this node was away.
+    // It also must not serve records that the leader deleted while this node was disconnected.
     const isHeard = this.#following.link?.isHeard === true && this.holdsLease
     return mayFollow && isWell && isHeard ? 0 : NOT_LEADER_OR_FOLLOWER
   }
@@ -578,8 +579,8 @@ export class Partition
   }
 
   /**
-   * KIP-392: the replica in the reader's rack that is in sync, has the offset, and is furthest of
-   * those; -1 when the reader should stay here.
+   * Chooses the preferred read replica (KIP-392): the most advanced in-sync replica in the
+   * consumer's rack that has the offset. Returns -1 if the consumer should keep reading here.
    */
   preferredReplica(rack: string, fetchOffset: number): number {
     const { rackOf } = this.#parts
@@ -589,12 +590,12 @@ export class Partition
     return isNear(this.#nodeId) ? -1 : leader.furthestOf(isNear, fetchOffset)
   }
 
-  /** Every replica that counts has deleted what is below (KIP-107); a follower knows its own. */
+  /** The lowest log start offset in the ISR (KIP-107). A follower returns its own. */
   get lowWatermark(): number {
     return this.#leader?.lowWatermark(this.log.savedLogStart) ?? this.logStartOffset
   }
 
-  /** KIP-107. Below the watermark only; the caller has checked. */
+  /** DeleteRecords (KIP-107). The caller ensures that `offset` is at most the high watermark. */
   deleteRecordsBefore(offset: number): void {
     assert(offset <= this.highWatermark, 'only committed records are deleted')
     this.log.advanceLogStart(offset)
@@ -602,12 +603,12 @@ export class Partition
   }
 
   /**
-   * After `deleteRecordsBefore`: resolves with 0 when no in-sync replica has the records any more,
-   * durably, so that neither a crash nor a change of leaders brings them back, and no leader of
-   * before gives them to readers; or with why that is not known.
+   * Called after `deleteRecordsBefore`. Resolves with 0 once every in-sync replica has durably
+   * deleted the records and no former leader can serve them, so that neither a crash nor a leader
+   * change brings them back. Otherwise resolves with an error code.
    */
   deleted(offset: number, timeoutMs: number): Promise<number> {
-    // The start of a follower's log is not known before it has subscribed; offset 0 needs none.
+    // Offset 0 need not wait for followers, whose start offsets are unknown until they subscribe.
     const isDeleted = this.lowWatermark >= offset && this.#isDeletionSure
     if (offset === 0 || isDeleted) return Promise.resolve(0)
     this.#deletions.save()
@@ -626,7 +627,7 @@ export class Partition
     this.#impairment.sayDamaged(error)
   }
 
-  /** For another replica that repairs its log. */
+  /** Reads a range of records for another replica that is repairing its log. */
   async copyRange({ fromOffset, toOffset, isVerifyOnly }: RangeRequest): Promise<RangeCopy> {
     if (this.state !== 'leading' && this.state !== 'following') return noCopy('UNAVAILABLE')
     const copy = await copyRange(this.log, fromOffset, toOffset)
@@ -658,14 +659,14 @@ export class Partition
     return this.#repair.checkLeader(fromOffset)
   }
 
-  /** A leader asks for a successor; a follower leaves the ISR, and fetches the records again. */
+  /** On corruption, a leader asks for a successor, and a follower leaves the ISR to refetch. */
   #onDamage(): void {
     if (this.state === 'closed' || this.state === 'failed') return
     if (this.#leader === undefined) this.#following.link?.onDamage()
     else if (this.isr.length > 1) this.handOver()
   }
 
-  /** Ends all requests that wait, and takes none. The owner closes the log. */
+  /** Fails all delayed requests and rejects new ones. The owner closes the log. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true

@@ -1,7 +1,7 @@
 /**
- * What readers of a replica need of its log, the readers that wait for more, and what is counted.
- * Nothing here depends on the role. Readers that keep up are served from memory, where the batch
- * was checked when it was appended; all others from the file, where it is checked again.
+ * The read side of a replica, in any role: reads, delayed fetches and traffic counters. Readers
+ * that keep up are served from the in-memory tail, whose batches were validated on append. All
+ * others read from the file, where batches are validated again.
  */
 import { RECORDS_AT, recordCountAt } from '../log/format.ts'
 import type { PartitionLog, ReadPlan } from '../log/partition-log.ts'
@@ -25,15 +25,15 @@ export abstract class ReadableReplica implements ReplicaIdentity {
   readonly topicId: string
   readonly index: number
   readonly log: PartitionLog
-  /** The last records that it has appended as a leader, where there are readers. */
+  /** A cache of the latest records appended as the leader, kept if there are readers. */
   abstract readonly tail: LogTail
   recordsIn = 0
   bytesIn = 0
   recordsOut = 0
   bytesOut = 0
-  /** By codec, in the order of the bits in a batch's attributes. */
+  /** Batch counts, indexed by the codec ID in the batch attributes. */
   readonly batchesIn: number[] = [0, 0, 0, 0, 0]
-  /** Records that were refused, by error code; 46 stands for duplicates, which are no error. */
+  /** Rejected records by error code. DUPLICATE_SEQUENCE_NUMBER counts harmless duplicates. */
   rejections: Map<number, number> | undefined = undefined
   readonly #readers = new Set<DataWaiter>()
   /** The log's count of segment replacements when the cache was last checked. */
@@ -96,7 +96,7 @@ export abstract class ReadableReplica implements ReplicaIdentity {
         plan.nextOffset = tail.copy(plan.nextOffset, bytes, target, at)
         return bytes
       }
-      // It was there when it was located.
+      // The batch has been evicted from the tail since it was located.
       if (log.isClosed) return 0
       log.locate(plan.nextOffset, upTo, plan)
       if (plan.error !== 0 || plan.firstBatchBytes > limitBytes) return 0
@@ -146,14 +146,14 @@ export abstract class ReadableReplica implements ReplicaIdentity {
     return this.log.epochForOffset(offset)
   }
 
-  /** There is more to read, or the replica's role has changed. */
+  /** Wakes delayed fetches, because there is more to read or the replica's role has changed. */
   protected wakeReaders(): void {
     if (this.#readers.size === 0) return
-    // A reader may leave the set, or join it again, while it is called.
+    // Iterate over a copy, because a callback may remove or re-add its reader.
     for (const reader of [...this.#readers]) reader.onData()
   }
 
-  /** The number of records is the batch's own word; a batch that can't be counted counts as one. */
+  /** Counts rejected records using the batch header, or one if its record count is implausible. */
   protected countRejection(error: number, source: Buffer, start: number, end: number): void {
     const said = end - start >= RECORDS_AT ? recordCountAt(source, start) : 1
     const count = said > 0 && said <= end - start ? said : 1

@@ -1,36 +1,36 @@
 /**
- * What a leader knows of one other replica: how far it is, and since when it has not kept up.
+ * A leader's view of one follower: its position, and when it was last caught up.
  *
- * Invariant: `position` comes from a log that was compared with the leader's in this epoch; -1
- * until then.
+ * Invariant: `position` is -1 until the follower's log has been checked for divergence in this
+ * epoch.
  */
 import { assert } from '../base/assert.ts'
 
-/** A stream on which the replica is sent this partition. */
+/** The subscription through which the follower receives this partition. */
 export interface Feed {
   /** There may be more to send. */
   onWritten(): void
   onWatermark(): void
-  /** The subscription is over: the leader has changed, or the replica has subscribed anew. */
+  /** Ends the subscription, because the leader changed or the follower subscribed again. */
   end(error: number): void
 }
 
 export class RemoteReplica {
   readonly nodeId: number
-  /** Of the registration under which it subscribed; -1 not known. */
+  /** The broker epoch with which the follower subscribed, or -1 if it is unknown. */
   brokerEpoch = -1
   feed: Feed | undefined = undefined
-  /** It has said that it can't hold this partition for now. */
+  /** The follower has reported that it cannot replicate this partition for now. */
   isFailed = false
   #position = -1
   #logStartOffset = -1
-  /** It has subscribed and has all that there is. */
+  /** The follower is subscribed and has reached the log end offset. */
   #isAtEnd = false
-  /** When it had all that there was, the last time. */
+  /** When the follower was last fully caught up. */
   #caughtUpMs: number
-  /** When its stream broke, in this epoch; undefined: it has one, or never had. */
+  /** When the follower disconnected in this epoch. Undefined if it is connected or never was. */
   #detachedMs: number | undefined
-  /** Once it has this, it was caught up at `#targetMs`. */
+  /** Reaching this offset proves that the follower was caught up as of `#targetMs`. */
   #targetOffset = Number.POSITIVE_INFINITY
   #targetMs = 0
 
@@ -63,7 +63,7 @@ export class RemoteReplica {
     this.#detachedMs = undefined
   }
 
-  /** It may miss what comes from now on. */
+  /** Records that the follower has disconnected and may miss later appends. */
   detach(nowMs: number): void {
     this.feed = undefined
     this.#detachedMs = nowMs
@@ -91,7 +91,7 @@ export class RemoteReplica {
     }
   }
 
-  /** The log has grown behind a replica that had all. */
+  /** Called when the log grows past a follower that was caught up. */
   fallBehind(endOffset: number, nowMs: number): void {
     assert(this.#isAtEnd, 'only who was there falls behind')
     this.#isAtEnd = false
@@ -105,7 +105,7 @@ export class RemoteReplica {
     return !this.#isAtEnd && nowMs - this.#caughtUpMs > lagMaxMs
   }
 
-  /** Its stream broke, and it has not come back for so long. */
+  /** Whether the follower has been disconnected for longer than `awayMaxMs`. */
   isAway(nowMs: number, awayMaxMs: number): boolean {
     return this.#detachedMs !== undefined && nowMs - this.#detachedMs > awayMaxMs
   }

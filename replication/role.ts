@@ -10,40 +10,39 @@ import type { RangeRequest } from './repair.ts'
 import type { TailMemory } from './tail.ts'
 
 /**
- * What a replica does. One state at a time:
- * - `leading`: takes records, and sends them to the followers.
- * - `following`: takes what its leader has, or waits until there is one.
- * - `truncating`: the end of its log is being cut, so its end offset is not certain. A role that it
- *   is given meanwhile begins afterwards.
- * - `failed`: its storage takes nothing more. One that led keeps its term, and refuses writes,
- *   until the metadata name another leader.
- * - `closed`: the replica is no longer this node's, or the node ends.
+ * The state of a replica:
+ * - `leading`: accepts records and sends them to the followers.
+ * - `following`: replicates from the leader, or waits until there is one.
+ * - `truncating`: its log end offset is changing. A role change takes effect afterwards.
+ * - `failed`: its storage is offline. A failed leader keeps its epoch and rejects writes until the
+ *   metadata names another leader.
+ * - `closed`: the replica was removed from this node, or the node is shutting down.
  */
 export type ReplicaState = 'leading' | 'following' | 'truncating' | 'failed' | 'closed'
 
 /** The leader and the replicas, as of the metadata image. */
 export interface Leadership {
-  /** -1: none. */
+  /** -1 if there is no leader. */
   readonly leaderId: number
   readonly leaderEpoch: number
   readonly partitionEpoch: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
-  /** Outside an ISR that is too small, with all that was acknowledged (KIP-966). */
+  /** Eligible leader replicas (KIP-966): outside the ISR, but with all committed records. */
   readonly eligible?: readonly number[]
 }
 
 /** What a replica reports to its fetcher, at the end of a turn. */
 export interface FollowLink {
-  /** The leader has sent its state since the stream to it was made. */
+  /** The leader has sent its state on the current subscription. */
   readonly isHeard: boolean
-  /** The position or the log's start has moved. */
+  /** The position or the log start offset has changed. */
   onProgress(): void
-  /** The end of the log has been cut, and is certain again. */
+  /** A truncation has finished. */
   onCut(): void
-  /** The disk is full: the end of the log went back to what is written. */
+  /** The disk is full, and the log end offset was rolled back to the written offset. */
   onSetBack(): void
-  /** Records are damaged: out of the ISR first, then they are fetched again. */
+  /** Records are corrupt. The replica leaves the ISR and then refetches them. */
   onDamage(): void
   onFailed(): void
 }
@@ -62,53 +61,53 @@ export interface PartitionParts {
   readonly logger: Logger
   readonly probe: ReplicationProbe
   readonly isr: IsrPort
-  /** Of all replicas of the node. */
+  /** The memory for log tails, shared by all replicas on the node. */
   readonly tails: TailMemory
-  /** The process before this one did not stop in order. */
+  /** The previous process did not shut down cleanly. */
   readonly hasCrashed?: boolean
   /** `replica.lag.time.max.ms`. */
   lagMaxMs(): number
   /**
-   * Monotonic: until then this node can't have been fenced, so no other node leads in its place.
-   * Later it may still lead, but may not have the latest.
+   * End of the leader lease, in monotonic time. Until then this node cannot have been fenced, so no
+   * other node leads in its place. Afterwards it may still lead, but may be stale.
    */
   leaseUntilMs?(): number
-  /** How long another node may go on as the leader after this one has learned of its successor. */
+  /** How long a former leader may keep serving after this node has learned of its successor. */
   leaseMs?(): number
-  /** The node is a broker that is not fenced. */
+  /** Whether the node is an unfenced broker. */
   isServing?(nodeId: number): boolean
-  /** The rack of a node, where readers are sent to near replicas (KIP-392). */
+  /** A node's rack, used to send consumers to a nearby replica (KIP-392). */
   rackOf?(nodeId: number): string | undefined
-  /** The controller would take the node into an ISR. */
+  /** Whether the controller would accept the node into an ISR. */
   isEligible(nodeId: number): boolean
-  /** The replica left service: the node reports its directory and gives up the leadership. */
+  /** The replica went offline. The node reports its directory and gives up the leadership. */
   onFailure(partition: Partition, error: unknown): void
   /**
-   * Records here are damaged, or about to be dropped and fetched again, or there is no room for
-   * more: another replica should lead, and this one leave the ISR. It goes on meanwhile. Resolves
-   * when the controller has answered: true when it has, in this epoch, and will not elect this
-   * replica.
+   * Asks the controller to move leadership away and remove this replica from the ISR, because
+   * records are corrupt, are about to be refetched, or the disk is full. The replica keeps running
+   * meanwhile. Resolves with true if the controller confirms, in this epoch, that it will not elect
+   * this replica.
    */
   onImpairment(partition: Partition, reason: 'damaged' | 'dropping' | 'full'): Promise<boolean>
   /**
-   * The leader of this epoch lacks records that were committed: another should lead. True: the
-   * controller has no better leader in this epoch; false: that is over. Waits for a controller.
+   * Reports that this epoch's leader lacks committed records, waiting for a controller if needed.
+   * Resolves with true if there is no better leader, and false if the epoch has ended.
    */
   onLeaderLacks(partition: Partition): Promise<boolean>
   /**
-   * Another replica seems to have all that this leader has, and more: then it should lead. False:
-   * it has not, or can't in this epoch.
+   * Offers leadership to a replica that appears to have all of this leader's records and more.
+   * Resolves with false if it does not have them or cannot lead in this epoch.
    */
   onYield(partition: Partition, nodeId: number): Promise<boolean>
   /** Reads a range from another node's replica. Never rejects. */
   readRange(nodeId: number, request: RangeRequest): Promise<RangeCopy>
   /** All brokers that are not fenced. */
   brokerIds?(): readonly number[]
-  /** Something waits: the owner of the sweep makes sure that `expire` is called now and then. */
+  /** A request is delayed, so the owner must call `expire` periodically. */
   onWaiting(partition: Partition): void
-  /** The ISR may have to change: the owner makes sure that `watch` is called now and then. */
+  /** The ISR may need to change, so the owner must call `watch` periodically. */
   onWatch(partition: Partition): void
-  /** The leader, its epoch or the replicas have changed; `wasLeader` of which epoch, else -1. */
+  /** The leader, epoch or replicas changed. `ledEpoch` is the epoch this replica led, or -1. */
   onRole(partition: Partition, ledEpoch: number): void
 }
 

@@ -1,18 +1,18 @@
 /**
- * Makes durable what one replica has written (`flush=group`): one sync for all that came while the
- * last one was under way.
+ * Group commit for one replica (`flush=group`): a single fsync covers all records that were written
+ * while the previous one was in flight.
  *
- * Invariants: one sync is under way at most; while records are not durable one is, or its owner has
- * a turn to come in which it begins; after one that failed there is no other.
+ * Invariants: at most one fsync is in flight. While records are unsynced, one is in flight or the
+ * owner will start one in a later turn. No fsync follows a failed one.
  */
 import { assert } from '../base/assert.ts'
 import type { Flushable, Turn } from '../base/turn.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 
-/** The replica: its `flush` calls `start`. */
+/** The replica, whose `flush` calls `start`. */
 export interface SyncOwner extends Flushable {
   readonly log: PartitionLog
-  /** The disk failed: nothing is known of what was written. */
+  /** Called when the disk fails, which leaves the state of the written data unknown. */
   onStorageFailed(error: unknown): void
 }
 
@@ -28,7 +28,7 @@ export class SyncLoop {
     this.#turn = turn
   }
 
-  /** The end of a turn, after the write. */
+  /** Starts an fsync if one is needed. Called at the end of a turn, after the write. */
   start(): void {
     assert(!this.#hasFailed, 'a failed sync is never tried again')
     const { log } = this.#owner

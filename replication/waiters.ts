@@ -1,12 +1,13 @@
 /**
- * Produce requests that wait for their records to be replicated or written. Kept as a ring of
- * parallel columns, so that waiting costs no object. Offsets are added in rising order, apart from
- * duplicates of earlier batches, which are answered with the first entry at or above them.
+ * The produce purgatory: delayed requests that wait for their records to be written or replicated.
+ * They are stored in a ring buffer of parallel arrays, so waiting allocates no object. Offsets are
+ * added in ascending order, except for duplicates of earlier batches, which complete after the
+ * entries ahead of them.
  */
 import { assert } from '../base/assert.ts'
 
 export interface AckWaiter {
-  /** `error` 0 when the wait ended well. */
+  /** `error` is 0 on success. */
   onAck(slot: number, error: number): void
 }
 
@@ -34,28 +35,28 @@ export class AckWaiters {
     this.#size++
   }
 
-  /** Answers all whose last offset is below `limit`, up to the first that is not. */
+  /** Completes waiters in order, for as long as their last offset is below `limit`. */
   release(limit: number): void {
     while (this.#size > 0 && this.#offsets[this.#head]! < limit) this.#answerFirst(0)
   }
 
-  /** Answers all with `error`. */
+  /** Fails all waiters with `error`. */
   failAll(error: number): void {
     assert(error !== 0, 'a failure has a code')
     for (let left = this.#size; left > 0; left--) this.#answerFirst(error)
   }
 
-  /** Answers those at or above `offset` with `error`, keeps the others in order. */
+  /** Fails the waiters at or above `offset` with `error`, and keeps the others in order. */
   failFrom(offset: number, error: number): void {
     this.#filter((at) => (this.#offsets[at]! >= offset ? error : 0))
   }
 
-  /** Answers those whose deadline has passed with `error`. */
+  /** Fails the waiters whose deadline has passed with `error`. */
   expire(monotonicMs: number, error: number): void {
     this.#filter((at) => (this.#deadlines[at]! <= monotonicMs ? error : 0))
   }
 
-  /** Answers those that would not wait for ever with `error`. */
+  /** Fails all waiters that have a deadline with `error`. */
   failTimed(error: number): void {
     assert(error !== 0, 'a failure has a code')
     this.#filter((at) => (this.#deadlines[at] === Number.POSITIVE_INFINITY ? 0 : error))

@@ -1,10 +1,10 @@
 /**
- * How far a replica is committed. There are two answers only where committed records were dropped:
- * to be had from the leader again, because they were damaged or because a leader that is alone in
- * sync has lost epochs; or because the leader of an unclean election has fewer.
+ * A replica's high watermark. Its two values, `shown` and `sure`, differ only after committed
+ * records were truncated: to refetch them from the leader (after corruption, or because a sole
+ * in-sync leader lost epochs), or because of an unclean leader election.
  *
- * Invariants: `sure` is never above `shown`; what readers were shown goes back only when this
- * replica leads, or joins the ISR, with less.
+ * Invariants: `sure` is never above `shown`. `shown` decreases only when this replica becomes the
+ * leader, or joins the ISR, with a shorter log.
  */
 import { assert } from '../base/assert.ts'
 
@@ -18,22 +18,22 @@ export class Watermark {
     this.#sure = offset
   }
 
-  /** Readers have seen this, and are shown no less. */
+  /** The high watermark that has been exposed to consumers. */
   get shown(): number {
     return this.#shown
   }
 
-  /** What this log has below, as it is now, is committed: it may be compacted. */
+  /** The records currently in this log below this offset are committed and may be compacted. */
   get sure(): number {
     return this.#sure
   }
 
-  /** Nothing that readers were shown is missing, or may be something else by now. */
+  /** No record that was exposed to consumers is missing or may have been replaced. */
   get isWhole(): boolean {
     return this.#sure === this.#shown
   }
 
-  /** All up to there is committed. True when readers may have more. */
+  /** Marks all records below `offset` as committed. Returns true if consumers may read more. */
   raise(offset: number): boolean {
     if (offset <= this.#sure) return false
     this.#sure = offset
@@ -42,15 +42,15 @@ export class Watermark {
     return true
   }
 
-  /** What comes in place of the records from there on has to be committed anew. */
+  /** Called on truncation: records written from `offset` on have to be committed again. */
   cut(offset: number): void {
     assert(offset >= 0, 'an offset of the log')
     this.#sure = Math.min(this.#sure, offset)
   }
 
   /**
-   * A replica that joins the ISR has all that is committed, also when the leader has just begun and
-   * does not know how much that is: what readers were shown beyond the end of this log is lost.
+   * Called on joining the ISR. A joining replica has all committed records, even if a new leader
+   * does not know the high watermark yet, so anything exposed past `endOffset` is lost.
    */
   join(endOffset: number): void {
     if (endOffset >= this.#shown) return
@@ -58,7 +58,7 @@ export class Watermark {
     this.#shown = this.#sure
   }
 
-  /** A leader has all that is committed: the rest is lost. */
+  /** Called on becoming the leader. Any exposed records past `endOffset` are lost. */
   lead(endOffset: number): void {
     this.#shown = Math.min(this.#shown, endOffset)
     this.#sure = this.#shown

@@ -1,6 +1,6 @@
 /**
- * What writers need of a replica that leads: batches go to its log and to the memory from which
- * followers are sent them, and requests are answered when they are written or replicated.
+ * The write side of a leader replica. Appends batches to the log and to the in-memory tail that
+ * feeds followers, and completes requests once their records are written or replicated.
  */
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
@@ -27,24 +27,24 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
     this.#context = { leaderEpoch: -1, nowMs: 0, origin: 'client', allowsZstd: true }
   }
 
-  /** 0, or the error with which an append of a client would end now. */
+  /** The error code with which a client's append would be rejected now, or 0. */
   abstract refusal(acks: number): number
 
-  /** The same for one of this node's own coordinators. */
+  /** Like `refusal`, for an append by one of this node's coordinators. */
   protected abstract refusalOfCoordinator(): number
 
   abstract flush(): void
 
-  /** The disk took nothing: it is full. The log goes on with the next write. */
+  /** Called when a write fails on a full disk. The log remains usable. */
   protected abstract onFull(): void
 
-  /** The disk failed: nothing is known of what was written. */
+  /** Called when the disk fails, which leaves the state of the written data unknown. */
   abstract onStorageFailed(error: unknown): void
 
-  /** A request with a deadline waits for replication. */
+  /** Called when a request with a deadline starts waiting for replication. */
   protected abstract onWaiting(): void
 
-  /** The end of this turn has something to do here. */
+  /** Schedules `flush` for the end of this turn. */
   protected wake(): void {
     if (!this.queued) this.#parts.turn.stores(this)
   }
@@ -73,7 +73,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
     this.#append(source, start, end, outcome)
   }
 
-  /** A batch of this node's own coordinators: markers and internal records are allowed. */
+  /** Appends for one of this node's coordinators, which may write markers and internal records. */
   appendAsCoordinator(batch: Buffer, outcome: AppendOutcome): void {
     const refusal = this.refusalOfCoordinator()
     if (refusal !== 0) {
@@ -111,7 +111,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
     this.wake()
   }
 
-  /** Followers need it at the end of this turn, and so do readers that wait for it. */
+  /** Caches the batch for followers and delayed fetches, which read it at the end of this turn. */
   #keepTail(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
     const isAwaited = this.replicas.length > 1 || this.waitingReaders > 0
     if (!isAwaited || outcome.isRewritten) return
@@ -128,7 +128,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
     this.wake()
   }
 
-  /** Resolves when everything below `offset` is committed, or can't be (in time). */
+  /** Resolves when all records below `offset` are committed, or on an error or timeout. */
   committed(offset: number, timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
       const deadlineMs = this.#parts.clock.monotonicMs() + timeoutMs
@@ -137,7 +137,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
   }
 
   /**
-   * The answer to acks=1: at the end of this turn, when the page cache has it, or with an error.
+   * Completes an acks=1 request at the end of this turn, once its records are in the page cache.
    */
   awaitWrite(lastOffset: number, waiter: AckWaiter, slot: number): void {
     this.written.add(lastOffset, Number.POSITIVE_INFINITY, waiter, slot)
