@@ -1,6 +1,6 @@
 /**
- * Whether a follower may go on from the end of its log: its epochs are compared with the leader's
- * (KIP-101, 279, 595). What does not agree is cut by the follower, which then asks again.
+ * Decides whether a follower may resume from the end of its log, by comparing its leader epochs
+ * with the leader's (KIP-101, KIP-279, KIP-595). A divergent follower truncates and asks again.
  */
 import { assert } from '../base/assert.ts'
 import { CorruptionError } from '../base/errors.ts'
@@ -23,12 +23,12 @@ export type Admission =
   | { readonly kind: 'refused'; readonly error: number }
   | { readonly kind: 'diverged'; readonly epoch: number; readonly endOffset: number }
 
-/** The replica that is asked. */
+/** The replica that receives the subscription. */
 export interface Admitting {
   readonly log: PartitionLog
   readonly leader: Leader | undefined
   readonly leaderEpoch: number
-  /** By the image; its role may still have to begin. */
+  /** The metadata image names this replica as the leader, though it may not have taken over yet. */
   readonly isLeading: boolean
   readonly canServe: boolean
 }
@@ -58,18 +58,14 @@ function refused(error: number): Admission {
   return { kind: 'refused', error }
 }
 
-/**
- * A log may start within a batch: a reader that has all before that batch, or nothing, gets it
- * whole.
- */
+/** Whether `offset` precedes the first batch, which may begin below the log start offset. */
 export function isBeforeAll(log: PartitionLog, offset: number): boolean {
   return offset < log.logStartOffset && offset < log.firstBatchOffset()
 }
 
 /**
- * As the leader, which also knows of the epochs in which nothing was written. A log of which
- * nothing is left may have forgotten the epochs of what it had: all before its end was committed
- * and deleted.
+ * The end offset of an epoch according to the leader, including epochs without records. An empty
+ * log may have no epoch history; everything before its end was then committed and deleted.
  */
 export function endOfEpoch(log: PartitionLog, leaderEpoch: number, requested: number): EpochEnd {
   const { latestEpoch, logEndOffset } = log
@@ -79,7 +75,7 @@ export function endOfEpoch(log: PartitionLog, leaderEpoch: number, requested: nu
   return { epoch: latestEpoch, endOffset: logEndOffset }
 }
 
-/** The epoch of a batch is outside of its checksum: one that has not been yet is damage. */
+/** Rejects batches from a future epoch. The CRC does not cover the epoch, so it may be corrupt. */
 export function checkEpochs(
   source: Buffer,
   start: number,

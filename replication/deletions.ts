@@ -1,9 +1,9 @@
 /**
- * DeleteRecords (KIP-107) at one replica: the start of its log moves, becomes durable, and is sent
- * to the other replicas; the request is answered when the logs of all in-sync replicas start there.
+ * DeleteRecords (KIP-107) on one replica. The log start offset advances, is made durable and is
+ * sent to the followers. The request completes when all in-sync replicas have reached it.
  *
- * Invariant: a start is sent, and counted, only when it is durable: neither a crash nor a change of
- * leaders brings back records whose deletion was acknowledged.
+ * Invariant: a log start offset is reported and counted only once it is durable, so neither a crash
+ * nor a leader change brings back records whose deletion was acknowledged.
  */
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
@@ -17,7 +17,7 @@ export class Deletions {
   readonly #waiters = new AckWaiters()
   #isSaving = false
 
-  /** `onSaved`: a new start is durable, to be sent or counted. */
+  /** `onSaved` is called when a new log start offset is durable. */
   constructor(log: PartitionLog, onSaved: () => void) {
     this.#log = log
     this.#onSaved = onSaved
@@ -27,14 +27,14 @@ export class Deletions {
     return this.#waiters.size
   }
 
-  /** On a follower: where the log of its leader begins. */
+  /** Applies the leader's log start offset on a follower. */
   onLeaderStart(offset: number): void {
     const log = this.#log
     if (offset > log.logStartOffset && offset <= log.logEndOffset) log.advanceLogStart(offset)
     if (log.savedLogStart < Math.min(offset, log.logStartOffset)) this.save()
   }
 
-  /** Makes the start of the log durable. When that fails, so do the requests that wait for it. */
+  /** Makes the log start offset durable. If that fails, the waiting requests fail too. */
   save(): void {
     if (this.#isSaving) return
     this.#isSaving = true
@@ -51,7 +51,7 @@ export class Deletions {
     )
   }
 
-  /** Resolves with 0 when `release` has come to `offset`, or with the error that ended the wait. */
+  /** Resolves with 0 when the low watermark reaches `offset`, or with an error code. */
   wait(offset: number, deadlineMs: number): Promise<number> {
     assert(offset > 0, 'nothing is before the first offset')
     return new Promise((resolve) => {
@@ -59,7 +59,7 @@ export class Deletions {
     })
   }
 
-  /** All replicas that count have deleted what is below. */
+  /** Completes the requests whose records every in-sync replica has deleted. */
   release(lowWatermark: number): void {
     if (this.#waiters.size > 0) this.#waiters.release(lowWatermark)
   }

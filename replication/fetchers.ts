@@ -1,11 +1,11 @@
-/** All that this node follows: one fetcher for each node that leads any of it. */
+/** The fetchers of a node: one for each leader from which it replicates partitions. */
 import { assert } from '../base/assert.ts'
 import { Fetcher, type FetcherParts } from './fetcher.ts'
 import type { Partition } from './partition.ts'
 
 export class Fetchers {
   readonly #parts: FetcherParts
-  /** By the id of the leader. */
+  /** Keyed by the leader's node ID. */
   readonly #fetchers = new Map<number, Fetcher>()
   readonly #of = new Map<Partition, Fetcher>()
 
@@ -38,18 +38,17 @@ export class Fetchers {
     fetcher.add(partition)
   }
 
-  /** The partition goes. */
   remove(partition: Partition): void {
     this.#of.get(partition)?.remove(partition)
     this.#of.delete(partition)
   }
 
-  /** The node has registered anew, or can be reached again. */
+  /** Reconnects to a leader that has registered again or become reachable. */
   reconnect(leaderId: number): void {
     this.#fetchers.get(leaderId)?.reconnectNow()
   }
 
-  /** This process is registered from now on. */
+  /** Reconnects to all leaders once this node is registered. */
   reconnectAll(): void {
     for (const fetcher of this.#fetchers.values()) fetcher.reconnectNow()
   }

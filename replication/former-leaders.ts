@@ -1,11 +1,11 @@
 /**
- * Nodes that led a partition before, are not fenced, and may not have learned of their successor.
- * Until they have, or their lease is over, they answer readers with the end that they know. If the
- * successor showed more meanwhile, that would be an old end: so its watermark waits, and with it
+ * Tracks unfenced former leaders that may not know of their successor yet. Until they learn of it
+ * or their lease expires, they serve consumers with the high watermark they know. To keep those
+ * responses from being stale, the new leader holds back its own high watermark, which also delays
  * acks=all and reads.
  *
- * The time counts from when the successor learned of the change, which is later than the decision;
- * a leader's lease counts from heartbeats that the controller answered before the decision.
+ * The wait is long enough because it starts when the successor learns of the election, whereas a
+ * lease starts from a heartbeat that the controller answered before the election.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -15,16 +15,15 @@ import type { Leadership } from './role.ts'
 export const UNKNOWN_LEADER = -1
 
 /**
- * So long after the end of its lease a leader still serves readers and takes writes: a controller
- * that is being replaced answers no heartbeat for a while, which does not mean that another node
- * leads.
+ * How long a leader keeps serving reads and writes after its lease expires. Heartbeats go
+ * unanswered during a controller failover, which does not mean that another node leads.
  */
 export const FORGOTTEN_AFTER_MS = 3000
-/** As long, by a clock that is a twentieth faster than the other node's. */
+/** FORGOTTEN_AFTER_MS with a 5% allowance for clock drift between nodes. */
 const SURELY_FORGOTTEN_MS = 1.05 * FORGOTTEN_AFTER_MS
 
 export class FormerLeaders {
-  /** Node -> when its lease is over; monotonic. */
+  /** Maps each node ID to the monotonic time at which its lease expires. */
   readonly #untilMs = new Map<number, number>()
 
   /** `nodeId` no longer leads. */
@@ -33,12 +32,12 @@ export class FormerLeaders {
     this.#untilMs.set(nodeId, Math.max(untilMs, this.#untilMs.get(nodeId) ?? untilMs))
   }
 
-  /** It has learned of the present epoch. False when it was not one of them. */
+  /** Removes a node that has learned of the current epoch. Returns false if it was not tracked. */
   remove(nodeId: number): boolean {
     return this.#untilMs.delete(nodeId)
   }
 
-  /** May one of them still answer? One that was fenced can't: its lease was over. */
+  /** Whether any former leader may still serve requests. A fenced one's lease has expired. */
   mayAnswer(nowMs: number, isServing: (nodeId: number) => boolean): boolean {
     for (const [nodeId, untilMs] of this.#untilMs) {
       const isGone = nodeId !== UNKNOWN_LEADER && !isServing(nodeId)
@@ -48,18 +47,18 @@ export class FormerLeaders {
   }
 }
 
-/** What a Hold asks of its node. */
+/** The dependencies of a Hold. */
 export interface HoldParts {
   readonly clock: Clock
-  /** How long another node may go on as the leader after this one has learned of its successor. */
+  /** How long a former leader may keep serving after this node has learned of its successor. */
   leaseMs?(): number
-  /** The node is a broker that is not fenced. */
+  /** Whether the node is an unfenced broker. */
   isServing?(nodeId: number): boolean
 }
 
 /**
- * Whether a replica that leads holds its watermark back, and whether records that it has deleted
- * may still be read at a former leader. Costs nothing where no other node led before.
+ * Decides whether a leader must hold back its high watermark, and whether deleted records may still
+ * be readable on a former leader. Allocates nothing if no other node has led.
  */
 export class Hold {
   readonly #nodeId: number
@@ -67,9 +66,9 @@ export class Hold {
   #predecessors: FormerLeaders | undefined
   /** Former leaders that may still serve deleted records, and until when. */
   #sources: FormerLeaders | undefined
-  /** The same for leaders of the time before this process: monotonic. */
+  /** The same deadline, in monotonic time, for leaders from before this process started. */
   #strangersUntilMs = Number.NEGATIVE_INFINITY
-  /** The last epoch whose leader this replica knows, and in which it had no role. */
+  /** The last epoch whose leader this replica knows but in which it had no role. */
   #passedOver = -1
 
   constructor(nodeId: number, parts: HoldParts) {
@@ -77,14 +76,14 @@ export class Hold {
     this.#parts = parts
   }
 
-  /** As it was found when it was last looked at. */
+  /** The result of the last `check`. */
   get isOn(): boolean {
     return this.#predecessors !== undefined
   }
 
   /**
-   * `leaderId` was to lead in `epoch`, which follows the one that is known, and this replica had no
-   * role in it: it has gone by, or was for an earlier process of this node.
+   * Records the leader of an epoch in which this replica had no role, because the epoch has already
+   * ended or was meant for an earlier process of this node.
    */
   passOver(leaderId: number, epoch: number, knownEpoch: number): void {
     assert(epoch >= 0, 'an epoch of the image')
@@ -93,7 +92,7 @@ export class Hold {
     if (epoch === Math.max(knownEpoch, this.#passedOver) + 1) this.#passedOver = epoch
   }
 
-  /** `newEpoch` follows the one that was known, perhaps not at once. */
+  /** Records the outgoing leader when `newEpoch` begins. Epochs in between may have been missed. */
   note(leaderId: number, leaderEpoch: number, newEpoch: number): void {
     assert(newEpoch > leaderEpoch, 'epochs rise')
     const wasOther = leaderId >= 0 && leaderId !== this.#nodeId
@@ -112,22 +111,22 @@ export class Hold {
     this.#sources.add(nodeId, untilMs + SURELY_FORGOTTEN_MS)
   }
 
-  /** This process begins with the partition. */
+  /** Called when this process first learns of the partition. */
   begin({ leaderEpoch, replicas }: Pick<Leadership, 'leaderEpoch' | 'replicas'>): void {
     const { leaseMs, clock } = this.#parts
     if (leaseMs === undefined || leaderEpoch === 0 || replicas.length === 1) return
     this.#strangersUntilMs = clock.monotonicMs() + leaseMs() + SURELY_FORGOTTEN_MS
   }
 
-  /** It follows in the epoch of now. True when something waited for that. */
+  /** Forgets a node that now follows in the current epoch. Returns true if it was awaited. */
   forget(nodeId: number): boolean {
     const wasAwaited = this.#predecessors?.remove(nodeId) === true
     return this.#sources?.remove(nodeId) === true || wasAwaited
   }
 
   /**
-   * May a former leader give readers what is deleted here? One that is cut off does so for longer
-   * than it has a lease, fenced or not.
+   * Whether a former leader may still serve records that were deleted here. A partitioned leader
+   * keeps doing so for a while after its lease expires, even if it is fenced.
    */
   get mayBeRead(): boolean {
     const nowMs = this.#parts.clock.monotonicMs()
@@ -137,7 +136,7 @@ export class Hold {
     return false
   }
 
-  /** True while a former leader may still answer. */
+  /** Returns true while a former leader may still serve requests. */
   check(): boolean {
     const predecessors = this.#predecessors
     if (predecessors === undefined) return false

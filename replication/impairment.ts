@@ -1,6 +1,6 @@
 /**
- * What keeps a replica from having all its records, or from taking more: damage, a start that cut
- * the log, a full disk; and the log lines about it.
+ * Tracks and logs the conditions that leave a replica incomplete or unable to append: corruption, a
+ * truncation during recovery, and a full disk.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -11,9 +11,9 @@ import { RepeatedLine } from '../base/repeated-line.ts'
 export class Impairment {
   /** The log has to be truncated here and fetched again, because it cannot be repaired in place. */
   damagedFrom: number | undefined
-  /** The last start cut the end off: what is right before it may be another log's. */
+  /** Recovery truncated the log, so the last remaining batches may be misdirected writes. */
   isEndUncertain = false
-  /** The first records are gone: all of it is fetched again. */
+  /** The first records are lost, so the whole log has to be refetched. */
   isFrontLost = false
   readonly #of: { readonly topic: string; readonly index: number }
   readonly #parts: { readonly clock: Clock; readonly logger: Logger }
@@ -69,7 +69,7 @@ export class Impairment {
     })
   }
 
-  /** Once an epoch: in the next one another replica may have room. */
+  /** Returns true once per epoch, since another replica may have space in the next one. */
   isFullNews(leaderEpoch: number): boolean {
     if (this.#fullInEpoch === leaderEpoch) return false
     this.#fullInEpoch = leaderEpoch

@@ -11,7 +11,7 @@ const EARLIEST_PENDING_UPLOAD = -6
 
 export interface ListedOffset {
   error: number
-  /** -1 when nothing answers the question. */
+  /** -1 if no record matches. */
   offset: number
   timestampMs: number
   leaderEpoch: number
@@ -24,22 +24,22 @@ interface Replica {
   readonly isWatermarkKnown: boolean
   /** False on a leader that may have a successor without knowing it. */
   readonly holdsLease: boolean
-  /** The end of what is sure to be committed once this disk has it; else the watermark. */
+  /** The offset that needs only a local fsync to be committed, or else the high watermark. */
   readonly certainEnd: number
   readonly highWatermark: number
   committed(offset: number, timeoutMs: number): Promise<void>
   readLimit(isolation: 'uncommitted' | 'committed'): number
 }
 
-/** No answer waits longer than this for the disk. */
+/** Maximum time that a response waits for that fsync. */
 const CERTAIN_LIMIT_MS = 1_000
 
 const NOTHING: ListedOffset = { error: 0, offset: -1, timestampMs: -1, leaderEpoch: -1 }
 
 /**
- * Offsets below the reader's limit (watermark or last stable offset) only. A replica with no other
- * in sync answers acks=1 before its disk has the records, and only its disk can undo that: a client
- * that then asks for the latest offset waits for the disk, and finds its own records, as in Kafka.
+ * Looks up an offset below the consumer's limit (high watermark or last stable offset). A sole
+ * in-sync replica answers acks=1 before its fsync, so a later lookup waits for that fsync. The
+ * client then finds its own records, as it would in Kafka.
  */
 export async function offsetForListing(
   replica: Replica,
@@ -51,7 +51,7 @@ export async function offsetForListing(
   if (needsWatermark && replica.certainEnd > replica.highWatermark) {
     await replica.committed(replica.certainEnd, CERTAIN_LIMIT_MS)
   }
-  // A successor may have deleted what is here still.
+  // A new leader may have deleted records that are still here.
   const needsLease = needsWatermark || timestampMs === EARLIEST || timestampMs === EARLIEST_LOCAL
   if ((needsWatermark && !replica.isWatermarkKnown) || (needsLease && !replica.holdsLease)) {
     return { ...NOTHING, error: OFFSET_NOT_AVAILABLE }

@@ -1,25 +1,24 @@
 /**
- * Large messages to followers. `MessageBuffers` uses the buffers of one stream again when the
- * follower has dealt with them; fresh ones would cost more than the copy, since memory outside of
- * the heap makes the collector run. `RecentReads` finds records in messages that were just made, so
- * that what was read and checked for one follower is not read again for the next.
+ * Buffers for large messages to followers. `MessageBuffers` reuses a stream's buffers once the
+ * follower has processed them, because off-heap allocations trigger garbage collection.
+ * `RecentReads` lets records that were read and validated for one follower be copied for the next.
  *
- * Invariants: a buffer is used again only after the credit for its message has come on its stream;
- * then all recent reads are forgotten (`clear`), so what is found there is as it was read.
+ * Invariants: a buffer is reused only after the credit for its message has arrived. All recent
+ * reads are cleared at that point, so they never refer to overwritten bytes.
  */
 import { assert } from '../base/assert.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 
-/** Smaller ones come from Node's own pool, or cost little. */
+/** Smaller buffers come from Node's own pool or are cheap to allocate. */
 const SMALLEST_BYTES = 32 * 1024
-/** With room for the headers of a message around a power of two. */
+/** Size classes: powers of two, plus space for the message headers. */
 const CLASSES: readonly number[] = [68, 136, 272, 544, 1088, 2176].map((size) => size * 1024)
-/** Kept while nothing is sent: as much as may be under way, in buffers that are half full. */
+/** Limit for idle buffers: enough for the in-flight window even if they are only half full. */
 const KEPT_BYTES_MAX = 6 * 1024 * 1024
 
 interface UnderWay {
   readonly buffer: Buffer
-  /** Of the stream, where its message ends. */
+  /** The stream position at which the buffer's message ends. */
   readonly endBytes: number
 }
 
@@ -28,12 +27,12 @@ export class MessageBuffers {
   readonly #underWay: UnderWay[] = []
   #freeBytes = 0
 
-  /** At least `sizeBytes` long. */
+  /** Returns a buffer of at least `sizeBytes`. */
   take(sizeBytes: number): Buffer {
     const found = CLASSES.findIndex((classBytes) => classBytes >= sizeBytes)
     if (sizeBytes < SMALLEST_BYTES || found < 0) return Buffer.allocUnsafe(sizeBytes)
-    // A larger one that is there does as well: what is made anew may live long, and costs a
-    // collection of the whole heap.
+    // Prefer a larger free buffer to a new one, which may live long and cause a full garbage
+    // collection.
     for (let at = found; at < CLASSES.length; at++) {
       const buffer = this.#free[at]!.pop()
       if (buffer === undefined) continue
@@ -43,13 +42,13 @@ export class MessageBuffers {
     return Buffer.allocUnsafeSlow(CLASSES[found]!)
   }
 
-  /** The message in `buffer` has been sent; with it `endBytes` of the stream. */
+  /** Records that `buffer` was sent in a message ending at stream position `endBytes`. */
   sent(buffer: Buffer, endBytes: number): void {
     assert(endBytes >= (this.#underWay.at(-1)?.endBytes ?? 0), 'messages leave in order')
     if (CLASSES.includes(buffer.length)) this.#underWay.push({ buffer, endBytes })
   }
 
-  /** The follower has dealt with so much of the stream. */
+  /** Recycles the buffers of the first `bytes` of the stream, which the follower has processed. */
   dealtWith(bytes: number): void {
     let count = 0
     while (count < this.#underWay.length && this.#underWay[count]!.endBytes <= bytes) {
@@ -68,7 +67,7 @@ export class MessageBuffers {
   }
 }
 
-/** Less is read again. */
+/** Smaller reads are repeated instead of cached. */
 const SMALLEST_READ_BYTES = 8 * 1024
 
 export interface RecentRecords {
@@ -79,7 +78,7 @@ export interface RecentRecords {
   readonly end: number
 }
 
-/** By log, of the messages to all followers. */
+/** The latest records read from each log, shared by the streams to all followers. */
 export class RecentReads {
   readonly #byLog = new Map<PartitionLog, RecentRecords>()
 
@@ -89,7 +88,7 @@ export class RecentReads {
     if (records.end - records.start >= SMALLEST_READ_BYTES) this.#byLog.set(log, records)
   }
 
-  /** From `offset` on, and at most so many bytes. */
+  /** Returns cached records that start at `offset` and fit in `limitBytes`. */
   find(log: PartitionLog, offset: number, limitBytes: number): RecentRecords | undefined {
     const recent = this.#byLog.get(log)
     if (recent?.offset !== offset || recent.end - recent.start > limitBytes) return undefined

@@ -1,11 +1,11 @@
 /**
- * The messages between a follower and its leader on a stream, framed by hand so that record bytes
- * pass through untouched. A message is one byte of format and a row of entries.
+ * The wire format of the replication stream between a follower and its leader. It is framed by hand
+ * so that record bytes pass through unchanged. A message is a format byte followed by entries.
  *
- * A subscription is one partition on one stream, named by a handle that its follower makes and
- * never uses again on that stream: so messages for an earlier subscription can be recognised.
+ * A subscription is one partition on one stream. The follower assigns it a handle that is never
+ * reused on that stream, so messages for an earlier subscription can be recognised.
  *
- * Invariant: every count and length is checked against the bytes that are there (RangeError).
+ * Invariant: every count and length is checked against the available bytes (RangeError).
  */
 import { assert } from '../base/assert.ts'
 import { readInt64, readUuid, writeInt64, writeUuid } from '../base/bytes.ts'
@@ -23,7 +23,7 @@ const DATA = 16
 const ENDED = 17
 const DIVERGED = 18
 const TOMBSTONES = 19
-/** Of the protocol between nodes: followers of earlier ones know no `onTombstones`. */
+/** The first inter-node protocol version whose followers support `onTombstones`. */
 export const TOMBSTONES_SINCE = 2
 
 const UUID_BYTES = 16
@@ -33,24 +33,24 @@ const SUBSCRIBE_BYTES = 1 + 4 + UUID_BYTES + 4 + 4 + 8 + 4 + 8 + 8
 const POSITION_BYTES = 1 + 4 + 8 + 8
 const UNSUBSCRIBE_BYTES = 1 + 4 + 1
 const LEAVE_BYTES = 1 + 4 + UUID_BYTES + 4 + 4
-/** In front of the records of a data entry. */
+/** Size of the header that precedes the records of a data entry. */
 export const DATA_HEADER_BYTES = 1 + 4 + 8 + 8 + 4
 const ENDED_BYTES = 1 + 4 + 2 + 8 + 8
 const DIVERGED_BYTES = 1 + 4 + 4 + 8
 const TOMBSTONES_BYTES = 1 + 4 + 8
 
-/** Where a follower stands when it asks to be sent a partition. */
+/** A follower's request to replicate a partition, with the state of its log. */
 export interface Subscribe {
   readonly handle: number
   readonly topicId: string
   readonly index: number
-  /** Of the leader that the follower knows. */
+  /** The current leader epoch as the follower knows it. */
   readonly leaderEpoch: number
-  /** The end of its log. */
+  /** The follower's log end offset. */
   readonly fetchOffset: number
   /** The leader epoch of the last record that it has; -1 when it has none. */
   readonly lastEpoch: number
-  /** Below this it has all as safely as the topic's durability asks. */
+  /** Records below this offset are as durable on the follower as the topic requires. */
   readonly position: number
   readonly logStartOffset: number
 }
@@ -58,28 +58,26 @@ export interface Subscribe {
 /** A follower's messages, entry by entry. */
 export interface FollowerSink {
   /**
-   * The first entry of a stream; again when the broker has registered anew. `sequence` counts the
-   * streams of a process to this leader: one that was overtaken by a later one is of no use.
+   * The first entry of a stream, repeated when the broker registers again. `sequence` numbers a
+   * process's streams to this leader, so that a superseded stream can be discarded.
    */
   onHello(nodeId: number, brokerEpoch: number, sequence: number): void
-  /** Bytes of the leader's messages that the follower has dealt with since the stream began. */
+  /** Flow control: the total bytes that the follower has processed on this stream. */
   onCredit(receivedBytes: number): void
   onSubscribe(subscribe: Subscribe): void
   onPosition(handle: number, position: number, logStartOffset: number): void
   /** `isFailed`: the follower can't hold this partition for now. */
   onUnsubscribe(handle: number, isFailed: boolean): void
   /**
-   * The follower is about to drop records: answered with `onEnded` and no error when it is out
-   * of the ISR, and can't come in again before it subscribes.
+   * The follower is about to drop records. The leader responds with `onEnded` and no error once the
+   * follower is out of the ISR, which it cannot rejoin until it subscribes again.
    */
   onLeave(handle: number, topicId: string, index: number, leaderEpoch: number): void
 }
 
 /** A leader's messages, entry by entry. */
 export interface LeaderSink {
-  /**
-   * Whole batches in source[start, end); none when only the watermark or the log's start is news.
-   */
+  /** Whole batches in source[start, end). Empty if only the two offsets have changed. */
   onData(
     handle: number,
     highWatermark: number,
@@ -89,20 +87,20 @@ export interface LeaderSink {
     end: number,
   ): void
   /**
-   * The subscription is over: a Kafka error code (0: it has left), and the leader's log for
-   * OFFSET_OUT_OF_RANGE.
+   * The subscription has ended with a Kafka error code, or with 0 after a successful leave. The
+   * offsets describe the leader's log for OFFSET_OUT_OF_RANGE.
    */
   onEnded(handle: number, error: number, logStartOffset: number, logEndOffset: number): void
-  /** The subscription is over: the logs part at or below the end of this epoch (KIP-595). */
+  /** The subscription has ended because the logs diverge at or before `endOffset` (KIP-595). */
   onDiverged(handle: number, epoch: number, endOffset: number): void
   /**
-   * The leader's log has all tombstones from there on. Before the records of a subscription, and
-   * when compaction has taken more.
+   * The leader's log has all tombstones from this offset on. Sent before a subscription's records,
+   * and again when compaction removes more.
    */
   onTombstones(handle: number, from: number): void
 }
 
-/** Gathers entries; `take` gives the message. The buffer in between is used again. */
+/** Builds a message from entries in a reusable buffer. `take` returns the message. */
 export class MessageWriter {
   #buffer = Buffer.allocUnsafe(1024)
   #at = HEADER_BYTES
@@ -201,7 +199,7 @@ export class MessageWriter {
     this.#at = HEADER_BYTES
   }
 
-  /** The message, which is the caller's; the writer is empty again. */
+  /** Returns a copy of the message and resets the writer. */
   take(): Buffer {
     assert(!this.isEmpty, 'an empty message is not sent')
     const message = Buffer.allocUnsafe(this.#at)
@@ -211,7 +209,7 @@ export class MessageWriter {
     return message
   }
 
-  /** The entries, without the format byte, to `target` at `at`; the writer is empty again. */
+  /** Copies the entries, without the format byte, into `target` and resets the writer. */
   takeInto(target: Buffer, at: number): number {
     assert(at + this.#at - HEADER_BYTES <= target.length, 'the message has room')
     this.#buffer.copy(target, at, HEADER_BYTES, this.#at)
@@ -233,7 +231,7 @@ export class MessageWriter {
   }
 }
 
-/** In front of records at `target[at + DATA_HEADER_BYTES)`. */
+/** Writes the header for the records that start at `at + DATA_HEADER_BYTES`. */
 export function writeDataHeader(
   target: Buffer,
   at: number,
@@ -253,7 +251,7 @@ export function writeDataHeader(
   target.writeUInt32BE(entry.recordBytes, at + 21)
 }
 
-/** Throws RangeError for what no follower of this release sends. */
+/** Decodes a follower's message. Throws RangeError if it is malformed. */
 export function readFollowerMessage(message: Buffer, sink: FollowerSink): void {
   for (let at = checkFormat(message); at < message.length; ) {
     const type = message[at]!
@@ -296,7 +294,7 @@ export function readFollowerMessage(message: Buffer, sink: FollowerSink): void {
   }
 }
 
-/** Throws RangeError for what no leader of this release sends. */
+/** Decodes a leader's message. Throws RangeError if it is malformed. */
 export function readLeaderMessage(message: Buffer, sink: LeaderSink): void {
   for (let at = checkFormat(message); at < message.length; ) {
     const type = message[at]!

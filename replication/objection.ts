@@ -1,30 +1,30 @@
 /**
- * What a follower does before it cuts committed records that its leader lacks: it asks the
- * controller for another leader. Only when there is none in this epoch are the records copied
- * beside the log, and cut.
+ * Before a follower truncates committed records that its leader lacks, it objects by asking the
+ * controller for another leader. Only if there is none in this epoch does it quarantine the records
+ * next to the log and truncate them.
  *
- * Invariants: no committed record is cut that is not durable in a copy; until that is decided the
- * follower has no subscription, so that a leader that has it in the ISR acknowledges nothing.
+ * Invariants: no committed record is truncated until a copy of it is durable. Until the decision
+ * the follower does not subscribe, so a leader that has it in the ISR acknowledges nothing.
  */
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
 import type { EndOwner } from './log-end.ts'
 import type { PartitionParts } from './role.ts'
 
-/** Between two attempts to copy. */
+/** Delay between attempts to copy the records. */
 const COPY_AGAIN_MS = 5000
 
 export class Objection {
   readonly #owner: EndOwner
   readonly #parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>
-  /** In which the controller is being asked. */
+  /** The epoch for which an objection is in flight. */
   #askedEpoch = -1
-  /** In which it has no better leader. */
+  /** The epoch for which the controller has no better leader. */
   #refusedEpoch = -1
   #isCopying = false
-  /** Monotonic. */
+  /** The earliest monotonic time for the next attempt to copy. */
   #copyAtMs = Number.NEGATIVE_INFINITY
-  /** In which there was no room for a copy. */
+  /** The epoch in which there was no disk space for a copy. */
   #fullEpoch = -1
 
   constructor(owner: EndOwner, parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>) {
@@ -32,14 +32,14 @@ export class Objection {
     this.#parts = parts
   }
 
-  /** The records could not be copied: the replica stays out of service. */
+  /** The records could not be copied, so the replica stays offline. */
   get isWithoutRoom(): boolean {
     return this.#fullEpoch === this.#owner.leaderEpoch && this.#fullEpoch >= 0
   }
 
   /**
-   * May the log, of which more is committed, be cut at `offset`? False: not now. Resolves when that
-   * is known, which may take as long as there is no controller.
+   * Whether the committed records from `offset` on may be truncated now. The decision can take as
+   * long as the cluster is without a controller.
    */
   async allowsCut(offset: number): Promise<boolean> {
     const { leaderEpoch } = this.#owner

@@ -1,27 +1,27 @@
-/** What the replicas of a node count: plain fields, read by the metrics page. */
+/** Counters for a node's replicas. They are plain fields that the metrics endpoint reads. */
 
 export class ReplicationProbe {
   /** Partitions of this node that were taken out of service after a storage failure. */
   failedReplicas = 0
   producesExpired = 0
   rejectedNotEnoughReplicas = 0
-  /** Proposals of this node's leaders. */
+  /** ISR changes proposed by this node's leaders. */
   isrShrinks = 0
   isrExpansions = 0
   isrUpdatesFailed = 0
   /** As leader: bytes of records and messages sent, by follower. */
   readonly sentBytes = new Map<number, number>()
   sentMessages = 0
-  /** Of records that were sent from memory. */
+  /** Record bytes that were sent from memory. */
   sentTailBytes = 0
-  /** As follower, by leader. */
+  /** As follower: bytes received, by leader. */
   readonly receivedBytes = new Map<number, number>()
   receivedMessages = 0
   acknowledgements = 0
   truncations = 0
   /** Leaders that were reported to the controller since they lack committed records. */
   objections = 0
-  /** Ends of logs with committed records that were copied beside them before they were cut. */
+  /** Quarantine copies made before committed records were truncated. */
   copiesAside = 0
   /** Corrupt segments that were replaced, and logs that were truncated to be fetched again. */
   repairs = 0

@@ -1,6 +1,6 @@
 /**
- * The leader's side of replication on a node: takes the streams of followers, and keeps
- * subscriptions that arrive before this node has the metadata that make it the leader.
+ * The leader's side of replication on a node. Accepts the followers' streams, and parks
+ * subscriptions that arrive before this node has the metadata that makes it the leader.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -21,12 +21,10 @@ export interface ReplicaServiceParts {
   readonly probe: ReplicationProbe
   /** The replica of this node; undefined when it has none (yet). */
   find(topicId: string, index: number): Partition | undefined
-  /**
-   * Bytes a second for followers that catch up with throttled replicas; no limit when undefined.
-   */
+  /** Bytes per second for catching up on throttled replicas. Undefined means unlimited. */
   throttleRate?(): number | undefined
   isThrottled?(partition: Partition): boolean
-  /** The same for one follower, by its own settings. */
+  /** The throttles that each follower's own settings define. */
   followerThrottles?: {
     isThrottled(topic: string, index: number, followerId: number): boolean
     rateOf(followerId: number): number
@@ -36,7 +34,7 @@ export interface ReplicaServiceParts {
 /** A subscription that waits for this node's metadata to catch up with the follower's. */
 export interface Parked {
   readonly session: FollowerSession
-  /** With the latest position that the follower has told. */
+  /** Updated with the follower's latest reported position. */
   subscribe: Subscribe
 }
 
@@ -44,17 +42,17 @@ const NO_THROTTLES: readonly Throttle[] = []
 
 export class ReplicaService {
   readonly #parts: ReplicaServiceParts
-  /** Sent to followers in sync: how much, and when last. */
+  /** Total bytes sent to in-sync followers, and the time of the last send. */
   readonly live = { bytes: 0, atMs: Number.NEGATIVE_INFINITY }
-  /** Of the messages to all followers. */
+  /** Recent reads, shared by the streams to all followers. */
   readonly recent = new RecentReads()
-  /** Of all followers of this node together. */
+  /** The leader-side throttle, shared by all followers. */
   readonly throttle: Throttle
   readonly #ofFollowers = new Map<number, Throttle>()
   readonly #sessions = new Set<FollowerSession>()
-  /** The latest of each follower. */
+  /** The latest session of each follower. */
   readonly #latest = new Map<number, FollowerSession>()
-  /** By topic id and index. */
+  /** Keyed by topic ID and partition index. */
   readonly #parked = new Map<string, Set<Parked>>()
 
   constructor(parts: ReplicaServiceParts) {
@@ -63,7 +61,7 @@ export class ReplicaService {
     this.throttle = new Throttle(parts.clock, rate)
   }
 
-  /** What holds back a follower that catches up with this replica (KIP-73); most often nothing. */
+  /** The throttles that apply to a follower catching up on this partition (KIP-73), if any. */
   throttlesOf(partition: Partition, followerId: number): readonly Throttle[] {
     const { isThrottled, followerThrottles, clock } = this.#parts
     const isOurs = isThrottled?.(partition) === true
@@ -84,8 +82,8 @@ export class ReplicaService {
   }
 
   /**
-   * `provenId`: the node id in the certificate of the other end; undefined without TLS. `protocol`:
-   * the latest between nodes that it knows.
+   * Accepts a follower's stream. `provenId` is the node ID in its certificate, or undefined without
+   * TLS. `protocol` is the latest inter-node protocol version that it supports.
    */
   accept(stream: RpcStream, provenId?: number, protocol = TOMBSTONES_SINCE): RpcStreamHandler {
     const session = new FollowerSession(this, stream, { provenId, protocol })
@@ -93,7 +91,7 @@ export class ReplicaService {
     return session
   }
 
-  /** The partition's leadership, replicas or readiness changed: its parked subscriptions go on. */
+  /** Retries a partition's parked subscriptions after its leadership or readiness changed. */
   reconsider(partition: Partition): void {
     if (this.#parked.size === 0) return
     const key = keyOf(partition.topicId, partition.index)
@@ -120,8 +118,8 @@ export class ReplicaService {
   }
 
   /**
-   * The session has the id of its follower. Two connections are not in order: messages on an
-   * earlier stream may come late, and be out of date, so that stream ends.
+   * Registers a session once its follower is known, and closes that follower's older stream.
+   * Separate connections are not ordered, so the older one could deliver stale messages.
    */
   introduce(session: FollowerSession): void {
     const { followerId } = session

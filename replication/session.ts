@@ -1,10 +1,10 @@
 /**
- * The leader's end of one follower's stream. Records leave at the end of the turn in which they
- * were written, many partitions in one message; what one turn may not send waits in a row.
+ * The leader's side of one follower's replication stream. Records are sent at the end of the turn
+ * in which they were written, with many partitions per message. The rest waits in a queue.
  *
- * Invariants: at most the window (and one message) is under way that the follower has not dealt
- * with; a partition gets its share and goes to the end of its row, followers in the ISR first; work
- * is per partition with news, never per partition subscribed.
+ * Invariants: at most one window plus one message is in flight (backpressure). Partitions take
+ * turns round-robin, and those for which the follower is in the ISR go first. The work depends on
+ * the number of partitions with new data, not on the number of subscriptions.
  */
 import { assert } from '../base/assert.ts'
 import type { Timer } from '../base/clock.ts'
@@ -28,22 +28,20 @@ import {
 import type { Parked, ReplicaService, ReplicaServiceParts } from './service.ts'
 import { type FeedStream, Row, Subscription } from './subscription.ts'
 
-/** Bytes on their way to one follower. */
+/** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 2 * 1024 * 1024
 /** Partitions that have to catch up leave this much of the window to the others. */
 const LIVE_WINDOW_BYTES = 1024 * 1024
-/**
- * Bytes on their way to a follower that has much to catch up with, while no producer waits for it.
- */
+/** The larger window for a follower that is catching up while no producer waits for it. */
 const CATCH_UP_WINDOW_BYTES = 6 * 1024 * 1024
-/** So long after the last record for which one did. */
+/** A stream is quiet this long after the last record that a producer waited for. */
 const QUIET_MS = 50
 const MESSAGE_BYTES = 1024 * 1024
-/** What one partition gets at a time while others wait. */
+/** Maximum bytes for one partition before the next one gets its turn. */
 const SHARE_BYTES = 256 * 1024
-/** One who catches up is read so many times what those in sync were sent meanwhile. */
+/** Catch-up reads are this multiple of the bytes sent to in-sync followers in the meantime. */
 const CATCH_UP_TIMES = 4
-/** A watermark that nothing else carries leaves after this. */
+/** Delay before a high watermark update is sent on its own, if no records carry it. */
 const WATERMARK_MS = 5
 
 export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStream, Flushable {
@@ -63,18 +61,18 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   readonly #watermarks = new Row()
   readonly #writer = new MessageWriter()
   readonly #buffers = new MessageBuffers()
-  /** Of the message that is being made. */
+  /** The subscriptions chosen for the message being built. */
   readonly #chosen: Subscription[] = []
   readonly #wanted: number[] = []
   #sentBytes = 0
   #dealtWithBytes = 0
   /** When a producer last waited for this follower. */
   #liveMs = Number.NEGATIVE_INFINITY
-  /** Of the stream, what was sent while none did. */
+  /** The stream position after the last message sent while no producer was waiting. */
   #quietBytes = 0
-  /** The service's count when the last read from the device began. */
+  /** The value of `service.live.bytes` when the last disk read began. */
   #liveBytesAtRead = 0
-  /** In this turn. */
+  /** Catch-up data has already been sent in this turn. */
   #hasSentBehind = false
   #isBlocked = false
   #isReading = false
@@ -144,7 +142,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#service.introduce(this)
   }
 
-  /** Streams of one follower in the order in which it opened them. */
+  /** Whether the follower opened this stream before `other`. */
   isBefore(other: FollowerSession): boolean {
     if (this.#brokerEpoch !== other.#brokerEpoch) return this.#brokerEpoch < other.#brokerEpoch
     return this.#sequence < other.#sequence
@@ -168,7 +166,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.subscribe(subscribe)
   }
 
-  /** Also when one that was parked is looked at again. */
+  /** Handles a new subscription, or retries a parked one. */
   subscribe(subscribe: Subscribe): void {
     this.#parked.delete(subscribe.handle)
     const partition = this.#parts.find(subscribe.topicId, subscribe.index)
@@ -203,7 +201,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#wake()
   }
 
-  /** It may have what was deleted by tombstones that are gone here. */
+  /** Sends `tombstonesFrom`, since the follower may hold records whose tombstones are gone. */
   #tellTombstones(subscription: Subscription): void {
     const { tombstonesFrom } = subscription.partition.log
     if (tombstonesFrom === subscription.toldTombstones || !this.#knowsTombstones) return
@@ -215,7 +213,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const parked = this.#parked.get(handle)
     if (parked !== undefined) {
       checkPosition(position, parked.subscribe.fetchOffset)
-      // The follower does not repeat it: the parked subscription takes it over.
+      // The follower does not repeat a position, so store it in the parked subscription.
       parked.subscribe = { ...parked.subscribe, position, logStartOffset }
       return
     }
@@ -271,8 +269,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   /**
-   * The partition has ended it: another leader, another replica set. 0: the follower has asked for
-   * it.
+   * Called when the partition ends a subscription, for example after a leader change. An `error` of
+   * 0 means that the follower requested it.
    */
   onEnded(subscription: Subscription, error: number): void {
     this.#drop(subscription, false)
@@ -291,12 +289,12 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (!this.queued && !this.#isClosed) this.#parts.turn.connections(this)
   }
 
-  /** The end of the turn. */
+  /** Sends the pending messages at the end of the turn. */
   flush(): void {
     if (this.#isClosed) return
     this.#hasSentBehind = false
     while (!this.#isBlocked && this.#makeMessage()) {}
-    // Others have a turn of the loop before the next message for which no producer waits.
+    // Yield to the event loop before the next catch-up message.
     if (this.#hasSentBehind && this.#behind.size > 0) this.#parts.clock.soon(() => this.#wake())
   }
 
@@ -322,7 +320,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return true
   }
 
-  /** As `#choose`, of those that have to catch up: once a turn. */
+  /** Like `#choose`, for the partitions that are catching up. Runs once per turn. */
   #chooseBehind(before: number): number {
     const narrowBytes = WINDOW_BYTES - LIVE_WINDOW_BYTES
     const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : narrowBytes
@@ -333,7 +331,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return recordBytes
   }
 
-  /** Takes from the row what fits. Returns the bytes of all records that were chosen. */
+  /** Chooses the queued subscriptions that fit. Returns the total record bytes chosen so far. */
   #choose(row: Row, room: number, before: number): number {
     assert(room > before, 'there is room for something')
     let recordBytes = before
@@ -366,7 +364,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return recordBytes
   }
 
-  /** It waits until it may be sent more. */
+  /** Requeues the subscription and returns true if it is throttled. */
   #isHeldBack(subscription: Subscription): boolean {
     const throttles = this.#service.throttlesOf(subscription.partition, this.#followerId)
     const closed = throttles.find((throttle) => !throttle.isOpen())
@@ -385,7 +383,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     row.push(subscription)
   }
 
-  /** What may be sent from memory. */
+  /** The number of bytes that can be sent from the in-memory tail. */
   #tailBytes({ partition, nextOffset }: Subscription, limitBytes: number): number {
     const { log, tail } = partition
     if (nextOffset < log.logStartOffset || nextOffset >= log.writtenOffset) return 0
@@ -462,7 +460,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       return 0
     }
     if (copied === 0) {
-      // What was there a moment ago is not: the follower asks again.
+      // The records that were just located are gone, so the follower has to subscribe again.
       this.#endWith(subscription, NOT_LEADER_OR_FOLLOWER)
       return 0
     }
@@ -494,7 +492,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return wantedBytes
   }
 
-  /** What another follower was just sent is not read and checked again. */
+  /** Copies records just sent to another follower, to avoid reading and validating them again. */
   #copyRecent(
     { partition, plan, nextOffset }: Subscription,
     wantedBytes: number,
@@ -551,7 +549,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     )
   }
 
-  /** The syncs of writers wait behind each read: little at a time, as long as it still gains. */
+  /** Sizes a catch-up read: small enough not to delay fsyncs, but large enough to reduce lag. */
   #nextColdBytes(): number {
     const { bytes, atMs } = this.#service.live
     const gainingBytes = CATCH_UP_TIMES * (bytes - this.#liveBytesAtRead)
@@ -606,7 +604,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 }
 
-/** A follower has no more of this log than was there, or was sent. Throws RangeError. */
+/** Throws RangeError if a follower reports a position past what it had or was sent. */
 function checkPosition(position: number, nextOffset: number): void {
   if (position > nextOffset) {
     throw new RangeError(`a follower is at ${position}, and has records up to ${nextOffset}`)

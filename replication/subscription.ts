@@ -1,7 +1,6 @@
 /**
- * One partition on one follower's stream, at the leader: how far it was sent, and the last
- * watermark and log start that went with it; and the row in which subscriptions with news wait for
- * their turn.
+ * The leader's state for one partition on one follower's stream: the next offset, and the last high
+ * watermark and log start offset sent. `Row` queues the subscriptions that have updates.
  */
 import { assert } from '../base/assert.ts'
 import { ReadPlan } from '../log/partition-log.ts'
@@ -12,7 +11,7 @@ import type { Feed, RemoteReplica } from './remote-replica.ts'
 export interface FeedStream {
   /** There may be records to send. */
   queue(subscription: Subscription): void
-  /** The watermark or the log's start is news. */
+  /** The high watermark or the log start offset has changed. */
   queueWatermark(subscription: Subscription): void
   onEnded(subscription: Subscription, error: number): void
 }
@@ -25,13 +24,13 @@ export class Subscription implements Feed {
   nextOffset: number
   toldWatermark = -1
   toldLogStart = -1
-  /** As `LeaderSink.onTombstones`; 0 goes without saying. */
+  /** The last value sent for `LeaderSink.onTombstones`. The initial 0 is never sent. */
   toldTombstones = 0
   readonly plan = new ReadPlan()
-  /** It stands in a row of the stream. */
+  /** The subscription is in one of the stream's send queues. */
   isQueued = false
   isWatermarkQueued = false
-  /** Its share of the message that is being made is in memory. */
+  /** Its records for the message being built come from the in-memory tail. */
   isInTail = false
   /** Its records are being read from the device. */
   isReading = false
@@ -54,7 +53,7 @@ export class Subscription implements Feed {
     this.#stream = options.stream
   }
 
-  /** Followers that keep up go first. */
+  /** Whether the follower is in sync, which gives the subscription priority. */
   get isLive(): boolean {
     return this.partition.isInSync(this.remote.nodeId)
   }
@@ -63,7 +62,7 @@ export class Subscription implements Feed {
     return (
       this.toldWatermark !== this.partition.highWatermark ||
       this.toldLogStart !== this.partition.logStartOffset ||
-      // It could not make it durable yet.
+      // The follower has not made the log start offset durable yet.
       this.remote.logStartOffset < this.partition.logStartOffset
     )
   }
@@ -84,7 +83,7 @@ export class Subscription implements Feed {
   }
 }
 
-/** First come, first served. Both ends cost the same however long the row is. */
+/** A FIFO queue with constant-time `push` and `shift`. */
 export class Row {
   readonly #items: Subscription[] = []
   #head = 0
@@ -97,7 +96,6 @@ export class Row {
     this.#items.push(item)
   }
 
-  /** Undefined when it is empty. */
   shift(): Subscription | undefined {
     if (this.size === 0) return undefined
     const item = this.#items[this.#head++]

@@ -1,11 +1,10 @@
 /**
- * The last large batches that this node has appended as a leader, as they are in the log: followers
- * and consumers that keep up are sent them from memory, without a read, a walk or a second look at
- * the CRC, which was checked when they were appended (and is again where they arrive).
+ * A cache of the latest large batches that this node appended as a leader. Followers and consumers
+ * that keep up are served from it without a file read or another CRC check.
  *
- * Invariants: what is found here was appended in the present epoch and is still in the log (a cut
- * of the log, the end of a term and a lost write call `clear`); batches of one log follow each
- * other without a gap; a node has one memory of a fixed size for all its logs, the oldest go first.
+ * Invariants: cached batches were appended in the current epoch and are still in the log
+ * (truncation, a leader change and a lost write call `clear`). The cached batches of a log are
+ * contiguous. All logs share one fixed-size ring buffer, which overwrites the oldest first.
  */
 import { assert } from '../base/assert.ts'
 import {
@@ -17,12 +16,12 @@ import {
 } from '../log/format.ts'
 
 const CAPACITY_BYTES = 4 * 1024 * 1024
-/** Smaller ones of clients are many, and cost less in one read than one by one. */
+/** Smaller client batches are not cached: one file read is cheaper than copying each of them. */
 const SMALLEST_BYTES = 8 * 1024
-/** So large a share of the memory has one batch at most. */
+/** A batch may take at most 1 / LARGEST_SHARE of the ring buffer. */
 const LARGEST_SHARE = 4
 
-/** The memory of one node. Positions count all bytes that were ever put. */
+/** The node's ring buffer. Positions count all bytes ever written, so they do not wrap. */
 export class TailMemory {
   readonly smallestBytes: number
   readonly largestBytes: number
@@ -30,7 +29,7 @@ export class TailMemory {
   #ring: Buffer | undefined
   #head = 0
 
-  /** Other sizes than those of production are for tests. */
+  /** Only tests override the sizes. */
   constructor(sizes: { readonly smallestBytes?: number; readonly capacityBytes?: number } = {}) {
     this.smallestBytes = sizes.smallestBytes ?? SMALLEST_BYTES
     this.#capacityBytes = sizes.capacityBytes ?? CAPACITY_BYTES
@@ -38,7 +37,7 @@ export class TailMemory {
     assert(this.smallestBytes <= this.largestBytes, 'something fits')
   }
 
-  /** Where the copy is, for `isHeld` and `indexOf`. */
+  /** Copies a batch into the ring and returns its position, for `isHeld` and `indexOf`. */
   put(source: Buffer, start: number, end: number): number {
     const size = end - start
     const capacity = this.#capacityBytes
@@ -51,7 +50,7 @@ export class TailMemory {
     return position
   }
 
-  /** Nothing was written over it. */
+  /** Whether the batch at `position` has not been overwritten. */
   isHeld(position: number): boolean {
     assert(position < this.#head, 'it was put')
     return this.#head - position <= this.#capacityBytes
@@ -62,7 +61,7 @@ export class TailMemory {
     return this.#ring
   }
 
-  /** In the ring. */
+  /** Converts a position to an index into `ring`. */
   indexOf(position: number): number {
     return position % this.#capacityBytes
   }
@@ -75,20 +74,20 @@ interface TailBatch {
   readonly sizeBytes: number
 }
 
-/** Where a batch has its place in the log. */
+/** The offsets and leader epoch that the log assigned to a batch. */
 export interface BatchPlace {
   readonly firstOffset: number
   readonly lastOffset: number
   readonly leaderEpoch: number
-  /** One a turn, as coordinators write them: it is kept, however small. */
+  /** The batch is the only one of its turn, as with coordinators, and is cached even if small. */
   readonly isLone?: boolean
 }
 
-/** Of one log. */
+/** The cached batches of one log. */
 export class LogTail {
   readonly #memory: TailMemory
   readonly #batches: TailBatch[] = []
-  /** Those before are not held any more. */
+  /** Index of the first batch that has not been overwritten. */
   #first = 0
 
   constructor(memory: TailMemory) {
@@ -128,8 +127,8 @@ export class LogTail {
   }
 
   /**
-   * Bytes of whole batches from `offset` on, below `upTo`, of which the first may be larger than
-   * the limit; 0 when they are not here.
+   * Counts the bytes of whole cached batches from `offset` up to `upTo`. The first batch may exceed
+   * `limitBytes`. Returns 0 on a cache miss.
    */
   bytesFrom(offset: number, upTo: number, limitBytes: number): number {
     const found = this.#find(offset)
@@ -143,7 +142,7 @@ export class LogTail {
     return bytes
   }
 
-  /** What `bytesFrom` has counted in this turn. Returns the offset behind the last batch. */
+  /** Copies the bytes that `bytesFrom` counted in this turn, and returns the next offset. */
   copy(offset: number, sizeBytes: number, target: Buffer, at: number): number {
     const { ring } = this.#memory
     let nextOffset = offset
@@ -161,7 +160,7 @@ export class LogTail {
     return nextOffset
   }
 
-  /** Its index; -1 when it is not held. Followers that keep up ask for the last ones. */
+  /** Returns the batch's index, or -1. Searches backwards, since readers want the latest ones. */
   #find(offset: number): number {
     const batches = this.#batches
     for (let i = batches.length - 1; i >= this.#first && batches[i]!.offset >= offset; i--) {

@@ -1,31 +1,31 @@
 /**
- * Holds back what is sent to followers that have to catch up, on the replicas that an operator has
- * named (KIP-73): so that a reassignment leaves the network to the clients. Followers in the ISR
- * are never held back.
+ * Replication throttling (KIP-73). A token bucket limits the traffic to followers that are catching
+ * up on throttled replicas, so that a reassignment leaves bandwidth for clients. Followers in the
+ * ISR are never throttled.
  *
- * Invariant: over any time more than a moment the bytes sent are at most the rate times that time.
+ * Invariant: apart from short bursts, the bytes sent do not exceed the configured rate.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 
-/** What may be sent at once after a pause. */
+/** After a pause, this many milliseconds' worth of bytes may be sent in a burst. */
 const BURST_MS = 100
 
 export class Throttle {
   readonly #clock: Clock
   readonly #bytesPerSecond: () => number
-  /** Bytes that may be sent now; below 0 after a message that was larger. */
+  /** Bytes that may be sent now. Negative after a message that exceeded the balance. */
   #balance = 0
   #filledMs: number
 
-  /** The rate is asked for each time, since it may be changed. */
+  /** The rate is a function because it can be changed at runtime. */
   constructor(clock: Clock, bytesPerSecond: () => number) {
     this.#clock = clock
     this.#bytesPerSecond = bytesPerSecond
     this.#filledMs = clock.monotonicMs()
   }
 
-  /** A message may be sent, whatever its size. */
+  /** Whether a message of any size may be sent now. */
   isOpen(): boolean {
     this.#fill()
     return this.#balance >= 0
@@ -37,7 +37,7 @@ export class Throttle {
     this.#balance -= bytes
   }
 
-  /** Until `isOpen` is true; at most a second, since the rate may change. */
+  /** Time until `isOpen` is true, capped at one second because the rate may change. */
   waitMs(): number {
     this.#fill()
     const rate = this.#bytesPerSecond()

@@ -1,21 +1,20 @@
 /**
- * How a follower reaches the node that leads. One stream for each (follower, leader), opened by the
- * follower, since only the client of gRPC can widen its flow-control window.
+ * The transport from a follower to its leader: one stream per pair. The follower opens it, because
+ * only a gRPC client can widen its flow-control window.
  *
- * Promised: messages arrive in order, each once, or the stream breaks and both ends are told. Not
- * promised: that the other end is the process that it was when the stream began; a subscription
- * names its epoch.
+ * Messages arrive in order and exactly once, or the stream breaks and both ends are notified. The
+ * peer is not guaranteed to remain the same process, so each subscription carries its epoch.
  */
 import type { RpcPeer, RpcStream, RpcStreamHandler } from '../base/rpc.ts'
 
 export const REPLICATION_METHOD = 'replication/fetch'
 
 export interface ReplicaTransport {
-  /** Undefined while the node's address is not known; a node that is away closes the stream. */
+  /** Returns undefined if the leader's address is unknown. If it is down, the stream closes. */
   open(leaderId: number, handler: RpcStreamHandler): RpcStream | undefined
 }
 
-/** Over any Rpc: gRPC in production, the simulated one in a simulated world. */
+/** A transport over any Rpc: gRPC in production, or the simulated one in tests. */
 export class RpcReplicaTransport implements ReplicaTransport {
   readonly #peerOf: (nodeId: number) => RpcPeer | undefined
 

@@ -1,10 +1,10 @@
 /**
- * After all nodes were down, no node knows what was committed last, and the disk of the first one
- * that may lead may have lost some of it. So a leader that has not followed since its process began
- * gives way to a follower that has all it has itself, and more. After a crash it
- * first gives the others some time to come back.
+ * After a full cluster outage no node knows what was last committed, and the first leader's disk
+ * may have lost some of it. A leader that has not been a follower since it started therefore yields
+ * to a follower that has all of its records and more. After a crash it first gives the other
+ * replicas time to return.
  *
- * Invariant: while that is not decided the leader takes no record, so the other one lacks none.
+ * Invariant: the leader accepts no writes until this is decided, so the other replica lacks none.
  */
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
@@ -14,20 +14,20 @@ import type { Leadership } from './role.ts'
 
 const SHOWN_WITHIN_MS = 5000
 
-/** The replica. */
+/** The replica, as Yielding sees it. */
 export interface Yielder {
   readonly log: PartitionLog
   readonly leaderEpoch: number
-  /** Has the other one lead, if its log holds all of this one. False: it does not, or can't. */
+  /** Transfers leadership if the node's log contains all of this one. Returns false otherwise. */
   yieldTo(nodeId: number): Promise<boolean>
-  /** It leads on: the subscriptions of followers that had to wait go on. */
+  /** This replica remains the leader, so the parked subscriptions can proceed. */
   onYieldRefused(): void
 }
 
-/** Replicas that have not shown what they have since a crash, and until when they may. */
+/** The replicas that have not reported their log end since a crash, and their deadline. */
 interface Awaited {
   readonly ids: Set<number>
-  /** Each of them has all that was acknowledged. */
+  /** Each of them has all acknowledged records, so one report is enough. */
   readonly isOneEnough: boolean
   readonly untilMs: number
 }
@@ -35,11 +35,11 @@ interface Awaited {
 export class Yielding {
   readonly #owner: Yielder
   #hasFollowed = false
-  /** In which the others were asked. */
+  /** The epoch in which the nodes in `#asked` were offered the leadership. */
   #epoch = -1
   readonly #asked = new Set<number>()
   #isUnderWay = false
-  /** In which a reader had more than the log, and since when. */
+  /** The epoch in which a consumer first asked for an offset past the log end. */
   #questionedEpoch = -1
   #questionedMs = 0
   #hasLed = false
@@ -54,8 +54,8 @@ export class Yielding {
   }
 
   /**
-   * As the leader: no other replica will lead for having more. Asked for a reader that has more:
-   * from then on the followers have some time to show what they have.
+   * Whether it is settled that no replica with a longer log will take over. Called when a consumer
+   * is past the log end; the first call starts the time that followers have to report.
    */
   isOver(clock: Clock): boolean {
     const { leaderEpoch, log } = this.#owner
@@ -68,25 +68,25 @@ export class Yielding {
     return !this.isUnderWay && nowMs - this.#questionedMs >= SHOWN_WITHIN_MS
   }
 
-  /** A start can't tell what its disk has lost of the last seconds before a crash. */
+  /** Starts waiting for other replicas, since a crash may have lost the latest records here. */
   onLeadingAfterCrash(leadership: Leadership, minIsr: number, clock: Clock): void {
     const { leaderId, leaderEpoch, replicas, isr, eligible = [] } = leadership
     const isFirst = !this.#hasLed && !this.#hasFollowed
     this.#hasLed = true
     if (!isFirst || leaderEpoch === 0 || isr.length > 1) return
-    // Where a leader may acknowledge alone, the metadata do not keep which others have everything.
+    // With min.insync.replicas=1, the metadata does not record which replicas have everything.
     const isOneEnough = minIsr > 1
     const ids = new Set(isOneEnough ? eligible : replicas.filter((id) => id !== leaderId))
     this.#awaited = { ids, isOneEnough, untilMs: clock.monotonicMs() + SHOWN_WITHIN_MS }
   }
 
-  /** As the leader: a follower has said where its log ends. */
+  /** Called on the leader when a follower reports its log end offset. */
   onShown(followerId: number): void {
     const awaited = this.#awaited
     if (awaited?.ids.delete(followerId) === true && awaited.isOneEnough) this.#awaited = undefined
   }
 
-  /** As the leader: a record taken now could take the offset of one that another replica has. */
+  /** Whether writes must be rejected, because they could reuse offsets that another replica has. */
   holdsWrites(clock: Clock): boolean {
     const awaited = this.#awaited
     if (awaited !== undefined) {
@@ -96,13 +96,13 @@ export class Yielding {
     return this.isUnderWay
   }
 
-  /** Its log was compared with a leader's. */
+  /** Called once this replica's log has been checked against a leader's. */
   onFollowed(): void {
     this.#hasFollowed = true
     this.#awaited = undefined
   }
 
-  /** As the leader. True: the follower has to wait, and may lead soon. */
+  /** Returns true if the follower has to wait because it may become the leader. */
   mustWait(followerId: number, { leaderEpoch, position, fetchOffset }: Subscribe): boolean {
     assert(leaderEpoch === this.#owner.leaderEpoch, 'a follower of this leader')
     if (this.isUnderWay) return true
@@ -110,7 +110,7 @@ export class Yielding {
     // A follower whose start truncated its log reports position 0, but may still have the most.
     const endOffset = position === 0 ? fetchOffset : position
     if (this.#hasFollowed || endOffset <= log.logEndOffset) return false
-    // It has written since: no other replica has that.
+    // This leader has already written in its epoch, and no other replica has those records.
     if (log.latestEpoch === leaderEpoch) return false
     if (this.#epoch !== leaderEpoch) this.#asked.clear()
     this.#epoch = leaderEpoch
