@@ -283,6 +283,35 @@ describe('chaos-tests/sim: corruption', () => {
     }
   })
 
+  story('a transaction ends once its corrupt marker is repaired', async (topic, all) => {
+    await topic.transact(8, new SimRandom('marker'), 1000)
+    await topic.write(2)
+    await topic.stop(ALL, 'kill')
+    topic.flip(1, topic.markers(1).at(-1)!)
+    await all.start(...ALL)
+    await topic.repaired()
+    assert.equal(topic.replica(1)!.log.firstUnstableOffset, undefined)
+    await topic.keepOnly(1)
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('a repair does not reopen a transaction whose marker was compacted', async (topic, all) => {
+    await topic.configure(COMPACTED)
+    await topic.transact(40, new SimRandom('reopen'), 5)
+    await topic.write(20, 5)
+    while (ALL.some((id) => topic.replica(id)!.log.tombstonesFrom < 20)) {
+      await topic.write(10, 5, 5)
+      await all.cluster.sim.runFor(6000)
+    }
+    await topic.stop([2], 'clean')
+    topic.flip(2, 0)
+    await all.start(2)
+    await topic.repaired()
+    assert.equal(topic.replica(2)!.log.firstUnstableOffset, undefined)
+    await topic.keepOnly(2)
+    assert.deepEqual(latestByKey(await topic.read()), latestByKey(topic.values))
+  })
+
   for (const seed of SEEDS) {
     story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {
       const random = new SimRandom(`corruption/${seed}`)

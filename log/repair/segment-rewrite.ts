@@ -196,8 +196,12 @@ export class SegmentRewrite {
     const toOffset = Math.min(this.#skipEnd(fromOffset, refusal), hole.toOffset)
     if (toOffset === fromOffset) return false
     this.#offset = toOffset
-    if (this.#isPossibleGap(fromOffset)) return true
     const range = { fromOffset, toOffset }
+    if (this.#isPossibleGap(fromOffset)) {
+      const message = 'No replica has records in an unverifiable range; treating it as compacted'
+      state.parts.logger.warn(message, { event: 'log.gap_accepted', ...state.fields(), ...range })
+      return true
+    }
     const { producers } = await replayTransactions(state, this.#target.segment, [])
     this.#checkCurrent()
     const markers = await lostMarkers(state, segment, range, producers)
