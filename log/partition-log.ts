@@ -33,6 +33,7 @@ import { type AppendContext, type AppendOutcome, refuse } from './outcome.ts'
 import { LogReader, type ReadPlan } from './reader.ts'
 import { newState, openState } from './recovery.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
+import { isPossibleGap } from './repair/verification.ts'
 import { discard, Replacement } from './replacement.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import type { ShortageRetries } from './shortage.ts'
@@ -251,6 +252,12 @@ export class PartitionLog implements CleanableLog {
   /** One attempt to repair the log from other replicas. Rejects with StorageError. */
   repair(options: RepairOptions): Promise<RepairResult> {
     return new LogRepair(this.#state, this.#work).run(options)
+  }
+
+  /** True if the hole at `offset` may just be a compaction gap whose `.sums` file is lost. */
+  isPossibleGap(offset: number): boolean {
+    const state = this.#state
+    return isPossibleGap(state, state.segments[state.segmentIndexOf(offset)]!, offset)
   }
 
   /** Whether the log is or was compacted, which makes offset gaps legitimate. */

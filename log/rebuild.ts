@@ -96,6 +96,7 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
   })
   if (expected < nextOffset) segment.hasGaps = true
   segment.aborted = aborted
+  segment.mayLackAborts = false
   segment.noteTimeAtClose()
   segment.areIndexesDurable = false
   segment.needsRebuild = true

@@ -139,7 +139,8 @@ function sumsOf(segment: Segment): Sums {
     indexCrc: saved.indexCrc,
     timeIndexBytes: saved.time * TIME_ENTRY_BYTES,
     timeIndexCrc: saved.timeCrc,
-    abortedBytes: saved.aborted * ABORTED_ENTRY_BYTES,
+    // An incomplete transaction index is given a wrong length, so that no later start trusts it.
+    abortedBytes: saved.aborted * ABORTED_ENTRY_BYTES + (segment.mayLackAborts ? 1 : 0),
     abortedCrc: saved.abortedCrc,
   }
 }

@@ -135,7 +135,7 @@ export class Repair {
     const { logEndOffset } = log
     for (let offset = fromOffset; offset < logEndOffset; ) {
       const { state, nextOffset } = await this.#read(leaderId, offset, logEndOffset, true)
-      if (state === 'CORRUPT') return 'corrupt'
+      if (state === 'CORRUPT' || state === 'UNPROVEN') return 'corrupt'
       if (state === 'UNAVAILABLE' || this.#owner.leaderId !== leaderId) return 'unknown'
       if (state === 'UNSUPPORTED' || state === 'ABSENT') break
       if (nextOffset <= offset) return 'unknown'

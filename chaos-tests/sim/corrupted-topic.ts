@@ -121,6 +121,23 @@ export class CorruptedTopic {
     for (const { value, isCommitted } of written) if (isCommitted) this.values.push(value)
   }
 
+  /** One producer, whose transactions have `size` batches each. */
+  async transactInTurn(outcomes: readonly ('commit' | 'abort')[], size = 1): Promise<void> {
+    const all = this.#all
+    const client = all.connect()
+    const producer = new TransactionalProducer(client, { transactionalId: 'single' })
+    await all.ask(producer.open())
+    for (const outcome of outcomes) {
+      const records = Array.from({ length: size }, () => this.#record(Number.POSITIVE_INFINITY))
+      producer.begin()
+      for (const record of records) await all.ask(producer.send(this.name, [record]))
+      await all.ask(producer[outcome]())
+      if (outcome === 'commit') this.values.push(...records.map(({ value }) => String(value)))
+    }
+    await all.ask(client.close())
+    await all.cluster.sim.runFor(100) // the last marker
+  }
+
   /** The topic has `segment.ms=100`. */
   #roll(): Promise<void> {
     return this.#all.cluster.sim.runFor(150)
@@ -184,6 +201,12 @@ export class CorruptedTopic {
     const { path, position } = this.#batch(id, offset)
     const from = position + SECTOR_BYTES - (position % SECTOR_BYTES)
     this.#all.node(id).host.disk.corrupt(path, from, Buffer.alloc(SECTOR_BYTES))
+  }
+
+  /** Truncates the segment at the start of a batch. */
+  shorten(id: number, offset: number): void {
+    const { path, position } = this.#batch(id, offset)
+    this.#all.node(id).host.disk.shorten(path, position)
   }
 
   flipSums(id: number, offset: number): void {

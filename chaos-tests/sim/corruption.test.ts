@@ -202,28 +202,40 @@ describe('chaos-tests/sim: corruption', () => {
     await topic.repaired()
   })
 
-  story(
-    'replicas that have dropped different tombstones repair each other',
-    async (topic, all) => {
+  /** Only node 1 compacts, and it has dropped a tombstone. */
+  function withDroppedTombstone(name: string, corrupt: (topic: CorruptedTopic) => void): void {
+    const play: Story = async (topic, all) => {
       await topic.configure(COMPACTED)
       await topic.write(40)
       await topic.writeTombstone('k5')
-      topic.values.splice(5, 1)
       while (topic.replica(1)!.log.tombstonesFrom === 0) {
         await topic.write(4, 2)
         await all.cluster.sim.runFor(6000)
       }
       await topic.stop(ALL, 'clean')
-      topic.flip(1, 10)
-      for (const id of [2, 3]) topic.flip(id, 30)
+      corrupt(topic)
       await all.start(...ALL)
       await topic.repaired()
       await topic.keepOnly(1)
-      assert.deepEqual(await topic.read(), topic.values)
-    },
-    3,
-    [1],
-  )
+      const values = await topic.read()
+      // A replica that had to fetch everything again has the tombstone back for a while.
+      const isOfDeletedKey = (value: string) => value === 'null' || value.startsWith('k5:')
+      assert.equal(values.findLast(isOfDeletedKey) ?? 'null', 'null')
+      const others = values.filter((value) => !isOfDeletedKey(value))
+      assert.deepEqual(others, topic.values.toSpliced(5, 1))
+    }
+    story(name, play, 3, [1])
+  }
+
+  withDroppedTombstone('differently compacted replicas repair each other', (topic) => {
+    topic.flip(1, 10)
+    for (const id of [2, 3]) topic.flip(id, 30)
+  })
+
+  withDroppedTombstone('a differently compacted copy disproves a gap', (topic) => {
+    topic.shorten(1, 10)
+    topic.flipSums(1, 10)
+  })
 
   story(
     'skipping transaction markers changes the outcome of no transaction',
@@ -310,6 +322,63 @@ describe('chaos-tests/sim: corruption', () => {
     assert.equal(topic.replica(2)!.log.firstUnstableOffset, undefined)
     await topic.keepOnly(2)
     assert.deepEqual(latestByKey(await topic.read()), latestByKey(topic.values))
+  })
+
+  story(
+    'skipping a commit marker and the next abort marker keeps both outcomes',
+    async (topic, all) => {
+      await topic.transactInTurn(['commit', 'abort', 'commit'])
+      await topic.stop(ALL, 'clean')
+      for (const id of ALL) for (const offset of [1, 3]) topic.flip(id, offset)
+      await all.start(...ALL)
+      await topic.configure({ 'corrupt.skip.ranges': '0:1-3' })
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values)
+    },
+  )
+
+  story('a transaction whose marker and index are lost is not committed', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.transactInTurn(['commit', 'abort', 'commit'])
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      topic.flip(id, 3)
+      all.node(id).host.disk.flip(topic.files(id).find((path) => path.endsWith('.txnindex'))!, 5)
+    }
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(8000)
+    all.kill(...ALL)
+    await all.start(...ALL)
+    await topic.configure({ 'corrupt.skip.ranges': '0:3-3' })
+    await topic.repaired()
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('skipping a data record does not abort its transaction', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.transactInTurn(['commit', 'abort'], 4)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      topic.flip(id, 2)
+      all.node(id).host.disk.flip(topic.files(id).find((path) => path.endsWith('.txnindex'))!, 5)
+    }
+    await all.start(...ALL)
+    await topic.configure({ 'corrupt.skip.ranges': '0:2-2' })
+    await topic.repaired()
+    assert.deepEqual(await topic.read(), topic.values.toSpliced(2, 1))
+  })
+
+  story('a loss that another replica can prove is not taken for a gap', async (topic, all) => {
+    await topic.configure({ ...COMPACTED, 'min.cleanable.dirty.ratio': '1' })
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) topic.shorten(id, 30)
+    topic.flipSums(1, 30)
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(15_000)
+    for (const id of ALL) {
+      assert.deepEqual(topic.replica(id)!.log.damage, [{ fromOffset: 30, toOffset: 40 }])
+    }
   })
 
   for (const seed of SEEDS) {

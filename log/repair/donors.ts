@@ -43,6 +43,8 @@ export interface Refusal {
   readonly isDeleted: boolean
   /** Every other replica has said that it lacks the offset. */
   readonly isCertain: boolean
+  /** A donor knows that it had records there. */
+  readonly isKnownLoss: boolean
 }
 
 export interface WantedRange {
@@ -88,18 +90,22 @@ export class Donors {
     let retryOffset = toOffset
     let deletions = 0
     let gap: Donation | undefined
+    let hasUnusableCopy = false
+    let isKnownLoss = false
     for (const donor of this.#all) {
       if (this.#silent.has(donor)) continue
       const copy = await donor.read(fromOffset, toOffset)
       if (copy.state === 'UNSUPPORTED' && donor.isReplica) this.isIncompatible = true
       if (copy.state === 'UNSUPPORTED' || copy.state === 'UNAVAILABLE') this.#silent.add(donor)
       if (copy.state === 'DELETED' && donor.isReplica) deletions++
+      isKnownLoss ||= copy.state === 'CORRUPT'
       if (copy.state !== 'INTACT') {
         if (copy.nextOffset > fromOffset) retryOffset = Math.min(retryOffset, copy.nextOffset)
         continue
       }
       const donation = this.#usablePart(copy, range, wanted)
       if (donation === undefined) {
+        hasUnusableCopy ||= donor.isReplica
         this.isIncompatible ||= wanted !== undefined && donor.isReplica
       } else if (donation.records.length === 0 && !this.#state.mayHaveGaps) {
         if (gap === undefined || donation.nextOffset < gap.nextOffset) gap = donation
@@ -108,10 +114,10 @@ export class Donors {
         return donation
       }
     }
-    const isCertain = ![...this.#silent].some(({ isReplica }) => isReplica)
+    const isCertain = !hasUnusableCopy && ![...this.#silent].some(({ isReplica }) => isReplica)
     if (gap !== undefined && wanted !== undefined && isCertain) return gap
     const isDeleted = deletions === this.replicaCount
-    return { records: undefined, retryOffset, isDeleted, isCertain }
+    return { records: undefined, retryOffset, isDeleted, isCertain, isKnownLoss }
   }
 
   #usablePart(

@@ -129,10 +129,7 @@ export class LogRepair {
     if (!(await this.#work.replace([segment], target, cuts, true))) return false
     const repaired = state.segments[state.segmentIndexOf(segment.baseOffset)]!
     this.#report(holes, rewrite, donors)
-    if (rewrite.unavailable.length > 0) {
-      repaired.mayLackAborts = segment.mayLackAborts
-      await state.corruption.verify(repaired)
-    }
+    if (rewrite.unavailable.length > 0) await state.corruption.verify(repaired)
     if (isStale)
       await this.#work.changeEnd(
         async () => () => state.retries.run(() => rederiveAfter(state, repaired)),
@@ -150,6 +147,7 @@ export class LogRepair {
     target.segment.nextOffset = segment.nextOffset
     const replayed = await replayTransactions(this.#state, target.segment, [])
     if (lost.length > 0) {
+      target.segment.mayLackAborts = segment.mayLackAborts
       target.segment.aborted = withLostMarkers(replayed.aborted, segment.aborted ?? [], lost)
       return false
     }

@@ -4,8 +4,10 @@
  */
 import {
   BASE_OFFSET_AT,
+  baseSequenceAt,
   isControlAt,
   LEADER_EPOCH_AT,
+  producerEpochAt,
   producerIdAt,
   writeInt32,
   writeInt64,
@@ -43,8 +45,11 @@ export async function lostMarkers(
       if (aborted.lastOffset < range.toOffset) markers.push({ producer, isAbort: true })
     } else if (startAtEnd < 0 || startAtEnd > transactionStart) {
       // If the transaction index was lost too, the outcome is unknown, and aborting is safer.
-      if (segment.mayLackAborts) markers.push({ producer, isAbort: true })
-      else if (!committing.has(producerId)) markers.push({ producer, isAbort: false })
+      const isAbort = segment.mayLackAborts
+      const isLost = isAbort
+        ? !(await heldOnlyData(segment, range, producer))
+        : !committing.has(producerId)
+      if (isLost) markers.push({ producer, isAbort })
     }
   }
   const batches = markers.slice(0, range.toOffset - range.fromOffset).map((one, i) => {
@@ -56,6 +61,23 @@ export async function lostMarkers(
     return batch
   })
   return Buffer.concat(batches)
+}
+
+/** True if the producer's sequence numbers account for every offset of the range. */
+async function heldOnlyData(
+  segment: Segment,
+  { fromOffset, toOffset }: DamagedRange,
+  producer: Producer,
+): Promise<boolean> {
+  let isData = false
+  await scanIntact(segment, 0, (buffer, at, _end, _position, baseOffset) => {
+    if (baseOffset < toOffset || producerIdAt(buffer, at) !== producer.producerId) return false
+    const missing = baseSequenceAt(buffer, at) - producer.lastSequence - 1
+    const isSameEpoch = producerEpochAt(buffer, at) === producer.epoch
+    isData = isSameEpoch && !isControlAt(buffer, at) && missing === toOffset - fromOffset
+    return true
+  })
+  return isData
 }
 
 /** The transaction index entry of the producer's open transaction. */
@@ -85,11 +107,29 @@ async function committedNext(
     await scanIntact(segment, 0, (buffer, at, end, _position, baseOffset) => {
       if (baseOffset < offset || !isControlAt(buffer, at)) return false
       const producerId = producerIdAt(buffer, at)
-      if (awaited.delete(producerId) && readMarker(buffer, at, end)?.isAbort === false) {
+      const isCommit = awaited.delete(producerId) && readMarker(buffer, at, end)?.isAbort === false
+      if (isCommit && !abortsWithin(segments, producerId, offset, baseOffset)) {
         committing.add(producerId)
       }
       return awaited.size === 0
     })
   }
   return committing
+}
+
+/** The transaction index also knows of abort markers that are in a later hole. */
+function abortsWithin(
+  segments: readonly Segment[],
+  producerId: number,
+  fromOffset: number,
+  toOffset: number,
+): boolean {
+  return segments.some((segment) => {
+    if (segment.baseOffset >= toOffset) return false
+    if (segment.aborted === undefined) segment.load()
+    return segment.aborted?.some((entry) => {
+      const isWithin = entry.lastOffset >= fromOffset && entry.lastOffset < toOffset
+      return isWithin && entry.producerId === producerId
+    })
+  })
 }

@@ -11,11 +11,19 @@ const NO_RECORDS = Buffer.alloc(0)
 /**
  * - INTACT: `records` holds every batch from the requested offset up to `nextOffset`.
  * - CORRUPT, DELETED: the replica has no usable records before `nextOffset`.
+ * - UNPROVEN: the replica has no records before `nextOffset`, and cannot tell if it ever had.
  * - ABSENT: the replica's log ends before the requested offset.
  * - UNAVAILABLE: the replica did not respond, or cannot read its log at the moment.
  * - UNSUPPORTED: the node runs a release without range repair.
  */
-export type RangeState = 'INTACT' | 'CORRUPT' | 'DELETED' | 'ABSENT' | 'UNAVAILABLE' | 'UNSUPPORTED'
+export type RangeState =
+  | 'INTACT'
+  | 'CORRUPT'
+  | 'UNPROVEN'
+  | 'DELETED'
+  | 'ABSENT'
+  | 'UNAVAILABLE'
+  | 'UNSUPPORTED'
 
 export interface RangeCopy {
   readonly state: RangeState
@@ -70,5 +78,6 @@ function intactCopy(log: PartitionLog, records: Buffer, nextOffset: number): Ran
 /** The extent of a fault that was only just found is unknown until the segment is verified. */
 function corruptCopy(log: PartitionLog, offset: number): RangeCopy {
   const hole = log.damage.find(({ toOffset }) => toOffset > offset)
-  return hole === undefined ? noCopy('UNAVAILABLE') : noCopy('CORRUPT', hole.toOffset)
+  if (hole === undefined) return noCopy('UNAVAILABLE')
+  return noCopy(log.isPossibleGap(hole.fromOffset) ? 'UNPROVEN' : 'CORRUPT', hole.toOffset)
 }

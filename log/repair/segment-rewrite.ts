@@ -12,7 +12,7 @@ import { MISPLACED_BYTES } from '../truncation.ts'
 import type { Donation, Donors, Refusal } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
 import { replayTransactions } from './transaction-state.ts'
-import { isEndUnproven, type Stretch, type Verification } from './verification.ts'
+import { isPossibleGap, type Stretch, type Verification } from './verification.ts'
 
 /** Positions in the offset index have 31 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31 - 2 ** 27
@@ -169,17 +169,15 @@ export class SegmentRewrite {
     return this.#deps.skippable.find((one) => one.fromOffset <= offset && offset < one.toOffset)
   }
 
-  /** A gap at the end that nothing vouches for. It is accepted if no donor has records there. */
-  #isPossibleGap(offset: number): boolean {
-    const { state, segment, verification } = this.#deps
-    const last = verification.holes.at(-1)!
-    const isAtEnd = last.fromPosition === segment.writtenBytes && offset >= last.fromOffset
-    return isAtEnd && isEndUnproven(state, segment)
+  /** A possible gap is accepted if no donor has records there, or knows that there were some. */
+  #isGap(offset: number, { isKnownLoss }: Refusal): boolean {
+    return !isKnownLoss && isPossibleGap(this.#deps.state, this.#deps.segment, offset)
   }
 
-  #skipEnd(offset: number, { retryOffset, isCertain }: Refusal): number {
+  #skipEnd(offset: number, refusal: Refusal): number {
+    const { retryOffset, isCertain } = refusal
     if (!isCertain) return offset
-    if (this.#isPossibleGap(offset)) return retryOffset
+    if (this.#isGap(offset, refusal)) return retryOffset
     const range = this.#skippableAt(offset)
     return range === undefined ? offset : Math.min(range.toOffset, retryOffset)
   }
@@ -197,7 +195,7 @@ export class SegmentRewrite {
     if (toOffset === fromOffset) return false
     this.#offset = toOffset
     const range = { fromOffset, toOffset }
-    if (this.#isPossibleGap(fromOffset)) {
+    if (this.#isGap(fromOffset, refusal)) {
       const message = 'No replica has records in an unverifiable range; treating it as compacted'
       state.parts.logger.warn(message, { event: 'log.gap_accepted', ...state.fields(), ...range })
       return true

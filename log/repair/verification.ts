@@ -94,10 +94,17 @@ function mayEndEarly(state: LogState, segment: Segment): boolean {
 }
 
 /** Without its `.sums` file, only other replicas can tell a gap at the end from a loss. */
-export function isEndUnproven(state: LogState, segment: Segment): boolean {
+function isEndUnproven(state: LogState, segment: Segment): boolean {
   const isReplica = state.shared.checkpoints !== undefined
   if (!isReplica || !state.mayHaveGaps || !segment.isSealed || segment.isMissing) return false
   return storedSums(segment, state.parts.disk) === undefined
+}
+
+/** True if the offset is in a hole at the segment's end that may just be a compaction gap. */
+export function isPossibleGap(state: LogState, segment: Segment, offset: number): boolean {
+  const last = segment.holes.at(-1)
+  const isAtEnd = last?.fromPosition === segment.writtenBytes && offset >= last.fromOffset
+  return isAtEnd && isEndUnproven(state, segment)
 }
 
 class StretchMap {

@@ -329,7 +329,14 @@ export interface ReadRangeResponse {
   readonly tombstonesFrom: number
 }
 
-export type RangeState = 'UNAVAILABLE' | 'INTACT' | 'CORRUPT' | 'DELETED' | 'ABSENT' | 'UNSUPPORTED'
+export type RangeState =
+  | 'UNAVAILABLE'
+  | 'INTACT'
+  | 'CORRUPT'
+  | 'DELETED'
+  | 'ABSENT'
+  | 'UNSUPPORTED'
+  | 'UNPROVEN'
 
 export interface LogEndsRequest {
   readonly hello: Hello | null
