@@ -1,10 +1,10 @@
 /**
- * The checks that a leader makes before it appends a batch, in Kafka's order and with its error
- * codes. Produce requests hold one batch a partition; what lies behind it, cut off, is ignored.
+ * Validates a batch before a leader appends it, in Kafka's order and with Kafka's error codes. A
+ * produce request has one batch per partition; an incomplete batch after it is ignored.
  *
- * Invariant: a batch that passes can be read by every client: its frame, CRC, counts, lengths,
- * offsets and timestamps agree with its records, compressed or not. Stricter than Kafka only where
- * Kafka would store what nobody can read rightly (`batch.test.ts` lists it).
+ * Invariant: every client can read a valid batch, because its frame, CRC, counts, lengths, offsets
+ * and timestamps match its records, compressed or not. Validation is stricter than Kafka's only
+ * where Kafka would store a batch that cannot be read correctly (see `batch.test.ts`).
  */
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
@@ -63,16 +63,16 @@ import { RecordCursor } from './record-cursor.ts'
 import { renumberRecords } from './records.ts'
 
 export const BATCH_HEADER_BYTES = RECORDS_AT
-/** Kafka's smallest record of version 0: a batch length below it is damage. */
+/** Size of Kafka's smallest v0 record. A smaller batch length means corruption. */
 const BATCH_LENGTH_MIN = 14
-/** A batch length above it overflows in Kafka, which then answers with an unknown error. */
+/** A larger batch length overflows in Kafka, which then returns UNKNOWN_SERVER_ERROR. */
 const BATCH_LENGTH_MAX = 0x7fffffff - LOG_OVERHEAD_BYTES
 const ZSTD_ID = 4
-/** 140,000 years: between two such timestamps lies a safe integer. */
+/** About 140,000 years, so that the difference between two timestamps is a safe integer. */
 const TIMESTAMP_MAX = 2 ** 52
-/** A batch of a million bad records gets an answer of readable size. */
+/** Limits the response size for a batch with many invalid records. */
 const RECORD_ERRORS_MAX = 100
-/** What a compressed batch may yield beyond twice the topic's limit. Kafka has no such limit. */
+/** Decompressed bytes allowed beyond twice the topic's size limit. Kafka has no such limit. */
 const INFLATED_SLACK_BYTES = 32 * 1024 * 1024
 const INFLATED_BYTES_MAX = 1024 * 1024 * 1024
 
@@ -85,9 +85,9 @@ export interface AppendRules {
   /** The topic is compacted. */
   readonly requiresKey: boolean
   readonly compressionType: 'producer' | 'uncompressed' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
-  /** Produce 7 and later, and the node itself. */
+  /** True for Produce v7 and later, and for the node's own writes. */
   readonly allowsZstd: boolean
-  /** Refuses what only the node itself may write: control batches, offsets already given. */
+  /** Rejects what only the node may write: control batches and preassigned offsets. */
   readonly isClient: boolean
 }
 
@@ -97,12 +97,12 @@ export interface RecordError {
   readonly message: string
 }
 
-/** Reused: `checkBatch` sets every field. The numbers mean something only when `error` is 0. */
+/** The result of `checkBatch`. The object is reused, and its numbers are valid only on success. */
 export class BatchVerdict {
   /** Kafka error code, 0 when the batch may be appended. */
   error = NONE
   message: string | undefined = undefined
-  /** Of the first records that were refused for themselves. */
+  /** The errors of the first individually rejected records. */
   recordErrors: RecordError[] = []
   /** Bytes of the batch to append: `rewritten` when it is there, else source from `start` on. */
   sizeBytes = 0
@@ -110,23 +110,23 @@ export class BatchVerdict {
   lastOffsetDelta = 0
   /** As stored: the append time where the topic has LogAppendTime. */
   maxTimestampMs = NO_TIMESTAMP
-  /** Of the first record with that timestamp. */
+  /** Offset delta of the first record with that timestamp. */
   offsetOfMaxTimestampDelta = 0
   producerId = NO_PRODUCER_ID
   producerEpoch = -1
   baseSequence = -1
   isTransactional = false
   isControl = false
-  /** The batch in another codec or with its records numbered anew, when that was due. */
+  /** The recompressed or renumbered batch, if it had to be rewritten. */
   rewritten: Buffer | undefined = undefined
-  /** What was decompressed for the check, free for the next. */
+  /** Bytes that were decompressed for validation and are now garbage. */
   inflatedBytes = 0
 }
 
 /**
- * Checks the one batch of source[start, end) as a leader does before an append. Makes no object for
- * a record. Never throws for bad input. Puts right in place what the header says of timestamps
- * (attributes, max timestamp, CRC), as Kafka does; nothing is changed when the verdict is an error.
+ * Validates the batch in source[start, end) without allocating per record. Invalid input never
+ * throws. Like Kafka, corrects the header's timestamp type, max timestamp and CRC in place, but
+ * changes nothing if the batch is rejected.
  */
 export function checkBatch(
   source: Buffer,
@@ -141,9 +141,9 @@ export function checkBatch(
 }
 
 /**
- * The part that Kafka does when it reads the request, before it asks for the partition: one whole
- * batch of version 2. `checkBatch` begins with it; alone it is for answers that come earlier than
- * those of the partition. Sets `error`, `message` and `sizeBytes`; true when there is no error.
+ * Checks for exactly one complete v2 batch, as Kafka does before it looks up the partition.
+ * `checkBatch` starts with this; call it separately for errors that take precedence over partition
+ * errors. Sets `error`, `message` and `sizeBytes`, and returns true on success.
  */
 export function checkFrame(
   source: Buffer,
@@ -238,7 +238,7 @@ const ANY_RULES: AppendRules = {
   isClient: true,
 }
 
-/** The batch at hand as fields, so that the steps need not hand on six arguments. */
+/** Keeps the current batch in fields, so that the steps need not pass six arguments around. */
 class BatchChecker {
   readonly #cursor = new RecordCursor()
   #source: Buffer = NOTHING
@@ -246,7 +246,7 @@ class BatchChecker {
   #rules = ANY_RULES
   #nowMs = 0
   #verdict = new BatchVerdict()
-  /** Set by the walk: the offset of each record is that of its place. */
+  /** Set by `#walk`: each record's offset delta equals its index. */
   #isInOrder = true
 
   check(
@@ -267,7 +267,7 @@ class BatchChecker {
     this.#cursor.release()
   }
 
-  /** What the header alone tells, in Kafka's order. Reads its fields into the verdict. */
+  /** Validates the header in Kafka's order, and copies its fields into the verdict. */
   #checkFields(): boolean {
     const source = this.#source
     const start = this.#start
@@ -304,7 +304,9 @@ class BatchChecker {
     return this.#checkWriter()
   }
 
-  /** May this writer write this kind of batch? And can we name what it names? */
+  /**
+   * Checks that the writer may write this kind of batch, and that its producer fields are valid.
+   */
   #checkWriter(): boolean {
     const verdict = this.#verdict
     const isClient = this.#rules.isClient
@@ -345,7 +347,7 @@ class BatchChecker {
     }
     const records = this.#inflate(codec, source.subarray(recordsAt, end))
     if (records === undefined || !this.#walk(records, 0, records.length)) return
-    // Kafka numbers the records of a compressed batch anew, for the sake of old clients.
+    // Kafka renumbers the records of a compressed batch, for compatibility with old clients.
     if (!this.#isInOrder) {
       this.#rewrite(renumberRecords(records, verdict.recordCount), codecOf(this.#rules, codec))
     } else if (codecOf(this.#rules, codec) === codec) {
@@ -434,7 +436,7 @@ class BatchChecker {
     return -aheadMs > this.#rules.timestampBeforeMaxMs || aheadMs > this.#rules.timestampAfterMaxMs
   }
 
-  /** The second walk, for a batch in which something may be wrong: which records are refused? */
+  /** A second pass over a suspect batch, which identifies the records to reject. */
   #judge(records: Buffer, from: number, to: number): boolean {
     const cursor = this.#cursor
     const verdict = this.#verdict
@@ -462,13 +464,13 @@ class BatchChecker {
 
   #addError(batchIndex: number, error: number, message: string): void {
     const verdict = this.#verdict
-    // One bad timestamp among records without a key makes it 32, as in Kafka.
+    // As in Kafka, INVALID_TIMESTAMP takes precedence over errors for missing keys.
     if (verdict.error !== INVALID_TIMESTAMP) verdict.error = error
     if (verdict.recordErrors.length >= RECORD_ERRORS_MAX) return
     verdict.recordErrors.push({ batchIndex, message })
   }
 
-  /** The attributes to store; bits without a meaning go, as with Kafka whenever it writes them. */
+  /** The attributes to store. Undefined bits are cleared, as Kafka does when it writes them. */
   #attributes(codec: Codec): number {
     const sent = attributesAt(this.#source, this.#start) & KNOWN_ATTRIBUTES
     const kept = sent & ~CODEC_MASK & ~LOG_APPEND_TIME_BIT
@@ -489,7 +491,7 @@ class BatchChecker {
     sealBatch(source, start, start + this.#verdict.sizeBytes)
   }
 
-  /** The same batch with other record bytes, in another codec. */
+  /** Rebuilds the batch from `records`, compressed with `codec`. */
   #rewrite(records: Buffer, codec: Codec): void {
     const verdict = this.#verdict
     const body = compress(codec, records)

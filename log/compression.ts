@@ -1,9 +1,9 @@
 /**
- * The five codecs, and the only door to snappy, lz4-napi and node:zlib.
+ * The five compression codecs. This is the only module that uses snappy, lz4-napi and node:zlib.
  *
- * Invariant: no call yields more than the limit it was given, and memory stays within a small
- * multiple of limit and input, whatever the input declares. Everything is synchronous: a batch is
- * small, and a hop to the thread pool costs more than it.
+ * Invariant: no call returns more than its limit, and memory use stays within a small multiple of
+ * the limit and the input, whatever sizes the input declares. All calls are synchronous, because
+ * batches are too small to be worth the thread pool.
  */
 import { createRequire } from 'node:module'
 import * as zlib from 'node:zlib'
@@ -16,7 +16,7 @@ export { DecompressionError, type DecompressionFault } from './decompression-err
 
 export type Codec = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
 
-/** By the id in a batch's attributes. */
+/** Indexed by the codec ID in a batch's attributes. */
 export const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 
 interface Snappy {
@@ -53,12 +53,12 @@ function lz4(): Lz4 {
   return lz4Module
 }
 
-/** False where `compress` yields a correct stream that is no smaller: zstd before Node 22.15. */
+/** False if `compress` can only produce a valid but uncompressed stream: zstd before Node 22.15. */
 export function canCompress(codec: Codec): boolean {
   return codec !== 'zstd' || (zlib as ZlibWithZstd).zstdCompressSync !== undefined
 }
 
-/** `level` counts for gzip (1 to 9) and for zstd where Node has it (1 to 22). */
+/** `level` applies to gzip (1 to 9), and to zstd where Node supports it (1 to 22). */
 export function compress(codec: Codec, bytes: Uint8Array, level?: number): Buffer {
   switch (codec) {
     case 'none':
@@ -116,12 +116,12 @@ function tooLarge(codec: Codec, limitBytes: number): DecompressionError {
 const GZIP_BYTES_MIN = 18
 const CHUNK_BYTES_MIN = 1024
 const CHUNK_BYTES_MAX = 256 * 1024
-/** Deflate yields at most 1,032 bytes for one, so a larger declared size is a lie. */
+/** Deflate expands by at most 1,032 times, so a larger declared size is invalid. */
 const GZIP_EXPANSION_MAX = 1032
 
 /** A shorter input fits into the tables of `SHORT_GZIP` with all that it refers back to. */
 const GZIP_SHORT_BYTES = 4000
-/** Zlib's own are of 256 KB, and making them costs more than a short batch. */
+/** Smaller tables for short inputs. Allocating zlib's default 256 KB would dominate the cost. */
 const SHORT_GZIP: zlib.ZlibOptions = { memLevel: 6, windowBits: 13, chunkSize: 5 * 1024 }
 
 function encodeGzip(bytes: Uint8Array, level: number | undefined): Buffer {
@@ -161,9 +161,7 @@ function zlibError(codec: Codec, limitBytes: number, cause: unknown): Decompress
 const XERIAL_MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const XERIAL_HEADER_BYTES = 16
 const XERIAL_BLOCK_BYTES = 32 * 1024
-/**
- * Three bytes yield at most 64. A larger declared size is a lie, refused before it is allocated.
- */
+/** Three bytes expand to at most 64. A larger declared size is rejected before allocation. */
 const SNAPPY_EXPANSION_MAX = 22
 /** Native memory handed out and freed for each call is slower than a copy. */
 const COPY_OUT = { copyOutputData: true }
@@ -194,7 +192,7 @@ function decodeSnappy(bytes: Buffer, limitBytes: number): Buffer {
   let at = XERIAL_HEADER_BYTES
   while (at < bytes.length) {
     if (isXerialHeader(bytes, at)) {
-      // Streams may be joined.
+      // Streams may be concatenated.
       at += XERIAL_HEADER_BYTES
       continue
     }
@@ -218,7 +216,7 @@ function isXerialHeader(bytes: Buffer, at: number): boolean {
   return bytes.compare(XERIAL_MAGIC, 0, XERIAL_MAGIC.length, at, at + XERIAL_MAGIC.length) === 0
 }
 
-/** The size that a bare block declares; throws when it is above the limit or a lie. */
+/** Returns a raw block's declared size. Throws if it is impossible or above the limit. */
 function snappySize(block: Buffer, limitBytes: number): number {
   let size = 0
   for (let i = 0; i < 5 && i < block.length; i++) {
@@ -239,11 +237,11 @@ function uncompressSnappy(block: Buffer): Buffer {
   }
 }
 
-// lz4: the native functions put the size of the yield, four bytes, before a block
+// lz4: the native functions prefix each block with its uncompressed size in four bytes.
 
 /**
- * Reused for the blocks of up to 64 KB that all producers write: a buffer a batch would be as much
- * garbage as the batches are. The native code copies what it yields, so nothing points into it.
+ * A scratch buffer for the usual blocks of up to 64 KB, which avoids an allocation per batch. The
+ * native code copies its output, so nothing keeps a reference to this buffer.
  */
 let lz4Scratch: Buffer | undefined
 const LZ4_SCRATCH_BYTES = 4 + 64 * 1024

@@ -27,9 +27,9 @@ export const BASE_SEQUENCE_AT = 53
 export const RECORD_COUNT_AT = 57
 export const RECORDS_AT = 61
 
-/** Base offset and batch length: what the batch length does not count. */
+/** Size of the base offset and batch length fields, which the batch length excludes. */
 export const LOG_OVERHEAD_BYTES = 12
-/** As far as the magic byte the layouts of all versions agree. */
+/** All format versions have the same layout up to the magic byte. */
 export const HEADER_TO_MAGIC_BYTES = 17
 export const MAGIC = 2
 
@@ -37,7 +37,7 @@ export const CODEC_MASK = 0x07
 export const LOG_APPEND_TIME_BIT = 0x08
 export const TRANSACTIONAL_BIT = 0x10
 export const CONTROL_BIT = 0x20
-/** KIP-534: the base timestamp field holds the time after which tombstones may go. */
+/** KIP-534: the base timestamp field holds the time after which tombstones may be removed. */
 export const DELETE_HORIZON_BIT = 0x40
 /** All bits that mean something. Kafka drops the others whenever it rewrites the attributes. */
 export const KNOWN_ATTRIBUTES = 0x7f
@@ -104,7 +104,7 @@ export function baseOffsetAt(source: Uint8Array, batch: number): number {
   return readInt64(source, batch + BASE_OFFSET_AT)
 }
 
-/** Bytes of the whole batch. Below RECORDS_AT in a damaged one, also negative. */
+/** Size of the whole batch. In a corrupt batch it may be below RECORDS_AT, or negative. */
 export function batchSizeAt(source: Uint8Array, batch: number): number {
   return readInt32(source, batch + BATCH_LENGTH_AT) + LOG_OVERHEAD_BYTES
 }
@@ -170,7 +170,7 @@ export function isLogAppendTimeAt(source: Uint8Array, batch: number): boolean {
   return (source[batch + ATTRIBUTES_AT + 1]! & LOG_APPEND_TIME_BIT) !== 0
 }
 
-/** KIP-534: milliseconds since 1970; undefined when the cleaner has set none. */
+/** The delete horizon (KIP-534) in epoch milliseconds, or undefined if compaction set none. */
 export function deleteHorizonAt(source: Uint8Array, batch: number): number | undefined {
   const isSet = (source[batch + ATTRIBUTES_AT + 1]! & DELETE_HORIZON_BIT) !== 0
   return isSet ? baseTimestampAt(source, batch) : undefined
@@ -199,7 +199,7 @@ export function varintBytes(value: number): number {
   return bytes
 }
 
-/** Writes `value` (safe integer) as zigzag varint or varlong; returns the position behind it. */
+/** Writes a safe integer as a zigzag varint or varlong, and returns the position after it. */
 export function writeVarint(target: Uint8Array, position: number, value: number): number {
   if (value >= -0x2000 && value < 0x2000) {
     const zigzag = (value << 1) ^ (value >> 31)

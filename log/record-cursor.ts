@@ -1,9 +1,9 @@
 /**
- * Walks the records of one batch (decompressed) without making an object of any: the fields of the
- * record at hand are plain numbers here, and the cursor is used again for the next batch.
+ * Iterates over the decompressed records of one batch without allocating. The current record's
+ * fields are plain numbers on the cursor, which is reused for the next batch.
  *
- * Invariant: no byte outside [start, end) of the source is trusted, each step consumes at least
- * one byte, so a walk over n bytes ends after n steps whatever they are.
+ * Invariants: no byte outside [start, end) is trusted. Each step consumes at least one byte, so
+ * iterating over n bytes takes at most n steps, whatever they contain.
  */
 import { assert } from '../base/assert.ts'
 
@@ -19,7 +19,7 @@ export class RecordCursor {
   #at = 0
   #end = 0
 
-  /** Where the record at hand begins, with its length, and where it ends. */
+  /** Start of the current record, including its length prefix. `end` is the position after it. */
   start = 0
   end = 0
   /** Where its body begins: the attributes byte. */
@@ -27,7 +27,7 @@ export class RecordCursor {
   attributes = 0
   timestampDelta = 0
   offsetDelta = 0
-  /** Position behind the offset delta: from here on a record does not depend on its batch. */
+  /** The position after the offset delta. The rest of a record is independent of its batch. */
   restStart = 0
   keyStart = 0
   /** -1: null. */
@@ -48,7 +48,7 @@ export class RecordCursor {
 
   /** What is wrong, when `next` returned false before the last record. */
   fault: string | undefined = undefined
-  /** Kafka gives another error for a record length that never ends. */
+  /** The record length is an unterminated varint, for which Kafka returns a different error. */
   isLengthUnending = false
 
   reset(source: Uint8Array, start: number, end: number): void {
@@ -60,7 +60,7 @@ export class RecordCursor {
     this.isLengthUnending = false
   }
 
-  /** Lets go of the source, so that a kept cursor keeps no slab alive. */
+  /** Drops the reference to the source, so that an idle cursor does not keep its buffer alive. */
   release(): void {
     this.#source = new Uint8Array(0)
     this.#at = 0
@@ -72,7 +72,7 @@ export class RecordCursor {
     return this.#at === this.#end
   }
 
-  /** Steps to the next record and checks its inner lengths; false when it is damaged or missing. */
+  /** Advances to the next record and validates its lengths. False if it is corrupt or missing. */
   next(): boolean {
     // One byte is by far the most frequent length of a varint; it is read here, on locals.
     const source = this.#source
@@ -157,7 +157,7 @@ export class RecordCursor {
     return this.#at <= end
   }
 
-  /** Goes back to the headers of the record at hand. Read all of them before the next record. */
+  /** Rewinds to the current record's headers. Read all of them before calling `next`. */
   firstHeader(): void {
     this.#at = this.headersStart
   }
@@ -178,8 +178,8 @@ export class RecordCursor {
   }
 
   /**
-   * A zigzag varint of 32 bits at `at`; NaN when it has no end before `end` or within five bytes.
-   * Moves on to the byte behind it.
+   * Reads a 32-bit zigzag varint at `at` and advances past it. Returns NaN if it does not terminate
+   * before `end` or within five bytes.
    */
   #varint(at: number, end: number): number {
     if (at + 1 < end) {
@@ -216,7 +216,9 @@ export class RecordCursor {
     return Number.NaN
   }
 
-  /** The same for 64 bits. Exact when safe, else rounded as in format.ts. */
+  /**
+   * Reads a 64-bit zigzag varint. Values that are not safe integers are rounded as in format.ts.
+   */
   #varlong(start: number, end: number): number {
     let low = 0 // 28 bits each, so that no shift leaves 32 bits; the last two bytes hold 8 bits
     let middle = 0
