@@ -2,6 +2,7 @@
  * Bytes that change behind everybody's back, on the device and in the cache: bits that turn, writes
  * that land elsewhere, writes that never landed. Each is found by a checksum, or it is served.
  */
+import { isShortage } from '../../base/errors.ts'
 import type { SimDisk } from '../../base/sim/disk.ts'
 import type { SimKvStores } from '../../base/sim/kv.ts'
 import type { SimRandom } from '../../base/sim/random.ts'
@@ -62,7 +63,13 @@ export function filesBelow(disk: SimDisk, directory: string): string[] {
 }
 
 function filled(disk: SimDisk): string[] {
-  return filesBelow(disk, DATA_DIRECTORY).filter((path) => disk.sizeOf(path) > 0)
+  try {
+    return filesBelow(disk, DATA_DIRECTORY).filter((path) => disk.sizeOf(path) > 0)
+  } catch (error) {
+    // While the node has no file descriptors, its files cannot be listed and are spared.
+    if (isShortage(error)) return []
+    throw error
+  }
 }
 
 function sectorOf(disk: SimDisk, random: SimRandom, path: string) {
