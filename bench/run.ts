@@ -13,9 +13,9 @@ import {
   type ServerProcess,
   startServer,
 } from '../chaos-tests/cluster/processes.ts'
-import { prepareKafkaLibs } from '../chaos-tests/compat/toolchains.ts'
-import { calibrate, spread } from './measure.ts'
-import { fillPageCache } from './page-cache.ts'
+import { prepareKafkaLibs } from '../chaos-tests/cluster/toolchains.ts'
+import { calibrate, spread } from './harness/measure.ts'
+import { fillPageCache } from './harness/page-cache.ts'
 import { type Figures, ROWS, type Row, type RowContext } from './rows.ts'
 
 const HELP = `npm run bench -- [ROW or prefix...] [flags]

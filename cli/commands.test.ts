@@ -5,10 +5,10 @@ import { fileURLToPath } from 'node:url'
 import { GroupMember } from '../kafka/client/group-member.ts'
 import { TransactionalProducer } from '../kafka/client/transactional-producer.ts'
 import { startCluster, type TestCluster } from '../node/testing/cluster.ts'
-import { isAtEnd } from './consume.ts'
-import { withoutNode } from './empty-node.ts'
-import { placeOf } from './group-reset.ts'
-import { withCluster } from './session.ts'
+import { withCluster } from './client/session.ts'
+import { isAtEnd } from './commands/consume.ts'
+import { withoutNode } from './commands/empty-node.ts'
+import { placeOf } from './commands/group-reset.ts'
 
 const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url))
 

@@ -4,8 +4,8 @@
 import { UserError } from '../base/errors.ts'
 import { KafkaError } from '../kafka/client/cluster.ts'
 import { ClientError } from '../kafka/client/connection.ts'
+import { exitCodeOf } from './client/session.ts'
 import { makeProgram } from './program.ts'
-import { exitCodeOf } from './session.ts'
 
 const LINGER_MS = 500
 

@@ -3,8 +3,8 @@
  */
 import { UserError } from '../base/errors.ts'
 import { check } from '../kafka/client/cluster.ts'
+import { exitCodeOf } from './client/session.ts'
 import { say } from './output.ts'
-import { exitCodeOf } from './session.ts'
 
 /**
  * Calls `act` for each name and prints `done` for those that succeed. With a single name, its error

@@ -4,8 +4,8 @@ import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { ClientError } from '../kafka/client/connection.ts'
+import { addressesOf, EXIT, withCluster } from './client/session.ts'
 import { makeProgram } from './program.ts'
-import { addressesOf, EXIT, withCluster } from './session.ts'
 
 const MAIN = fileURLToPath(new URL('main.js', import.meta.url))
 

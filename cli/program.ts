@@ -1,30 +1,30 @@
 /** Builds the command-line program from its commands. */
 import { Command } from 'commander'
 import { VERSION } from '../node/version.ts'
-import { EXIT } from './session.ts'
+import { EXIT } from './client/session.ts'
 
 /** The commands by name. They are loaded lazily, because each needs different modules. */
 const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void>>> = {
-  dev: async () => (await import('./dev.ts')).addDevCommand,
-  start: async () => (await import('./start.ts')).addStartCommand,
-  topic: async () => (await import('./topic.ts')).addTopicCommands,
-  produce: async () => (await import('./produce.ts')).addProduceCommand,
-  consume: async () => (await import('./consume.ts')).addConsumeCommand,
-  group: async () => (await import('./group.ts')).addGroupCommands,
-  acl: async () => (await import('./acl.ts')).addAclCommands,
-  role: async () => (await import('./role.ts')).addRoleCommands,
-  user: async () => (await import('./user.ts')).addUserCommands,
-  quota: async () => (await import('./quota.ts')).addQuotaCommands,
-  streams: async () => (await import('./streams.ts')).addStreamsCommands,
-  transaction: async () => (await import('./transaction.ts')).addTransactionCommands,
-  cluster: async () => (await import('./cluster.ts')).addClusterCommands,
-  node: async () => (await import('./node.ts')).addNodeCommands,
-  partition: async () => (await import('./partition.ts')).addPartitionCommands,
-  top: async () => (await import('./top.ts')).addTopCommand,
-  doctor: async () => (await import('./doctor.ts')).addDoctorCommand,
-  debug: async () => (await import('./debug.ts')).addDebugCommands,
-  demo: async () => (await import('./demo.ts')).addDemoCommand,
-  chaos: async () => (await import('./chaos.ts')).addChaosCommands,
+  dev: async () => (await import('./dev/dev.ts')).addDevCommand,
+  start: async () => (await import('./commands/start.ts')).addStartCommand,
+  topic: async () => (await import('./commands/topic.ts')).addTopicCommands,
+  produce: async () => (await import('./commands/produce.ts')).addProduceCommand,
+  consume: async () => (await import('./commands/consume.ts')).addConsumeCommand,
+  group: async () => (await import('./commands/group.ts')).addGroupCommands,
+  acl: async () => (await import('./commands/acl.ts')).addAclCommands,
+  role: async () => (await import('./commands/role.ts')).addRoleCommands,
+  user: async () => (await import('./commands/user.ts')).addUserCommands,
+  quota: async () => (await import('./commands/quota.ts')).addQuotaCommands,
+  streams: async () => (await import('./commands/streams.ts')).addStreamsCommands,
+  transaction: async () => (await import('./commands/transaction.ts')).addTransactionCommands,
+  cluster: async () => (await import('./commands/cluster.ts')).addClusterCommands,
+  node: async () => (await import('./commands/node.ts')).addNodeCommands,
+  partition: async () => (await import('./commands/partition.ts')).addPartitionCommands,
+  top: async () => (await import('./commands/top.ts')).addTopCommand,
+  doctor: async () => (await import('./commands/doctor.ts')).addDoctorCommand,
+  debug: async () => (await import('./commands/debug.ts')).addDebugCommands,
+  demo: async () => (await import('./commands/demo.ts')).addDemoCommand,
+  chaos: async () => (await import('./commands/chaos.ts')).addChaosCommands,
 }
 
 const EXAMPLES = `

@@ -4,7 +4,7 @@
  * transactional ID) runs on the leader of that key's partition.
  */
 import type { FindCoordinatorResponse } from '../kafka/api/10-find-coordinator.ts'
-import type { Marker } from '../log/transactions.ts'
+import type { Marker } from '../log/producers/transaction-index.ts'
 import { COORDINATOR_NOT_AVAILABLE, NONE } from '../wire/errors.ts'
 import type { CoordinatorLog } from './log.ts'
 import { partitionOf } from './runtime.ts'
@@ -17,7 +17,7 @@ export interface InternalTopic {
     readonly partitions: string
     readonly replicas: string
     readonly segmentBytes: string
-    /** Applies if the topic has three replicas. For other cases, see node/internal-topics.ts. */
+    /** Applies if the topic has three replicas. For other cases, see node/coordination/internal-topics.ts. */
     readonly minInsyncReplicas?: string
   }
   /** Higher than the limit for clients, because a large group is stored as a single record. */

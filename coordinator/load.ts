@@ -1,6 +1,6 @@
 /**
  * Loads a coordinator's log in slices, yielding to the event loop between them. If the log has a
- * table (see table.ts), the table is loaded first, followed by the rest of the log.
+ * table (see log-table.ts), the table is loaded first, followed by the rest of the log.
  *
  * Invariant: log records are replayed once each, in order, excluding control batches. Table rows
  * have unique keys and may come in any order.
@@ -8,7 +8,6 @@
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 import { CorruptionError } from '../base/errors.ts'
-import { BATCH_HEADER_BYTES } from '../log/batch.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -18,9 +17,10 @@ import {
   producerEpochAt,
   producerIdAt,
   recordCountAt,
-} from '../log/format.ts'
-import { decodeBatch, type LogRecord } from '../log/records.ts'
-import { readMarker } from '../log/transactions.ts'
+} from '../log/format/batch-layout.ts'
+import { BATCH_HEADER_BYTES } from '../log/format/batch-validation.ts'
+import { decodeBatch, type LogRecord } from '../log/format/records.ts'
+import { readMarker } from '../log/producers/transaction-index.ts'
 import type { OpenTransaction } from './decision.ts'
 import type { CoordinatorLog } from './log.ts'
 

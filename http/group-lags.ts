@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../base/clock.ts'
 import type { GroupFigures } from '../coordinator/group/group-reads.ts'
-import type { CommittedPosition, PartitionLag } from '../node/cluster-lags.ts'
+import type { CommittedPosition, PartitionLag } from '../node/monitoring/cluster-lags.ts'
 
 export interface GroupLagsDeps {
   readonly clock: Clock

@@ -3,7 +3,7 @@
  * must wait for it, however long that takes, or stopping the next node could leave a partition with
  * a single in-sync replica. Whether the process needs a restart is a matter for `/livez`.
  */
-import type { MetadataImage } from '../metadata/image.ts'
+import type { MetadataImage } from '../metadata/image/image.ts'
 
 /** Returns the reasons why the node is not ready; empty if it is ready. */
 export function lacksOf(

@@ -120,7 +120,7 @@ export type Caller = Pick<
 /** The single entry point to the active controller, on whichever node it runs. */
 export interface ControllerPort {
   /**
-   * Sends a request of a controller API (listed in `metadata/controller.ts`) in its latest version.
+   * Sends a request of a controller API (listed in `metadata/controller/controller.ts`) in its latest version.
    * Without `caller`, the node makes the request on its own behalf.
    */
   ask<Q extends Struct, S extends Struct>(

@@ -14,9 +14,9 @@ import {
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 } from '../wire/errors.ts'
 import type { Api } from './api/define.ts'
-import type { Naming, Need } from './api/rights.ts'
+import type { Naming, Need } from './api/required-acls.ts'
 import type { AdminChange } from './audit.ts'
-import { ALL_RIGHTS, type ClientRights } from './rights.ts'
+import { ALL_RIGHTS, type ClientRights } from './client-permissions.ts'
 
 const ERRORS: Readonly<Record<Resource, number>> = {
   topic: TOPIC_AUTHORIZATION_FAILED,

@@ -9,8 +9,7 @@ import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR, NONE } from '../wire/errors.ts'
-import { checkBatch } from './batch.ts'
-import { BufferPool } from './files.ts'
+import type { AppendContext, AppendOutcome } from './append-outcome.ts'
 import {
   ATTRIBUTES_AT,
   BASE_OFFSET_AT,
@@ -26,18 +25,19 @@ import {
   RECORDS_AT,
   writeInt32,
   writeInt64,
-} from './format.ts'
+} from './format/batch-layout.ts'
+import { checkBatch } from './format/batch-validation.ts'
 import type { LogState } from './log-state.ts'
-import { OFFSET_ENTRY_BYTES } from './offset-index.ts'
-import type { AppendContext, AppendOutcome } from './outcome.ts'
-import { abortedBy, type ProducerBatch, replayBatch } from './producers.ts'
-import { rebuildProducers } from './rebuild.ts'
+import { abortedBy, type ProducerBatch, replayBatch } from './producers/producer-state.ts'
+import { type Marker, readMarker } from './producers/transaction-index.ts'
+import { rebuildProducers } from './recovery/rebuild.ts'
 import { rollAfterMs } from './retention.ts'
-import { RELATIVE_OFFSET_MAX } from './segment.ts'
-import { isFull, makeFile, writeSnapshot } from './segment-files.ts'
-import { saveGaps } from './segment-indexes.ts'
-import { TIME_ENTRY_BYTES } from './time-index.ts'
-import { type Marker, readMarker } from './transactions.ts'
+import { OFFSET_ENTRY_BYTES } from './segment/offset-index.ts'
+import { RELATIVE_OFFSET_MAX } from './segment/segment.ts'
+import { isFull, makeFile, writeSnapshot } from './segment/segment-files.ts'
+import { saveGaps } from './segment/segment-indexes.ts'
+import { TIME_ENTRY_BYTES } from './segment/time-index.ts'
+import { BufferPool } from './store/shared-resources.ts'
 
 /** From this size on, copying a batch into the gather buffer costs more than a separate write. */
 const DIRECT_BYTES = 32_768

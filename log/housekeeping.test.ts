@@ -5,9 +5,9 @@ import { SimDisk } from '../base/sim/disk.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
+import { encodeBatch } from './format/records.ts'
 import { AppendOutcome, PartitionLog } from './partition-log.ts'
 import { LogProbe } from './probe.ts'
-import { encodeBatch } from './records.ts'
 
 const SEGMENTS = 200
 const SYNC_MS = 15

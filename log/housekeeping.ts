@@ -11,13 +11,13 @@ import { assert } from '../base/assert.ts'
 import type { Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 import type { Appender } from './appender.ts'
-import { allOf } from './background.ts'
+import { setAside } from './compaction/replacement.ts'
+import { allOf } from './concurrency.ts'
 import type { LogState } from './log-state.ts'
-import { encodeSnapshot } from './producer-snapshot.ts'
-import { ensureSnapshots, makeSnapshot, rebuildSegment } from './rebuild.ts'
-import { setAside } from './replacement.ts'
+import { encodeSnapshot } from './producers/producer-snapshot.ts'
+import { ensureSnapshots, makeSnapshot, rebuildSegment } from './recovery/rebuild.ts'
 import { type DeletionReason, expiredSegments, rollAfterMs } from './retention.ts'
-import type { Segment } from './segment.ts'
+import type { Segment } from './segment/segment.ts'
 import {
   isFull,
   removeIfThere,
@@ -26,8 +26,8 @@ import {
   snapshotPath,
   syncFile,
   writeSnapshot,
-} from './segment-files.ts'
-import { INDEX_SUFFIXES } from './segment-indexes.ts'
+} from './segment/segment-files.ts'
+import { INDEX_SUFFIXES } from './segment/segment-indexes.ts'
 
 /** Segments that are fsynced together, between checks for operations waiting for the lock. */
 const GROUP_SEGMENTS = 16

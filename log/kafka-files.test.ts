@@ -7,11 +7,11 @@ import { SimDisk } from '../base/sim/disk.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import { DEFAULT_LOG_CONFIG } from './config.ts'
+import { decodeBatches } from './format/records.ts'
 import { PartitionLog, ReadPlan } from './partition-log.ts'
 import { LogProbe } from './probe.ts'
-import { decodeSnapshot, encodeSnapshot } from './producer-snapshot.ts'
-import { Producers } from './producers.ts'
-import { decodeBatches } from './records.ts'
+import { decodeSnapshot, encodeSnapshot } from './producers/producer-snapshot.ts'
+import { Producers } from './producers/producer-state.ts'
 
 /** Directories of partitions as a broker of Apache Kafka 4.3.1 left them. */
 const KAFKA = fileURLToPath(new URL('../../log/testdata/kafka-4.3.1', import.meta.url))

@@ -5,10 +5,10 @@ import { SimDisk } from '../base/sim/disk.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
-import { LogShared } from './files.ts'
+import { decodeBatches, encodeBatch } from './format/records.ts'
 import { AppendOutcome, PartitionLog, ReadPlan } from './partition-log.ts'
 import { LogProbe } from './probe.ts'
-import { decodeBatches, encodeBatch } from './records.ts'
+import { LogShared } from './store/shared-resources.ts'
 
 const SEEDS = 60
 const STEPS = 80

@@ -8,17 +8,17 @@
 import { assert } from '../base/assert.ts'
 import { isShortage, StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
+import { type AppendContext, type AppendOutcome, refuse } from './append-outcome.ts'
 import { storageErrorCode } from './appender.ts'
-import type { AsideCopy } from './aside.ts'
 import type {
   AbortedRange,
   CleanableLog,
   CleanableSegment,
   CleanedSegment,
   LastOfProducer,
-} from './cleaner.ts'
+} from './compaction/cleaner.ts'
+import { discard, Replacement } from './compaction/replacement.ts'
 import type { LogConfig } from './config.ts'
-import type { EpochEnd } from './epochs.ts'
 import {
   type AbortedTransaction,
   type ActiveProducer,
@@ -27,18 +27,18 @@ import {
   lastOfProducersOf,
   recoveryPointOf,
 } from './inspection.ts'
+import type { EpochEnd } from './leader-epochs.ts'
 import type { DamagedRange, LogOptions, LogState, NewLogOptions } from './log-state.ts'
 import { LogWork } from './log-work.ts'
-import { type AppendContext, type AppendOutcome, refuse } from './outcome.ts'
 import { LogReader, type ReadPlan } from './reader.ts'
-import { newState, openState } from './recovery.ts'
+import type { AsideCopy } from './recovery/quarantine.ts'
+import { newState, openState } from './recovery/recovery.ts'
+import { removeNote } from './recovery/truncated-end.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
+import { type ScrubPace, scrubSegments } from './repair/scrubber.ts'
 import { isPossibleGap } from './repair/verification.ts'
-import { discard, Replacement } from './replacement.ts'
-import { type ScrubPace, scrubSegments } from './scrubber.ts'
+import { type FoundOffset, searchMaxTimestamp, searchTime } from './segment/time-search.ts'
 import type { ShortageRetries } from './shortage.ts'
-import { type FoundOffset, searchMaxTimestamp, searchTime } from './time-search.ts'
-import { removeNote } from './truncated-end.ts'
 import {
   prepareFullTruncation,
   prepareTruncation,
@@ -46,14 +46,14 @@ import {
   trustedEnd,
 } from './truncation.ts'
 
-export type { AsideCopy } from './aside.ts'
+export { type AppendContext, AppendOutcome } from './append-outcome.ts'
 export { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
-export type { EpochEnd } from './epochs.ts'
 export type { AbortedTransaction, ActiveProducer } from './inspection.ts'
+export type { EpochEnd } from './leader-epochs.ts'
 export type { DamagedRange, LogOptions, LogParts } from './log-state.ts'
-export { type AppendContext, AppendOutcome } from './outcome.ts'
 export { ReadPlan } from './reader.ts'
-export type { FoundOffset } from './time-search.ts'
+export type { AsideCopy } from './recovery/quarantine.ts'
+export type { FoundOffset } from './segment/time-search.ts'
 
 export class PartitionLog implements CleanableLog {
   readonly #state: LogState

@@ -16,9 +16,9 @@ import {
   lastOffsetDeltaAt,
   leaderEpochAt,
   RECORDS_AT,
-} from './format.ts'
+} from './format/batch-layout.ts'
 import type { LogState } from './log-state.ts'
-import { Found, Segment } from './segment.ts'
+import { Found, Segment } from './segment/segment.ts'
 
 export class ReadPlan {
   /**

@@ -8,10 +8,10 @@ import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import { KAFKA_STORAGE_ERROR, NONE } from '../wire/errors.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
+import { decodeBatches, encodeBatch } from './format/records.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from './partition-log.ts'
-import { decodeBatches, encodeBatch } from './records.ts'
-import { LogStore } from './store.ts'
-import { encodeMarker } from './transactions.ts'
+import { encodeMarker } from './producers/transaction-index.ts'
+import { LogStore } from './store/store.ts'
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const AFFECTED: Record<'ENOSPC' | 'EMFILE', readonly DiskOperation[]> = {

@@ -6,11 +6,11 @@
  * `flush=group`) or the log is in the flush schedule.
  */
 import { assert } from '../base/assert.ts'
-import { allOf } from './background.ts'
-import type { Flushable } from './flush-schedule.ts'
+import { allOf } from './concurrency.ts'
 import type { LogState } from './log-state.ts'
-import type { Segment } from './segment.ts'
-import { makeGapsDurable } from './segment-files.ts'
+import type { Segment } from './segment/segment.ts'
+import { makeGapsDurable } from './segment/segment-files.ts'
+import type { Flushable } from './store/flush-schedule.ts'
 
 /** Under every flush policy, this many unsynced bytes start a background fsync. */
 const BACKGROUND_SYNC_BYTES = 16_777_216

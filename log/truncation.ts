@@ -6,10 +6,9 @@
  */
 import { assert } from '../base/assert.ts'
 import { isShortage } from '../base/errors.ts'
-import { LEADER_EPOCHS } from './checkpoints.ts'
 import type { LogState } from './log-state.ts'
-import { rebuildProducers } from './rebuild.ts'
-import { Found, type Segment } from './segment.ts'
+import { rebuildProducers } from './recovery/rebuild.ts'
+import { Found, type Segment } from './segment/segment.ts'
 import {
   makeFile,
   makeGapsDurable,
@@ -19,8 +18,9 @@ import {
   saveEpochs,
   snapshotOffsets,
   snapshotPath,
-} from './segment-files.ts'
-import { forgetSaved } from './segment-indexes.ts'
+} from './segment/segment-files.ts'
+import { forgetSaved } from './segment/segment-indexes.ts'
+import { LEADER_EPOCHS } from './store/checkpoints.ts'
 
 /** Assumed maximum size of a misdirected write: one block, or the few a device writes together. */
 export const MISPLACED_BYTES = 64 * 1024

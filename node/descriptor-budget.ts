@@ -2,7 +2,7 @@
  * Divides the process's limit on file descriptors, so that client connections cannot use up the
  * descriptors that the logs and the connections between nodes need.
  */
-import { OPEN_FILES_MAX } from '../log/files.ts'
+import { OPEN_FILES_MAX } from '../log/store/shared-resources.ts'
 
 /** For indexes, checkpoints, unsynced segments, state stores, other nodes and HTTP. */
 const OTHER_FILES_MAX = 4096

@@ -20,7 +20,7 @@ import { Fuzzer } from '../kafka/api/testing/fuzz.ts'
 import { Cluster } from '../kafka/client/cluster.ts'
 import { BrokerConnection, ClientError } from '../kafka/client/connection.ts'
 import { Producer } from '../kafka/client/producer.ts'
-import { encodeBatch } from '../log/records.ts'
+import { encodeBatch } from '../log/format/records.ts'
 import { GrpcRpc } from '../proto/rpc.ts'
 import { Node } from './node.ts'
 

@@ -16,16 +16,13 @@ import type { World } from '../base/world.ts'
 import type { Settings } from '../config/settings.ts'
 import { topicLogConfig } from '../config/topic-log-config.ts'
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
-import type { Tables } from '../coordinator/tables.ts'
+import type { Tables } from '../coordinator/snapshots/table-store.ts'
 import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts'
 import { allocateProducerIds } from '../kafka/api/67-allocate-producer-ids.ts'
 import { KafkaServer } from '../kafka/server/listener.ts'
 import { LogProbe } from '../log/probe.ts'
-import { type ListedLog, LogStore } from '../log/store.ts'
-import type { MetadataDelta } from '../metadata/apply.ts'
-import type { ElectionKind } from '../metadata/election-figures.ts'
-import { rejectForeignDirectories } from '../metadata/foreign-directories.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../metadata/image.ts'
+import { type ListedLog, LogStore } from '../log/store/store.ts'
+import { rejectForeignDirectories } from '../metadata/identity/foreign-directories.ts'
 import {
   adoptClusterId,
   type Claim,
@@ -34,12 +31,23 @@ import {
   type Identity,
   lockMetadataDirectory,
   newUuid,
-} from '../metadata/meta-properties.ts'
-import { findMetadataLog, hasBeenMember, refuseUnnamed } from '../metadata/metadata-place.ts'
-import { type MetadataQuorum, NotLeaderError, QuorumTimeoutError } from '../metadata/quorum.ts'
-import type { RaftQuorum } from '../metadata/raft-quorum.ts'
-import { knownDirectory } from '../metadata/replica-facts.ts'
-import { RunMarks } from '../metadata/run-marks.ts'
+} from '../metadata/identity/meta-properties.ts'
+import {
+  findMetadataLog,
+  hasBeenMember,
+  refuseUnnamed,
+} from '../metadata/identity/metadata-location.ts'
+import { RunMarks } from '../metadata/identity/run-marks.ts'
+import type { MetadataDelta } from '../metadata/image/apply.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../metadata/image/image.ts'
+import type { ElectionKind } from '../metadata/partitions/election-counts.ts'
+import { knownDirectory } from '../metadata/partitions/replica-facts.ts'
+import {
+  type MetadataQuorum,
+  NotLeaderError,
+  QuorumTimeoutError,
+} from '../metadata/quorum/quorum.ts'
+import type { RaftQuorum } from '../metadata/quorum/raft-quorum.ts'
 import {
   CLUSTER_LAG,
   CLUSTER_OWNERS,
@@ -53,22 +61,22 @@ import { QuotaTable } from '../security/quotas.ts'
 import { NodeController } from './adapters/controller.ts'
 import { NodeTopics } from './adapters/topics.ts'
 import { NodeBroker } from './broker.ts'
-import { ClusterLags } from './cluster-lags.ts'
 import { ClusterMember, type Endpoint } from './cluster-member.ts'
-import { ClusterThroughput } from './cluster-throughput.ts'
-import { Coordinators } from './coordinators.ts'
+import { Coordinators } from './coordination/coordinators.ts'
+import { autoCreation } from './coordination/internal-topics.ts'
+import { ProducerIds } from './coordination/producer-ids.ts'
 import { type DescriptorBudget, descriptorBudget } from './descriptor-budget.ts'
-import { DiskGenerations } from './disk-generations.ts'
-import { firstUsers } from './first-users.ts'
 import { HealthMonitor } from './health/monitor.ts'
-import { autoCreation } from './internal-topics.ts'
+import { ClusterLags } from './monitoring/cluster-lags.ts'
+import { ClusterThroughput } from './monitoring/cluster-throughput.ts'
+import { PartitionLags } from './monitoring/partition-lags.ts'
+import { ThroughputMeter } from './monitoring/throughput.ts'
 import { connectionLimits, serverOptions } from './options.ts'
-import { PartitionLags } from './partition-lags.ts'
-import { Partitions } from './partitions.ts'
-import { ProducerExpiration } from './producer-expiration.ts'
-import { ProducerIds } from './producer-ids.ts'
-import { ThroughputMeter } from './throughput.ts'
-import { tokensOf } from './tokens.ts'
+import { DiskGenerations } from './replicas/disk-generations.ts'
+import { Partitions } from './replicas/partitions.ts'
+import { ProducerExpiration } from './replicas/producer-expiration.ts'
+import { firstUsers } from './security/first-users.ts'
+import { tokensOf } from './security/oauth-verifier.ts'
 import { VERSION } from './version.ts'
 
 const SAMPLE_MS = 1000

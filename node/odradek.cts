@@ -5,7 +5,7 @@
  * threads is too few. The size must be set here, because Node reads ES modules on the pool, so it
  * may already be fixed when `cli/main.ts` runs.
  *
- * The program is a single bundle with a V8 code cache next to it (`deploy/release/program.ts`).
+ * The program is a single bundle with a V8 code cache next to it (`tools/release/program.ts`).
  * Loading its 650 modules individually takes three times as long, and is done only if they are
  * newer than the bundle.
  */

@@ -9,7 +9,7 @@ import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
-import { AckWaiters } from './waiters.ts'
+import { AckWaiters } from './leader/delayed-produce.ts'
 
 export class Deletions {
   readonly #log: PartitionLog

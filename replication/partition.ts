@@ -21,17 +21,25 @@ import {
   REQUEST_TIMED_OUT,
   UNKNOWN_LEADER_EPOCH,
 } from '../wire/errors.ts'
-import { type Admission, type Admitting, admit, checkEpochs, endOfEpoch } from './admission.ts'
 import { Deletions } from './deletions.ts'
-import { FollowerRole } from './follower.ts'
-import { FORGOTTEN_AFTER_MS, Hold } from './former-leaders.ts'
+import { FollowerRole } from './follower/follower.ts'
+import { type EndOwner, LogEnd } from './follower/truncation.ts'
 import { Impairment } from './impairment.ts'
-import { Leader, type Led } from './leader.ts'
+import {
+  type Admission,
+  type Admitting,
+  admit,
+  checkEpochs,
+  endOfEpoch,
+} from './leader/admission.ts'
+import { FORGOTTEN_AFTER_MS, Hold } from './leader/former-leaders.ts'
+import { type Yielder, Yielding } from './leader/handover.ts'
+import { Leader, type Led } from './leader/leader.ts'
+import type { Feed, RemoteReplica } from './leader/remote-replica.ts'
+import { LogTail } from './leader/tail.ts'
+import { WritableReplica } from './leader/writable.ts'
 import { offsetForListing } from './list-offsets.ts'
-import { type EndOwner, LogEnd } from './log-end.ts'
-import type { Subscribe } from './messages.ts'
 import type { Isolation } from './readable.ts'
-import type { Feed, RemoteReplica } from './remote-replica.ts'
 import { type RangeRequest, Repair, type RepairOwner } from './repair.ts'
 import {
   type FollowLink,
@@ -40,11 +48,9 @@ import {
   type PartitionParts,
   type ReplicaState,
 } from './role.ts'
+import type { Subscribe } from './stream/messages.ts'
 import { SyncLoop, type SyncOwner } from './sync-loop.ts'
-import { LogTail } from './tail.ts'
 import { Watermark } from './watermark.ts'
-import { WritableReplica } from './writable.ts'
-import { type Yielder, Yielding } from './yielding.ts'
 
 /** Bytes per fsync while a follower catches up. A larger fsync would delay other partitions. */
 const CATCH_UP_SYNC_BYTES = 200_000

@@ -3,11 +3,11 @@ import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
 import type { RangeCopy } from '../log/repair/range-copy.ts'
-import type { IsrPort } from './isr.ts'
+import type { IsrPort } from './leader/isr.ts'
+import type { TailMemory } from './leader/tail.ts'
 import type { Partition } from './partition.ts'
 import type { ReplicationProbe } from './probe.ts'
 import type { RangeRequest } from './repair.ts'
-import type { TailMemory } from './tail.ts'
 
 /**
  * The state of a replica:

@@ -1,7 +1,7 @@
 /** Compacted topics of which a replica was away, or lost something, while keys were deleted. */
 import assert from 'node:assert/strict'
+import { decodeBatches, encodeBatch } from '../log/format/records.ts'
 import { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
-import { decodeBatches, encodeBatch } from '../log/records.ts'
 import type { Partition } from './partition.ts'
 import { TestCluster, type TestNode } from './testing/cluster.ts'
 import { copyOf, putBack } from './testing/copies.ts'

@@ -1,4 +1,4 @@
-import { compareRandomCases } from './testing/random-rights.ts'
+import { compareRandomCases } from './testing/random-acls.ts'
 
 describe('security/authorizer, at length', () => {
   for (let seed = 1; seed <= 5; seed++) {

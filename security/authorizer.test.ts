@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type Acl, OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from './acls.ts'
 import { Authorizer } from './authorizer.ts'
-import { compareRandomCases } from './testing/random-rights.ts'
+import { compareRandomCases } from './testing/random-acls.ts'
 
 describe('security/authorizer', () => {
   it('decides random cases as a reading of all ACLs does', () => {

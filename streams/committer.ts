@@ -19,8 +19,8 @@ import {
   UNKNOWN_PRODUCER_ID,
 } from '../wire/errors.ts'
 import type { Place } from './engine.ts'
+import { unwritable } from './error-messages.ts'
 import type { Output } from './partition.ts'
-import { unwritable } from './sentences.ts'
 
 /**
  * The result of a commit. Two outcomes occur during a rebalance: 'refused' means that the records

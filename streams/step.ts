@@ -1,5 +1,5 @@
 /** The definition of an application, and the types of its `each` handlers (steps). */
-import type { RecordHeader } from '../log/records.ts'
+import type { RecordHeader } from '../log/format/records.ts'
 import type { Codec } from './codec.ts'
 import type { Part } from './flow/graph.ts'
 import type { Topic } from './topic.ts'

@@ -2,7 +2,7 @@
 import type { Cluster } from '../kafka/client/cluster.ts'
 import type { Place } from './engine.ts'
 import { type Definition, inputsOf } from './step.ts'
-import { prepareTopics } from './topics.ts'
+import { prepareTopics } from './topic-setup.ts'
 
 export class TopicWatch {
   readonly #cluster: Cluster

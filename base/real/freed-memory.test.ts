@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { skip } from '../mocha-reporter.ts'
+import { skip } from '../testing/skip.ts'
 
 const PAGES = 65_536
 /** Runs in a separate process, because other tests have changed this one's malloc thresholds. */

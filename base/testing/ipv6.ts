@@ -1,6 +1,7 @@
 /** Skips a test if the machine has no IPv6. */
-import { skip } from '../mocha-reporter.ts'
+
 import { realNetwork } from '../real/network.ts'
+import { skip } from './skip.ts'
 
 export async function skipWithoutIpv6(context: Mocha.Context): Promise<void> {
   const nobody = () => ({ onBytes() {}, onDrain() {}, onClose() {} })

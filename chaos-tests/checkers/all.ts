@@ -1,5 +1,6 @@
 /** All checkers, each under the names of the anomalies that it finds. */
 import { unavailability } from './availability.ts'
+import { disorderedRows, lostKeys, unwrittenRows } from './compacted-topics.ts'
 import { endsThatGoBack, staleLatest, watermarksThatGoBack, wrongSearches } from './ends.ts'
 import { commitsThatRegress, doubleOwners, staleCommits, wrongBookmarks } from './groups.ts'
 import type { History, Violation } from './history.ts'
@@ -20,7 +21,6 @@ import {
   vanishedReads,
 } from './records.ts'
 import { divergedReplicas } from './replicas.ts'
-import { disorderedRows, lostKeys, unwrittenRows } from './tables.ts'
 import { abortedReads, stuckStableOffsets, tornTransactions, zombies } from './transactions.ts'
 import { deletedRecords, earlyDeletions, lostStarts, remadeTopics } from './trims.ts'
 import { leadersWithoutVotes, votesThatGoBack } from './votes.ts'

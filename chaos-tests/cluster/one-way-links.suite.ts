@@ -3,9 +3,9 @@
  * leads within 5 s and goes on to, there is one election at most in 10 s, and the cluster takes records.
  */
 import assert from 'node:assert/strict'
-import { skip } from '../../base/mocha-reporter.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { Producer } from '../../kafka/client/producer.ts'

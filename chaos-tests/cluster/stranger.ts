@@ -12,8 +12,8 @@ import {
   type Producer,
 } from 'kafkajs'
 import type { Send } from '../checkers/history.ts'
-import type { ClientContext } from '../sim/client-context.ts'
-import { decodePayload, encodePayload } from '../sim/payload.ts'
+import type { ClientContext } from '../sim/workloads/client-context.ts'
+import { decodePayload, encodePayload } from '../sim/workloads/payload.ts'
 
 export interface StrangerSpec {
   readonly topic: string

@@ -18,8 +18,8 @@ import {
   startServer,
   temporaryDirectory,
 } from '../cluster/processes.ts'
+import { COMPAT_SOURCES, prepareKafkaLibs, preparePython } from '../cluster/toolchains.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'
-import { COMPAT_SOURCES, prepareKafkaLibs, preparePython } from '../compat/toolchains.ts'
 
 const TOPIC = 'durable'
 const PARTITIONS = 4

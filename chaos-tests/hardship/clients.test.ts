@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
-import { skip } from '../../base/mocha-reporter.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { fetchFrame, metadataFrame, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { type ServerProcess, startServer } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, statSync, unlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { skip } from '../../base/mocha-reporter.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import {
   fetchAnswer,

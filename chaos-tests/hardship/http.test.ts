@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
-import { skip } from '../../base/mocha-reporter.ts'
+import { skip } from '../../base/testing/skip.ts'
 import { produceError, produceFrame, recordBatch, sampleValues } from '../cluster/frames.ts'
 import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'

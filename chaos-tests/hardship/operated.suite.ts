@@ -1,7 +1,7 @@
 /**
  * Real nodes to which a person does what loses records elsewhere: disks that change on all nodes, a
  * topic deleted while one is away, the loss of most voters. The same in more orders, on virtual time:
- * chaos-tests/sim/directories.test.ts and recovery.test.ts.
+ * chaos-tests/sim/scenarios/directories.test.ts and recovery.test.ts.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

@@ -10,7 +10,7 @@
  *   and cuts all the rest;
  * - a recovery that elects the shorter of two logs: the longer one objects, and leads.
  */
-import type { FaultName } from './plan.ts'
+import type { FaultName } from './runner/plan.ts'
 
 export interface Bug {
   readonly name: string
@@ -27,16 +27,16 @@ export interface Bug {
   readonly test?: string
 }
 
-const DISKS = 'node/disks.test.js'
+const DISKS = 'node/replicas/disks.test.js'
 const POWER: readonly FaultName[] = ['power-loss', 'power-loss-all', 'kill', 'reset']
 const FAILOVER: readonly FaultName[] = ['kill', 'restart', 'isolate', 'cut', 'pause', 'power-loss']
-const RECOVERY = 'chaos-tests/sim/recovery.test.js'
-const DIRECTORIES = 'chaos-tests/sim/directories.test.js'
-const CLOCKS = 'chaos-tests/sim/clocks.test.js'
+const RECOVERY = 'chaos-tests/sim/scenarios/recovery.test.js'
+const DIRECTORIES = 'chaos-tests/sim/scenarios/directories.test.js'
+const CLOCKS = 'chaos-tests/sim/scenarios/clocks.test.js'
 const TOMBSTONES = 'replication/tombstones.test.js'
-const MODEL = 'metadata/controller-model.test.js'
-const CORRUPTION = 'chaos-tests/sim/corruption.test.js'
-const OBJECTION = 'replication/objection.test.js'
+const MODEL = 'metadata/controller/controller-model.test.js'
+const CORRUPTION = 'chaos-tests/sim/scenarios/corruption.test.js'
+const OBJECTION = 'replication/follower/objection.test.js'
 
 export const BUGS: readonly Bug[] = [
   {
@@ -48,21 +48,21 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'the watermark waits for nobody',
-    file: 'replication/leader.js',
+    file: 'replication/leader/leader.js',
     find: 'if (remote.position < lowest && this.isr.counts(remote.nodeId))',
     replace: 'if (false)',
     faults: FAILOVER,
   },
   {
     name: 'a follower is admitted without a look at its epochs',
-    file: 'replication/admission.js',
+    file: 'replication/leader/admission.js',
     find: 'if (epoch < lastEpoch || endOffset < fetchOffset)',
     replace: 'if (false)',
     faults: FAILOVER,
   },
   {
     name: 'the watermark moves with too few in sync',
-    file: 'replication/leader.js',
+    file: 'replication/leader/leader.js',
     find: 'if (this.isr.committed.length < minIsr)',
     replace: 'if (false)',
     faults: FAILOVER,
@@ -83,7 +83,7 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a follower joins the ISR before it has caught up',
-    file: 'replication/leader.js',
+    file: 'replication/leader/leader.js',
     find: 'remote.position >= this.#led.highWatermark &&',
     replace: '',
     faults: ['isolate', 'bandwidth', 'slow-links'],
@@ -133,7 +133,7 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a failed sync is forgotten over a restart',
-    file: 'log/failed-sync.js',
+    file: 'log/recovery/failed-sync.js',
     find: 'if (disk.exists(file.path)) {',
     replace: 'if (false) {',
     faults: ['sync-error', 'power-loss-all', 'kill-all'],
@@ -141,35 +141,35 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'what a start cut off is not told to the controller',
-    file: 'metadata/replica-facts.js',
+    file: 'metadata/partitions/replica-facts.js',
     find: "return log.isCut ? 'cut' : 'whole';",
     replace: "return 'whole';",
     faults: ['flip', 'kill', 'kill-all', 'power-loss-all'],
   },
   {
     name: 'a log whose folder is gone is made anew, and may lead',
-    file: 'metadata/replica-facts.js',
+    file: 'metadata/partitions/replica-facts.js',
     find: 'if (isRemembered)',
     replace: 'if (false)',
     test: DISKS,
   },
   {
     name: 'a log that is shorter than it was may lead',
-    file: 'metadata/replica-facts.js',
+    file: 'metadata/partitions/replica-facts.js',
     find: '|| log.isShort)',
     replace: ')',
-    test: 'metadata/replica-facts.test.js',
+    test: 'metadata/partitions/replica-facts.test.js',
   },
   {
     name: 'an older copy of a disk may lead',
-    file: 'metadata/replica-facts.js',
+    file: 'metadata/partitions/replica-facts.js',
     find: 'if (log.isOld && !wasAwaited)',
     replace: 'if (false)',
-    test: 'metadata/replica-facts.test.js',
+    test: 'metadata/partitions/replica-facts.test.js',
   },
   {
     name: 'of two copies of a log the first one counts',
-    file: 'log/found-logs.js',
+    file: 'log/store/found-logs.js',
     find: 'isAbove(one.ranks, best.ranks) ? one : best',
     replace: 'best',
     test: DISKS,
@@ -205,21 +205,21 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a log ends at its recovery point after a crash, and offsets are given again',
-    file: 'log/recovery-scan.js',
+    file: 'log/recovery/recovery-scan.js',
     find: 'state.logEndOffset = end;',
     replace: 'state.logEndOffset = Math.min(end, recoveryPoint);',
     faults: POWER,
   },
   {
     name: 'a start forgets the sequences of producers',
-    file: 'log/recovery-scan.js',
+    file: 'log/recovery/recovery-scan.js',
     find: 'const aborted = replayBatch(',
     replace: 'const aborted = undefined; if (false) replayBatch(',
     faults: ['kill', 'kill-all', 'reset', 'reset-all'],
   },
   {
     name: 'a start forgets the leader epochs',
-    file: 'log/recovery-scan.js',
+    file: 'log/recovery/recovery-scan.js',
     find: 'epochs.assign(leaderEpochAt(buffer, at), baseOffset);',
     replace: '',
     faults: FAILOVER,
@@ -233,14 +233,14 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a follower cuts its log at the watermark',
-    file: 'replication/follower.js',
+    file: 'replication/follower/follower.js',
     find: 'this.#cut(() => this.partition.end.cut(target));',
     replace: 'this.#cut(() => this.partition.end.cut(this.partition.highWatermark));',
     faults: ['kill-all', 'power-loss-all', 'jitter'],
   },
   {
     name: 'a follower of an earlier epoch is admitted',
-    file: 'replication/admission.js',
+    file: 'replication/leader/admission.js',
     find: 'if (subscribe.leaderEpoch < leaderEpoch)',
     replace: 'if (false)',
     faults: FAILOVER,
@@ -261,21 +261,21 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'whoever is alive may lead',
-    file: 'metadata/partition-change.js',
+    file: 'metadata/partitions/partition-change.js',
     find: "if (!this.#rules.isUncleanAllowed && this.#target.election !== 'unclean')",
     replace: 'if (false)',
     faults: ['kill', 'kill-all', 'power-loss', 'isolate'],
   },
   {
     name: 'a move ends before all that are wanted are in sync',
-    file: 'metadata/partition-change.js',
+    file: 'metadata/partitions/partition-change.js',
     find: 'if (!awaitedReplicas(moving).every(isInSync))',
     replace: 'if (!awaitedReplicas(moving).some(isInSync))',
     test: MODEL,
   },
   {
     name: 'a move that goes elsewhere drops what the one before had added',
-    file: 'metadata/partition-change.js',
+    file: 'metadata/partitions/partition-change.js',
     find: 'this.#replicas = [...wanted, ...this.#removing];',
     replace:
       'this.#removing = this.#removing.filter((id) => settled.includes(id)); this.#replicas = [...wanted, ...this.#removing];',
@@ -283,77 +283,77 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a cancel drops replicas that have everything',
-    file: 'metadata/partition-change.js',
+    file: 'metadata/partitions/partition-change.js',
     find: '!whole.has(id) && this.#isActive(id)',
     replace: '!wanted.includes(id)',
-    test: 'metadata/partition-change.test.js',
+    test: 'metadata/partitions/partition-change.test.js',
   },
   {
     name: 'a cancel drops half a copy though too few others are in sync',
-    file: 'metadata/partition-change.js',
+    file: 'metadata/partitions/partition-change.js',
     find: 'if (inSync.length < Math.min(this.#rules.minInsyncReplicas, wanted.length))',
     replace: 'if (false)',
-    test: 'metadata/partition-change.test.js',
+    test: 'metadata/partitions/partition-change.test.js',
   },
   {
     name: 'a cancel is taken though none of the replicas before has everything',
-    file: 'metadata/reassignments.js',
+    file: 'metadata/partitions/reassignments.js',
     find: 'if (!hasAll && !rules.isUncleanAllowed)',
     replace: 'if (false)',
-    test: 'metadata/reassignments.test.js',
+    test: 'metadata/partitions/reassignments.test.js',
   },
   {
     name: 'a replica that a move is adding leads without being asked for',
-    file: 'metadata/partition-change.js',
+    file: 'metadata/partitions/partition-change.js',
     find: "if (settled !== undefined || this.#target.election !== 'unclean')",
     replace: 'if (settled !== undefined)',
-    test: 'metadata/partition-change.test.js',
+    test: 'metadata/partitions/partition-change.test.js',
   },
   {
     name: 'a moved log is deleted at once',
-    file: 'node/disowned-logs.js',
+    file: 'node/replicas/disowned-logs.js',
     find: 'if (endOffset <= logStartOffset)',
     replace: 'if (true)',
-    test: 'node/partitions.test.js',
+    test: 'node/replicas/partitions.test.js',
   },
   {
     name: 'a moved log is deleted before all new replicas are in sync',
-    file: 'node/disowned-logs.js',
+    file: 'node/replicas/disowned-logs.js',
     find: 'isSettled && isr.length === replicas.length',
     replace: 'isSettled',
-    test: 'node/partitions.test.js',
+    test: 'node/replicas/partitions.test.js',
   },
   {
     name: 'a moved log is deleted though its leader has other records',
-    file: 'node/disowned-logs.js',
+    file: 'node/replicas/disowned-logs.js',
     find: 'if (!isSame && !(isSuccessor && leader.endOffset >= kept.committedEnd))',
     replace: 'if (false)',
-    test: 'node/partitions.test.js',
+    test: 'node/replicas/partitions.test.js',
   },
   {
     name: 'a topic that the metadata do not know counts as deleted',
-    file: 'node/disowned-logs.js',
+    file: 'node/replicas/disowned-logs.js',
     find: 'this.#deleted.ids.has(topicId)',
     replace: 'true',
-    test: 'node/partitions.test.js',
+    test: 'node/replicas/partitions.test.js',
   },
   {
     name: 'a recovery elects leaders before all have said what they have',
-    file: 'metadata/recovered-partitions.js',
+    file: 'metadata/partitions/recovered-partitions.js',
     find: 'if (!this.#isKnown(view.image, topic, partition))',
     replace: 'if (false)',
     test: RECOVERY,
   },
   {
     name: 'a recovery goes on with the producer ids of old metadata',
-    file: 'metadata/forced-quorum.js',
+    file: 'metadata/quorum/forced-quorum.js',
     find: 'counters.number(image.nextProducerId)',
     replace: 'image.nextProducerId',
     test: RECOVERY,
   },
   {
     name: 'the metadata log is looked for in one directory',
-    file: 'metadata/metadata-place.js',
+    file: 'metadata/identity/metadata-location.js',
     find: 'const [first = wanted] = places;',
     replace: 'const first = wanted;',
     test: DIRECTORIES,
@@ -367,14 +367,14 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a replica with an empty disk stays in the ISR',
-    file: 'metadata/broker-registrations.js',
+    file: 'metadata/brokers/broker-registrations.js',
     find: 'return { lost: self, directories };',
     replace: 'return undefined;',
     faults: ['wipe'],
   },
   {
     name: 'a replica that is about to leave counts no more',
-    file: 'replication/isr.js',
+    file: 'replication/leader/isr.js',
     find: 'return this.#committed.includes(nodeId) || this.#proposed?.includes(nodeId) === true',
     replace: 'return (this.#proposed ?? this.#committed).includes(nodeId)',
     faults: ['cut', 'cut-one-way'],
@@ -417,14 +417,14 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'compaction drops the newest row of a key',
-    file: 'log/batch-cleaner.js',
+    file: 'log/compaction/batch-cleaner.js',
     find: 'if (offset < map.get(key))',
     replace: 'if (offset <= map.get(key))',
     faults: ['kill'],
   },
   {
     name: 'compaction drops a deletion at first sight',
-    file: 'log/batch-cleaner.js',
+    file: 'log/compaction/batch-cleaner.js',
     find: 'if (horizon === undefined || deletionsNowMs < horizon)',
     replace: 'if (false)',
     faults: ['kill'],
@@ -438,45 +438,45 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'tombstones go while a replica is away',
-    file: 'log/cleaner.js',
+    file: 'log/compaction/cleaner.js',
     find: 'this.#dropsTombstones ? nowMs : nowMs - HELD_MS_MAX',
     replace: 'nowMs',
     test: TOMBSTONES,
   },
   {
     name: 'compaction does not remember that it took tombstones',
-    file: 'log/replacement.js',
+    file: 'log/compaction/replacement.js',
     find: 'state.tombstones.raise(cleaned.deletionsGoneTo)',
     replace: 'state.tombstones.raise(0)',
     test: 'log/model.test.js',
   },
   {
     name: 'a replica goes on behind deletions that are gone',
-    file: 'replication/follower.js',
+    file: 'replication/follower/follower.js',
     find: 'log.logEndOffset >= from || log.tombstonesFrom >= from',
     replace: 'true',
     test: TOMBSTONES,
   },
   {
     name: 'a compacted log is cut like any other',
-    file: 'replication/log-end.js',
+    file: 'replication/follower/truncation.js',
     find: 'isCommitted && log.config.isCompacted',
     replace: 'false',
     test: TOMBSTONES,
   },
   {
     name: 'the folder of a deleted topic is looked for in any letter case',
-    file: 'log/removals.js',
+    file: 'log/store/removals.js',
     find: 'disk.list(path).some((entry) => entry.name === name)',
     replace: "disk.exists(path + '/' + name)",
-    test: 'log/store.test.js',
+    test: 'log/store/store.test.js',
   },
   {
     name: 'the topic of groups gets more partitions',
-    file: 'metadata/topic-changes.js',
+    file: 'metadata/topics/topic-changes.js',
     find: 'if (INTERNAL_TOPICS.has(growth.name))',
     replace: 'if (false)',
-    test: 'metadata/controller.test.js',
+    test: 'metadata/controller/controller.test.js',
   },
   {
     name: 'records expire by the clock of each node',
@@ -487,7 +487,7 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'committed offsets expire by the clock of their coordinator',
-    file: 'node/coordinators.js',
+    file: 'node/coordination/coordinators.js',
     find: 'const expiryMs = () => member.mesh.time.expiryMs()',
     replace: 'const expiryMs = () => world.clock.nowMs()',
     test: CLOCKS,
@@ -508,35 +508,35 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a gap in the sequences of a producer is taken',
-    file: 'log/producers.js',
+    file: 'log/producers/producer-state.js',
     find: 'if (batch.baseSequence !== expected)',
     replace: 'if (false)',
     faults: ['reset', 'reset-all', 'late-replay'],
   },
   {
     name: 'a timer outlives its node',
-    file: 'node/partitions.js',
+    file: 'node/replicas/partitions.js',
     find: 'this.#watched.close();',
     replace: '',
     faults: ['restart'],
   },
   {
     name: 'a follower cuts committed records when its leader lacks them',
-    file: 'replication/log-end.js',
+    file: 'replication/follower/truncation.js',
     find: 'if (isCommitted && !(await this.#objection.allowsCut(from)))',
     replace: 'if (false)',
     test: OBJECTION,
   },
   {
     name: 'committed records are cut without a copy',
-    file: 'replication/objection.js',
+    file: 'replication/follower/objection.js',
     find: 'if (from >= log.logEndOffset)',
     replace: 'if (true)',
     test: OBJECTION,
   },
   {
     name: 'a replica drops what it mends before its leader has shown that it has that',
-    file: 'replication/fetcher.js',
+    file: 'replication/follower/fetcher.js',
     find: 'if (isToBeMended && followed.isCompared)',
     replace: 'if (isToBeMended)',
     test: OBJECTION,
@@ -578,42 +578,42 @@ export const BUGS: readonly Bug[] = [
   },
   {
     name: 'a move ends at once on a node that has fallen silent',
-    file: 'metadata/controller.js',
+    file: 'metadata/controller/controller.js',
     find: 'remainingNodes(this.#parts.quorum.image, request)',
     replace: '[]',
-    test: 'chaos-tests/sim/moving.test.js',
+    test: 'chaos-tests/sim/scenarios/reassignment.test.js',
   },
   {
     name: 'a node that stops leaves its disks as they were counted last',
-    file: 'node/disk-generations.js',
+    file: 'node/replicas/disk-generations.js',
     find: 'await Promise.race([this.#countOn(), this.#limit()]);',
     replace: '',
     test: DIRECTORIES,
   },
   {
     name: 'of two brokers that died together one counts as the last with everything',
-    file: 'metadata/broker-sessions.js',
+    file: 'metadata/brokers/broker-sessions.js',
     find: 'if (unsure.size === 0)',
     replace: 'if (true)',
-    test: 'metadata/broker-sessions.test.js',
+    test: 'metadata/brokers/broker-sessions.test.js',
   },
   {
     name: 'a leader gives way to a log that lacks some of its own records',
-    file: 'node/yields.js',
+    file: 'node/replicas/leader-handover.js',
     find: 'const isSameEpoch = latestEpoch < 0 || other.epoch === latestEpoch;',
     replace: 'const isSameEpoch = true;',
-    test: 'node/yields.test.js',
+    test: 'node/replicas/leader-handover.test.js',
   },
   {
     name: 'a leader goes by the word of a replica that others went on without',
-    file: 'metadata/leader-objections.js',
+    file: 'metadata/partitions/leader-objections.js',
     find: 'if (refusal !== NONE)',
     replace: 'if (false)',
-    test: 'metadata/leader-objections.test.js',
+    test: 'metadata/partitions/leader-objections.test.js',
   },
   {
     name: 'readers are not told which transactions were aborted',
-    file: 'kafka/server/fetch-answer.js',
+    file: 'kafka/server/fetch/fetch-response.js',
     find: 'entry.partition.abortedTransactions(entry.fetchOffset, nextOffset)',
     replace: '[]',
     faults: FAILOVER,
@@ -630,21 +630,21 @@ export const BUGS: readonly Bug[] = [
     file: 'coordinator/late-requests.js',
     find: 'mayPredate(connection, overtaken)',
     replace: 'false',
-    test: 'chaos-tests/sim/transaction-edges.test.js',
+    test: 'chaos-tests/sim/scenarios/transaction-edges.test.js',
   },
   {
     name: 'a marker that comes late ends the next transaction',
-    file: 'node/transaction-calls.js',
+    file: 'node/coordination/transaction-calls.js',
     find: 'if (sequence > 0 && this.#isLate(hello, sequence))',
     replace: 'if (false)',
     faults: FAILOVER,
   },
   {
     name: 'a marker that was sent to an earlier leader ends the next transaction',
-    file: 'node/transaction-calls.js',
+    file: 'node/coordination/transaction-calls.js',
     find: '.leaderEpoch !== leaderEpochs[i]',
     replace: '.leaderEpoch < -1',
-    test: 'node/transaction-calls.test.js',
+    test: 'node/coordination/transaction-calls.test.js',
   },
   {
     name: 'what a producer had open is forgotten when it begins anew',

@@ -3,9 +3,9 @@
  * keeps every promise on the way. What is reached by none of them is tested by nobody.
  */
 import assert from 'node:assert/strict'
-import { complaintOf, planOfSeed } from './run-seed.ts'
-import { runPlan } from './sim-run.ts'
-import { missedIn, reachedIn } from './sometimes.ts'
+import { missedIn, reachedIn } from './observers/sometimes.ts'
+import { complaintOf, planOfSeed } from './runner/run-seed.ts'
+import { runPlan } from './runner/sim-run.ts'
 
 const FIRST_SEED = 5000
 const SEEDS_MAX = 100

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Plan } from './plan.ts'
-import { complaintOf, describePlan } from './run-seed.ts'
-import { runPlan } from './sim-run.ts'
+import type { Plan } from './runner/plan.ts'
+import { complaintOf, describePlan } from './runner/run-seed.ts'
+import { runPlan } from './runner/sim-run.ts'
 
 const FOLDER = join(dirname(fileURLToPath(import.meta.url)), '../../../chaos-tests/sim/kept')
 const PLAN_LIMIT_MS = 600_000

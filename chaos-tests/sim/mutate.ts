@@ -11,10 +11,10 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { BUGS, type Bug } from './bugs.ts'
-import { paceNamed } from './paces.ts'
-import type { PlanOptions } from './plan.ts'
-import { planOfSeed } from './run-seed.ts'
-import { SimThread } from './threads.ts'
+import { paceNamed } from './runner/paces.ts'
+import type { PlanOptions } from './runner/plan.ts'
+import { planOfSeed } from './runner/run-seed.ts'
+import { SimThread } from './runner/threads.ts'
 
 const DIST = join(dirname(fileURLToPath(import.meta.url)), '../..')
 const SAFETY_MS = 8000
@@ -69,7 +69,7 @@ function plant(path: string, { file, find, replace }: Bug): string {
 async function find(copy: string, bug: Bug, sound: SimThread): Promise<Finding | undefined> {
   const path = join(copy, 'dist', bug.file)
   const text = plant(path, bug)
-  const thread = new SimThread(pathToFileURL(join(copy, 'dist/chaos-tests/sim/threads.js')))
+  const thread = new SimThread(pathToFileURL(join(copy, 'dist/chaos-tests/sim/runner/threads.js')))
   try {
     const from = Number(values.from)
     for (let seed = from; seed < from + Number(values.seeds); seed++) {
@@ -89,7 +89,13 @@ async function find(copy: string, bug: Bug, sound: SimThread): Promise<Finding |
 /** Does the test of the bug fail with it, and only with it? */
 function isCaught(copy: string, bug: Bug, test: string): boolean {
   const passes = () => {
-    const options = ['--no-config', '--require', 'dist/base/harness.js', '--timeout', '60000']
+    const options = [
+      '--no-config',
+      '--require',
+      'dist/tools/test/leak-check.js',
+      '--timeout',
+      '60000',
+    ]
     const mocha = join(copy, 'node_modules/mocha/bin/mocha.js')
     const { status } = spawnSync(process.execPath, [mocha, ...options, `dist/${test}`], {
       cwd: copy,

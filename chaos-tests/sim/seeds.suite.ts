@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { paceNamed } from './paces.ts'
-import type { PlanOptions } from './plan.ts'
-import { complaintOf, describePlan, planOfSeed } from './run-seed.ts'
-import { runPlan } from './sim-run.ts'
+import { paceNamed } from './runner/paces.ts'
+import type { PlanOptions } from './runner/plan.ts'
+import { complaintOf, describePlan, planOfSeed } from './runner/run-seed.ts'
+import { runPlan } from './runner/sim-run.ts'
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 const SEED_LIMIT_MS = 600_000

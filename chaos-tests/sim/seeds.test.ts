@@ -1,10 +1,10 @@
 /** A few seeds, in a few seconds: the rest is `npm run chaos:test` and `npm run chaos`. */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { loadBuild } from './builds.ts'
-import { complaintOf, describePlan, planOfSeed } from './run-seed.ts'
-import { runPlan } from './sim-run.ts'
-import { missedIn, reachedIn } from './sometimes.ts'
+import { missedIn, reachedIn } from './observers/sometimes.ts'
+import { loadBuild } from './runner/builds.ts'
+import { complaintOf, describePlan, planOfSeed } from './runner/run-seed.ts'
+import { runPlan } from './runner/sim-run.ts'
 
 const SHORT = { safetyMs: 4000, livenessMs: 1000 }
 

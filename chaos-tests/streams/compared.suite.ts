@@ -1,7 +1,7 @@
 /** Our operators and those of Kafka Streams itself, where there is a JVM. */
 import assert from 'node:assert/strict'
-import { skip } from '../../base/mocha-reporter.ts'
-import { Unavailable } from '../compat/toolchains.ts'
+import { skip } from '../../base/testing/skip.ts'
+import { Unavailable } from '../cluster/toolchains.ts'
 import { checkRandom } from './compared/check.ts'
 import { JavaSide } from './compared/java-side.ts'
 import { readKept } from './compared/kept.ts'

@@ -34,7 +34,7 @@ import type { DeleteGroupsRequest, DeleteGroupsResponse } from '../../kafka/api/
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../../kafka/api/47-offset-delete.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { Admission, GroupsPort } from '../../kafka/control.ts'
-import type { Marker } from '../../log/transactions.ts'
+import type { Marker } from '../../log/producers/transaction-index.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,

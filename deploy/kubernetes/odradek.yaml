@@ -1,4 +1,4 @@
-# Made from the chart by deploy/kubernetes/write.ts: change it there.
+# Made from the chart by tools/deploy/write-manifests.ts: change it there.
 # Chart 5ca3d2412b91728d89ddeac967e40e1e66deb1b50904ed4d9d2588934b9ce3c3
 ---
 # Source: odradek/templates/policies.yaml

@@ -1,7 +1,7 @@
 /** Metrics for the consumer groups that this node coordinates, including their lag. */
 import type { Labels } from '../../base/metrics.ts'
 import type { GroupFigures } from '../../coordinator/group/group-reads.ts'
-import { MISMATCHES } from '../../coordinator/table.ts'
+import { MISMATCHES } from '../../coordinator/snapshots/log-table.ts'
 import { STORE_OPERATIONS } from '../../coordinator/timed-kv.ts'
 import { errorName } from '../../wire/errors.ts'
 import { type Family, type Source, single } from './source.ts'

@@ -6,7 +6,7 @@
  * metrics are reported by every broker for itself.
  */
 import type { MetricType } from '../../base/metrics.ts'
-import type { PartitionImage } from '../../metadata/image.ts'
+import type { PartitionImage } from '../../metadata/image/image.ts'
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 type Row = readonly [partition: ScrapedPartition, image: PartitionImage]

@@ -23,7 +23,7 @@ import {
 } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
-import { topicName } from './rights.ts'
+import { topicName } from './required-acls.ts'
 
 const request = struct({
   groupId: string(),

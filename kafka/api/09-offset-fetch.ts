@@ -17,7 +17,7 @@ import {
   ZERO_UUID,
 } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
-import { ALL_RIGHTS } from '../rights.ts'
+import { ALL_RIGHTS } from '../client-permissions.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 
 const request = struct({

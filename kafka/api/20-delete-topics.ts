@@ -14,7 +14,7 @@ import {
   ZERO_UUID,
 } from '../../wire/schema.ts'
 import { type Api, defineApi, type HandlerContext, type RequestContext } from './define.ts'
-import { type Naming, type Need, topicName } from './rights.ts'
+import { type Naming, type Need, topicName } from './required-acls.ts'
 
 const request = struct({
   topics: array(

@@ -13,7 +13,7 @@ import {
   type Written,
 } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
-import { configNeeds } from './rights.ts'
+import { configNeeds } from './required-acls.ts'
 
 const request = struct({
   resources: array({

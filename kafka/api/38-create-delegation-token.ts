@@ -16,7 +16,7 @@ import {
   struct,
   type Written,
 } from '../../wire/schema.ts'
-import { ANONYMOUS } from '../rights.ts'
+import { ANONYMOUS } from '../client-permissions.ts'
 import { type Api, defineApi } from './define.ts'
 
 const request = struct({

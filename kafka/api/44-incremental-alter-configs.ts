@@ -13,7 +13,7 @@ import {
   type Written,
 } from '../../wire/schema.ts'
 import { type Api, defineApi } from './define.ts'
-import { configNeeds, settingNames } from './rights.ts'
+import { configNeeds, settingNames } from './required-acls.ts'
 
 const request = struct({
   resources: array({

@@ -3,7 +3,7 @@
  * Without ACLs, every client may perform all operations that the resource type supports.
  */
 import { CLUSTER_NAME, OPERATIONS, type Operation } from '../../security/acls.ts'
-import type { ClientRights } from '../rights.ts'
+import type { ClientRights } from '../client-permissions.ts'
 
 /** The value when the client did not request authorized operations. */
 export const NOT_REQUESTED = -2147483648

@@ -6,9 +6,9 @@ import { type Codec, compile } from '../../wire/compile.ts'
 import type { CompileOptions } from '../../wire/generate.ts'
 import type { Field, Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Broker } from '../broker.ts'
-import type { ClientRights } from '../rights.ts'
-import type { Relogin } from './relogin.ts'
-import type { Rights, RightsOf } from './rights.ts'
+import type { ClientRights } from '../client-permissions.ts'
+import type { Relogin } from './reauthentication.ts'
+import type { Rights, RightsOf } from './required-acls.ts'
 
 /** The connection on which a request arrived. */
 export interface RequestConnection {

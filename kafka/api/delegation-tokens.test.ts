@@ -12,10 +12,10 @@ import { renewDelegationToken } from './39-renew-delegation-token.ts'
 import { expireDelegationToken } from './40-expire-delegation-token.ts'
 import { describeDelegationToken } from './41-describe-delegation-token.ts'
 import type { Api, HandlerContext } from './define.ts'
-import type { Relogin } from './relogin.ts'
+import type { Relogin } from './reauthentication.ts'
+import { FakeRights } from './testing/fake-authorizer.ts'
 import { ask } from './testing/fake-broker.ts'
 import { FakeController } from './testing/fake-controller.ts'
-import { FakeRights } from './testing/fake-rights.ts'
 
 describe('kafka/api delegation tokens', () => {
   const hmac = Buffer.from('the password')

@@ -3,7 +3,7 @@
  * it.
  */
 import assert from 'node:assert/strict'
-import { ALL_RIGHTS } from '../rights.ts'
+import { ALL_RIGHTS } from '../client-permissions.ts'
 import { Unavailable } from '../unavailable.ts'
 import { metadata } from './03-metadata.ts'
 import type { Api } from './define.ts'

@@ -2,7 +2,12 @@
  * Identifies the batches of aborted transactions, which a read_committed consumer skips. A Fetch
  * response lists these transactions by producer ID and first offset, and each ends at its marker.
  */
-import { isControlAt, isTransactionalAt, lastOffsetAt, producerIdAt } from '../../log/format.ts'
+import {
+  isControlAt,
+  isTransactionalAt,
+  lastOffsetAt,
+  producerIdAt,
+} from '../../log/format/batch-layout.ts'
 
 export interface AbortedTransaction {
   readonly producerId: number

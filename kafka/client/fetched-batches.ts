@@ -13,9 +13,14 @@ import {
   maxTimestampAt,
   RECORDS_AT,
   recordCountAt,
-} from '../../log/format.ts'
-import { RecordCursor } from '../../log/record-cursor.ts'
-import { decodeBatches, type LogRecord, recordBytes, verifyBatch } from '../../log/records.ts'
+} from '../../log/format/batch-layout.ts'
+import { RecordCursor } from '../../log/format/record-cursor.ts'
+import {
+  decodeBatches,
+  type LogRecord,
+  recordBytes,
+  verifyBatch,
+} from '../../log/format/records.ts'
 import { AbortedBatches, type AbortedTransaction } from './aborted-batches.ts'
 
 export interface ConsumedRecord extends LogRecord {

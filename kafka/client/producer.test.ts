@@ -1,6 +1,6 @@
 /** Tests the producer against simulated nodes that change leaders, die, hang and lose responses. */
 import assert from 'node:assert/strict'
-import { decodeBatches } from '../../log/records.ts'
+import { decodeBatches } from '../../log/format/records.ts'
 import { QuotaTable, quotaKey } from '../../security/quotas.ts'
 import type { Cluster } from './cluster.ts'
 import { KafkaError } from './cluster.ts'

@@ -3,7 +3,7 @@
  * preserves order. Sequence numbers let the leader, or its successor, detect retried batches
  * (idempotence, KIP-98).
  */
-import { encodeBatch, type NewRecord } from '../../log/records.ts'
+import { encodeBatch, type NewRecord } from '../../log/format/records.ts'
 import { MESSAGE_TOO_LARGE, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
 import { produce } from '../api/00-produce.ts'
 import { initProducerId } from '../api/22-init-producer-id.ts'

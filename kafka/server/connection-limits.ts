@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
 import { Allowance, Allowances } from '../../security/allowance.ts'
-import type { Served } from './login.ts'
+import type { Served } from './auth/sasl-handshake.ts'
 import type { ClientQuotas } from './quotas.ts'
 
 export interface ConnectionLimits {

@@ -6,7 +6,7 @@
  * Invariant: a connection holds no buffer between frames.
  */
 import { assert } from '../../base/assert.ts'
-import { readInt32 } from '../../log/format.ts'
+import { readInt32 } from '../../log/format/batch-layout.ts'
 import type { BufferPool } from './memory.ts'
 
 export interface FrameOwner {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { Reader } from '../../wire/reader.ts'
-import { FetchRequest } from './fetch-request.ts'
+import { FetchRequest } from './fetch/fetch-request.ts'
 import { Fixture } from './testing/fixture.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: golden values are looked at field by field

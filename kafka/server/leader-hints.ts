@@ -3,7 +3,7 @@
  * broker, so that it can switch without a Metadata request (KIP-951).
  */
 import type { DataPort, NodeEndpoint, TopicPort } from '../broker.ts'
-import { type AnswerWriter, uvarintBytes } from './answer-writer.ts'
+import { type AnswerWriter, uvarintBytes } from './response-writer.ts'
 
 /** Leader ID (int32), leader epoch (int32) and an empty tagged field section. */
 const LEADER_BYTES = 9

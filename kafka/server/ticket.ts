@@ -3,8 +3,8 @@
  * order, but responses are sent in request order.
  */
 import { assert } from '../../base/assert.ts'
-import type { Chunk } from './answer-writer.ts'
 import { Deadline } from './deadlines.ts'
+import type { Chunk } from './response-writer.ts'
 
 /** The callbacks from a ticket to its connection. */
 export interface TicketOwner {

@@ -4,7 +4,7 @@
  * finds the exact offset ranges, and the segment stays listed until it is repaired or removed.
  */
 import type { DamagedRange, LogState } from '../log-state.ts'
-import type { Segment } from '../segment.ts'
+import type { Segment } from '../segment/segment.ts'
 import { replayTransactions } from './transaction-state.ts'
 import { type Verification, verifySegment } from './verification.ts'
 

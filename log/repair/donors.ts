@@ -13,9 +13,9 @@ import {
   MAGIC,
   MAGIC_AT,
   RECORDS_AT,
-} from '../format.ts'
+} from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
-import type { Segment } from '../segment.ts'
+import type { Segment } from '../segment/segment.ts'
 import { exactCopy } from './exact-copy.ts'
 import type { RangeCopy } from './range-copy.ts'
 import type { Stretch } from './verification.ts'

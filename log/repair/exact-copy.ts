@@ -2,8 +2,8 @@
  * Extracts from a donor's copy exactly the batches that a hole used to hold. Restoring those is
  * safe however differently the two replicas have been compacted.
  */
-import { baseOffsetAt, batchSizeAt, lastOffsetAt, recordCountAt } from '../format.ts'
-import type { Segment } from '../segment.ts'
+import { baseOffsetAt, batchSizeAt, lastOffsetAt, recordCountAt } from '../format/batch-layout.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { Donation } from './donors.ts'
 import type { Stretch } from './verification.ts'
 

@@ -2,10 +2,11 @@
  * One attempt to repair all corrupt segments of a log from its other replicas, while the log goes
  * on serving and appending (decision 17).
  */
+
+import { discard, Replacement } from '../compaction/replacement.ts'
 import type { DamagedRange, LogState } from '../log-state.ts'
 import type { LogWork } from '../log-work.ts'
-import { discard, Replacement } from '../replacement.ts'
-import type { Segment } from '../segment.ts'
+import type { Segment } from '../segment/segment.ts'
 import { type Donor, Donors } from './donors.ts'
 import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 import {

@@ -11,13 +11,13 @@ import {
   producerIdAt,
   writeInt32,
   writeInt64,
-} from '../format.ts'
+} from '../format/batch-layout.ts'
 import type { DamagedRange, LogState } from '../log-state.ts'
-import { type Producer, Producers } from '../producers.ts'
-import { scanIntact } from '../scan.ts'
-import type { Segment } from '../segment.ts'
-import { loadSnapshot } from '../segment-files.ts'
-import { type AbortedEntry, encodeMarker, readMarker } from '../transactions.ts'
+import { type Producer, Producers } from '../producers/producer-state.ts'
+import { type AbortedEntry, encodeMarker, readMarker } from '../producers/transaction-index.ts'
+import { scanIntact } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
+import { loadSnapshot } from '../segment/segment-files.ts'
 
 /**
  * The marker batches to write at the start of `range`, which is in `segment`. `before` is the

@@ -4,8 +4,8 @@
  * before the next one begins therefore proves a loss, even in a compacted log.
  */
 import type { LogOptions, LogState } from '../log-state.ts'
-import type { Segment } from '../segment.ts'
-import { storedSums } from '../segment-indexes.ts'
+import type { Segment } from '../segment/segment.ts'
+import { storedSums } from '../segment/segment-indexes.ts'
 
 /** Inserts a placeholder for each lost range, and reports files that have become shorter. */
 export function findMissingSegments(state: LogState, options: LogOptions): void {

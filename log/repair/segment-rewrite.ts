@@ -3,11 +3,12 @@
  * from other replicas. The old file is not touched. It is swapped out as in compaction, after the
  * replacement is complete and durable.
  */
-import { baseOffsetAt } from '../format.ts'
+
+import type { Replacement } from '../compaction/replacement.ts'
+import { baseOffsetAt } from '../format/batch-layout.ts'
 import type { DamagedRange, LogState } from '../log-state.ts'
-import type { Replacement } from '../replacement.ts'
-import { scanSegment } from '../scan.ts'
-import type { Segment } from '../segment.ts'
+import { scanSegment } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
 import type { Donation, Donors, Refusal } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'

@@ -6,10 +6,10 @@
  * A device writes whole sectors, and a sector that was never written reads as zeros. Bad bytes
  * without such a sector, and with valid data after them, were therefore once written completely.
  */
-import { batchSizeAt, leaderEpochAt, RECORDS_AT, writeInt64 } from '../format.ts'
-import { resync } from '../resync.ts'
-import type { ScanEnd } from '../scan.ts'
-import type { Segment } from '../segment.ts'
+import { batchSizeAt, leaderEpochAt, RECORDS_AT, writeInt64 } from '../format/batch-layout.ts'
+import { resync } from '../segment/resync.ts'
+import type { ScanEnd } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
 
 const SECTOR_BYTES = 512
 const ZEROS = Buffer.alloc(SECTOR_BYTES)

@@ -3,13 +3,14 @@
  * a segment had a hole, they have to be derived again once the hole is filled.
  */
 
-import { producerIdAt } from '../format.ts'
+import { producerIdAt } from '../format/batch-layout.ts'
 import type { DamagedRange, LogState } from '../log-state.ts'
-import { decodeSnapshot, encodeSnapshot } from '../producer-snapshot.ts'
-import { Producers, replayBatch } from '../producers.ts'
-import { producersAt } from '../rebuild.ts'
-import { scanIntact } from '../scan.ts'
-import type { Segment } from '../segment.ts'
+import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
+import { Producers, replayBatch } from '../producers/producer-state.ts'
+import { type AbortedEntry, encodeAborted } from '../producers/transaction-index.ts'
+import { producersAt } from '../recovery/rebuild.ts'
+import { scanIntact } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
 import {
   loadSnapshot,
   removeIfThere,
@@ -17,9 +18,8 @@ import {
   snapshotOffsets,
   snapshotPath,
   syncFile,
-} from '../segment-files.ts'
-import { forgetSaved, INDEX_SUFFIXES } from '../segment-indexes.ts'
-import { type AbortedEntry, encodeAborted } from '../transactions.ts'
+} from '../segment/segment-files.ts'
+import { forgetSaved, INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 
 export interface Replayed {
   /** The state at the end of the segment. */

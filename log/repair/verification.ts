@@ -2,12 +2,12 @@
  * Verifies a whole segment and maps it into intact stretches and holes. The result is what the
  * log knows about its corruption: readers stop at a hole, and a repair fills it.
  */
-import { leaderEpochAt } from '../format.ts'
+import { leaderEpochAt } from '../format/batch-layout.ts'
 import type { DamagedRange, LogState } from '../log-state.ts'
-import { resync } from '../resync.ts'
-import { scanSegment } from '../scan.ts'
-import type { Segment } from '../segment.ts'
-import { storedSums } from '../segment-indexes.ts'
+import { resync } from '../segment/resync.ts'
+import { scanSegment } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
+import { storedSums } from '../segment/segment-indexes.ts'
 
 /** Intact data is split into stretches of about this size, which a repair can replace singly. */
 const STRETCH_BYTES = 16_384

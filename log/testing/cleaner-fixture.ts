@@ -9,8 +9,7 @@ import type {
   CleanableSegment,
   CleanedSegment,
   LastOfProducer,
-} from '../cleaner.ts'
-import type { Codec } from '../compression.ts'
+} from '../compaction/cleaner.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import {
   baseOffsetAt,
@@ -19,7 +18,8 @@ import {
   CONTROL_COMMIT,
   isControlAt,
   lastOffsetAt,
-} from '../format.ts'
+} from '../format/batch-layout.ts'
+import type { Codec } from '../format/compression.ts'
 import {
   type BatchHeader,
   type BatchOptions,
@@ -27,7 +27,7 @@ import {
   encodeBatch,
   type LogRecord,
   readBatchHeader,
-} from '../records.ts'
+} from '../format/records.ts'
 
 type KeyValue = readonly [string | null, string | null]
 

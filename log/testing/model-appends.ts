@@ -4,9 +4,9 @@
  * refused may be in the file all the same, until the log has mended it.
  */
 import assert from 'node:assert/strict'
-import type { Codec } from '../compression.ts'
-import { CONTROL_ABORT, CONTROL_COMMIT } from '../format.ts'
-import { encodeBatch, type NewRecord } from '../records.ts'
+import { CONTROL_ABORT, CONTROL_COMMIT } from '../format/batch-layout.ts'
+import type { Codec } from '../format/compression.ts'
+import { encodeBatch, type NewRecord } from '../format/records.ts'
 import type { ModelBatch, ModelRecord } from './model.ts'
 import { isRefusal, type ModelBench } from './model-bench.ts'
 import type { ModelComparisons } from './model-comparisons.ts'

@@ -1,7 +1,7 @@
 /** What a log answers, compared with what the model says. */
 import assert from 'node:assert/strict'
+import { decodeBatches } from '../format/records.ts'
 import { ReadPlan } from '../partition-log.ts'
-import { decodeBatches } from '../records.ts'
 import type { ModelRecord } from './model.ts'
 import { EVERYTHING, type ModelBench } from './model-bench.ts'
 

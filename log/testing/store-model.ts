@@ -13,9 +13,9 @@ import { SimDisk } from '../../base/sim/disk.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
+import { decodeBatches, encodeBatch } from '../format/records.ts'
 import { AppendOutcome, type PartitionLog, ReadPlan } from '../partition-log.ts'
-import { decodeBatches, encodeBatch } from '../records.ts'
-import { LogStore } from '../store.ts'
+import { LogStore } from '../store/store.ts'
 
 const ROOT = '/data'
 const EVERYTHING = Number.MAX_SAFE_INTEGER

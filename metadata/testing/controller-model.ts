@@ -8,34 +8,39 @@ import { assert } from '../../base/assert.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { loadSettings } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
-import { replay } from '../apply.ts'
 import {
   decideRegistration,
   registrationRequest,
   unregistrationRecords,
-} from '../broker-registrations.ts'
-import { nextStep, type Step, stepRecords } from '../broker-states.ts'
-import { ClusterRules } from '../cluster-rules.ts'
-import { decideIncrementalConfigs } from '../config-changes.ts'
-import type { View } from '../decision.ts'
-import { balanceRecords, decideElectLeaders } from '../elections.ts'
-import { decideFailedReplica } from '../failed-replicas.ts'
-import { foundingRecords } from '../founding.ts'
+} from '../brokers/broker-registrations.ts'
+import { nextStep, type Step, stepRecords } from '../brokers/broker-states.ts'
+import { foundingRecords } from '../controller/bootstrap-records.ts'
+import { decideIncrementalConfigs } from '../controller/config-changes.ts'
+import type { View } from '../controller/decision.ts'
+import { replay } from '../image/apply.ts'
 import {
   EMPTY_IMAGE,
   type MetadataImage,
   type PartitionImage,
   type TopicImage,
   topicById,
-} from '../image.ts'
-import { decideAlterPartition } from '../isr-changes.ts'
-import { decideObjection, decideYield } from '../leader-objections.ts'
-import { isNeeded, someRepairs } from '../leadership.ts'
-import { changedPartition, changePartition, RECOVERED, UNCOMPARED } from '../partition-change.ts'
-import { decideReassignments } from '../reassignments.ts'
-import { decodeRecord, encodeRecord, type MetadataRecord } from '../records.ts'
-import { decideReplicaReport } from '../replica-reports.ts'
-import { decideCreateTopics, decideDeleteTopics } from '../topic-changes.ts'
+} from '../image/image.ts'
+import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
+import { ClusterRules } from '../partitions/cluster-rules.ts'
+import { balanceRecords, decideElectLeaders } from '../partitions/elections.ts'
+import { decideFailedReplica } from '../partitions/failed-replicas.ts'
+import { decideAlterPartition } from '../partitions/isr-changes.ts'
+import { decideObjection, decideYield } from '../partitions/leader-objections.ts'
+import { isNeeded, someRepairs } from '../partitions/leadership.ts'
+import {
+  changedPartition,
+  changePartition,
+  RECOVERED,
+  UNCOMPARED,
+} from '../partitions/partition-change.ts'
+import { decideReassignments } from '../partitions/reassignments.ts'
+import { decideReplicaReport } from '../partitions/replica-reports.ts'
+import { decideCreateTopics, decideDeleteTopics } from '../topics/topic-changes.ts'
 import { checkImage, checkLeaders } from './invariants.ts'
 import { type Log, ModelDisks } from './model-disks.ts'
 import { idOf } from './records.ts'

@@ -1,13 +1,13 @@
 /** Invariants of every metadata image, checked by tests and the simulation. */
 import { assert } from '../../base/assert.ts'
-import type { ClusterRules } from '../cluster-rules.ts'
 import {
   isActive,
   type MetadataImage,
   type PartitionImage,
   type TopicImage,
   topicById,
-} from '../image.ts'
+} from '../image/image.ts'
+import type { ClusterRules } from '../partitions/cluster-rules.ts'
 
 /** Throws if the image is invalid, on its own or as a successor of `before`. */
 export function checkImage(image: MetadataImage, before?: MetadataImage): void {

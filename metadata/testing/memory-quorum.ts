@@ -5,8 +5,9 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
-import { replay } from '../apply.ts'
-import { EMPTY_IMAGE, type MetadataImage } from '../image.ts'
+import { replay } from '../image/apply.ts'
+import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
+import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
 import {
   type AppliedListener,
   type LeadershipListener,
@@ -15,8 +16,7 @@ import {
   ProposalRefusedError,
   type QuorumDescription,
   QuorumTimeoutError,
-} from '../quorum.ts'
-import { decodeRecord, encodeRecord, type MetadataRecord } from '../records.ts'
+} from '../quorum/quorum.ts'
 
 interface Pending {
   readonly records: readonly MetadataRecord[]

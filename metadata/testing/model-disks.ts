@@ -5,10 +5,10 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { SimRandom } from '../../base/sim/random.ts'
-import type { BrokerImage, MetadataImage } from '../image.ts'
-import { isCounted } from '../partition-change.ts'
-import type { ReplicaGroup } from '../replica-apis.ts'
-import { isLogGone, knownDirectory, stateOfLog } from '../replica-facts.ts'
+import type { BrokerImage, MetadataImage } from '../image/image.ts'
+import { isCounted } from '../partitions/partition-change.ts'
+import type { ReplicaGroup } from '../partitions/replica-apis.ts'
+import { isLogGone, knownDirectory, stateOfLog } from '../partitions/replica-facts.ts'
 
 export type Log = readonly number[]
 

@@ -1,7 +1,7 @@
 /** Test helpers that build records and images. */
-import { replay } from '../apply.ts'
-import { EMPTY_IMAGE, type MetadataImage } from '../image.ts'
-import type { MetadataRecord, RecordOf } from '../records.ts'
+import { replay } from '../image/apply.ts'
+import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
+import type { MetadataRecord, RecordOf } from '../image/records.ts'
 
 /** Returns a 22-character ID derived from `number`. */
 export function idOf(number: number): string {

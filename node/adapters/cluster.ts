@@ -7,12 +7,12 @@ import type {
 } from '../../kafka/api/35-describe-log-dirs.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { BrokerDescription, ClusterPort, Features, NodeHealth } from '../../kafka/control.ts'
-import type { LogStore } from '../../log/store.ts'
-import { SUPPORTED_FEATURES } from '../../metadata/features.ts'
-import type { MetadataQuorum } from '../../metadata/quorum.ts'
+import type { LogStore } from '../../log/store/store.ts'
+import { SUPPORTED_FEATURES } from '../../metadata/image/features.ts'
+import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import type { HealthMonitor } from '../health/monitor.ts'
-import type { Partitions } from '../partitions.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 
 export class NodeCluster implements ClusterPort {
   readonly clusterId: string

@@ -17,13 +17,13 @@ import type {
 import type { RequestContext } from '../../kafka/api/define.ts'
 import { topicNameFault } from '../../kafka/api/topic-names.ts'
 import type { ConfigsPort } from '../../kafka/control.ts'
-import { overridesOf, parseConfigKey, RESOURCE } from '../../metadata/image.ts'
+import { overridesOf, parseConfigKey, RESOURCE } from '../../metadata/image/image.ts'
 import {
   INVALID_REQUEST,
   INVALID_TOPIC_EXCEPTION,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
-import type { Partitions } from '../partitions.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 
 interface Refusal {
   readonly errorCode: number

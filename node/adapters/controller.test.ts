@@ -4,7 +4,7 @@ import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
 import { FakeController } from '../../kafka/api/testing/fake-controller.ts'
 import { ForwardError } from '../../kafka/forward.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { NotLeaderError } from '../../metadata/quorum.ts'
+import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { NodeController } from './controller.ts'
 

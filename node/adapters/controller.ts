@@ -10,7 +10,7 @@ import type { Api } from '../../kafka/api/define.ts'
 import type { Caller, ControllerPort } from '../../kafka/control.ts'
 import { ForwardError } from '../../kafka/forward.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { NotLeaderError } from '../../metadata/quorum.ts'
+import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import {
   INVALID_REQUEST,
   KAFKA_STORAGE_ERROR,
@@ -18,8 +18,8 @@ import {
   UNKNOWN_SERVER_ERROR,
 } from '../../wire/errors.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
-import type { Partitions } from '../partitions.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 
 /** Requests after which this node may have logs to create or delete. */
 const TOPIC_CHANGES: ReadonlySet<number> = new Set([

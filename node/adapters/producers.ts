@@ -10,8 +10,8 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
-import type { Partitions } from '../partitions.ts'
-import type { ProducerIds } from '../producer-ids.ts'
+import type { ProducerIds } from '../coordination/producer-ids.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 
 export class NodeProducers implements ProducersPort {
   readonly #partitions: Partitions

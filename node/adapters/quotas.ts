@@ -4,8 +4,8 @@ import type {
   DescribeQuotasResponse,
 } from '../../kafka/api/48-describe-client-quotas.ts'
 import type { QuotasPort } from '../../kafka/control.ts'
-import type { MetadataQuorum } from '../../metadata/quorum.ts'
-import { describeQuotas } from '../../metadata/quotas.ts'
+import { describeQuotas } from '../../metadata/controller/client-quotas.ts'
+import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 
 export class NodeQuotas implements QuotasPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>

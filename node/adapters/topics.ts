@@ -17,8 +17,8 @@ import {
   type PartitionImage,
   type TopicImage,
   topicById,
-} from '../../metadata/image.ts'
-import { INTERNAL_TOPICS } from '../../metadata/topic-names.ts'
+} from '../../metadata/image/image.ts'
+import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
 import {
   INVALID_TOPIC_EXCEPTION,
   KAFKA_STORAGE_ERROR,
@@ -28,7 +28,7 @@ import {
   TOPIC_ALREADY_EXISTS,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
-import type { Partitions } from '../partitions.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 
 export interface AutoCreation {
   readonly isEnabled: boolean

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { EMPTY_IMAGE, userKey } from '../../metadata/image.ts'
-import type { RecordOf } from '../../metadata/records.ts'
-import { sealRecord } from '../../metadata/secrets.ts'
+import { EMPTY_IMAGE, userKey } from '../../metadata/image/image.ts'
+import type { RecordOf } from '../../metadata/image/records.ts'
+import { sealRecord } from '../../metadata/security/secrets.ts'
 import { Vault } from '../../security/vault.ts'
 import { NodeUsers } from './users.ts'
 

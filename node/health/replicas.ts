@@ -1,9 +1,9 @@
 /** Checks every replica that the metadata assigns to this node, and the coordinators on them. */
-import type { LogStore } from '../../log/store.ts'
+import type { LogStore } from '../../log/store/store.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { errorName, NONE } from '../../wire/errors.ts'
-import type { Coordinators } from '../coordinators.ts'
-import type { Partitions } from '../partitions.ts'
+import type { Coordinators } from '../coordination/coordinators.ts'
+import type { Partitions } from '../replicas/partitions.ts'
 import type { Explanation, Symptom } from './findings.ts'
 
 /** Elections, log creation and coordinator loads normally finish well within this time. */

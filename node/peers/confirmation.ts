@@ -2,7 +2,11 @@
  * Confirms with a majority of the quorum that this node is still the controller (Raft's ReadIndex).
  * One round runs at a time, and serves all calls made before it started.
  */
-import { type MetadataQuorum, NotLeaderError, QuorumTimeoutError } from '../../metadata/quorum.ts'
+import {
+  type MetadataQuorum,
+  NotLeaderError,
+  QuorumTimeoutError,
+} from '../../metadata/quorum/quorum.ts'
 
 export type ConfirmedQuorum = Pick<MetadataQuorum, 'leaderId' | 'leaderEpoch' | 'readIndex'>
 

@@ -14,7 +14,7 @@
  * Leadership can also move away from an unfenced broker. A heartbeat therefore extends the lease
  * only once this node has applied what the controller's log held at the time. A leader that cannot
  * follow the metadata loses its lease one session timeout after the change that it missed, and its
- * successor waits that long (see replication/former-leaders.ts).
+ * successor waits that long (see replication/leader/former-leaders.ts).
  *
  * The monotonic clock may stop while a machine is suspended, so the lease also expires by the wall
  * clock. A forward jump of that clock suspends the lease until the next heartbeat response.

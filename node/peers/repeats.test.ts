@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import type { Api } from '../../kafka/api/define.ts'
-import { EMPTY_IMAGE } from '../../metadata/image.ts'
+import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
 import { INVALID_PARTITIONS, TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
 import { amended } from './repeats.ts'
 

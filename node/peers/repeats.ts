@@ -24,7 +24,7 @@ import {
   unregisterBroker,
 } from '../../kafka/api/64-unregister-broker.ts'
 import type { Api } from '../../kafka/api/define.ts'
-import { type MetadataImage, topicById } from '../../metadata/image.ts'
+import { type MetadataImage, topicById } from '../../metadata/image/image.ts'
 import {
   BROKER_ID_NOT_REGISTERED,
   INVALID_PARTITIONS,

@@ -8,8 +8,8 @@ import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
 } from '../../kafka/api/63-broker-heartbeat.ts'
-import type { Controller } from '../../metadata/controller.ts'
-import { NotLeaderError } from '../../metadata/quorum.ts'
+import type { Controller } from '../../metadata/controller/controller.ts'
+import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
 import type { Heartbeat, HeartbeatAnswer } from '../../proto/generated/messages.ts'
 import { KAFKA_STORAGE_ERROR, NOT_CONTROLLER } from '../../wire/errors.ts'

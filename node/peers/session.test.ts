@@ -5,7 +5,7 @@ import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
 } from '../../kafka/api/63-broker-heartbeat.ts'
-import { NotLeaderError } from '../../metadata/quorum.ts'
+import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { idOf } from '../../metadata/testing/records.ts'
 import { sessionResponse } from '../../proto/codecs.ts'
 import { CLUSTER_FORWARD, CLUSTER_SESSION } from '../../proto/methods.ts'

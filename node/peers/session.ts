@@ -14,8 +14,8 @@ import {
   brokerRegistration,
 } from '../../kafka/api/62-broker-registration.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
-import type { Controller } from '../../metadata/controller.ts'
-import { type MetadataQuorum, NotLeaderError } from '../../metadata/quorum.ts'
+import type { Controller } from '../../metadata/controller/controller.ts'
+import { type MetadataQuorum, NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
 import type { Heartbeat, HeartbeatAnswer } from '../../proto/generated/messages.ts'
 import { CLUSTER_SESSION } from '../../proto/methods.ts'

@@ -10,15 +10,15 @@ import type { World } from '../../base/world.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../log/config.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { noCopy, type RangeCopy } from '../../log/repair/range-copy.ts'
-import { LogStore } from '../../log/store.ts'
-import { Fetchers } from '../fetchers.ts'
+import { LogStore } from '../../log/store/store.ts'
+import { Fetchers } from '../follower/fetcher-manager.ts'
+import { ReplicaService } from '../leader/service.ts'
+import { TailMemory } from '../leader/tail.ts'
 import { Partition } from '../partition.ts'
 import { ReplicationProbe } from '../probe.ts'
 import type { RangeRequest } from '../repair.ts'
 import type { Leadership } from '../role.ts'
-import { ReplicaService } from '../service.ts'
-import { TailMemory } from '../tail.ts'
-import { REPLICATION_METHOD, RpcReplicaTransport } from '../transport.ts'
+import { REPLICATION_METHOD, RpcReplicaTransport } from '../stream/transport.ts'
 import { TestController } from './controller.ts'
 
 export const TOPIC = 't'
@@ -356,7 +356,7 @@ export class TestCluster {
       : undefined
   }
 
-  /** As the nodes do it: see node/yields.ts. */
+  /** As the nodes do it: see node/replicas/leader-handover.ts. */
   async yieldTo({ index, leaderEpoch, log }: Partition, nodeId: number): Promise<boolean> {
     this.yieldsAsked++
     const other = this.node(nodeId).partitions[index]?.log

@@ -11,7 +11,7 @@ import {
   INVALID_UPDATE_VERSION,
   REQUEST_TIMED_OUT,
 } from '../../wire/errors.ts'
-import type { IsrChange, IsrVerdict } from '../isr.ts'
+import type { IsrChange, IsrVerdict } from '../leader/isr.ts'
 import type { Leadership } from '../role.ts'
 
 const ASK_AGAIN_MS = 200

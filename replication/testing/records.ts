@@ -1,10 +1,10 @@
 /** Writing and reading records in tests of replication. */
 import { CorruptionError } from '../../base/errors.ts'
-import { AppendOutcome } from '../../log/outcome.ts'
+import { AppendOutcome } from '../../log/append-outcome.ts'
+import { decodeBatches, encodeBatch } from '../../log/format/records.ts'
 import { ReadPlan } from '../../log/partition-log.ts'
-import { decodeBatches, encodeBatch } from '../../log/records.ts'
+import type { AckWaiter } from '../leader/delayed-produce.ts'
 import type { Partition } from '../partition.ts'
-import type { AckWaiter } from '../waiters.ts'
 
 export interface Sent {
   readonly offset: number

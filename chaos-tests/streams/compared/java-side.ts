@@ -1,7 +1,7 @@
 /** Kafka Streams' own test driver: one JVM answers one topology after the other. */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { prepareJava } from '../../compat/toolchains.ts'
+import { prepareJava } from '../../cluster/toolchains.ts'
 import type { Outcome, Topology } from './topology.ts'
 
 const FLAGS = ['-Xmx512M', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dlog4j2.level=FATAL']

@@ -5,7 +5,7 @@
  *   node dist/chaos-tests/streams/compared/run.js --record     testdata/compared.json anew
  */
 import { parseArgs } from 'node:util'
-import { Unavailable } from '../../compat/toolchains.ts'
+import { Unavailable } from '../../cluster/toolchains.ts'
 import { checkRandom } from './check.ts'
 import { JavaSide } from './java-side.ts'
 import { recordKept } from './kept.ts'

@@ -4,6 +4,7 @@
  */
 import type { Infer, Struct, Written } from '../../../wire/schema.ts'
 import type { Broker, DataPort, PartitionPort, TopicPort } from '../../broker.ts'
+import { ALL_RIGHTS } from '../../client-permissions.ts'
 import type {
   BrokerDescription,
   ClusterPort,
@@ -19,7 +20,6 @@ import type {
   UsersPort,
 } from '../../control.ts'
 import { pass } from '../../gate.ts'
-import { ALL_RIGHTS } from '../../rights.ts'
 import type { Api, HandlerContext } from '../define.ts'
 import { registry } from '../registry.ts'
 import { FakeController } from './fake-controller.ts'

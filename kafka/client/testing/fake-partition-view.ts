@@ -2,7 +2,7 @@
  * One partition as served by one node of a FakeCluster. All nodes share the log, so records are
  * lost only if a test removes them.
  */
-import { baseOffsetAt, lastOffsetDeltaAt, leaderEpochAt } from '../../../log/format.ts'
+import { baseOffsetAt, lastOffsetDeltaAt, leaderEpochAt } from '../../../log/format/batch-layout.ts'
 import type { AppendOutcome, ReadPlan } from '../../../log/partition-log.ts'
 import type {
   AckWaiter,

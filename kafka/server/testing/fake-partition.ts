@@ -1,13 +1,13 @@
 /** An in-memory partition in which the test controls when records are written and replicated. */
 import { CorruptionError } from '../../../base/errors.ts'
-import { type AppendRules, BatchVerdict, checkBatch } from '../../../log/batch.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
   lastOffsetAt,
   lastOffsetDeltaAt,
   writeInt64,
-} from '../../../log/format.ts'
+} from '../../../log/format/batch-layout.ts'
+import { type AppendRules, BatchVerdict, checkBatch } from '../../../log/format/batch-validation.ts'
 import type { AppendOutcome, ReadPlan } from '../../../log/partition-log.ts'
 import type {
   AckWaiter,

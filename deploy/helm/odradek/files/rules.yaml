@@ -1,4 +1,4 @@
-# Made by deploy/helm/write.ts from deploy/prometheus: change it there.
+# Made by tools/deploy/write-chart.ts from deploy/prometheus: change it there.
 groups:
   - name: odradek-throughput
     rules:

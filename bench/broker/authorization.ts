@@ -1,0 +1,87 @@
+/*
+ * What the check of rights costs, without a server around it: with 100,000 ACLs of 10,000 users,
+ * for topics that a client has used before and for new ones, and after a change.
+ */
+
+import { SILENT } from '../../base/logger.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { realRandom } from '../../base/real/random.ts'
+import { Audit } from '../../kafka/audit.ts'
+import { CheckedRights } from '../../kafka/client-permissions.ts'
+import { replay } from '../../metadata/image/apply.ts'
+import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
+import { decideCreateAcls } from '../../metadata/security/acls.ts'
+import { NodeRights } from '../../node/adapters/image-authorizer.ts'
+import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
+import type { Figures } from '../rows.ts'
+
+const ACLS = 100_000
+const USERS = 10_000
+const PER_REQUEST = 10_000
+const TOPICS = 10
+const WARM_CHECKS = 20_000_000
+const COLD_CHECKS = 100_000
+const CHANGES = 200
+
+const aclOf = (number: number) => ({
+  resourceType: RESOURCES.topic,
+  resourceName: `topic-${number}`,
+  resourcePatternType: number % 10 === 0 ? PATTERNS.prefixed : PATTERNS.literal,
+  principal: `User:user-${number % USERS}`,
+  host: '*',
+  operation: OPERATIONS.write,
+  permissionType: PERMISSIONS.allow,
+})
+
+const heapBytes = () => {
+  globalThis.gc?.()
+  return process.memoryUsage().heapUsed
+}
+
+export async function rightsRow(): Promise<Figures> {
+  const quorum = { image: EMPTY_IMAGE }
+  const create = (from: number, count: number) => {
+    const creations = Array.from({ length: count }, (_, i) => aclOf(from + i))
+    const { records } = decideCreateAcls(quorum, { creations }, realRandom)
+    quorum.image = replay(quorum.image, records, quorum.image.offset + records.length, 1).image
+  }
+  const before = heapBytes()
+  for (let from = 0; from < ACLS; from += PER_REQUEST) create(from, PER_REQUEST)
+  const port = new NodeRights(quorum, { superUsers: new Set(), allowsWithoutAcl: false })
+  const firstMs = timeMs(() => port.epoch())
+  const heapMb = (heapBytes() - before) / 1e6
+  const audit = new Audit(realClock, SILENT)
+  const clientOf = (user: number) =>
+    new CheckedRights(port, audit, { principal: `User:user-${user}`, host: '10.0.0.1' })
+
+  const names = Array.from({ length: TOPICS }, (_, i) => `topic-${7 + i * USERS}`)
+  const client = clientOf(7)
+  let allowed = 0
+  const warmMs = timeMs(() => {
+    for (let i = 0; i < WARM_CHECKS; i++) {
+      if (client.check('write', 'topic', names[i % TOPICS]!)) allowed++
+    }
+  })
+  if (allowed !== WARM_CHECKS) throw new Error('the rights are there')
+  const coldMs = timeMs(() => {
+    for (let i = 0; i < COLD_CHECKS; i++) clientOf(i % USERS).allows('write', 'topic', `topic-${i}`)
+  })
+  let changeMs = 0
+  for (let i = 0; i < CHANGES; i++) {
+    create(ACLS + i, 1)
+    changeMs += timeMs(() => client.check('write', 'topic', names[0]!))
+  }
+  return {
+    'warm ns': (warmMs * 1e6) / WARM_CHECKS,
+    'cold us': (coldMs * 1e3) / COLD_CHECKS,
+    'after a change us': (changeMs * 1e3) / CHANGES,
+    'first ms': firstMs,
+    'heap MB': heapMb,
+  }
+}
+
+function timeMs(run: () => void): number {
+  const startedMs = performance.now()
+  run()
+  return performance.now() - startedMs
+}

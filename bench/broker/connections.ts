@@ -1,0 +1,82 @@
+/*
+ * What a connection costs that was used once and waits: memory, and CPU time of the node. In the
+ * clear, or by TLS.
+ */
+import { readFileSync } from 'node:fs'
+import { connect, type Socket } from 'node:net'
+import { connect as connectByTls, createSecureContext } from 'node:tls'
+import { metadataFrame } from '../../chaos-tests/cluster/frames.ts'
+import { prepareServer, sleep } from '../../chaos-tests/cluster/processes.ts'
+import { cpuSeconds, residentBytes } from '../harness/measure.ts'
+import { startSecured } from '../harness/tls-server.ts'
+import type { Figures, RowContext } from '../rows.ts'
+
+const COUNT = 5000
+const TLS_COUNT = 10_000
+const SETTLE_MS = 3000
+/** Handshakes under way. */
+const AT_ONCE = 8
+
+/** Connects, asks once, and leaves the connection open. */
+async function use(socket: Socket, isConnected: string): Promise<Socket> {
+  return await new Promise((resolve, reject) => {
+    socket.once(isConnected, () => socket.write(metadataFrame('none')))
+    socket.once('data', () => resolve(socket))
+    socket.once('error', reject)
+  })
+}
+
+export async function connectionsRow({ target, seconds }: RowContext): Promise<Figures> {
+  const server = await prepareServer(target.options)
+  try {
+    await server.start()
+    const port = server.ports.kafka
+    const open = () => use(connect({ port, host: '127.0.0.1' }), 'connect')
+    return await idle({ pid: server.pid, seconds, count: COUNT, open })
+  } finally {
+    await server.remove()
+  }
+}
+
+export async function tlsConnectionsRow({ target, seconds }: RowContext): Promise<Figures> {
+  const { pid, port, authority, remove } = await startSecured(target.options)
+  try {
+    const secureContext = createSecureContext({ ca: readFileSync(authority) })
+    const open = () =>
+      use(connectByTls({ port, host: '127.0.0.1', secureContext }), 'secureConnect')
+    return await idle({ pid, seconds, count: TLS_COUNT, open })
+  } finally {
+    await remove()
+  }
+}
+
+async function idle(options: {
+  pid: number
+  seconds: number
+  count: number
+  open: () => Promise<Socket>
+}): Promise<Figures> {
+  const { pid, seconds, count, open } = options
+  const sockets: Socket[] = []
+  try {
+    await sleep(SETTLE_MS)
+    const before = residentBytes(pid)
+    let left = count
+    const opening = Array.from({ length: AT_ONCE }, async () => {
+      while (left-- > 0) sockets.push(await open())
+    })
+    await Promise.all(opening)
+    await sleep(SETTLE_MS)
+    const bytes = residentBytes(pid) - before
+    const cpuBefore = cpuSeconds(pid)
+    await sleep(seconds * 2000)
+    const percent = ((cpuSeconds(pid) - cpuBefore) / (seconds * 2)) * 100
+    return {
+      'KB each': bytes / count / 1024,
+      'memory MB': (before + bytes) / 1e6,
+      'CPU %': percent,
+    }
+  } finally {
+    for (const socket of sockets) socket.destroy()
+  }
+}

@@ -1,0 +1,110 @@
+/*
+ * How long the groups of a partition of __consumer_offsets wait for their coordinator: a million
+ * commits of 20,000 offsets, loaded from the table of the newest ones and from the whole log, in turn.
+ */
+import { realClock } from '../../base/real/clock.ts'
+import { realNetwork } from '../../base/real/network.ts'
+import { prepareServer, type ServerProcess, sleep } from '../../chaos-tests/cluster/processes.ts'
+import { createTopics } from '../../chaos-tests/cluster/wire.ts'
+import { metric } from '../../chaos-tests/hardship/nodes.ts'
+import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+import { Cluster } from '../../kafka/client/cluster.ts'
+import { CoordinatorLink } from '../../kafka/client/coordinator.ts'
+import { cpuSeconds, residentBytes } from '../harness/measure.ts'
+import type { Figures, RowContext } from '../rows.ts'
+
+const GROUPS = 200
+const PARTITIONS = 100
+const ROUNDS = 50
+const AT_ONCE = 20
+const RESTARTS = 3
+const TIMEOUT_MS = 60_000
+/** By id only from here on. */
+const NEWEST_BY_NAME = 9
+const QUIET_MS = 3000
+const MIN_BYTES = 'offsets.table.min.bytes'
+
+/** Kafka tells nobody how long it loads: no figures. */
+export async function coordinatorLoadRow({ target }: RowContext): Promise<Figures> {
+  if (target.options.peer === 'kafka') return {}
+  const properties: Record<string, string> = { 'offsets.topic.num.partitions': '1' }
+  const options = { ...target.options, properties, readyTimeoutMs: 180_000 }
+  const server = await prepareServer(options)
+  try {
+    await server.start()
+    const cpuBefore = cpuSeconds(server.pid)
+    await commitAll(server)
+    const committedSeconds = cpuSeconds(server.pid) - cpuBefore
+    const madeSeconds = await untilQuiet(server)
+    const took: Record<string, number[]> = { table: [], log: [] }
+    for (let i = 0; i < 2 * RESTARTS; i++) {
+      const from = i % 2 === 0 ? 'table' : 'log'
+      properties[MIN_BYTES] = from === 'table' ? '16777216' : '-1'
+      await server.stop()
+      await server.start()
+      took[from]!.push(await loadMs(server))
+      const tables = await metric(server.ports.http, 'odradek_coordinator_table_loads_total')
+      if (tables !== (from === 'table' ? 1 : 0))
+        throw new Error(`the load was not from the ${from}`)
+    }
+    const middle = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
+    return {
+      'from the table ms': middle(took['table']!),
+      'from the log ms': middle(took['log']!),
+      'commits CPU s': committedSeconds,
+      'rest of the table CPU s': madeSeconds,
+      'memory MB': residentBytes(server.pid) / 1e6,
+    }
+  } finally {
+    await server.remove()
+  }
+}
+
+async function commitAll(server: ServerProcess): Promise<void> {
+  const errors = await createTopics(server.ports.kafka, [{ name: 'read', partitions: PARTITIONS }])
+  if (errors?.[0] !== 0) throw new Error(`creation: ${errors}`)
+  const world = { network: realNetwork, clock: realClock }
+  const options = { bootstrap: [server.bootstrap], clientId: 'bench', timeoutMs: TIMEOUT_MS }
+  const cluster = new Cluster(world, options)
+  try {
+    while ((await commit(new CoordinatorLink(cluster, 'group-0'), 0, 0)) !== 0) await sleep(100)
+    let next = 0
+    const worker = async (_: unknown, index: number) => {
+      const link = new CoordinatorLink(cluster, `group-${index}`)
+      for (let at = next++; at < GROUPS * ROUNDS; at = next++) {
+        const error = await commit(link, at % GROUPS, Math.floor(at / GROUPS))
+        if (error !== 0) throw new Error(`a commit was answered with ${error}`)
+      }
+    }
+    await Promise.all(Array.from({ length: AT_ONCE }).map(worker))
+  } finally {
+    await cluster.close()
+  }
+}
+
+async function commit(link: CoordinatorLink, group: number, offset: number): Promise<number> {
+  const partitions = Array.from({ length: PARTITIONS }, (_, partitionIndex) => {
+    return { partitionIndex, committedOffset: offset, committedMetadata: '' }
+  })
+  const body = { groupId: `group-${group}`, memberId: '', topics: [{ name: 'read', partitions }] }
+  const limits = { timeoutMs: TIMEOUT_MS, newestVersion: NEWEST_BY_NAME }
+  const { topics } = await link.ask(offsetCommit, () => body, limits)
+  return topics[0]!.partitions.find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0
+}
+
+/** Until nothing is written to the table any more. Returns the CPU seconds that it took. */
+async function untilQuiet(server: ServerProcess): Promise<number> {
+  const before = cpuSeconds(server.pid)
+  const count = () => metric(server.ports.http, 'odradek_store_op_seconds_count', 'op="batch"')
+  for (let last = -1, now = await count(); now !== last; now = await count()) {
+    last = now
+    await sleep(QUIET_MS)
+  }
+  return cpuSeconds(server.pid) - before
+}
+
+async function loadMs(server: ServerProcess): Promise<number> {
+  const name = 'odradek_coordinator_load_seconds'
+  while ((await metric(server.ports.http, `${name}_count`)) === 0) await sleep(20)
+  return (await metric(server.ports.http, `${name}_sum`)) * 1000
+}

@@ -1,0 +1,63 @@
+/*
+ * What a scrape costs a node that leads 2,000 partitions: the time of the page, and how long another
+ * client waits meanwhile, which is how long the node's loop is held.
+ */
+import { Worker } from 'node:worker_threads'
+import { prepareServer } from '../../chaos-tests/cluster/processes.ts'
+import { createTopics, waitUntilWritable } from '../../chaos-tests/cluster/wire.ts'
+import { cpuSeconds } from '../harness/measure.ts'
+import type { PingerData } from '../harness/pinger.ts'
+import type { Figures, RowContext } from '../rows.ts'
+
+const SCRAPES = 20
+const QUIET_MS = 1000
+const TOPICS = Array.from({ length: 20 }, (_, i) => ({ name: `scraped-${i}`, partitions: 100 }))
+/** Kafka has no such page: no figures. */
+export async function scrapeRow({ target }: RowContext): Promise<Figures> {
+  if (target.options.peer === 'kafka') return {}
+  const server = await prepareServer({ ...target.options, readyTimeoutMs: 180_000 })
+  try {
+    await server.start()
+    const errors = await createTopics(server.ports.kafka, TOPICS)
+    if (errors?.some((error) => error !== 0) !== false) throw new Error(`creation: ${errors}`)
+    await waitUntilWritable(server.ports.kafka, TOPICS)
+    return await measure(server.pid, server.ports)
+  } finally {
+    await server.remove()
+  }
+}
+
+async function measure(pid: number, ports: { kafka: number; http: number }): Promise<Figures> {
+  const url = `http://127.0.0.1:${ports.http}/metrics`
+  const scrape = async () => (await (await fetch(url)).arrayBuffer()).byteLength
+  for (let i = 0; i < SCRAPES; i++) await scrape()
+  const longest = new Float64Array(new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT))
+  const workerData: PingerData = { port: ports.kafka, longest }
+  const pinger = new Worker(new URL('../harness/pinger.js', import.meta.url), { workerData })
+  try {
+    await new Promise((resolve) => setTimeout(resolve, QUIET_MS))
+    const quietMs = longest[0]!
+    const took: number[] = []
+    const waited: number[] = []
+    let bytes = 0
+    const cpuBefore = cpuSeconds(pid)
+    for (let i = 0; i < SCRAPES; i++) {
+      longest[0] = 0
+      const begin = performance.now()
+      bytes = await scrape()
+      took.push(performance.now() - begin)
+      waited.push(longest[0]!)
+    }
+    const middle = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
+    return {
+      'page KB': bytes / 1000,
+      'scrape ms': middle(took),
+      'held ms': middle(waited),
+      'held at most ms': Math.max(...waited),
+      'held without ms': quietMs,
+      'CPU ms': ((cpuSeconds(pid) - cpuBefore) * 1000) / SCRAPES,
+    }
+  } finally {
+    await pinger.terminate()
+  }
+}

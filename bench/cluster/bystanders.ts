@@ -1,0 +1,73 @@
+/*
+ * What writers notice of a controller that is killed, when other nodes lead their partitions.
+ */
+import { realClock } from '../../base/real/clock.ts'
+import { realNetwork } from '../../base/real/network.ts'
+import { recordBatch, sampleValues } from '../../chaos-tests/cluster/frames.ts'
+import { sleep } from '../../chaos-tests/cluster/processes.ts'
+import { ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-group.ts'
+import { Cluster } from '../../kafka/client/cluster.ts'
+import { PacedSender, quantile } from '../clients/paced-sender.ts'
+import type { Figures, RowContext } from '../rows.ts'
+import { controllerOf, makeReplicatedTopic } from './failover.ts'
+
+const TOPIC = 'bystanders'
+const NODES = 3
+const PARTITIONS = 6
+const GIVE_UP_MS = 120_000
+/** How long is looked at behind a kill: longer than it takes until another node is the controller. */
+const AFTER_MS = 3000
+
+/** Three nodes, and a client that looks on. */
+export async function withGroup<T>(
+  { target }: RowContext,
+  run: (group: ServerGroup, observer: Cluster) => Promise<T>,
+): Promise<T> {
+  const group = await ServerGroup.start({ ...target.options, count: NODES })
+  const bootstrap = group.nodes.map((node) => node.bootstrap)
+  const parts = { network: realNetwork, clock: realClock }
+  const observer = new Cluster(parts, { bootstrap, clientId: 'observer', timeoutMs: 5000 })
+  try {
+    return await run(group, observer)
+  } finally {
+    await observer.close()
+    await group.remove()
+  }
+}
+
+/** The controller is killed `faults` times; a small record goes to a partition of another every 5 ms. */
+export function controllerRow(context: RowContext): Promise<Figures> {
+  return withGroup(context, async (group, observer) => {
+    await makeReplicatedTopic(group, TOPIC, { partitions: PARTITIONS, configs: {}, isSpread: true })
+    const batch = recordBatch({ values: sampleValues(1, 100) })
+    const before: number[] = []
+    const after: number[] = []
+    let failed = 0
+    for (let fault = 0; fault < (context.faults ?? 5); fault++) {
+      await waitUntilWhole(observer, [TOPIC], GIVE_UP_MS)
+      const controller = await controllerOf(group)
+      const leaders = await observer.leaders(TOPIC)
+      const targets = leaders
+        .map((leader, partition) => ({ leader, topic: TOPIC, partition }))
+        .filter(({ leader }) => leader !== controller)
+        .map((one) => ({ ...one, port: group.nodes[one.leader - 1]!.ports.kafka }))
+      const sender = new PacedSender(targets, batch)
+      await sleep(context.warmSeconds * 1000)
+      sender.take()
+      await sleep(AFTER_MS)
+      before.push(...sender.take())
+      await group.nodes[controller - 1]!.kill()
+      await sleep(AFTER_MS)
+      await sender.stop(GIVE_UP_MS)
+      after.push(...sender.take())
+      failed += sender.failed
+      await group.nodes[controller - 1]!.start()
+    }
+    return {
+      'p99 before ms': quantile(before, 0.99),
+      'p99 after ms': quantile(after, 0.99),
+      'max after ms': Math.max(...after),
+      failed,
+    }
+  })
+}

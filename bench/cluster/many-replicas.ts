@@ -1,0 +1,183 @@
+/*
+ * Thousands of partitions with three replicas on three nodes: made, written to for the first time,
+ * a node that stops and returns, and deleted. Beside the times: the longest time that a node's loop stood
+ * still, how often a broker was fenced, and how the partitions are led in the end.
+ */
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { realClock } from '../../base/real/clock.ts'
+import { realNetwork } from '../../base/real/network.ts'
+import { produceFrame, recordBatch } from '../../chaos-tests/cluster/frames.ts'
+import { type ServerProcess, sleep } from '../../chaos-tests/cluster/processes.ts'
+import { ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-group.ts'
+import { sendAll } from '../../chaos-tests/cluster/wire.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { Cluster } from '../../kafka/client/cluster.ts'
+import { removeTopics } from '../broker/deletions.ts'
+import type { Figures, RowContext } from '../rows.ts'
+
+const NODES = 3
+/** Kafka refuses a request that makes more than 10,000 records of metadata. */
+const KAFKA_REQUESTS = 4
+const GIVE_UP_MS = 180_000
+const LOOK_AGAIN_MS = 100
+/** What follows a change, on nodes that have much to do. */
+const SETTLE_MS = 3000
+
+/** With `--import`, a node is started without its own first file, which says this. */
+const ENVIRONMENT = { UV_THREADPOOL_SIZE: '16' }
+const loopFileOf = (directory: string) => join(directory, 'loop-delay.txt')
+
+export interface Shape {
+  readonly topics: number
+  /** Of each topic. */
+  readonly partitions: number
+}
+
+interface Topics {
+  readonly names: readonly string[]
+  readonly partitions: number
+}
+
+export async function manyReplicasRow({ target }: RowContext, shape: Shape): Promise<Figures> {
+  const isOurs = target.options.peer === 'odradek'
+  const group = await ServerGroup.start({
+    ...target.options,
+    count: NODES,
+    readyTimeoutMs: GIVE_UP_MS,
+    ...(isOurs && {
+      runtimeArguments: [
+        '--import',
+        fileURLToPath(new URL('../harness/loop-delay.js', import.meta.url)),
+      ],
+      environment: ENVIRONMENT,
+      environmentOf: (directory: string) => ({ LOOP_DELAY_FILE: loopFileOf(directory) }),
+    }),
+  })
+  const bootstrap = group.nodes.map((node) => node.bootstrap)
+  const parts = { network: realNetwork, clock: realClock }
+  const observer = new Cluster(parts, { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS })
+  try {
+    return await measure(group, observer, shape)
+  } finally {
+    await observer.close()
+    await group.remove()
+  }
+}
+
+async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Promise<Figures> {
+  const names = Array.from({ length: shape.topics }, (_, at) => `many-${at}`)
+  const topics = { names, partitions: shape.partitions }
+  const [, , last] = group.nodes
+  await sleep(SETTLE_MS)
+  const startedAtMs = Date.now()
+  const requests = last!.peer === 'kafka' ? KAFKA_REQUESTS : 1
+  const createdS = await timed(() => make(observer, topics, requests))
+  const createdAtMs = Date.now()
+  const writtenS = await timed(() => writeToEach(group, observer, topics))
+  await sleep(SETTLE_MS)
+  await waitUntilWhole(observer, names, GIVE_UP_MS)
+  const writtenAtMs = Date.now()
+  const leaders = await leadersOf(observer, topics)
+  const led = group.nodes.map((_, at) => leaders.filter((leader) => leader === at + 1).length)
+  const fenced = countFences(group)
+  const stopS = await timed(() => last!.stop())
+  await sleep(SETTLE_MS)
+  const returnS = await timed(() => last!.start())
+  await waitUntilWhole(observer, names, GIVE_UP_MS)
+  const returnedAtMs = Date.now()
+  await sleep(SETTLE_MS)
+  await removeTopics(observer, names)
+  await sleep(SETTLE_MS)
+  return {
+    'created s': createdS,
+    'written s': writtenS,
+    'stop s': stopS,
+    'return s': returnS,
+    'held created ms': longestOf(group.nodes, startedAtMs, createdAtMs),
+    'held written ms': longestOf(group.nodes, createdAtMs, writtenAtMs),
+    'held later ms': longestOf(group.nodes, writtenAtMs, returnedAtMs),
+    'held deleted ms': longestOf(group.nodes, returnedAtMs, Date.now()),
+    fenced,
+    'led by one at most': Math.max(...led),
+  }
+}
+
+async function timed(run: () => Promise<unknown>): Promise<number> {
+  const beganMs = performance.now()
+  await run()
+  return (performance.now() - beganMs) / 1000
+}
+
+/** Resolves when each partition has a leader. */
+async function make(
+  observer: Cluster,
+  { names, partitions }: Topics,
+  requests: number,
+): Promise<void> {
+  const options = { numPartitions: partitions, replicationFactor: NODES }
+  const topics = names.map((name) => ({ name, ...options, assignments: [], configs: [] }))
+  const size = Math.ceil(topics.length / requests)
+  for (let at = 0; at < topics.length; at += size) {
+    const request = {
+      topics: topics.slice(at, at + size),
+      timeoutMs: GIVE_UP_MS,
+      validateOnly: false,
+    }
+    const answer = await observer.request(undefined, createTopics, request, GIVE_UP_MS)
+    const bad = answer.topics.find(({ errorCode }) => errorCode !== 0)
+    if (bad !== undefined) throw new Error(`${bad.name} was not made: ${bad.errorMessage}`)
+  }
+  while ((await leadersOf(observer, { names, partitions })).some((leader) => leader < 0))
+    await sleep(LOOK_AGAIN_MS)
+}
+
+async function leadersOf(
+  observer: Cluster,
+  { names, partitions: length }: Topics,
+): Promise<number[]> {
+  const { topics } = await observer.metadata(names)
+  return topics.flatMap(({ partitions }) => {
+    const known = new Map(partitions.map((one) => [one.partitionIndex, one.leaderId]))
+    return Array.from({ length }, (_, index) => known.get(index) ?? -1)
+  })
+}
+
+/** One record with acks=all to each partition, of whose leader the metadata tell. */
+async function writeToEach(group: ServerGroup, observer: Cluster, topics: Topics): Promise<void> {
+  const batch = recordBatch({ values: [Buffer.from('x')] })
+  const frames = topics.names.flatMap((name) =>
+    Array.from({ length: topics.partitions }, (_, index) => produceFrame(name, index, batch, -1)),
+  )
+  const untilMs = performance.now() + GIVE_UP_MS
+  const missing = new Set(frames)
+  while (missing.size > 0) {
+    if (performance.now() > untilMs) throw new Error(`${missing.size} partitions take no record`)
+    const leaders = await leadersOf(observer, topics)
+    const sent = group.nodes.map(async ({ ports }, at) => {
+      const own = frames.filter((frame, i) => missing.has(frame) && leaders[i] === at + 1)
+      const failed = new Set(own.length === 0 ? own : await sendAll(ports.kafka, own))
+      for (const frame of own) if (!failed.has(frame)) missing.delete(frame)
+    })
+    await Promise.all(sent)
+    if (missing.size > 0) await sleep(LOOK_AGAIN_MS)
+  }
+}
+
+function countFences(group: ServerGroup): number {
+  const logs = group.nodes.map(({ logFile }) => readFileSync(logFile, 'utf8'))
+  return logs.join('').split('A broker is fenced.').length - 1
+}
+
+/** Kafka's nodes have no such file. */
+function longestOf(nodes: readonly ServerProcess[], fromMs: number, untilMs: number): number {
+  const files = nodes
+    .map(({ directory }) => loopFileOf(directory))
+    .filter((file) => existsSync(file))
+  const lines = files.flatMap((file) => readFileSync(file, 'utf8').trimEnd().split('\n'))
+  const within = lines
+    .map((line) => line.split(' ').map(Number))
+    .filter(([atMs]) => atMs! >= fromMs && atMs! <= untilMs)
+  return Math.max(0, ...within.map(([, heldMs]) => heldMs!))
+}

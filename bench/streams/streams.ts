@@ -1,0 +1,161 @@
+/*
+ * Applications on one core: ours and Kafka Streams, at the same work, against an Odradek node of
+ * their own. The topic is full before they start. What counts is the CPU time of the process for
+ * the second half of the records, once everything is compiled.
+ */
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { realClock } from '../../base/real/clock.ts'
+import { realNetwork } from '../../base/real/network.ts'
+import {
+  type ServerProcess,
+  sleep,
+  startServer,
+  temporaryDirectory,
+} from '../../chaos-tests/cluster/processes.ts'
+import { prepareJava } from '../../chaos-tests/cluster/toolchains.ts'
+import { createTopics } from '../../chaos-tests/cluster/wire.ts'
+import { produce } from '../../kafka/api/00-produce.ts'
+import { Cluster, check } from '../../kafka/client/cluster.ts'
+import { CoordinatorLink, fetchCommitted } from '../../kafka/client/coordinator.ts'
+import { encodeBatch } from '../../log/format/records.ts'
+import { cpuSeconds, stealSeconds } from '../harness/measure.ts'
+import type { Figures, RowContext } from '../rows.ts'
+
+export interface StreamsWork {
+  /** `json`: in and out, without state. `count`: by key and minute. */
+  readonly work: 'json' | 'count'
+  readonly guarantee: 'at-least-once' | 'exactly-once'
+}
+
+const PARTITIONS = 6
+const KEYS = 10_000
+const BATCH_RECORDS = 1000
+/** For each second that a row may take: as many as a core has done at best. */
+const RECORDS_A_SECOND = 500_000
+/** How many come with one millisecond of their own time. */
+const RECORDS_A_MS = 300
+const VALUE_BYTES = 100
+const TIMEOUT_MS = 20_000
+const LOOK_MS = 20
+const LIMIT_MS = 300_000
+const GROUP = 'load'
+
+export async function streamsRow(context: RowContext, load: StreamsWork): Promise<Figures> {
+  const { options } = context.target
+  const server = await startServer({ peer: 'odradek' })
+  const parts = { network: realNetwork, clock: realClock }
+  const bootstrap = [server.bootstrap]
+  const cluster = new Cluster(parts, { bootstrap, clientId: 'bench', timeoutMs: TIMEOUT_MS })
+  const state = temporaryDirectory('streams')
+  let program: ChildProcess | undefined
+  try {
+    const total = await fill(server, cluster, context.seconds * RECORDS_A_SECOND)
+    const words = [server.bootstrap, load.work, load.guarantee, state]
+    program = await start(options.peer === 'kafka' ? await javaCommand() : ourCommand(), words)
+    return await measure(cluster, program, total)
+  } finally {
+    if (program !== undefined) await end(program)
+    await cluster.close()
+    await server.remove()
+    rmSync(state, { recursive: true, force: true })
+  }
+}
+
+/** Gives how many records there are. */
+async function fill(server: ServerProcess, cluster: Cluster, wanted: number): Promise<number> {
+  const topics = ['orders', 'doubled'].map((name) => ({ name, partitions: PARTITIONS }))
+  await createTopics(server.ports.kafka, topics)
+  const connection = await cluster.any()
+  const startMs = Date.now()
+  let count = 0
+  for (; count < wanted; count += PARTITIONS * BATCH_RECORDS) {
+    const timestampMs = startMs + Math.floor(count / RECORDS_A_MS)
+    const asked = Array.from({ length: PARTITIONS }, (_, index) => {
+      const batch = encodeBatch(recordsOf(index, count, timestampMs))
+      const topicData = [{ name: 'orders', partitionData: [{ index, records: batch }] }]
+      const body = { transactionalId: null, acks: 1, timeoutMs: TIMEOUT_MS, topicData }
+      return connection.request(produce, body, TIMEOUT_MS, 11)
+    })
+    for (const { responses } of await Promise.all(asked)) {
+      check(responses[0]!.partitionResponses[0]!.errorCode, 'orders')
+    }
+  }
+  return count
+}
+
+/** Each key is in one partition. */
+function recordsOf(partition: number, from: number, timestampMs: number) {
+  return Array.from({ length: BATCH_RECORDS }, (_, i) => {
+    const number = (from / PARTITIONS + i) % Math.floor(KEYS / PARTITIONS)
+    const user = `user-${number * PARTITIONS + partition}`
+    const order = { user, amount: i, item: '' }
+    const item = 'x'.repeat(VALUE_BYTES - JSON.stringify(order).length)
+    return {
+      key: Buffer.from(user),
+      value: Buffer.from(JSON.stringify({ ...order, item })),
+      timestampMs,
+    }
+  })
+}
+
+function ourCommand(): string[] {
+  return [process.execPath, fileURLToPath(new URL('streams-work.js', import.meta.url))]
+}
+
+async function javaCommand(): Promise<string[]> {
+  return ['java', '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), 'StreamsLoad']
+}
+
+/** On one core, where the system can do that. */
+async function start(command: readonly string[], words: string[]): Promise<ChildProcess> {
+  const canPin = spawnSync('taskset', ['--version']).status === 0
+  const [name, ...rest] = [...(canPin ? ['taskset', '-c', '0'] : []), ...command, ...words]
+  return spawn(name!, rest, { stdio: ['ignore', 'ignore', 'inherit'] })
+}
+
+async function end(program: ChildProcess): Promise<void> {
+  if (program.exitCode !== null) return
+  const ended = new Promise((resolve) => program.once('exit', resolve))
+  program.kill('SIGTERM')
+  await ended
+}
+
+async function measure(cluster: Cluster, program: ChildProcess, total: number): Promise<Figures> {
+  const link = new CoordinatorLink(cluster, GROUP)
+  const now = async () => {
+    const done = await committed(link)
+    return { done, cpu: cpuSeconds(program.pid!), steal: stealSeconds(), ms: performance.now() }
+  }
+  const until = async (count: number) => {
+    const limitMs = performance.now() + LIMIT_MS
+    for (;;) {
+      const seen = await now()
+      if (seen.done >= count) return seen
+      if (program.exitCode !== null) throw new Error(`the program ended with ${program.exitCode}`)
+      if (seen.ms > limitMs) throw new Error(`${seen.done} of ${total} records in time`)
+      await sleep(LOOK_MS)
+    }
+  }
+  const half = await until(total / 2)
+  const whole = await until(total)
+  const count = whole.done - half.done
+  return {
+    'records/CPU-s': count / (whole.cpu - half.cpu),
+    'records/s': (count / (whole.ms - half.ms)) * 1000,
+    'stolen s': whole.steal - half.steal,
+  }
+}
+
+async function committed(link: CoordinatorLink): Promise<number> {
+  try {
+    const options = { requireStable: false, timeoutMs: TIMEOUT_MS }
+    const topics = await fetchCommitted(await link.connection(), GROUP, null, options)
+    const orders = topics.find(({ name }) => name === 'orders')?.partitions ?? []
+    return orders.reduce((sum, { committedOffset }) => sum + Math.max(0, committedOffset), 0)
+  } catch {
+    // The group is not there yet.
+    return 0
+  }
+}

@@ -1,0 +1,237 @@
+/**
+ * What an operator does to the disks of a node that is down: each act is done when `Cover` admits the
+ * copies that it destroys, and else left out.
+ */
+import type { SimCopy } from '../../../base/sim/world.ts'
+import { RECOVERY_POINTS } from '../../../log/store/checkpoints.ts'
+import { META_PROPERTIES } from '../../../metadata/identity/meta-properties.ts'
+import { VOTER_ID } from '../../../metadata/identity/voter-identity.ts'
+import { QUORUM_STATE } from '../../../metadata/quorum/quorum-state.ts'
+import { METADATA_TOPIC } from '../../../metadata/quorum/raft-log.ts'
+import { METADATA_DISK, type SimNode } from '../runner/cluster.ts'
+import { filesBelow } from './corruption.ts'
+import type { DiskAct, Lose, OfDisk, Place, Restore } from './operator-actions.ts'
+import type { Cover, Harm } from './surviving-copies.ts'
+
+const DISKS_MAX = 3
+const CHECKPOINT = /\/(leader-epoch-checkpoint|[a-z-]+-offset-checkpoint)(\.sum)?$/
+
+/** The marks of a run count on so often, while records are written, and it takes a moment. */
+const YOUNG_COPY_MS = 6000
+/** What a node has of the metadata, and of its votes. */
+const METADATA = [`${METADATA_TOPIC}-0`, QUORUM_STATE, VOTER_ID]
+/** Others have objected by then, or it has caught up. */
+const SETTLED_MS = 15_000
+
+/** What somebody has made a copy of. */
+export interface SavedFiles {
+  readonly atMs: number
+  readonly byPath: ReadonlyMap<string, SimCopy>
+}
+
+/** How an act goes on, with the node down once more. Returns what was done. */
+export type Return = () => string
+
+export interface Done {
+  readonly what: string
+  /** For `runsMs` the node runs without it. */
+  readonly comesBack?: Return
+  /** It can't start before that: the end of all faults does not leave it so. */
+  readonly isNeeded?: boolean
+}
+
+const NOTHING: Done = { what: 'nothing is there' }
+const SPARED_COPY: Done = { what: 'the only whole copy: left alone' }
+
+export class DiskWork {
+  readonly #cover: Cover
+  readonly #nowMs: () => number
+  /** Nodes that got an older state of their metadata, and have not started since. */
+  readonly #setBack = new Set<SimNode>()
+  #diskCount = 0
+
+  constructor(cover: Cover, nowMs: () => number) {
+    this.#cover = cover
+    this.#nowMs = nowMs
+  }
+
+  /** What `restore` puts back later. */
+  save(node: SimNode, act: Restore): SavedFiles {
+    const folder = folderOf(node, act)
+    const paths = {
+      node: node.directories,
+      disk: [diskOf(node, act)],
+      partition: folder === undefined ? [] : [folder],
+    }
+    const byPath = new Map(paths[act.what].map((path) => [path, node.host.copy(path)]))
+    return { atMs: this.#nowMs(), byPath }
+  }
+
+  do(act: DiskAct, nodes: readonly SimNode[], saved?: SavedFiles): Done {
+    const node = nodes[0]!
+    switch (act.name) {
+      case 'add-disk':
+        return { what: nodes.map((one) => this.#addDisk(one, act.isInFront)).join(', ') }
+      case 'add-metadata-disk':
+        for (const one of nodes) one.metadataDisk ??= METADATA_DISK
+        return { what: METADATA_DISK }
+      case 'swap-disk':
+      case 'miss-disk':
+      case 'repair-disk':
+        return this.#takeOut(node, act)
+      case 'restore':
+        return this.#restore(node, act, saved)
+      case 'lose':
+        return this.#lose(node, act)
+    }
+  }
+
+  /**
+   * The manual's rule for a voter whose metadata are older than what it had: it starts while the
+   * others run, or without metadata. No voter can find that out by itself. It has acknowledged entries
+   * that it lacks now, and with one more voter that was away elects a leader without them; the
+   * only one who knows better may be down. To wait for so many others that one of them must know
+   * would hold up every restart while a node is away.
+   */
+  beforeStart(node: SimNode): void {
+    if (!this.#setBack.delete(node) || this.#cover.areOthersWhole(node.id)) return
+    node.diskLife++
+    for (const directory of node.directories) {
+      for (const name of METADATA) node.host.replace(`${directory}/${name}`, undefined)
+    }
+  }
+
+  #addDisk(node: SimNode, isInFront: boolean): string {
+    if (node.disks.length >= DISKS_MAX) return 'it has enough'
+    const disk = `/more${++this.#diskCount}`
+    node.disks = isInFront ? [disk, ...node.disks] : [...node.disks, disk]
+    return disk
+  }
+
+  #takeOut(node: SimNode, act: OfDisk): Done {
+    const isRepaired = act.name === 'repair-disk'
+    const disk = diskOf(node, act)
+    const rest = node.disks.filter((one) => one !== disk)
+    if (isRepaired && (rest.length === 0 || disk === node.metadataDisk)) {
+      return { what: 'it has no other' }
+    }
+    if (!this.#harm(node, [disk])) return SPARED_COPY
+    const copy = node.host.copy(disk)
+    node.host.replace(disk, undefined)
+    if (isRepaired) node.disks = rest
+    if (act.name === 'swap-disk') return { what: `${disk} is empty` }
+    return {
+      what: `${disk} is away`,
+      comesBack: () => {
+        // What the node has written in its place is hidden from then on.
+        if (!isRepaired && !this.#harm(node, [disk])) return SPARED_COPY.what
+        node.host.replace(disk, copy)
+        node.diskLife++
+        if (isRepaired) node.disks = act.isInFront ? [disk, ...node.disks] : [...node.disks, disk]
+        return `${disk} is back`
+      },
+    }
+  }
+
+  #restore(node: SimNode, act: Restore, saved: SavedFiles | undefined): Done {
+    if (saved === undefined) return NOTHING
+    // The folder of a partition goes where there is one now.
+    const folder = act.what === 'partition' ? folderOf(node, act) : undefined
+    const targets = new Map([...saved.byPath].map(([path, copy]) => [folder ?? path, copy]))
+    if (targets.size === 0) return NOTHING
+    if (!this.#harm(node, [...targets.keys()])) return SPARED_COPY
+    for (const [path, copy] of targets) node.host.replace(path, copy)
+    const { disk } = node.host
+    const isOf = (path: string) => disk.exists(`${path}/${QUORUM_STATE}`)
+    if ([...targets.keys()].some(isOf)) this.#setBack.add(node)
+    if (this.#nowMs() - saved.atMs < YOUNG_COPY_MS) this.#isOlder(node, act)
+    return { what: `${[...targets.keys()].join(', ')} as it was at ${act.ofMs} ms` }
+  }
+
+  #lose(node: SimNode, act: Lose): Done {
+    const { disk } = node.host
+    const folder = folderOf(node, act)
+    if (act.what === 'identity') return this.#loseIdentity(node, act)
+    if (folder === undefined) return NOTHING
+    const directory = folder.slice(0, folder.lastIndexOf('/'))
+    const files = filesBelow(disk, act.what === 'checkpoint' ? directory : folder).filter(
+      (path) => {
+        return act.what === 'checkpoint' ? CHECKPOINT.test(path) : path.endsWith('.log')
+      },
+    )
+    const isWhole = act.what === 'partition' && !act.isShorter
+    const path = isWhole ? folder : files[Math.floor(act.draw * files.length)]
+    if (path === undefined) return NOTHING
+    const harm = { node, has: isOf(act), isMetadataHarmed: false, isHidden: act.what === 'segment' }
+    if (act.what !== 'checkpoint' && !this.#cover.admit(harm)) return SPARED_COPY
+    // Checkpoints are some seconds old: what is cut off behind them, or not in them, they don't know.
+    if (act.isShorter || !hasRecoveryPoint(node, directory, act)) this.#isOlder(node, act)
+    return { what: remove(node, path, act) }
+  }
+
+  #isOlder(node: SimNode, { forMs }: DiskAct): void {
+    node.isOlderUntilMs = this.#nowMs() + forMs + SETTLED_MS
+  }
+
+  /** The node says what is missing, and somebody puts it there. */
+  #loseIdentity(node: SimNode, act: Lose): Done {
+    const path = `${diskOf(node, { disk: Math.floor(act.draw * DISKS_MAX) })}/${META_PROPERTIES}`
+    if (!node.host.disk.exists(path)) return NOTHING
+    const copy = node.host.copy(path)
+    const comesBack = () => {
+      if (node.host.disk.exists(path.slice(0, path.lastIndexOf('/')))) node.host.replace(path, copy)
+      return `${path} is back`
+    }
+    return { what: remove(node, path, act), comesBack, isNeeded: true }
+  }
+
+  /** All that lies at these paths goes, or becomes older. */
+  #harm(node: SimNode, paths: readonly string[]): boolean {
+    const { disk } = node.host
+    const isMetadataHarmed = paths.some((path) => disk.exists(`${path}/quorum-state`))
+    const has: Harm['has'] = (topic, partition) => {
+      const name = `${topic}-${partition}`
+      return paths.some((path) => path.endsWith(`/${name}`) || disk.exists(`${path}/${name}`))
+    }
+    if (!this.#cover.admit({ node, has, isMetadataHarmed })) return false
+    node.diskLife++
+    return true
+  }
+}
+
+const isOf = (act: Lose): Harm['has'] => {
+  return (topic, partition) => topic === act.topic && partition === act.partition
+}
+
+function diskOf({ directories }: SimNode, { disk }: { readonly disk: number }): string {
+  return directories[disk % directories.length]!
+}
+
+/** Where the log of a partition lies on a node. */
+function folderOf({ host, disks }: SimNode, { topic, partition }: Place): string | undefined {
+  const folders = disks.map((disk) => `${disk}/${topic}-${partition}`)
+  return folders.find((folder) => host.disk.exists(folder))
+}
+
+function hasRecoveryPoint(
+  { host }: SimNode,
+  directory: string,
+  { topic, partition }: Place,
+): boolean {
+  const path = `${directory}/${RECOVERY_POINTS}`
+  if (!host.disk.exists(path)) return false
+  const rows = host.disk.readFile(path).toString('latin1').split('\n')
+  return rows.some((row) => row.startsWith(`${topic} ${partition} `) && !row.endsWith(' 0'))
+}
+
+function remove({ host }: SimNode, path: string, { isShorter, draw }: Lose): string {
+  if (!isShorter) {
+    host.replace(path, undefined)
+    return `${path} is gone`
+  }
+  const size = host.disk.sizeOf(path)
+  // Another number than the one that chose the file.
+  const left = Math.floor(size * ((draw * 1000) % 1))
+  host.disk.shorten(path, left)
+  return `${path} has ${left} of ${size} bytes`
+}

@@ -1,0 +1,74 @@
+/**
+ * The network of a client, on which the end of a transaction is late now and then: it leaves when its
+ * client has given it up, has sent it again on another connection, and writes for the next transaction
+ * (KAFKA-17754). The connection lives until then.
+ */
+import type { Clock } from '../../../base/clock.ts'
+import type { Connection, Network } from '../../../base/network.ts'
+import type { SimRandom } from '../../../base/sim/random.ts'
+import { WrappedConnection, WrappedNetwork } from './wrapped-network.ts'
+
+const PRODUCE = 0
+const END_TXN = 26
+const API_KEY_AT = 4
+const LATE_CHANCE = 0.2
+/** Then nothing waits for the next transaction any more, nor for an answer. */
+const KEPT_MS = 10_000
+
+export class LateEnds extends WrappedNetwork {
+  readonly clock: Clock
+  readonly random: SimRandom
+  /** Given up by their client. */
+  readonly late = new Set<LateConnection>()
+
+  constructor(parts: { network: Network; clock: Clock }, random: SimRandom) {
+    super(parts.network)
+    this.clock = parts.clock
+    this.random = random
+  }
+
+  wrap(connection: Connection): Connection {
+    return new LateConnection(connection, this)
+  }
+}
+
+class LateConnection extends WrappedConnection {
+  readonly #ends: LateEnds
+  /** What has not left yet, from the late end on. */
+  #held: Uint8Array[] = []
+
+  constructor(connection: Connection, ends: LateEnds) {
+    super(connection)
+    this.#ends = ends
+  }
+
+  /** Clients write whole frames. */
+  override write(buffers: readonly Uint8Array[]): void {
+    const { random, late } = this.#ends
+    const apiKey = Buffer.from(buffers[0]!).readInt16BE(API_KEY_AT)
+    if (apiKey === END_TXN && random.chance(LATE_CHANCE)) this.#held.push(...buffers)
+    else if (this.#held.length > 0) this.#held.push(...buffers)
+    else super.write(buffers)
+    if (apiKey !== PRODUCE) return
+    for (const one of late) one.#leave()
+    late.clear()
+  }
+
+  #leave(): void {
+    super.write(this.#held)
+    this.#held = []
+  }
+
+  override destroy(error?: Error): void {
+    const { clock, late } = this.#ends
+    if (this.#held.length === 0) {
+      super.destroy(error)
+      return
+    }
+    late.add(this)
+    clock.after(KEPT_MS, () => {
+      late.delete(this)
+      super.destroy()
+    })
+  }
+}

@@ -1,0 +1,295 @@
+/**
+ * What somebody does who operates the cluster, as a part of the plan: each act with all that it
+ * needs, so that a plan can be read, cut smaller and written by hand.
+ */
+import type { SimRandom } from '../../../base/sim/random.ts'
+import type { Topic } from '../runner/plan.ts'
+
+export interface Place {
+  readonly topic: string
+  readonly partition: number
+}
+
+/** Other replicas, more, or fewer; the first of them is to lead. */
+interface Move extends Place {
+  readonly name: 'move'
+  readonly replicas: readonly number[]
+}
+
+/** Back to the replicas before the move that is under way. */
+interface Cancel extends Place {
+  readonly name: 'cancel'
+}
+
+interface Prefer extends Place {
+  readonly name: 'prefer'
+}
+
+/** Any replica that is there is to lead, when no other can: of topics that may lose records. */
+interface ForceLeader extends Place {
+  readonly name: 'force-leader'
+}
+
+/** So many partitions, when there are fewer. */
+export interface Grow {
+  readonly name: 'grow'
+  readonly topic: string
+  readonly count: number
+}
+
+/** Its vote on metadata is taken. */
+interface RemoveVoter {
+  readonly name: 'remove-voter'
+  readonly node: number
+}
+
+interface AddVoter {
+  readonly name: 'add-voter'
+  readonly node: number
+}
+
+/** Nodes are down together for a while: killed, or asked to stop. */
+export interface Outage {
+  readonly nodes: readonly number[]
+  readonly forMs: number
+  readonly isKilled: boolean
+}
+
+interface Away extends Outage {
+  readonly name: 'away'
+}
+
+/** The cluster forgets the first node while it is down; it comes back with all that it had. */
+interface Unregister extends Outage {
+  readonly name: 'unregister'
+}
+
+/** All nodes are down, and the disks of these are gone: most voters, or it is not done. */
+export interface LoseQuorum extends Outage {
+  readonly name: 'lose-quorum'
+}
+
+/** All of them get one more directory. */
+interface AddDisk extends Outage {
+  readonly name: 'add-disk' | 'add-metadata-disk'
+  readonly isInFront: boolean
+}
+
+/** Of the first node: one of its directories, counted from 0. */
+export interface OfDisk extends Outage {
+  /**
+   * `swap-disk`: an empty one is in its place from now on. `miss-disk`: only until the next start,
+   * after `runsMs`. `repair-disk`: the settings are without it as long, and it comes back.
+   */
+  readonly name: 'swap-disk' | 'miss-disk' | 'repair-disk'
+  readonly disk: number
+  readonly runsMs: number
+  readonly isInFront: boolean
+}
+
+/** The first node gets back what it had at `ofMs`: all, a directory, or the folder of a partition. */
+export interface Restore extends Outage, Place {
+  readonly name: 'restore'
+  readonly what: 'node' | 'disk' | 'partition'
+  readonly disk: number
+  readonly ofMs: number
+}
+
+/** Something on a disk of the first node is gone, or only its beginning is left. */
+export interface Lose extends Outage, Place {
+  readonly name: 'lose'
+  readonly what: 'partition' | 'segment' | 'checkpoint' | 'identity'
+  readonly isShorter: boolean
+  /** Which of several; from 0 to 1. */
+  readonly draw: number
+}
+
+/** The wall clock of a node is wrong for a while. */
+export interface SetClock {
+  readonly name: 'set-clock'
+  readonly node: number
+  readonly offsetMs: number
+  readonly forMs: number
+}
+
+export type DiskAct = AddDisk | OfDisk | Restore | Lose
+export type Act =
+  | Move
+  | Cancel
+  | Prefer
+  | ForceLeader
+  | Grow
+  | RemoveVoter
+  | AddVoter
+  | Away
+  | Unregister
+  | LoseQuorum
+  | DiskAct
+  | SetClock
+export type ActName = Act['name']
+
+/** After the topics were made. */
+export type ActStep = Act & { readonly atMs: number }
+
+/** How often each is drawn beside the others. */
+const WEIGHTS: Readonly<Record<ActName, number>> = {
+  move: 10,
+  cancel: 2,
+  prefer: 1,
+  'force-leader': 3,
+  grow: 1,
+  'remove-voter': 2,
+  'add-voter': 3,
+  away: 7,
+  unregister: 2,
+  'lose-quorum': 2,
+  'add-disk': 1,
+  'add-metadata-disk': 1,
+  'swap-disk': 2,
+  'miss-disk': 2,
+  'repair-disk': 2,
+  restore: 3,
+  lose: 3,
+  'set-clock': 1,
+}
+
+export const ACT_NAMES = Object.keys(WEIGHTS) as ActName[]
+
+export interface Site {
+  readonly nodes: number
+  readonly topics: readonly Topic[]
+  readonly safetyMs: number
+  /** Only these. */
+  readonly names: readonly ActName[]
+}
+
+const REPLICAS_MAX = 3
+const KINDS_MAX = 5
+const DAY_MS = 86_400_000
+
+/** The acts of a plan: a few kinds, most about one partition, since acts that meet find the most. */
+export function makeActs(random: SimRandom, site: Site): ActStep[] {
+  const { topics, names, safetyMs } = site
+  const steps: ActStep[] = []
+  const gapMs = random.pick([500, 1000, 2500])
+  const places = topics.flatMap(({ name: topic, partitions }) => {
+    return Array.from({ length: partitions }, (_, partition) => ({ topic, partition }))
+  })
+  const expendable = places.filter(({ topic }) => {
+    return topics.some(({ name, mayLose }) => name === topic && mayLose === true)
+  })
+  const kinds = names.filter((name) => name !== 'force-leader' || expendable.length > 0)
+  while (kinds.length > KINDS_MAX) kinds.splice(random.below(kinds.length), 1)
+  const favourite = random.pick(kinds.includes('force-leader') ? expendable : places)
+  const deck = kinds.flatMap((name) => Array<ActName>(WEIGHTS[name]).fill(name))
+  const drawer = new Drawer(random, site.nodes)
+  for (let atMs = 0; ; ) {
+    atMs += Math.ceil(-Math.log(1 - random.unit()) * gapMs)
+    if (atMs >= safetyMs) return steps
+    const name = random.pick(deck)
+    const isFavourite = name === 'force-leader' || random.chance(0.8)
+    const place = isFavourite ? favourite : random.pick(places)
+    steps.push({ ...drawer.draw(name, { place, atMs }), atMs })
+  }
+}
+
+class Drawer {
+  readonly #random: SimRandom
+  readonly #nodes: number
+  /** Whom the last move named: what happens to them matters most. */
+  #named: readonly number[] = [1]
+
+  constructor(random: SimRandom, nodes: number) {
+    this.#random = random
+    this.#nodes = nodes
+  }
+
+  draw(name: ActName, { place, atMs }: { readonly place: Place; readonly atMs: number }): Act {
+    const random = this.#random
+    switch (name) {
+      case 'move':
+        this.#named = this.#pickNodes(1 + random.below(Math.min(REPLICAS_MAX, this.#nodes)))
+        return { name, ...place, replicas: this.#named }
+      case 'cancel':
+      case 'prefer':
+      case 'force-leader':
+        return { name, ...place }
+      case 'grow': {
+        const topic = random.chance(0.5) ? '__consumer_offsets' : place.topic
+        return { name, topic, count: 2 + random.below(5) }
+      }
+      case 'remove-voter':
+      case 'add-voter':
+        return { name, node: 1 + random.below(this.#nodes) }
+      case 'away':
+      case 'unregister':
+        return { name, ...this.#outage(0.2) }
+      case 'lose-quorum': {
+        const nodes = this.#pickNodes(Math.min(2, this.#nodes - 1))
+        return { name, nodes, forMs: this.#duration([1000]), isKilled: true }
+      }
+      case 'add-disk':
+      case 'add-metadata-disk':
+        return { name, ...this.#outage(0.5), isInFront: random.chance(0.7) }
+      case 'swap-disk':
+      case 'miss-disk':
+      case 'repair-disk': {
+        const runsMs = this.#duration([1000, 5000])
+        const isInFront = random.chance(0.5)
+        return { name, ...this.#outage(0.3), disk: random.below(3), runsMs, isInFront }
+      }
+      case 'restore': {
+        const what = random.pick(['node', 'disk', 'partition'] as const)
+        const ofMs = Math.max(0, atMs - this.#duration([500, 5000]))
+        return { name, what, ...place, ...this.#outage(0.5), disk: random.below(3), ofMs }
+      }
+      case 'lose': {
+        const what = random.pick([
+          ...(['partition', 'partition', 'segment', 'checkpoint', 'identity'] as const),
+        ])
+        const isShorter = random.chance(0.4)
+        return { name, what, ...place, ...this.#outage(0.5), isShorter, draw: random.unit() }
+      }
+      case 'set-clock': {
+        const offsetMs = random.pick([31, -31, 3650, -3650]) * DAY_MS
+        const node = 1 + random.below(this.#nodes)
+        return { name, node, offsetMs, forMs: this.#duration([2000, 10_000]) }
+      }
+    }
+  }
+
+  /** `allChance`: that it is all nodes; else it is one or, seldom, two. */
+  #outage(allChance: number): Outage {
+    const random = this.#random
+    const first = random.chance(0.7) ? random.pick(this.#named) : 1 + random.below(this.#nodes)
+    const others = this.#pickNodes(this.#nodes).filter((id) => id !== first)
+    const count = random.chance(allChance) ? others.length : random.pick([0, 0, 0, 1])
+    const forMs = this.#duration([300, 1000, 5000])
+    return { nodes: [first, ...others.slice(0, count)], forMs, isKilled: random.chance(0.7) }
+  }
+
+  #duration(meansMs: readonly number[]): number {
+    return Math.ceil(-Math.log(1 - this.#random.unit()) * this.#random.pick(meansMs))
+  }
+
+  #pickNodes(count: number): number[] {
+    const left = Array.from({ length: this.#nodes }, (_, index) => index + 1)
+    return Array.from({ length: count }, () => {
+      return left.splice(this.#random.below(left.length), 1)[0]!
+    })
+  }
+}
+
+/** The acts that a cluster of so many nodes can be asked for. */
+export function withinNodes(steps: readonly ActStep[], nodes: number): ActStep[] {
+  const isThere = (id: number) => id <= nodes
+  return steps.flatMap((step): ActStep[] => {
+    if (step.name === 'move') {
+      const replicas = step.replicas.filter(isThere)
+      return replicas.length > 0 ? [{ ...step, replicas }] : []
+    }
+    if ('node' in step) return isThere(step.node) ? [step] : []
+    if (!('nodes' in step)) return [step]
+    return isThere(step.nodes[0]!) ? [{ ...step, nodes: step.nodes.filter(isThere) }] : []
+  })
+}

@@ -1,0 +1,336 @@
+/** Somebody who operates the cluster: does each act of the plan when its time comes. */
+import { StorageError } from '../../../base/errors.ts'
+import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
+import {
+  electLeaders,
+  PREFERRED_ELECTION,
+  UNCLEAN_ELECTION,
+} from '../../../kafka/api/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
+import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
+import { type Cluster, check } from '../../../kafka/client/cluster.ts'
+import type { SimCluster, SimNode } from '../runner/cluster.ts'
+import type { ClientContext } from '../workloads/client-context.ts'
+import { addVoter, quorumOf, removeVoter } from '../workloads/voter-changers.ts'
+import { FORCED, RECOVERED, recoverQuorum } from './disaster.ts'
+import { DiskWork, type Return, type SavedFiles } from './disk-actions.ts'
+import type {
+  Act,
+  ActStep,
+  DiskAct,
+  Grow,
+  LoseQuorum,
+  Outage,
+  Place,
+  SetClock,
+} from './operator-actions.ts'
+import type { Cover } from './surviving-copies.ts'
+
+export interface OperatorParts {
+  readonly cluster: SimCluster
+  readonly cover: Cover
+  readonly voterIds: readonly number[]
+  /** On a machine of its own. */
+  readonly context: ClientContext
+  /** For what only the end of all faults ends. */
+  untilHealed(undo: () => void): void
+}
+
+const REQUEST_MS = 2000
+/** From SIGTERM to SIGKILL. */
+const GRACE_MS = 5000
+const LOOK_US = 50_000
+const VOTE_LOOK_MS = 1000
+const RECOVER_AGAIN_MS = 500
+/** As in metadata/partitions/recovered-partitions.ts, with the start before it. */
+const GATHER_MS = 11_000
+/** For a disk that comes back. */
+const SHORTLY_MS = 300
+
+export class Operator {
+  readonly #cluster: SimCluster
+  readonly #context: ClientContext
+  readonly #parts: OperatorParts
+  readonly #client: Cluster
+  readonly #work: DiskWork
+  readonly #underWay = new Set<Promise<void>>()
+  /** In the settings of all nodes. */
+  #voterIds: readonly number[]
+  /** Until then a cluster whose metadata were recovered waits for brokers that it does not know. */
+  gathersUntilMs = 0
+  #isEnded = false
+  #isHealed = false
+
+  constructor(parts: OperatorParts) {
+    this.#parts = parts
+    this.#cluster = parts.cluster
+    this.#context = parts.context
+    this.#client = parts.context.connect(REQUEST_MS)
+    this.#work = new DiskWork(parts.cover, () => this.#cluster.nowMs)
+    this.#voterIds = parts.voterIds
+    parts.untilHealed(() => {
+      this.#isHealed = true
+    })
+  }
+
+  /** Their times count from now. */
+  schedule(steps: readonly ActStep[]): void {
+    for (const step of steps) {
+      let saved: SavedFiles | undefined
+      if (step.name === 'restore') {
+        this.#after(step.ofMs, () => {
+          saved = this.#work.save(this.#cluster.node(step.nodes[0]!), step)
+        })
+      }
+      this.#after(step.atMs, () => this.#begin(step, saved))
+    }
+  }
+
+  /** No act begins any more. */
+  async end(): Promise<void> {
+    this.#isEnded = true
+    await Promise.all(this.#underWay)
+    await this.#client.close()
+  }
+
+  #after(delayMs: number, run: () => void): void {
+    this.#cluster.sim.scheduler.after(delayMs * 1000, 'operator', run)
+  }
+
+  #begin(act: Act, saved: SavedFiles | undefined): void {
+    if (act.name === 'move') this.#move(act, act.replicas)
+    else if (act.name === 'cancel') this.#move(act, null)
+    else if (act.name === 'prefer') this.#elect(act.name, PREFERRED_ELECTION, act)
+    else if (act.name === 'force-leader') this.#elect(FORCED, UNCLEAN_ELECTION, act)
+    else if (act.name === 'grow') this.#grow(act)
+    else if (act.name === 'remove-voter') this.#removeVoter(act.node)
+    else if (act.name === 'add-voter') this.#addVoter(act.node)
+    else if (act.name === 'set-clock') this.#setClock(act)
+    else if (act.name === 'away' || act.name === 'unregister') {
+      this.#takeDown(act, (nodes) => {
+        this.#note('away', nodes.map(({ name }) => name).join(', '), act.forMs)
+        if (act.name === 'unregister') this.#unregister(nodes[0]!.id)
+      })
+    } else if (act.name === 'lose-quorum') this.#loseQuorum(act)
+    else this.#repair(act, saved)
+  }
+
+  /** Not cut short by the end of the faults. */
+  #loseQuorum({ name, nodes: ids, forMs }: LoseQuorum): void {
+    const { nodes } = this.#cluster
+    const lost = ids.map((id) => this.#cluster.node(id))
+    if (this.#isHealed || nodes.some(({ isInRepair }) => isInRepair)) return
+    if (!this.#parts.cover.admitDisaster(lost)) return
+    for (const node of nodes) {
+      node.isInRepair = true
+      this.#cluster.kill(node)
+    }
+    for (const node of lost) this.#cluster.wipe(node)
+    this.#note(name, lost.map((node) => node.name).join(', '), forMs)
+    const left = nodes.filter((node) => !lost.includes(node))
+    const votersBefore = this.#voterIds
+    this.#track(async () => {
+      const leader = await this.#recover(left, lost)
+      this.#parts.cover.onRecovered(leader.id)
+      this.#voterIds = [...new Set([...votersBefore, leader.id])]
+      for (const node of nodes) {
+        node.voterIds = lost.includes(node) ? [leader.id, node.id] : this.#voterIds
+        node.diskLife++
+      }
+      this.#note(RECOVERED, leader.name)
+      this.#after(forMs, () => {
+        for (const node of nodes) node.isInRepair = false
+        for (const node of nodes) this.#cluster.start(node)
+        this.gathersUntilMs = this.#cluster.nowMs + GATHER_MS
+        for (const node of lost) this.#addUntilItVotes(node.id)
+      })
+    })
+  }
+
+  /** Again and again, while a disk takes nothing. */
+  async #recover(left: readonly SimNode[], lost: readonly SimNode[]): Promise<SimNode> {
+    for (;;) {
+      try {
+        return await recoverQuorum(left, lost)
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error
+        for (const node of left) this.#cluster.kill(node)
+        await new Promise<void>((resolve) => this.#after(RECOVER_AGAIN_MS, resolve))
+      }
+    }
+  }
+
+  #addUntilItVotes(id: number): void {
+    this.#after(VOTE_LOOK_MS, () => {
+      if (this.#isEnded) return
+      this.#track(async () => {
+        try {
+          const { currentVoters, observers } = await quorumOf(this.#client)
+          if (currentVoters.some(({ replicaId }) => replicaId === id)) {
+            this.#cluster.node(id).voterIds = this.#voterIds
+            return
+          }
+          const observer = observers.find(({ replicaId }) => replicaId === id)
+          const how = { timeoutMs: REQUEST_MS, ackWhenCommitted: true }
+          if (observer !== undefined) await addVoter(this.#client, observer, how)
+        } catch (error) {
+          if (error instanceof TypeError) throw error // a fault of this code
+        }
+        this.#addUntilItVotes(id)
+      })
+    })
+  }
+
+  #grow({ topic, count }: Grow): void {
+    this.#ask('grow', `${topic} to ${count}`, async () => {
+      const topics = [{ name: topic, count, assignments: null }]
+      const request = { topics, timeoutMs: REQUEST_MS, validateOnly: false }
+      const answer = await this.#client.request(undefined, createPartitions, request)
+      check(answer.results[0]?.errorCode ?? -1, topic)
+    })
+  }
+
+  #removeVoter(id: number): void {
+    if (!this.#parts.cover.mayRemoveVoter(id)) return
+    this.#ask('remove-voter', `n${id}`, async () => {
+      const { currentVoters } = await quorumOf(this.#client)
+      const voter = currentVoters.find(({ replicaId }) => replicaId === id)
+      if (voter !== undefined) await removeVoter(this.#client, voter, REQUEST_MS)
+    })
+  }
+
+  #addVoter(id: number): void {
+    this.#ask('add-voter', `n${id}`, async () => {
+      const { observers } = await quorumOf(this.#client)
+      const observer = observers.find(({ replicaId }) => replicaId === id)
+      const how = { timeoutMs: REQUEST_MS, ackWhenCommitted: true }
+      if (observer !== undefined) await addVoter(this.#client, observer, how)
+    })
+  }
+
+  #unregister(brokerId: number): void {
+    this.#ask('unregister', `n${brokerId}`, async () => {
+      const controller = await this.#client.controller()
+      const answer = await controller.request(unregisterBroker, { brokerId }, REQUEST_MS)
+      check(answer.errorCode, answer.errorMessage ?? 'unregister')
+    })
+  }
+
+  #move({ topic, partition }: Place, replicas: readonly number[] | null): void {
+    const what = replicas === null ? 'back' : `to ${replicas.join(', ')}`
+    this.#ask(`move`, `${topic}-${partition} ${what}`, async () => {
+      const partitions = [{ partitionIndex: partition, replicas }]
+      const request = { timeoutMs: REQUEST_MS, topics: [{ name: topic, partitions }] }
+      const answer = await this.#client.request(undefined, alterPartitionReassignments, request)
+      check(answer.responses[0]?.partitions[0]?.errorCode ?? answer.errorCode, topic)
+    })
+  }
+
+  #elect(name: string, electionType: number, { topic, partition }: Place): void {
+    this.#ask(name, `${topic}-${partition}`, async () => {
+      const topicPartitions = [{ topic, partitions: [partition] }]
+      const request = { electionType, topicPartitions, timeoutMs: REQUEST_MS }
+      await this.#client.request(undefined, electLeaders, request)
+    })
+  }
+
+  #setClock({ name, node: id, offsetMs, forMs }: SetClock): void {
+    const { host } = this.#cluster.node(id)
+    this.#note(name, `n${id} by ${offsetMs} ms`, forMs)
+    host.setClock(offsetMs)
+    const setRight = () => host.setClock(0)
+    this.#after(forMs, setRight)
+    this.#parts.untilHealed(setRight)
+  }
+
+  #repair(act: DiskAct, saved: SavedFiles | undefined): void {
+    this.#takeDown(act, (nodes) => {
+      const { what, comesBack, isNeeded } = this.#work.do(act, nodes, saved)
+      this.#note(act.name, `${nodes[0]!.name}: ${what}`, act.forMs)
+      if (comesBack === undefined) return
+      let isBack = false
+      const comesBackOnce = () => {
+        if (isBack) return 'it is back'
+        isBack = true
+        return comesBack()
+      }
+      if (isNeeded === true) {
+        this.#parts.untilHealed(() => {
+          if (isBack) return
+          this.#cluster.kill(nodes[0]!)
+          comesBackOnce()
+          this.#cluster.start(nodes[0]!)
+        })
+      }
+      const runsMs = 'runsMs' in act ? act.runsMs : SHORTLY_MS
+      this.#after(act.forMs + runsMs, () => this.#comeBack(act, comesBackOnce))
+    })
+  }
+
+  #comeBack(act: DiskAct, comesBack: Return): void {
+    const outage = { nodes: act.nodes.slice(0, 1), forMs: SHORTLY_MS, isKilled: act.isKilled }
+    this.#takeDown(outage, ([node]) => {
+      this.#note(act.name, `${node!.name}: ${comesBack()}`)
+    })
+  }
+
+  /** Does `work` when none of them runs, and starts them when their time is over, or all is healed. */
+  #takeDown(
+    { nodes: ids, forMs, isKilled }: Outage,
+    work: (nodes: readonly SimNode[]) => void,
+  ): void {
+    const nodes = ids.map((id) => this.#cluster.node(id))
+    // Somebody works on one of them.
+    if (this.#isHealed || nodes.some(({ isInRepair }) => isInRepair)) return
+    let isOver = false
+    const start = () => {
+      if (isOver) return
+      isOver = true
+      for (const node of nodes) node.isInRepair = false
+      for (const node of nodes) {
+        if (!node.host.isRunning) this.#work.beforeStart(node)
+        this.#cluster.start(node)
+      }
+    }
+    this.#parts.untilHealed(start)
+    for (const node of nodes) {
+      node.isInRepair = true
+      if (isKilled) this.#cluster.kill(node)
+      else this.#cluster.stop(node, GRACE_MS)
+    }
+    const look = () => {
+      if (isOver) return
+      if (nodes.some(({ host }) => host.isRunning)) {
+        this.#cluster.sim.scheduler.after(LOOK_US, 'operator', look)
+        return
+      }
+      work(nodes)
+      this.#after(forMs, start)
+    }
+    look()
+  }
+
+  /** Once: what was refused, or came to nobody, is noted as such. */
+  #ask(name: string, target: string, request: () => Promise<void>): void {
+    this.#track(async () => {
+      try {
+        await request()
+        this.#note(name, target)
+      } catch (error) {
+        if (error instanceof TypeError) throw error // a fault of this code
+        this.#note(`${name} refused`, `${target}: ${(error as Error).message}`)
+      }
+    })
+  }
+
+  #track(run: () => Promise<void>): void {
+    const running = run()
+    this.#underWay.add(running)
+    void running.finally(() => this.#underWay.delete(running))
+  }
+
+  #note(name: string, target: string, forMs = 0): void {
+    const { recorder } = this.#context
+    recorder.add({ op: 'fault', name, target, atMs: recorder.nowMs, forMs })
+  }
+}

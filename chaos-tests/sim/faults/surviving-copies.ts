@@ -1,0 +1,180 @@
+/**
+ * Which copies may be destroyed: of all that is committed one intact copy stays, in sync as the newest
+ * metadata have it, and of the metadata themselves those of a majority of the voters. So recovery is
+ * a duty, and not luck.
+ */
+import {
+  type MetadataImage,
+  type PartitionImage,
+  topicById,
+} from '../../../metadata/image/image.ts'
+import { wantedReplicas } from '../../../metadata/partitions/partition-change.ts'
+import type { SimCluster, SimNode } from '../runner/cluster.ts'
+import { VOTERS_MIN } from '../workloads/make-clients.ts'
+
+/** What somebody is about to take from a node. */
+export interface Harm {
+  readonly node: SimNode
+  /** Its copies of these partitions. */
+  has(topic: string, partition: number): boolean
+  readonly isMetadataHarmed: boolean
+  /** What is missing may not be found, so the copy counts never again. */
+  readonly isHidden?: boolean
+}
+
+type State = 'in sync still' | 'out of sync' | 'for good'
+
+export class Cover {
+  readonly #cluster: SimCluster
+  #image: MetadataImage | undefined
+  #voterIds: readonly number[] = []
+  /** Copies that are not whole, by `keyOf`. */
+  readonly #harmed = new Map<string, State>()
+  /** Nodes whose metadata are not whole, with the end that they have to reach. */
+  readonly #forgetful = new Map<number, number>()
+
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster
+  }
+
+  /** The newest metadata that any node has applied. */
+  apply(image: MetadataImage): void {
+    this.#image = image
+    this.#lookAtVoters()
+    for (const [key, state] of this.#harmed) {
+      const [topicId, index, node] = key.split('/')
+      const partition = topicById(image, topicId!)?.partitions[Number(index)]
+      const isInSync = partition?.isr.includes(Number(node))
+      if (isInSync === undefined) this.#harmed.delete(key)
+      else if (!isInSync && state === 'in sync still') this.#harmed.set(key, 'out of sync')
+      else if (isInSync && state === 'out of sync') this.#harmed.delete(key)
+    }
+  }
+
+  /** True: it may be done, and counts as done. */
+  admit(harm: Harm): boolean {
+    this.#lookAtVoters()
+    if (this.#image === undefined) return false
+    const copies = [...this.#copiesOf(this.#image, harm)]
+    if (harm.isMetadataHarmed && !this.#isMetadataCovered(harm.node.id)) return false
+    if (!copies.every(({ id, partition }) => this.#isCovered(id, partition, [harm.node.id]))) {
+      return false
+    }
+    for (const { id, partition } of copies) {
+      const isInSync = partition.isr.includes(harm.node.id)
+      const state = isInSync ? 'in sync still' : 'out of sync'
+      this.#harmed.set(keyOf(id, partition, harm.node.id), harm.isHidden ? 'for good' : state)
+    }
+    if (harm.isMetadataHarmed) this.#forgetful.set(harm.node.id, this.#image.offset)
+    return true
+  }
+
+  /**
+   * Would the loss of these disks, all at once, leave too few voters, and one whole copy of everything
+   * else? It counts as done then.
+   */
+  admitDisaster(lost: readonly SimNode[]): boolean {
+    this.#lookAtVoters()
+    const ids = lost.map(({ id }) => id)
+    const left = this.#voterIds.filter((id) => !ids.includes(id))
+    if (this.#image === undefined || left.length * 2 > this.#voterIds.length) return false
+    for (const { id, partitions } of this.#image.topics.values()) {
+      if (!partitions.every((partition) => this.#isCovered(id, partition, ids))) return false
+    }
+    for (const node of lost) {
+      for (const { id, partition } of this.#copiesOf(this.#image, { node, has: () => true })) {
+        this.#harmed.set(keyOf(id, partition, node.id), 'in sync still')
+      }
+    }
+    return true
+  }
+
+  /** A recovery has made this node the only voter. */
+  onRecovered(nodeId: number): void {
+    this.#voterIds = [nodeId]
+  }
+
+  /** Do all other voters run, and know all? */
+  areOthersWhole(nodeId: number): boolean {
+    this.#lookAtVoters()
+    const endOffset = this.#image?.offset ?? Number.POSITIVE_INFINITY
+    return this.#voterIds.every((id) => {
+      const own = this.#cluster.node(id).running?.quorum
+      return id === nodeId || (own !== undefined && own.image.offset >= endOffset)
+    })
+  }
+
+  /** Can the others go on without its vote, and do they know all? */
+  mayRemoveVoter(nodeId: number): boolean {
+    this.#lookAtVoters()
+    const left = this.#voterIds.filter((id) => id !== nodeId)
+    return left.length >= VOTERS_MIN && this.#areMost(left)
+  }
+
+  *#copiesOf(
+    { topics }: MetadataImage,
+    { node, has }: Pick<Harm, 'node' | 'has'>,
+  ): Generator<{ readonly id: string; readonly partition: PartitionImage }> {
+    for (const { id, name, partitions } of topics.values()) {
+      for (const partition of partitions) {
+        if (partition.replicas.includes(node.id) && has(name, partition.index)) {
+          yield { id, partition }
+        }
+      }
+    }
+  }
+
+  #isCovered(id: string, partition: PartitionImage, lostIds: readonly number[]): boolean {
+    const { isr, removingReplicas } = partition
+    const lastMs = Math.max(...isr.filter((one) => lostIds.includes(one)).map(this.#endOf))
+    // Whoever lived longer may have gone on without it, in metadata that nobody has applied yet.
+    // There a move may have ended too.
+    return isr.some((other) => {
+      if (removingReplicas.includes(other) && isMoved(partition, lostIds)) return false
+      const isWhole = !lostIds.includes(other) && !this.#harmed.has(keyOf(id, partition, other))
+      return isWhole && this.#endOf(other) >= lastMs
+    })
+  }
+
+  readonly #endOf = (nodeId: number): number => {
+    return this.#cluster.node(nodeId).endedAtMs ?? Number.POSITIVE_INFINITY
+  }
+
+  #isMetadataCovered(nodeId: number): boolean {
+    if (this.#voterIds.length === 0) return false
+    // The last controller may have changed the voters just before it went.
+    const isSecond = [...this.#forgetful.keys()].some((id) => id !== nodeId)
+    if (isSecond && this.#cluster.controller() === undefined) return false
+    return !this.#voterIds.includes(nodeId) || this.#areMost(this.#voterIds, nodeId)
+  }
+
+  /** That a majority of them knows all, without one of them. */
+  #areMost(voterIds: readonly number[], withoutId = 0): boolean {
+    const whole = voterIds.filter((id) => id !== withoutId && !this.#forgetful.has(id))
+    return whole.length * 2 > voterIds.length
+  }
+
+  /** Who votes, and who of them has all metadata again. */
+  #lookAtVoters(): void {
+    const quorum = this.#cluster.controller()?.running?.quorum
+    if (quorum === undefined) return
+    const { voters } = quorum.describe()
+    this.#voterIds = voters.map(({ nodeId }) => nodeId)
+    for (const [nodeId, endOffset] of this.#forgetful) {
+      const own = this.#cluster.node(nodeId).running?.quorum
+      if (own === undefined || own.image.offset < endOffset) continue
+      const isIt = (one: { readonly nodeId: number }) => one.nodeId === nodeId
+      // The node itself names the log that it has now, the controller the one that votes.
+      const [has, votes] = [own.describe().voters.find(isIt), voters.find(isIt)]
+      if (has?.directoryId === votes?.directoryId) this.#forgetful.delete(nodeId)
+    }
+  }
+}
+
+/** To these nodes alone. */
+function isMoved(partition: PartitionImage, nodeIds: readonly number[]): boolean {
+  return wantedReplicas(partition).every((id) => nodeIds.includes(id))
+}
+
+const keyOf = (topicId: string, { index }: PartitionImage, nodeId: number): string =>
+  `${topicId}/${index}/${nodeId}`

@@ -1,0 +1,120 @@
+/**
+ * Rare events that a set of seeds has to reach, each at least once: tests that never come to a
+ * branch prove nothing about it. They are told by the lines that nodes write about themselves, and by
+ * the history.
+ */
+import { entriesOf, type History } from '../../checkers/history.ts'
+import { SPARED } from '../faults/faults.ts'
+import { FAULT_NAMES } from '../runner/plan.ts'
+
+export interface Sometimes {
+  readonly name: string
+  /** The message of a node's line. */
+  readonly message: string
+}
+
+const of = (name: string, message: string): Sometimes => ({ name, message })
+
+const SOMETIMES: readonly Sometimes[] = [
+  of('a controller fails over', 'This node is the controller.'),
+  of('a broker is fenced', 'A broker is fenced.'),
+  of('a process is known to be dead', 'the process of a node has ended'),
+  of('an ISR changes', 'A leader asks for another ISR.'),
+  of('a follower cuts its log', 'A log is truncated.'),
+  of('a torn end is cut', 'The end of a log was cut at an unfinished write.'),
+  of('a metadata log is cut', 'raft.log_truncated'),
+  of('a snapshot is written', 'A snapshot of the metadata was written.'),
+  of('a snapshot is sent', 'raft.snapshot_installed'),
+  of('a log fails', 'A log is out of service: its storage failed.'),
+  of('a failed sync is made up for', 'A sync had failed: what followed is written again.'),
+  of('a disk is full', 'Rejected records because the node is out of disk space'),
+  of('corruption is found', 'Records are corrupt or missing, and are not served'),
+  of('corruption is repaired', 'Repaired corrupt records from other replicas'),
+  of('a log is compacted', 'A log was compacted.'),
+  of('a coordinator is loaded', 'A coordinator is loaded.'),
+  of('a coordinator is loaded with a table', 'A coordinator begins with the table of its log.'),
+  of('a table is not believed', 'The table of a coordinator is not believed: it is made anew.'),
+  of('a store fails', 'The tables of coordinators are given up'),
+  of('a group rebalances', 'A group prepares to rebalance.'),
+  of('a member is given up', 'A member of a group has gone silent and is removed.'),
+  of('preferred leaders come back', 'Preferred leaders are restored.'),
+  of('a controller is waited for', 'The controller did not answer a change of in-sync sets.'),
+]
+
+/** What a history has to show at least once: its faults by name, and what became of groups. */
+const HAPPENED: readonly string[] = [
+  ...FAULT_NAMES,
+  'down for good',
+  'stopped for good',
+  'cut off for good',
+  'add-voter',
+  'remove-voter',
+  'static member again',
+  'retention',
+  'topic made again',
+  'transaction committed',
+  'transaction aborted',
+  'producer fenced',
+]
+
+/** Places of the product that ask `world.maybe`: each has to be told yes at least once. */
+const MAYBES: readonly string[] = [
+  'log.roll',
+  'log.snapshot',
+  'log.hints',
+  'log.indexes',
+  'log.read',
+  'log.checkpoint',
+  'raft.snapshot',
+  'raft.move',
+  'raft.message',
+  'coordinator.batch',
+  'controller.repairs',
+  'session.line',
+  'isr.lag',
+]
+
+/** Which of them the lines of one run show, and where it was told yes. */
+export function reachedIn(run: {
+  readonly logs: ReadonlyMap<string, string>
+  readonly maybes: readonly string[]
+  readonly history: History
+}): Set<string> {
+  const reached = new Set<string>([...run.maybes, ...happenedIn(run.history)])
+  for (const log of run.logs.values()) {
+    for (const { name, message } of SOMETIMES) {
+      if (!reached.has(name) && log.includes(message)) reached.add(name)
+    }
+  }
+  return reached
+}
+
+function happenedIn(history: History): string[] {
+  const faults = entriesOf(history, 'fault').filter(({ target }) => !target.endsWith(SPARED))
+  const names: string[] = faults.map(({ name }) => name)
+  if (entriesOf(history, 'trim').some(({ retentionMs }) => retentionMs !== undefined)) {
+    names.push('retention')
+  }
+  if (entriesOf(history, 'remade').length > 1) names.push('topic made again')
+  for (const { outcome, isFenced } of entriesOf(history, 'transacted')) {
+    if (outcome !== 'unknown') names.push(`transaction ${outcome}`)
+    if (isFenced) names.push('producer fenced')
+  }
+  const ids = new Map<string, string>()
+  for (const { group, generation, instance, member } of entriesOf(history, 'assign')) {
+    const key = `${group}/${generation}/${instance}`
+    const before = ids.get(key)
+    if (instance !== undefined && before !== undefined && before !== member) {
+      names.push('static member again')
+    }
+    ids.set(key, member)
+  }
+  return names
+}
+
+/** What a set of seeds should have reached, and has not. */
+export function missedIn(reached: ReadonlySet<string>): string[] {
+  return [...SOMETIMES.map(({ name }) => name), ...HAPPENED, ...MAYBES].filter(
+    (name) => !reached.has(name),
+  )
+}

@@ -1,0 +1,143 @@
+/**
+ * Looks into the nodes while they run, now and then: who claims to lead what, and how far each
+ * watermark is. What must never happen at all is found by checkers of what is noted here.
+ */
+import type { Put, Send } from '../../checkers/history.ts'
+import type { SimCluster } from '../runner/cluster.ts'
+import { hostsOf, InSync, type Replica } from './in-sync.ts'
+import { MemoryWatch } from './memory.ts'
+import type { Recorder } from './recorder.ts'
+import { durableVote, durableVoter } from './votes.ts'
+
+const LOOK_US = 100_000
+
+/** What was noted last of a replica. One that was moved away and back is another. */
+interface Seen {
+  readonly boot: number
+  readonly scope: string
+  /** In which it led. */
+  epoch: number
+  watermark: number
+}
+
+export class Watch {
+  readonly #cluster: SimCluster
+  readonly #recorder: Recorder
+  readonly inSync: InSync
+  readonly #memory: MemoryWatch
+  readonly #others: (() => void)[] = []
+  readonly #leaders = new Set<string>()
+  readonly #seen = new WeakMap<Replica, Seen>()
+  #seenCount = 0
+  readonly #votes = new Map<number, { readonly who: string; readonly what: string }>()
+  #isOver = false
+
+  constructor(cluster: SimCluster, recorder: Recorder) {
+    this.#cluster = cluster
+    this.#recorder = recorder
+    this.inSync = new InSync(cluster, recorder)
+    this.#memory = new MemoryWatch(cluster, recorder)
+    cluster.onStarted = ({ id }, running) => {
+      this.inSync.follow(running)
+      const { quorum } = running
+      quorum.onLeadership((leads, epoch) => {
+        if (!leads) return
+        this.#leads({ scope: 'raft', epoch, node: id, atMs: recorder.nowMs })
+        for (const voters of quorum.electorates) this.#elected(id, epoch, voters)
+      })
+    }
+  }
+
+  start(): void {
+    this.#cluster.sim.scheduler.after(LOOK_US, 'watch', () => {
+      if (this.#isOver) return
+      this.#look()
+      this.start()
+    })
+  }
+
+  /** Looks at something else too. */
+  also(look: () => void): void {
+    this.#others.push(look)
+  }
+
+  stop(): void {
+    this.#isOver = true
+  }
+
+  /** Something was acknowledged just now: all who may lead next have it. */
+  acknowledged({ topic, partition }: Send | Put): void {
+    if (!this.#isOver) this.inSync.lookAt(topic, partition)
+  }
+
+  #look(): void {
+    this.#lookAtVotes()
+    const hosts = hostsOf(this.#cluster)
+    this.inSync.look(hosts)
+    this.#memory.look()
+    for (const look of this.#others) look()
+    const atMs = this.#recorder.nowMs
+    for (const { id, replicas } of hosts) {
+      for (const partition of replicas) {
+        const { leaderEpoch: epoch, highWatermark: offset } = partition
+        const seen = this.#seenOf(partition)
+        const { scope, boot } = seen
+        if (partition.isLeader && seen.epoch !== epoch) {
+          seen.epoch = epoch
+          this.#leads({ scope, epoch, node: id, atMs })
+        }
+        if (seen.watermark === offset) continue
+        seen.watermark = offset
+        this.#recorder.add({ op: 'watermark', scope, node: id, boot, offset, atMs })
+      }
+    }
+  }
+
+  #seenOf(replica: Replica): Seen {
+    let seen = this.#seen.get(replica)
+    if (seen === undefined) {
+      const { topic, index, topicId } = replica
+      const scope = `${topic}-${index}/${topicId}`
+      seen = { boot: ++this.#seenCount, scope, epoch: -1, watermark: -1 }
+      this.#seen.set(replica, seen)
+    }
+    return seen
+  }
+
+  /** Whose disks remember that they voted for it: those that forgot by a fault are believed. */
+  #elected(node: number, term: number, voters: readonly number[]): void {
+    const backers = this.#cluster.nodes.filter((one) => {
+      if (!voters.includes(one.id)) return false
+      const vote = durableVote(one)
+      const hasForgotten = one.diskLife > 1 || durableVoter(one) !== ''
+      if (vote === undefined || hasForgotten) return hasForgotten
+      return vote.term > term || (vote.term === term && vote.votedId === node)
+    })
+    const poll = { voters: voters.length, backers: backers.map(({ id }) => id) }
+    this.#recorder.add({ op: 'elected', term, node, ...poll, atMs: this.#recorder.nowMs })
+  }
+
+  #lookAtVotes(): void {
+    const atMs = this.#recorder.nowMs
+    for (const node of this.#cluster.nodes) {
+      const vote = durableVote(node)
+      const { id, diskLife: life } = node
+      const voter = durableVoter(node)
+      const who = `${life}/${voter}`
+      const what = `${vote?.term}/${vote?.votedId}`
+      const before = this.#votes.get(id)
+      // Its new id is on the disk before the state that goes with it.
+      const isNews = before?.what !== what || (before.who !== who && voter === '')
+      if (vote === undefined || !isNews) continue
+      this.#votes.set(id, { who, what })
+      this.#recorder.add({ op: 'vote', node: id, life, voter, ...vote, atMs })
+    }
+  }
+
+  #leads(claim: { scope: string; epoch: number; node: number; atMs: number }): void {
+    const key = `${claim.scope}/${claim.epoch}/${claim.node}`
+    if (this.#leaders.has(key)) return
+    this.#leaders.add(key)
+    this.#recorder.add({ op: 'leader', ...claim })
+  }
+}

@@ -1,0 +1,29 @@
+/** The code that nodes run: this one, or another build that takes part in the same cluster. */
+import { existsSync } from 'node:fs'
+import { register } from 'node:module'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { loadSettings } from '../../../config/load.ts'
+import { Node } from '../../../node/node.ts'
+
+export interface Build {
+  readonly loadSettings: typeof loadSettings
+  readonly start: typeof Node.start
+}
+
+export const OWN_BUILD: Build = { loadSettings, start: Node.start.bind(Node) }
+
+/**
+ * `directory`: a checkout of another release or commit, built, with its packages. One in a process.
+ * Throws what `import` throws.
+ */
+export async function loadBuild(directory: string): Promise<Build> {
+  const other = `${pathToFileURL(resolve(directory, 'dist')).href}/`
+  const own = new URL('../../../', import.meta.url).href
+  register('./build-hooks.js', import.meta.url, { data: { other, own } })
+  // Builds of before the settings had a folder of their own take part too.
+  const config = existsSync(resolve(directory, 'dist/config')) ? 'config' : 'node/config'
+  const settings = (await import(`${other}${config}/load.js`)) as Pick<Build, 'loadSettings'>
+  const node = (await import(`${other}node/node.js`)) as { Node: typeof Node }
+  return { loadSettings: settings.loadSettings, start: node.Node.start.bind(node.Node) }
+}

@@ -1,0 +1,405 @@
+/**
+ * What a run does, as a list that is made before it: the swarm of options of a seed, its clients
+ * and its faults. A plan can be written down, cut smaller and run again; the seed in it still
+ * decides what the plan does not (delays, chunks, what a power loss keeps).
+ */
+import type { SimRandom } from '../../../base/sim/random.ts'
+import {
+  ACT_NAMES,
+  type ActName,
+  type ActStep,
+  makeActs,
+  withinNodes,
+} from '../faults/operator-actions.ts'
+import type { AdminSpec } from '../workloads/admins.ts'
+import type { Release } from '../workloads/client-releases.ts'
+import type { PutterSpec, TableReaderSpec } from '../workloads/compacted-topics.ts'
+import type { TunerSpec } from '../workloads/config-changers.ts'
+import type { MemberSpec } from '../workloads/groups.ts'
+import type { MonitorSpec } from '../workloads/lag-monitors.ts'
+import {
+  makeActors,
+  makeProducer,
+  makeTopicRecreator,
+  VOTERS_MIN,
+} from '../workloads/make-clients.ts'
+import type { BookmarkerSpec } from '../workloads/offset-committers.ts'
+import type { PlainProducerSpec } from '../workloads/plain-producers.ts'
+import type { ProducerSpec } from '../workloads/producers.ts'
+import type { ReaderSpec, WatcherSpec } from '../workloads/readers.ts'
+import type { MoverSpec } from '../workloads/reassigners.ts'
+import type { TrimmerSpec } from '../workloads/record-deleters.ts'
+import type { TopicRecreatorSpec } from '../workloads/topic-recreators.ts'
+import type { TransactorSpec } from '../workloads/transactional-producers.ts'
+import type { ElectorSpec } from '../workloads/voter-changers.ts'
+import { PACES, type Pace, type PaceName } from './paces.ts'
+
+export type ActorSpec =
+  | ProducerSpec
+  | PlainProducerSpec
+  | ReaderSpec
+  | WatcherSpec
+  | MemberSpec
+  | MonitorSpec
+  | BookmarkerSpec
+  | AdminSpec
+  | MoverSpec
+  | TrimmerSpec
+  | TunerSpec
+  | TopicRecreatorSpec
+  | TransactorSpec
+  | ElectorSpec
+  | PutterSpec
+  | TableReaderSpec
+
+export interface Actor {
+  /** The name of its machine. */
+  readonly id: string
+  /** After the topics were made. */
+  readonly fromMs: number
+  /** Of its client, when that is an old one. */
+  readonly release?: Release
+  readonly spec: ActorSpec
+}
+
+export interface Topic {
+  readonly name: string
+  readonly partitions: number
+  readonly configs: Readonly<Record<string, string>>
+  /** Somebody may have it led by a replica that lacks records. */
+  readonly mayLose?: boolean
+}
+
+/** Its old rows go, the newest of each key stays. */
+export const isTable = ({ configs }: Topic): boolean => configs['cleanup.policy'] === 'compact'
+
+/** A node by its number, or whoever plays a part when the fault begins. */
+export type Target = number | 'controller' | 'leader' | 'coordinator'
+
+export const FAULT_NAMES = [
+  'kill',
+  'kill-all',
+  'power-loss',
+  'power-loss-all',
+  'restart',
+  'rolling-restart',
+  'pause',
+  'stall',
+  'slow-node',
+  'no-descriptors',
+  'low-memory',
+  'upgrade',
+  'wipe',
+  'reset',
+  'reset-all',
+  'cut-client',
+  'cut',
+  'cut-one-way',
+  'isolate',
+  'isolate-one-way',
+  'split',
+  'bridge',
+  'clog',
+  'bandwidth',
+  'slow-links',
+  'jitter',
+  'loss',
+  'slow-disk',
+  'disk-full',
+  'short-write',
+  'write-error',
+  'sync-error',
+  'read-error',
+  'flip',
+  'misdirected-write',
+  'stale-read',
+  'store-damage',
+  'store-error',
+  'clock-jump',
+  'clock-skew',
+  'clock-strobe',
+  'client-crash',
+  'client-pause',
+  'half-open',
+  'late-replay',
+  'slow-reader',
+  'deaf-client',
+] as const
+
+export type FaultName = (typeof FAULT_NAMES)[number]
+
+export interface FaultStep {
+  readonly name: FaultName
+  readonly atMs: number
+  readonly forMs: number
+  readonly target: Target
+  /** Another node, a client's number, an amount: whatever the fault needs; from 0 to 1. */
+  readonly draw: number
+}
+
+export interface Plan {
+  readonly seed: number
+  readonly nodes: number
+  /** So many vote on metadata, the others are brokers alone; absent: all. */
+  readonly voters?: number
+  /** Nodes stand in so many racks, and readers read in theirs (KIP-392); absent: in none. */
+  readonly racks?: number
+  /** Directories of logs on each node at the beginning; absent: one. */
+  readonly disks?: number
+  /** The metadata have a directory of their own. */
+  readonly hasMetadataDisk?: boolean
+  /** Disks find names in any letter case, as on a Mac. */
+  readonly ignoresCase?: boolean
+  readonly maybeProbability: number
+  readonly settings: Readonly<Record<string, string>>
+  readonly latency: 'near' | 'typical' | 'far'
+  readonly disk: 'fast' | 'typical' | 'slow'
+  readonly topics: readonly Topic[]
+  readonly actors: readonly Actor[]
+  readonly faults: readonly FaultStep[]
+  /** Of somebody who operates the cluster; absent: nobody does. */
+  readonly acts?: readonly ActStep[]
+  /** While anything may fail. */
+  readonly safetyMs: number
+  /** Whether some nodes stay broken while a connected core of the others has to serve. */
+  readonly isCoreOnly: boolean
+  /** After the faults, until the load ends. */
+  readonly livenessMs: number
+}
+
+export interface PlanOptions {
+  /** Number of nodes; drawn when absent. */
+  readonly nodes?: number
+  /** Number of virtual seconds under faults; drawn when absent. */
+  readonly safetyMs?: number
+  /** The load after the time that recovery may take. */
+  readonly livenessMs?: number
+  /** Only these. */
+  readonly faults?: readonly FaultName[]
+  /** Of an operator, where there is one: only these, also such as are not drawn by default. */
+  readonly acts?: readonly ActName[]
+  /** What the run is like: crowded when absent. */
+  readonly pace?: PaceName
+}
+
+/** Harm to a copy that nothing but another copy mends. */
+export const DESTROYING: ReadonlySet<FaultName> = new Set<FaultName>([
+  'wipe',
+  'flip',
+  'misdirected-write',
+  'stale-read',
+])
+
+const NEEDS_SEVERAL_NODES: ReadonlySet<FaultName> = new Set<FaultName>([
+  ...DESTROYING,
+  'bridge',
+  'cut',
+  'cut-one-way',
+  'isolate',
+  'isolate-one-way',
+  'split',
+  'rolling-restart',
+  'upgrade',
+])
+
+/** After these, nodes do not agree on how old a record is. */
+const CLOCKS: ReadonlySet<FaultName> = new Set<FaultName>([
+  'clock-jump',
+  'clock-skew',
+  'clock-strobe',
+])
+
+const HOUR_MS = 3_600_000
+const WEEK_MS = 7 * 24 * HOUR_MS
+
+const TARGETS: readonly Target[] = ['controller', 'leader', 'coordinator']
+
+/** The plan of a seed. */
+export function makePlan(seed: number, random: SimRandom, options: PlanOptions = {}): Plan {
+  const pace: Pace = PACES[options.pace ?? 'crowded']
+  const swarm = random.split('swarm')
+  const nodes = options.nodes ?? swarm.pick(pace.nodes)
+  const [safetyMin, safetyMax] = pace.safetyMs
+  const safetyMs = options.safetyMs ?? swarm.between(safetyMin / 1000, safetyMax / 1000) * 1000
+  const logs = makeTopics(random.split('topics'), nodes, pace)
+  const tables = makeTables(random.split('tables'), pace)
+  const topics = [...logs, ...tables]
+  const layout = makeLayout(random.split('layout'), nodes)
+  const only = options.faults
+  const faults = makeFaults(random.split('faults'), { nodes, safetyMs, only, pace })
+  const plan: Plan = {
+    seed,
+    nodes,
+    ...layout,
+    maybeProbability: swarm.pick([0, 0, 0.01, 0.1]) / pace.rarity,
+    settings: {
+      ...makeSettings(random.split('settings'), nodes),
+      ...(pace.scrubsSeldom ? { 'log.scrub.interval.ms': `${scrubIntervalMs(faults)}` } : {}),
+    },
+    latency: swarm.pick(['near', 'typical', 'typical', 'far']),
+    disk: swarm.pick(['fast', 'typical', 'typical', 'slow']),
+    topics,
+    actors: makeActors(random, {
+      ...{ logs, tables, nodes, racks: layout.racks, pace },
+      areClocksRight: !faults.some(({ name }) => CLOCKS.has(name)),
+    }),
+    faults,
+    safetyMs,
+    isCoreOnly: nodes > 2 && swarm.chance(0.3),
+    livenessMs: options.livenessMs ?? 8000,
+  }
+  if (!pace.isOperated) return plan
+  return withOperator(plan, random.split('operator'), options.acts ?? ACT_NAMES)
+}
+
+/** Another topic under a name of the first, as far as a disk may see it. */
+const TWIN = 'T0'
+
+/** The same with disks to work on, somebody who does, and topics for what only he does. */
+function withOperator(plan: Plan, random: SimRandom, names: readonly ActName[]): Plan {
+  const { nodes, safetyMs, settings } = plan
+  const expendable: Topic[] = random.chance(0.4)
+    ? [{ name: 'x0', partitions: 1, configs: {}, mayLose: true }]
+    : []
+  const topics = [...plan.topics, ...expendable]
+  const writers = expendable.map(({ name: topic, partitions }, index): Actor => {
+    const spec = makeProducer(random, { topic, partitions, timeoutMs: 2000 })
+    return { id: `x${index + 1}`, fromMs: random.below(2000), spec }
+  })
+  const remakers = random.chance(0.3)
+    ? [makeTopicRecreator(random, { id: 'r9', topic: TWIN, nodes })]
+    : []
+  return {
+    ...plan,
+    settings: { ...settings, 'min.insync.replicas': random.pick(['1', '1', '2']) },
+    topics,
+    actors: [...plan.actors, ...writers, ...remakers],
+    disks: random.pick([1, 1, 2, 3]),
+    hasMetadataDisk: random.chance(0.3),
+    ignoresCase: random.chance(0.3),
+    acts: makeActs(random.split('acts'), { nodes, topics, safetyMs, names }),
+    isCoreOnly: false,
+  }
+}
+
+function makeLayout(random: SimRandom, nodes: number): Pick<Plan, 'voters' | 'racks'> {
+  return {
+    ...(nodes > VOTERS_MIN && random.chance(0.4) ? { voters: VOTERS_MIN } : {}),
+    ...(nodes > 2 && random.chance(0.3) ? { racks: random.pick([2, 3]) } : {}),
+  }
+}
+
+function scrubIntervalMs(faults: readonly FaultStep[]): number {
+  return faults.some(({ name }) => DESTROYING.has(name)) ? HOUR_MS / 6 : HOUR_MS
+}
+
+/** The same with the nodes up to this one, and without what needs more of them. */
+export function withFewerNodes(plan: Plan, nodes: number): Plan {
+  const isThere = ({ name, target }: FaultStep) =>
+    (typeof target !== 'number' || target <= nodes) && (nodes > 2 || !NEEDS_SEVERAL_NODES.has(name))
+  const actors = plan.actors.flatMap((actor): Actor[] => {
+    const { spec } = actor
+    if (spec.kind === 'elector' && nodes <= spec.votersMin) return []
+    if (spec.kind === 'tuner' || spec.kind === 'remaker' || spec.kind === 'transactor') {
+      return [{ ...actor, spec: { ...spec, replicas: Math.min(spec.replicas, nodes) } }]
+    }
+    if (spec.kind !== 'mover') return [actor]
+    return spec.replicas <= nodes ? [{ ...actor, spec: { ...spec, nodes } }] : []
+  })
+  const settings = nodes > 2 ? plan.settings : { ...plan.settings, 'min.insync.replicas': '1' }
+  const isCoreOnly = plan.isCoreOnly && nodes > 2
+  const voters = plan.voters === undefined ? {} : { voters: Math.min(plan.voters, nodes) }
+  return {
+    ...plan,
+    nodes,
+    ...voters,
+    settings,
+    isCoreOnly,
+    actors,
+    faults: plan.faults.filter(isThere),
+    ...(plan.acts === undefined ? {} : { acts: withinNodes(plan.acts, nodes) }),
+  }
+}
+
+function makeSettings(random: SimRandom, nodes: number): Record<string, string> {
+  return {
+    'min.insync.replicas': nodes > 2 ? '2' : '1',
+    'offsets.topic.num.partitions': random.pick(['1', '3']),
+    'group.min.session.timeout.ms': '500',
+    'log.retention.check.interval.ms': random.pick(['1000', '300000']),
+    'log.segment.delete.delay.ms': random.pick(['0', '60000']),
+    'log.cleaner.backoff.ms': random.pick(['500', '3000']),
+    ...(random.chance(0.5) ? { 'replica.lag.time.max.ms': random.pick(['2000', '10000']) } : {}),
+    'leader.imbalance.check.interval.seconds': random.pick(['2', '300']),
+    'offsets.table.min.bytes': random.pick(['0', '0', '5000', '16777216']),
+  }
+}
+
+function makeTopics(random: SimRandom, nodes: number, pace: Pace): Topic[] {
+  const { gapFactor, topicsMax } = pace
+  return Array.from({ length: 1 + random.below(topicsMax) }, (_, index) => ({
+    name: `t${index}`,
+    partitions: 1 + random.below(nodes > 1 ? 4 : 3),
+    configs: {
+      ...(random.chance(0.5) ? { 'segment.bytes': random.pick(['1048576', '1100000']) } : {}),
+      ...(random.chance(0.3) ? { 'segment.ms': `${random.pick([1000, 5000]) * gapFactor}` } : {}),
+      ...(random.chance(0.2) ? { 'message.timestamp.type': 'LogAppendTime' } : {}),
+      ...(random.chance(0.2) ? { 'compression.type': random.pick(['gzip', 'lz4', 'zstd']) } : {}),
+      ...(random.chance(0.3) ? { 'index.interval.bytes': '128' } : {}),
+    },
+  }))
+}
+
+/** A compacted topic, with segments that are closed soon: what is open is never cleaned. */
+function makeTables(random: SimRandom, { gapFactor }: Pace): Topic[] {
+  if (!random.chance(0.4)) return []
+  const configs = {
+    'cleanup.policy': 'compact',
+    'min.cleanable.dirty.ratio': random.pick(['0.01', '0.5']),
+    'segment.ms': `${random.pick([500, 3000]) * gapFactor}`,
+    'delete.retention.ms': random.pick(['1000', `${WEEK_MS}`]),
+  }
+  return [{ name: 'k0', partitions: 1 + random.below(2), configs }]
+}
+
+function makeFaults(
+  random: SimRandom,
+  options: {
+    readonly nodes: number
+    readonly safetyMs: number
+    readonly only: readonly FaultName[] | undefined
+    readonly pace: Pace
+  },
+): FaultStep[] {
+  const { nodes, safetyMs, only, pace } = options
+  const possible = (only ?? FAULT_NAMES).filter((name) => {
+    if (pace.isOperated && DESTROYING.has(name)) return false
+    return nodes > 2 || !NEEDS_SEVERAL_NODES.has(name)
+  })
+  // Which faults exist at all in this run: few kinds together find more than all at once. Of those
+  // that somebody asked for there are few already.
+  const chance = only === undefined ? 0.25 : 0.5
+  const kinds = possible.filter(() => random.chance(chance))
+  if (kinds.length === 0 && possible.length > 0) kinds.push(random.pick(possible))
+  while (kinds.length > pace.kindsMax) kinds.splice(random.below(kinds.length), 1)
+  const meanGapMs = random.pick([300, 1000, 3000, 8000]) * pace.gapFactor
+  // A disk that is wiped or damaged is always the same one: the others hold an intact copy.
+  const victim = 1 + random.below(nodes)
+  const faults: FaultStep[] = []
+  let atMs = 0
+  for (;;) {
+    atMs += Math.ceil(-Math.log(1 - random.unit()) * meanGapMs)
+    if (atMs >= safetyMs || kinds.length === 0) return faults
+    const name = random.pick(kinds)
+    const target = random.chance(0.4) ? random.pick(TARGETS) : 1 + random.below(nodes)
+    faults.push({
+      name,
+      atMs,
+      forMs: Math.ceil(
+        -Math.log(1 - random.unit()) * random.pick([100, 1000, 4000]) * pace.faultFactor,
+      ),
+      target: DESTROYING.has(name) ? victim : target,
+      draw: random.unit(),
+    })
+  }
+}

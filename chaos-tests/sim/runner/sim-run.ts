@@ -1,0 +1,506 @@
+/**
+ * One run of a plan: safety (anything may fail), liveness (a core that is whole has to serve), then
+ * all is healed, read and checked. The same plan gives the same run, to the last event.
+ */
+import { isShortage } from '../../../base/errors.ts'
+import { hashText, SimRandom } from '../../../base/sim/random.ts'
+import type { SimHost } from '../../../base/sim/world.ts'
+import { createTopics } from '../../../kafka/api/19-create-topics.ts'
+import { checkAll } from '../../checkers/all.ts'
+import {
+  type Entry,
+  type Fault,
+  type Send,
+  serialize,
+  type Violation,
+} from '../../checkers/history.ts'
+import { withoutLost } from '../faults/disaster.ts'
+import { Faults } from '../faults/faults.ts'
+import { Operator } from '../faults/operator.ts'
+import { KeptFrames, TappedNetwork } from '../faults/replays.ts'
+import { Cover } from '../faults/surviving-copies.ts'
+import { noteReplicas } from '../observers/copies.ts'
+import { undurableAck } from '../observers/disk-contents.ts'
+import { readEverything } from '../observers/final-state.ts'
+import { Recorder } from '../observers/recorder.ts'
+import { RetentionWatch } from '../observers/retention.ts'
+import { watchRejections } from '../observers/unhandled-rejections.ts'
+import { Watch } from '../observers/watch.ts'
+import { runAdmin } from '../workloads/admins.ts'
+import { ClientContext } from '../workloads/client-context.ts'
+import { runPutter, runTableReader } from '../workloads/compacted-topics.ts'
+import { RETENTION_MS, runTuner } from '../workloads/config-changers.ts'
+import { runMember } from '../workloads/groups.ts'
+import { runMonitor } from '../workloads/lag-monitors.ts'
+import { rackOf } from '../workloads/make-clients.ts'
+import { runBookmarker } from '../workloads/offset-committers.ts'
+import { runPlainProducer } from '../workloads/plain-producers.ts'
+import { runProducer } from '../workloads/producers.ts'
+import { runReader, runWatcher } from '../workloads/readers.ts'
+import { runMover } from '../workloads/reassigners.ts'
+import { runTrimmer } from '../workloads/record-deleters.ts'
+import { runTopicRecreator } from '../workloads/topic-recreators.ts'
+import { runTransactor } from '../workloads/transactional-producers.ts'
+import { runElector } from '../workloads/voter-changers.ts'
+import type { Build } from './builds.ts'
+import { PEER_PORT, SimCluster, type SimNode } from './cluster.ts'
+import { breakOff, pickBroken } from './liveness-core.ts'
+import { type Actor, type ActorSpec, DESTROYING, type FaultName, type Plan } from './plan.ts'
+import { DISKS, LATENCIES } from './shapes.ts'
+
+/** After the last fault: how long until every write has to be taken again. */
+const RECOVERY_MS = 10_000
+const DISK_LOOK_CHANCE = 0.01
+const RACK_AWARE = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'
+/** A node on a damaged disk that is not up by then gets an empty one. */
+const REPLACE_AFTER_MS = 3000
+/** After all has been healed: until every replica is expected in sync. */
+const CALM_MS = 10_000
+/** Nodes read all their logs so often, where the plan says nothing else. */
+const SCRUB_INTERVAL_MS = 10_000
+/** Until what a node finds by reading is mended, too. */
+const MENDED_MS = 10_000
+const SETUP_LIMIT_MS = 60_000
+const DRAIN_LIMIT_MS = 70_000
+const FINALE_LIMIT_MS = 60_000
+
+export interface RunResult {
+  readonly plan: Plan
+  readonly violations: readonly Violation[]
+  readonly history: readonly Entry[]
+  readonly traceHash: string
+  readonly virtualMs: number
+  readonly eventCount: number
+  readonly acknowledged: number
+  /** Where `world.maybe` said yes. */
+  readonly maybes: readonly string[]
+  /** Lines of the nodes' logs, by node. */
+  readonly logs: ReadonlyMap<string, string>
+}
+
+/** Runs the plan to its end, with `otherBuild` on some nodes. Never throws: what the product throws is a violation. */
+export async function runPlan(plan: Plan, otherBuild?: Build): Promise<RunResult> {
+  const run = new SimRun(plan, otherBuild)
+  return watchRejections(
+    () => run.complete(),
+    (error) => run.crashed(error),
+  )
+}
+
+interface Client {
+  readonly actor: Actor
+  context: ClientContext | undefined
+  lives: number
+  /** Resolves when the present life is over. */
+  ended: boolean
+}
+
+class SimRun {
+  readonly #plan: Plan
+  readonly #cluster: SimCluster
+  readonly #recorder: Recorder
+  readonly #faults: Faults
+  readonly #clients: Client[]
+  readonly #random: SimRandom
+  readonly #violations: Violation[] = []
+  readonly #watch: Watch
+  readonly #looks: SimRandom
+  readonly #kept = new KeptFrames()
+  readonly #operator: Operator | undefined
+  #isLoadOver = false
+  #isHealed = false
+  #isCalm = false
+
+  constructor(plan: Plan, otherBuild: Build | undefined) {
+    this.#plan = plan
+    this.#random = new SimRandom(`${plan.seed}/run`)
+    this.#looks = this.#random.split('looks')
+    this.#cluster = new SimCluster(plan.seed, {
+      nodes: plan.nodes,
+      maybeProbability: plan.maybeProbability,
+      latencyUs: LATENCIES[plan.latency],
+      diskLatencyUs: DISKS[plan.disk],
+      settings: plan.settings,
+      disks: plan.disks,
+      hasMetadataDisk: plan.hasMetadataDisk,
+      ignoresCase: plan.ignoresCase,
+      settingsOf: (id) => settingsOf(plan, id),
+      otherBuild,
+    })
+    this.#recorder = new Recorder(() => this.#cluster.nowMs)
+    this.#watch = new Watch(this.#cluster, this.#recorder)
+    for (const { spec } of plan.actors) {
+      if (spec.kind !== 'tuner' || spec.hasRetention !== true) continue
+      const retention = { topic: spec.topic, retentionMs: RETENTION_MS }
+      const watch = new RetentionWatch(this.#cluster, this.#recorder, retention)
+      this.#watch.also(() => watch.look())
+    }
+    this.#recorder.onAcknowledged = (write) => {
+      // Of a compacted log the disks may have less by now.
+      if (write.op === 'send') this.#lookAtDisks(write)
+      this.#watch.acknowledged(write)
+    }
+    this.#clients = plan.actors.map((actor) => {
+      return { actor, context: undefined, lives: 0, ended: true }
+    })
+    this.#faults = new Faults({
+      cluster: this.#cluster,
+      random: this.#random.split('faults'),
+      clients: {
+        names: plan.actors.map(({ id }) => id),
+        members: plan.actors.flatMap(({ id, spec }) => (spec.kind === 'member' ? [id] : [])),
+        kept: this.#kept,
+        crash: (name) => this.#endClient(name, (host) => host.kill()),
+        vanish: (name) => this.#endClient(name, (host) => host.powerLoss()),
+      },
+    })
+    if (plan.acts !== undefined) {
+      const cover = new Cover(this.#cluster)
+      this.#watch.inSync.onNewest = (image) => cover.apply(image)
+      this.#operator = new Operator({
+        cluster: this.#cluster,
+        cover,
+        voterIds: Array.from({ length: plan.voters ?? plan.nodes }, (_, index) => index + 1),
+        context: this.#contextOf('operator', 'operator'),
+        untilHealed: (undo) => this.#faults.untilHealed(undo),
+      })
+    }
+  }
+
+  /** Something was thrown that nobody caught: a real process would have ended. */
+  crashed(error: unknown): void {
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
+    this.#violations.push({ checker: 'crash', message: text })
+  }
+
+  async complete(): Promise<RunResult> {
+    const { sim } = this.#cluster
+    try {
+      await this.#play()
+    } catch (error) {
+      this.crashed(error)
+    }
+    for (const { node, atMs, error, isStarting } of this.#cluster.crashes) {
+      if (isExpectedCrash(error, isStarting, this.#plan)) continue
+      const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
+      this.#violations.push({ checker: 'crash', message: `node ${node} at ${atMs} ms: ${text}` })
+    }
+    for (const { node, atMs, holdings } of this.#cluster.leaks) {
+      const message = `node ${node} has stopped at ${atMs} ms and holds ${holdings.join(', ')}`
+      this.#violations.push({ checker: 'leak', message })
+    }
+    const history = this.#recorder.entries
+    sim.scheduler.note('history', hashText(serialize(history), 0))
+    return {
+      plan: this.#plan,
+      violations: [...this.#violations, ...checkAll(withoutLost(history, this.#plan.topics))],
+      history,
+      traceHash: sim.traceHash(),
+      virtualMs: this.#cluster.nowMs,
+      eventCount: sim.scheduler.eventCount,
+      acknowledged: countAcknowledged(history),
+      maybes: [...sim.maybes.reached],
+      logs: new Map(this.#cluster.nodes.map((node) => [node.name, logOf(node)])),
+    }
+  }
+
+  async #play(): Promise<void> {
+    const { sim } = this.#cluster
+    const plan = this.#plan
+    for (const node of this.#cluster.nodes) this.#cluster.start(node)
+    this.#watch.start()
+    await sim.complete(this.#makeTopics(), SETUP_LIMIT_MS)
+    const beganMs = this.#cluster.nowMs
+    this.#scheduleAll()
+    await sim.run(beganMs + plan.safetyMs)
+    await this.#heal()
+    await sim.runFor(RECOVERY_MS)
+    // Who does not retry would hear of it by a write that fails.
+    sim.keepAlive()
+    this.#isCalm = true
+    for (const { context } of this.#clients) if (context !== undefined) context.isCalm = true
+    await sim.runFor(plan.livenessMs)
+    this.#recorder.add(this.#marker('load ends', 0))
+    this.#isLoadOver = true
+    for (const { context } of this.#clients) if (context !== undefined) context.isOver = true
+    await this.#expect(
+      'the clients end',
+      () => this.#clients.every(({ ended }) => ended),
+      DRAIN_LIMIT_MS,
+    )
+    void this.#operator?.end()
+    this.#faults.healAll()
+    await sim.runFor(REPLACE_AFTER_MS)
+    this.#replaceDamaged()
+    let isRead = false
+    const groups = new Set(
+      plan.actors.flatMap(({ spec }) => (spec.kind === 'member' ? [spec.group] : [])),
+    )
+    const reading = readEverything(this.#contextOf('final', 'final'), plan.topics, [...groups])
+    void reading.then(() => {
+      isRead = true
+    })
+    await this.#expect('everything is read', () => isRead, FINALE_LIMIT_MS)
+    if (!isRead) this.#blameLeaderless()
+    // Who was down for good is up again for a moment only: what is damaged there and read by nobody
+    // is found in the background. So it is where logs are read through seldom.
+    const isDamaged = plan.faults.some(({ name }) => DESTROYING.has(name))
+    const scrubMs = Number(plan.settings['log.scrub.interval.ms'] ?? SCRUB_INTERVAL_MS)
+    const isSeldom = scrubMs > SCRUB_INTERVAL_MS
+    if (isDamaged && (plan.isCoreOnly || isSeldom)) await sim.runFor(scrubMs + MENDED_MS)
+    noteReplicas(this.#cluster, this.#recorder, plan.topics)
+    this.#watch.stop()
+  }
+
+  async #expect(what: string, condition: () => boolean, limitMs: number): Promise<void> {
+    const deadlineMs = this.#cluster.nowMs + limitMs
+    while (!condition() && this.#cluster.nowMs < deadlineMs) await this.#cluster.sim.runFor(100)
+    if (condition()) return
+    const message = `not within ${limitMs} ms after all faults: ${what}`
+    this.#violations.push({ checker: 'unavailable', message })
+  }
+
+  /** Says who could lead what can't be read. */
+  #blameLeaderless(): void {
+    for (const { name, partitions } of this.#watch.inSync.image?.topics.values() ?? []) {
+      for (const partition of partitions) {
+        if (partition.leader !== -1) continue
+        const message = `${name}-${partition.index} has no leader: ${JSON.stringify(partition)}`
+        this.#violations.push({ checker: 'unavailable', message })
+      }
+    }
+  }
+
+  /** Now and then: are the records of this acknowledgement on enough disks? */
+  #lookAtDisks(send: Send): void {
+    const { topic, partition, offset, acks, values } = send
+    const plan = this.#plan
+    if (acks !== -1 || offset === undefined || !this.#looks.chance(DISK_LOOK_CHANCE)) return
+    if (plan.faults.some(({ name }) => DESTROYING.has(name))) return
+    const isDeleted = this.#recorder.entries.some((entry) => {
+      const isHere = entry.op === 'trim' && entry.topic === topic && entry.partition === partition
+      return isHere && entry.offset > offset
+    })
+    if (isDeleted) return
+    const ack = { topic, partition, from: offset, to: offset + values.length }
+    const wanted = leastCopies(plan)
+    const complaint = undurableAck(this.#cluster, ack, wanted)
+    if (complaint !== undefined) this.#violations.push(complaint)
+  }
+
+  #scheduleAll(): void {
+    const { scheduler } = this.#cluster.sim
+    for (const client of this.#clients) {
+      client.ended = false
+      scheduler.after(client.actor.fromMs * 1000, 'client', () => this.#live(client))
+    }
+    for (const step of this.#plan.faults) {
+      scheduler.after(step.atMs * 1000, 'fault', () => {
+        const target = this.#faults.begin(step)
+        const { name, forMs } = step
+        this.#recorder.add({ op: 'fault', name, target, atMs: this.#cluster.nowMs, forMs })
+      })
+    }
+    this.#operator?.schedule(this.#plan.acts!)
+  }
+
+  /** Everywhere; then, when the plan says so, some stay broken and the others have to serve. */
+  async #heal(): Promise<void> {
+    const { sim } = this.#cluster
+    this.#faults.healAll()
+    sim.maybes.probability = 0
+    this.#recorder.add(this.#marker('faults end', 0))
+    this.#isHealed = true
+    for (const { context } of this.#clients) if (context !== undefined) context.isHealed = true
+    if (this.#plan.isCoreOnly) {
+      // Long enough for all to be in sync again: else the one that goes may be the last that was.
+      await sim.runFor(REPLACE_AFTER_MS)
+      this.#replaceDamaged()
+      await sim.runFor(CALM_MS)
+      this.#breakSome()
+    } else {
+      this.#cluster.sim.scheduler.after(REPLACE_AFTER_MS * 1000, 'operator', () => {
+        this.#replaceDamaged()
+      })
+    }
+    while (this.#cluster.nodes.some(({ isInRepair }) => isInRepair)) await sim.runFor(100)
+    const gathersMs = Math.max(0, (this.#operator?.gathersUntilMs ?? 0) - this.#cluster.nowMs)
+    this.#recorder.add(this.#marker('healed', Math.ceil(gathersMs) + RECOVERY_MS))
+  }
+
+  #breakSome(): void {
+    const minIsr = Number(this.#plan.settings['min.insync.replicas'] ?? 1)
+    const clients = this.#clients.map(({ actor }) => actor.id)
+    for (const broken of pickBroken(this.#cluster, this.#random, minIsr)) {
+      this.#faults.untilHealed(breakOff(this.#cluster, broken, clients))
+      const { node, way } = broken
+      this.#recorder.add({ ...this.#marker(`${way} for good`, 0), target: node.name })
+    }
+  }
+
+  #replaceDamaged(): void {
+    const atMs = this.#cluster.nowMs
+    for (const target of this.#faults.replaceDamaged()) {
+      this.#recorder.add({ op: 'fault', name: 'replaced', target, atMs, forMs: 0 })
+    }
+  }
+
+  #marker(name: string, forMs: number): Fault {
+    return { op: 'fault', name, target: 'all', atMs: this.#cluster.nowMs, forMs }
+  }
+
+  #live(client: Client): void {
+    if (this.#isLoadOver) {
+      client.ended = true
+      return
+    }
+    const { id, spec } = client.actor
+    const context = this.#contextOf(id, `${id}.${++client.lives}`, client.actor)
+    context.isHealed = this.#isHealed
+    context.isCalm = this.#isCalm
+    client.context = context
+    const end = () => {
+      if (client.context === context) client.ended = true
+    }
+    RUNNERS[spec.kind](context, spec as never).then(end, (error: unknown) => {
+      this.crashed(error)
+      end()
+    })
+  }
+
+  #endClient(name: string, end: (host: SimHost) => void): void {
+    const client = this.#clients.find(({ actor }) => actor.id === name)
+    if (client?.context === undefined || client.ended) return
+    end(this.#cluster.sim.host(name))
+    client.context = undefined
+    this.#cluster.sim.scheduler.after(200_000, 'client again', () => this.#live(client))
+  }
+
+  #contextOf(host: string, name: string, actor?: Actor): ClientContext {
+    const world = this.#cluster.clientWorld(host)
+    const isReplayed = this.#plan.faults.some((step) => step.name === 'late-replay')
+    // Requests that name a topic by its name are good for the next one of that name too.
+    const isKept = isReplayed && actor?.spec.kind !== 'remaker'
+    return new ClientContext({
+      name,
+      world: isKept ? { ...world, network: new TappedNetwork(world.network, this.#kept) } : world,
+      random: this.#random.split(name),
+      recorder: this.#recorder,
+      bootstrap: this.#cluster.bootstrap,
+      release: actor?.release,
+    })
+  }
+
+  async #makeTopics(): Promise<void> {
+    const context = this.#contextOf('setup', 'setup')
+    const cluster = context.connect(2000)
+    const replicationFactor = Math.min(3, this.#plan.nodes)
+    for (const { name, partitions, configs } of this.#plan.topics) {
+      const topic = {
+        name,
+        numPartitions: partitions,
+        replicationFactor,
+        assignments: [],
+        configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
+      }
+      for (;;) {
+        try {
+          const request = { topics: [topic], timeoutMs: 2000, validateOnly: false }
+          const answer = await cluster.request(undefined, createTopics, request)
+          const code = answer.topics[0]?.errorCode
+          if (code === 0 || code === 36) break
+          if (code === 40) throw new RangeError(`bad settings of ${name}`)
+        } catch (error) {
+          if (error instanceof RangeError) throw error
+        }
+        await context.pause(100)
+      }
+    }
+    await cluster.close()
+  }
+}
+
+/** Its part in the cluster, and its place. */
+function settingsOf({ nodes, voters = nodes, racks }: Plan, id: number): Record<string, string> {
+  const quorum = Array.from({ length: voters }, (_, index) => {
+    return `${index + 1}@n${index + 1}:${PEER_PORT}`
+  })
+  return {
+    ...(voters < nodes ? { 'controller.quorum.voters': quorum.join(',') } : {}),
+    ...(id > voters ? { 'process.roles': 'broker' } : {}),
+    ...(racks === undefined
+      ? {}
+      : { 'broker.rack': rackOf(id, racks), 'replica.selector.class': RACK_AWARE }),
+  }
+}
+
+/** That have an acknowledged record, whatever the operator has done by then. */
+function leastCopies({ settings, acts = [] }: Plan): number {
+  const moves = acts.flatMap((act) => (act.name === 'move' ? [act.replicas.length] : []))
+  return Math.min(Number(settings['min.insync.replicas'] ?? 1), ...moves)
+}
+
+type Runner = (context: ClientContext, spec: never) => Promise<void>
+
+const RUNNERS: Readonly<Record<ActorSpec['kind'], Runner>> = {
+  producer: runProducer,
+  'plain-producer': runPlainProducer,
+  reader: runReader,
+  watcher: runWatcher,
+  member: runMember,
+  monitor: runMonitor,
+  bookmarker: runBookmarker,
+  admin: runAdmin,
+  mover: runMover,
+  trimmer: runTrimmer,
+  tuner: runTuner,
+  remaker: runTopicRecreator,
+  transactor: runTransactor,
+  elector: runElector,
+  putter: runPutter,
+  'table-reader': runTableReader,
+}
+
+const FORMATTING = /\/(meta\.properties|quorum-directory-id)(\.tmp)?$/
+
+const MAY_END_A_NODE: ReadonlySet<FaultName> = new Set<FaultName>([
+  'write-error',
+  'sync-error',
+  'read-error',
+])
+
+/** A node may end itself when its disk fails; and only then. */
+function isExpectedCrash(
+  error: unknown,
+  isStarting: boolean,
+  { faults, acts = [] }: Plan,
+): boolean {
+  // A shortage never ends a running node. A start may fail without descriptors, or if a new data
+  // directory cannot be formatted.
+  if (isShortage(error))
+    return isStarting && (error.code === 'EMFILE' || FORMATTING.test(error.path))
+  const name = error instanceof Error ? error.name : ''
+  const isDamaged =
+    faults.some((fault) => DESTROYING.has(fault.name)) || acts.some((act) => act.name === 'lose')
+  const mayFail = isDamaged || faults.some((fault) => MAY_END_A_NODE.has(fault.name))
+  if (mayFail && (name === 'StorageError' || name === 'CorruptionError')) return true
+  // A node that refuses a damaged directory says so to the person at the keyboard.
+  return isDamaged && name === 'UserError'
+}
+
+function countAcknowledged(history: readonly Entry[]): number {
+  let count = 0
+  for (const entry of history) {
+    if (entry.op === 'send' && entry.outcome === 'ok') count += entry.values.length
+    if (entry.op === 'put' && entry.outcome === 'ok') count += entry.rows.length
+  }
+  return count
+}
+
+function logOf(node: SimNode): string {
+  return node.host.logLines
+    .map(({ atMs, level, message, fields }) => {
+      return `${atMs.toFixed(3)} ${level} ${message} ${JSON.stringify(fields)}\n`
+    })
+    .join('')
+}

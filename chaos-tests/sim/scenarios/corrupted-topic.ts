@@ -1,0 +1,326 @@
+/**
+ * A partition whose replicas are corrupted on purpose, all at the same time. It tracks which offsets
+ * each replica has lost, so that random faults can leave every record one intact copy.
+ */
+import assert from 'node:assert/strict'
+import type { SimRandom } from '../../../base/sim/random.ts'
+import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
+import { Consumer } from '../../../kafka/client/consumer.ts'
+import { Producer } from '../../../kafka/client/producer.ts'
+import { TransactionalProducer } from '../../../kafka/client/transactional-producer.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  isControlAt,
+  LEADER_EPOCH_AT,
+  lastOffsetAt,
+} from '../../../log/format/batch-layout.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import { DATA_DIRECTORY } from '../runner/cluster.ts'
+import type { Operated } from './operated-cluster.ts'
+
+const TOPIC_RESOURCE = 2
+const CHECKPOINT_MS = 6000
+const SECTOR_BYTES = 512
+
+/** A batch as it is stored on one node. */
+interface StoredBatch {
+  readonly path: string
+  readonly position: number
+  readonly sizeBytes: number
+  readonly baseOffset: number
+  readonly lastOffset: number
+}
+
+export class CorruptedTopic {
+  readonly name: string
+  /** The committed values, in order. Each begins with its key and a colon. */
+  readonly values: string[] = []
+  /** The faults applied so far, for the message of a failed assertion. */
+  readonly faults: string[] = []
+  /** The size of each value. A leader caches batches of 8 KiB and more. */
+  valueBytes = 100
+  readonly #all: Operated
+  readonly #stored = new Map<number, StoredBatch[]>()
+  /** Offset to the nodes that have lost it. */
+  readonly #losers = new Map<number, Set<number>>()
+  #written = 0
+
+  constructor(all: Operated, name: string) {
+    this.#all = all
+    this.name = name
+  }
+
+  get replicas(): readonly number[] {
+    return this.#all.partition(this.name)?.replicas ?? [...this.#stored.keys()]
+  }
+
+  replica(id: number): Partition | undefined {
+    return this.#all.node(id).running?.partitions.find(this.name, 0)
+  }
+
+  async configure(settings: Readonly<Record<string, string>>): Promise<void> {
+    const configs = Object.entries(settings).map(([name, value]) => {
+      return { name, value, configOperation: 0 }
+    })
+    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: this.name, configs }]
+    const { responses } = await this.#all.withClient((client) => {
+      return client.request(undefined, incrementalAlterConfigs, { resources, validateOnly: false })
+    })
+    assert.equal(responses[0]!.errorCode, 0, responses[0]!.errorMessage ?? '')
+  }
+
+  #record(keys: number) {
+    const index = this.#written++
+    const key = `k${index % keys}`
+    const value = `${key}:${index}:${'x'.repeat(this.valueBytes)}`
+    return { key: Buffer.from(key), value: Buffer.from(value), partition: 0 }
+  }
+
+  /** One batch for each record, with acks=all. A pause after each `perSegment` rolls the log. */
+  async write(count: number, perSegment = 20, keys = Number.POSITIVE_INFINITY): Promise<void> {
+    const client = this.#all.connect()
+    const producer = new Producer(client, { deliveryTimeoutMs: 30_000 })
+    for (let i = 1; i <= count; i++) {
+      const record = this.#record(keys)
+      await this.#all.ask(producer.send(this.name, [record]))
+      this.values.push(String(record.value))
+      if (i % perSegment === 0 && i < count) await this.#roll()
+    }
+    await this.#all.ask(client.close())
+  }
+
+  /** Two producers whose transactions overlap and span segments. About a third are aborted. */
+  async transact(steps: number, random: SimRandom, keys: number): Promise<void> {
+    const all = this.#all
+    const client = all.connect()
+    const written: { value: string; isCommitted: boolean }[] = []
+    const lanes = ['a', 'b'].map((transactionalId) => ({
+      producer: new TransactionalProducer(client, { transactionalId }),
+      open: [] as typeof written,
+    }))
+    const end = async (lane: (typeof lanes)[number]) => {
+      const isCommitted = random.chance(0.65)
+      await all.ask(isCommitted ? lane.producer.commit() : lane.producer.abort())
+      for (const one of lane.open.splice(0)) one.isCommitted = isCommitted
+    }
+    for (const { producer } of lanes) await all.ask(producer.open())
+    for (let i = 1; i <= steps; i++) {
+      const lane = random.pick(lanes)
+      if (lane.open.length === 0) lane.producer.begin()
+      const record = this.#record(keys)
+      await all.ask(lane.producer.send(this.name, [record]))
+      written.push({ value: String(record.value), isCommitted: false })
+      lane.open.push(written.at(-1)!)
+      if (random.chance(0.25)) await end(lane)
+      if (i % 10 === 0) await this.#roll()
+    }
+    for (const lane of lanes) if (lane.open.length > 0) await end(lane)
+    await all.ask(client.close())
+    await all.cluster.sim.runFor(100) // the last markers
+    for (const { value, isCommitted } of written) if (isCommitted) this.values.push(value)
+  }
+
+  /** One producer, whose transactions have `size` batches each. */
+  async transactInTurn(outcomes: readonly ('commit' | 'abort')[], size = 1): Promise<void> {
+    const all = this.#all
+    const client = all.connect()
+    const producer = new TransactionalProducer(client, { transactionalId: 'single' })
+    await all.ask(producer.open())
+    for (const outcome of outcomes) {
+      const records = Array.from({ length: size }, () => this.#record(Number.POSITIVE_INFINITY))
+      producer.begin()
+      for (const record of records) await all.ask(producer.send(this.name, [record]))
+      await all.ask(producer[outcome]())
+      if (outcome === 'commit') this.values.push(...records.map(({ value }) => String(value)))
+    }
+    await all.ask(client.close())
+    await all.cluster.sim.runFor(100) // the last marker
+  }
+
+  /** The topic has `segment.ms=100`. */
+  #roll(): Promise<void> {
+    return this.#all.cluster.sim.runFor(150)
+  }
+
+  /** Stops the nodes and notes what their logs hold. */
+  async stop(ids: readonly number[], how: 'clean' | 'kill' | 'kill-late'): Promise<void> {
+    const all = this.#all
+    const { replicas } = this
+    if (how === 'kill-late') await all.cluster.sim.runFor(CHECKPOINT_MS)
+    if (how === 'clean') await all.ask(Promise.all(ids.map((id) => all.node(id).running!.stop())))
+    all.kill(...ids)
+    this.faults.push(how)
+    for (const id of replicas) this.scan(id)
+  }
+
+  files(id: number): string[] {
+    const directory = `${DATA_DIRECTORY}/${this.name}-0`
+    const names = this.#all.node(id).host.disk.list(directory)
+    return names.map(({ name }) => `${directory}/${name}`).sort()
+  }
+
+  /** Notes where the node's batches are. Its log must be intact. */
+  scan(id: number): void {
+    const batches: StoredBatch[] = []
+    for (const path of this.files(id).filter((one) => one.endsWith('.log'))) {
+      const bytes = this.#all.node(id).host.disk.readFile(path)
+      for (let position = 0; position < bytes.length; position += batchSizeAt(bytes, position)) {
+        const baseOffset = baseOffsetAt(bytes, position)
+        const sizeBytes = batchSizeAt(bytes, position)
+        batches.push({
+          path,
+          position,
+          sizeBytes,
+          baseOffset,
+          lastOffset: lastOffsetAt(bytes, position),
+        })
+      }
+    }
+    this.#stored.set(id, batches)
+  }
+
+  #batch(id: number, offset: number): StoredBatch {
+    return this.#stored.get(id)!.find(({ lastOffset }) => lastOffset >= offset)!
+  }
+
+  /** Flips one bit in the value of a record. */
+  flip(id: number, offset: number): void {
+    const { path, position, sizeBytes } = this.#batch(id, offset)
+    this.#all.node(id).host.disk.flip(path, position + sizeBytes - 10)
+  }
+
+  /** Flips a bit in a batch's leader epoch, which its CRC does not cover. */
+  flipEpoch(id: number, offset: number): void {
+    const { path, position } = this.#batch(id, offset)
+    this.#all.node(id).host.disk.flip(path, position + LEADER_EPOCH_AT + 3, 3)
+  }
+
+  /** Zeroes a sector that begins after the start of a batch, which looks like a torn write. */
+  zeroSector(id: number, offset: number): void {
+    const { path, position } = this.#batch(id, offset)
+    const from = position + SECTOR_BYTES - (position % SECTOR_BYTES)
+    this.#all.node(id).host.disk.corrupt(path, from, Buffer.alloc(SECTOR_BYTES))
+  }
+
+  /** Truncates the segment at the start of a batch. */
+  shorten(id: number, offset: number): void {
+    const { path, position } = this.#batch(id, offset)
+    this.#all.node(id).host.disk.shorten(path, position)
+  }
+
+  flipSums(id: number, offset: number): void {
+    this.#all.node(id).host.disk.flip(this.#batch(id, offset).path.replace('.log', '.sums'), 20)
+  }
+
+  appendGarbage(id: number, offset: number): void {
+    const { path } = this.#batch(id, offset)
+    const { disk } = this.#all.node(id).host
+    const file = disk.open(path, 'write')
+    file.write(Buffer.alloc(300, 0x5a), 0, 300, file.size())
+    file.close()
+  }
+
+  /** The offsets of the transaction markers. */
+  markers(id: number): number[] {
+    const markers = this.#stored.get(id)!.filter(({ path, position }) => {
+      return isControlAt(this.#all.node(id).host.disk.readFile(path), position)
+    })
+    return markers.map(({ baseOffset }) => baseOffset)
+  }
+
+  async writeTombstone(key: string): Promise<void> {
+    const record = { key: Buffer.from(key), value: null, partition: 0 }
+    await this.#all.withClient((client) => new Producer(client).send(this.name, [record]))
+    await this.#roll()
+  }
+
+  deleteSegment(id: number, offset: number): void {
+    this.#all.node(id).host.disk.replace(this.#batch(id, offset).path, undefined)
+  }
+
+  /** One random fault in any file of the node's log, unless it would destroy a last copy. */
+  harm(id: number, random: SimRandom, mayLoseData: boolean): void {
+    const { disk } = this.#all.node(id).host
+    const stored = this.#stored.get(id)!
+    const batch = random.pick(stored)
+    const kinds = ['flip', 'header', 'other-flip', 'other-delete']
+    const kind = random.pick(mayLoseData ? [...kinds, 'delete', 'shorten', 'zero'] : kinds)
+    if (kind.startsWith('other')) {
+      const path = random.pick(this.files(id).filter((one) => !one.endsWith('.log')))
+      if (kind === 'other-delete') disk.replace(path, undefined)
+      else if (disk.sizeOf(path) > 0) disk.flip(path, random.below(disk.sizeOf(path)))
+      this.faults.push(`${id}: ${kind} ${path}`)
+      return
+    }
+    const { path } = batch
+    if (!disk.exists(path) || disk.sizeOf(path) < batch.position + batch.sizeBytes) return
+    // Only the epoch and the base offset are outside the CRC; after a crash they have no witness.
+    const first = mayLoseData ? 0 : 16
+    let from =
+      batch.position + random.between(first, (kind === 'header' ? 61 : batch.sizeBytes) - 1)
+    let to = from + 1
+    if (kind === 'delete') from = 0
+    if (kind === 'shorten') from = random.pick([from, batch.position])
+    if (kind === 'zero') from -= from % SECTOR_BYTES
+    if (kind === 'zero') to = Math.min(from + SECTOR_BYTES, disk.sizeOf(path))
+    if (kind === 'delete' || kind === 'shorten') to = disk.sizeOf(path)
+    const isHit = (one: StoredBatch) => {
+      return one.path === path && one.position < to && one.position + one.sizeBytes > from
+    }
+    if (!this.#lose(id, stored.findIndex(isHit), stored.findLastIndex(isHit))) return
+    if (kind === 'delete') disk.replace(path, undefined)
+    else if (kind === 'shorten') disk.shorten(path, from)
+    else if (kind === 'zero') disk.corrupt(path, from, Buffer.alloc(to - from))
+    else disk.flip(path, from)
+    this.faults.push(`${id}: ${kind} ${path} bytes ${from}-${to}, offset ${batch.baseOffset}`)
+  }
+
+  /** The loss includes the compaction gaps around the batches, which nothing vouches for then. */
+  #lose(id: number, first: number, last: number): boolean {
+    const stored = this.#stored.get(id)!
+    const fromOffset = (stored[first - 1]?.lastOffset ?? -1) + 1
+    const toOffset = stored[last + 1]?.baseOffset ?? stored[last]!.lastOffset + 1
+    const offsets = Array.from({ length: toOffset - fromOffset }, (_, i) => fromOffset + i)
+    const losers = offsets.map((offset) => new Set([...(this.#losers.get(offset) ?? []), id]))
+    if (losers.some(({ size }) => size === this.#stored.size)) return false
+    for (const [i, offset] of offsets.entries()) this.#losers.set(offset, losers[i]!)
+    return true
+  }
+
+  /** The values in [fromOffset, toOffset) that a read_committed consumer gets. */
+  read(fromOffset = 0, toOffset?: number): Promise<string[]> {
+    return this.#all.withClient(async (client) => {
+      const consumer = new Consumer(client, { startAt: 'earliest', isolation: 'committed' })
+      const { leader = -1 } = this.#all.partition(this.name) ?? {}
+      const endOffset = toOffset ?? this.replica(leader)!.logEndOffset
+      await consumer.assign([{ topic: this.name, partition: 0, offset: fromOffset }])
+      const values: string[] = []
+      while (consumer.positions()[0]!.offset < endOffset) {
+        for (const { value } of await consumer.poll()) values.push(String(value))
+      }
+      return values
+    })
+  }
+
+  /** Waits until the scrubber has read every replica, and all are repaired and in sync. */
+  async repaired(): Promise<void> {
+    const all = this.#all
+    await all.cluster.sim.runFor(15_000)
+    await all.until('all replicas are repaired', () => {
+      const isInSync = all.partition(this.name)?.isr.length === this.replicas.length
+      return isInSync && this.replicas.every((id) => this.replica(id)?.isDamaged === false)
+    })
+  }
+
+  /** Makes one replica the only one, so that a read shows what that replica holds. */
+  async keepOnly(id: number): Promise<void> {
+    await this.#all.moved(this.name, [id])
+    await this.#all.until('it leads', () => this.replica(id)?.isLeader === true)
+  }
+
+  events(id: number, event: string) {
+    const lines = this.#all.node(id).host.logLines
+    return lines.filter(({ fields }) => fields['event'] === event).map(({ fields }) => fields)
+  }
+}

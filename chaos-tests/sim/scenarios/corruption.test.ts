@@ -1,0 +1,412 @@
+/** Every record that is intact on one replica is served, and the other copies are repaired. */
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { partitionOf } from '../../../coordinator/runtime.ts'
+import { CorruptedTopic } from './corrupted-topic.ts'
+import { Operated } from './operated-cluster.ts'
+
+const ALL = [1, 2, 3]
+const COMPACTED = {
+  'cleanup.policy': 'compact',
+  'min.cleanable.dirty.ratio': '0.01',
+  'delete.retention.ms': '1000',
+}
+/** Seeds that have found a bug. */
+const KEPT_SEEDS = [107]
+/** `CORRUPTION_SEEDS=100-130` runs other seeds. */
+const [FIRST = 0, LAST = 8] = process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
+const SEEDS = new Set([
+  ...KEPT_SEEDS,
+  ...Array.from({ length: LAST - FIRST + 1 }, (_, i) => FIRST + i),
+])
+
+type Story = (topic: CorruptedTopic, all: Operated) => Promise<void>
+
+function story(name: string, play: Story, nodes = 3, cleanerIds = [1, 2, 3, 4]): void {
+  it(name, async () => {
+    const settingsOf = (id: number) => ({
+      'log.cleaner.enable': String(cleanerIds.includes(id)),
+      'log.cleaner.backoff.ms': '1000',
+      'offsets.topic.num.partitions': '2',
+      'transaction.state.log.num.partitions': '2',
+    })
+    const begin = async (all: Operated) => {
+      await all.make('t', ALL, 2)
+      const topic = new CorruptedTopic(all, 't')
+      await topic.configure({ 'segment.ms': '100' })
+      try {
+        await play(topic, all)
+      } catch (error) {
+        if (error instanceof Error) error.message += `\n${topic.faults.join('\n')}`
+        throw error
+      }
+    }
+    await Operated.play(name, begin, { nodes, settingsOf })
+  })
+}
+
+const latestByKey = (values: string[]) => new Map(values.map((one) => [one.split(':')[0], one]))
+
+describe('chaos-tests/sim: corruption', () => {
+  for (const [where, offset] of Object.entries({ first: 0, middle: 50, last: 99 })) {
+    story(
+      `a deleted ${where} segment is repaired before a reassignment copies the log`,
+      async (topic, all) => {
+        await topic.write(100)
+        await topic.stop([1], 'clean')
+        topic.deleteSegment(1, offset)
+        await all.start(1)
+        await all.moved('t', [1, 4])
+        await topic.keepOnly(4)
+        assert.deepEqual(await topic.read(), topic.values)
+      },
+      4,
+    )
+  }
+
+  for (const how of ['clean', 'kill', 'kill-late'] as const) {
+    story(`each replica has a different corrupt record (${how})`, async (topic, all) => {
+      await topic.write(100)
+      await topic.stop(ALL, how)
+      topic.flip(1, 19)
+      topic.flip(2, 50)
+      topic.flip(3, 85)
+      await all.start(...ALL)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.repaired()
+      const repaired = ALL.map((id) => topic.events(id, 'log.range_repaired')[0]?.['fromOffset'])
+      assert.deepEqual(repaired, [19, 50, 85])
+    })
+  }
+
+  story('a leader repairs itself from a follower, and keeps leading', async (topic, all) => {
+    await topic.write(30)
+    const { leader, leaderEpoch } = all.partition('t')!
+    topic.scan(leader)
+    topic.flip(leader, 25)
+    assert.deepEqual(await topic.read(), topic.values)
+    assert.equal(topic.events(leader, 'log.range_repaired').length, 1)
+    assert.equal(all.partition('t')!.leaderEpoch, leaderEpoch)
+  })
+
+  story(
+    'only a record without an intact copy is unavailable, until skipped',
+    async (topic, all) => {
+      await topic.write(60)
+      await topic.stop(ALL, 'clean')
+      topic.deleteSegment(1, 30)
+      for (const offset of [30, 35]) topic.flip(2, offset)
+      for (const offset of [25, 30]) topic.flip(3, offset)
+      await all.start(...ALL)
+      await all.cluster.sim.runFor(20_000)
+      const damage = () => ALL.map((id) => topic.replica(id)!.log.damage)
+      const lost = [{ fromOffset: 30, toOffset: 31 }]
+      assert.deepEqual(damage(), [lost, lost, lost])
+      await topic.write(1)
+      assert.deepEqual(await topic.read(0, 30), topic.values.slice(0, 30))
+      assert.deepEqual(await topic.read(31), topic.values.slice(31))
+      all.kill(...ALL)
+      await all.start(...ALL)
+      await all.cluster.sim.runFor(20_000)
+      assert.deepEqual(damage(), [lost, lost, lost], 'a restart does not hide the loss')
+      await topic.configure({ 'corrupt.skip.ranges': '0:20-39' })
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values.toSpliced(30, 1))
+    },
+  )
+
+  story('a deleted segment of a compacted log is not taken for a gap', async (topic, all) => {
+    await topic.configure(COMPACTED)
+    await topic.write(40)
+    await topic.write(40, 20, 3)
+    await all.cluster.sim.runFor(10_000)
+    await topic.configure({ 'cleanup.policy': 'delete', 'retention.ms': '-1' })
+    await topic.write(60)
+    await topic.configure(COMPACTED)
+    await topic.stop([1], 'clean')
+    topic.deleteSegment(1, 110)
+    await all.start(1)
+    await topic.repaired()
+    await topic.keepOnly(1)
+    assert.deepEqual(latestByKey(await topic.read()), latestByKey(topic.values))
+  })
+
+  story('a corrupt .sums file does not stop a read_committed fetch', async (topic, all) => {
+    await topic.transact(40, new SimRandom('sums'), 1000)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      for (const path of topic.files(id)) {
+        if (path.endsWith('.sums')) all.node(id).host.disk.flip(path, 20)
+      }
+    }
+    await all.start(...ALL)
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('a coordinator loads a corrupt log without waiting for the scrubber', async (_, all) => {
+    for (let offset = 1; offset <= 5; offset++) await all.commit('g', 't', offset)
+    const index = partitionOf('g', 2)
+    const { leader, replicas } = all.image!.topics.get('__consumer_offsets')!.partitions[index]!
+    const offsets = new CorruptedTopic(all, '__consumer_offsets')
+    const path = `/data/__consumer_offsets-${index}/${'0'.repeat(20)}.log`
+    const successor = replicas.find((id) => id !== leader)!
+    all.node(successor).host.disk.flip(path, 80)
+    const startedMs = all.cluster.nowMs
+    all.kill(leader)
+    await all.cluster.sim.runFor(1500)
+    assert.equal(await all.committed('g'), 5)
+    assert.ok(all.cluster.nowMs - startedMs < 5000)
+    assert.equal(offsets.events(successor, 'log.range_repaired').length, 1)
+  })
+
+  story(
+    'a former replica keeps its log until the leader has repaired its own',
+    async (topic, all) => {
+      await topic.write(40)
+      topic.scan(1)
+      topic.flip(1, 10)
+      // The repair cannot write its replacement yet.
+      const { disk } = all.node(1).host
+      disk.fault = (_operation, path) => (path.endsWith('.cleaned') ? 'ENOSPC' : undefined)
+      await all.until('it is found', () => topic.replica(1)!.log.damage.length > 0)
+      await topic.keepOnly(1)
+      await all.cluster.sim.runFor(10_000)
+      assert.deepEqual(all.logs(2), ['t-0'])
+      disk.fault = () => undefined
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values)
+      await all.until('the old logs are deleted', () => all.logs(2).length === 0)
+    },
+  )
+
+  story('garbage after the last batch of a closed segment is harmless', async (topic, all) => {
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) topic.appendGarbage(id, 25)
+    await all.start(...ALL)
+    assert.deepEqual(await topic.read(), topic.values)
+    assert.deepEqual(await topic.read(40), topic.values.slice(40))
+  })
+
+  story('a corrupt epoch is not trusted when the epoch cache is rebuilt', async (topic, all) => {
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      topic.flipEpoch(id, 15 * id)
+      all.node(id).host.disk.flip('/data/t-0/leader-epoch-checkpoint', 2)
+    }
+    await all.start(...ALL)
+    await topic.write(1)
+    assert.deepEqual(await topic.read(), topic.values)
+    await topic.repaired()
+  })
+
+  /** Only node 1 compacts, and it has dropped a tombstone. */
+  function withDroppedTombstone(name: string, corrupt: (topic: CorruptedTopic) => void): void {
+    const play: Story = async (topic, all) => {
+      await topic.configure(COMPACTED)
+      await topic.write(40)
+      await topic.writeTombstone('k5')
+      while (topic.replica(1)!.log.tombstonesFrom === 0) {
+        await topic.write(4, 2)
+        await all.cluster.sim.runFor(6000)
+      }
+      await topic.stop(ALL, 'clean')
+      corrupt(topic)
+      await all.start(...ALL)
+      await topic.repaired()
+      await topic.keepOnly(1)
+      const values = await topic.read()
+      // A replica that had to fetch everything again has the tombstone back for a while.
+      const isOfDeletedKey = (value: string) => value === 'null' || value.startsWith('k5:')
+      assert.equal(values.findLast(isOfDeletedKey) ?? 'null', 'null')
+      const others = values.filter((value) => !isOfDeletedKey(value))
+      assert.deepEqual(others, topic.values.toSpliced(5, 1))
+    }
+    story(name, play, 3, [1])
+  }
+
+  withDroppedTombstone('differently compacted replicas repair each other', (topic) => {
+    topic.flip(1, 10)
+    for (const id of [2, 3]) topic.flip(id, 30)
+  })
+
+  withDroppedTombstone('a differently compacted copy disproves a gap', (topic) => {
+    topic.shorten(1, 10)
+    topic.flipSums(1, 10)
+  })
+
+  story(
+    'skipping transaction markers changes the outcome of no transaction',
+    async (topic, all) => {
+      await topic.transact(60, new SimRandom('markers'), 1000)
+      await topic.stop(ALL, 'clean')
+      const lost = topic.markers(1).filter((_, i) => i % 3 !== 2)
+      for (const id of ALL) for (const offset of lost) topic.flip(id, offset)
+      await all.start(...ALL)
+      await topic.configure({ 'corrupt.skip.ranges': '0:0-1000' })
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.keepOnly(4)
+      assert.deepEqual(await topic.read(), topic.values, 'a new replica agrees')
+    },
+    4,
+  )
+
+  story(
+    'a corrupt .sums file does not hide a lost segment of a compacted log',
+    async (topic, all) => {
+      await topic.configure({ ...COMPACTED, 'min.cleanable.dirty.ratio': '1' })
+      await topic.write(80)
+      await topic.stop(ALL, 'clean')
+      topic.deleteSegment(1, 25)
+      for (const id of ALL) topic.flipSums(id, 5)
+      await all.start(...ALL)
+      await topic.repaired()
+      await topic.keepOnly(1)
+      assert.deepEqual(await topic.read(), topic.values)
+    },
+  )
+
+  story('if every replica looks torn after a crash, the longest log leads', async (topic, all) => {
+    await topic.write(50, 100)
+    await topic.stop(ALL, 'kill')
+    for (const id of ALL) topic.zeroSector(id, 10 * id)
+    await all.start(...ALL)
+    await topic.repaired()
+    assert.deepEqual((await topic.read()).slice(0, 30), topic.values.slice(0, 30))
+  })
+
+  story("the leader's cache serves no aborted record after compaction", async (topic, all) => {
+    await topic.configure({ ...COMPACTED, 'delete.retention.ms': '600000' })
+    topic.valueBytes = 9000
+    for (let pass = 0; pass < 3; pass++) {
+      await topic.transact(20, new SimRandom(`cache/${pass}`), 1000)
+      await all.cluster.sim.runFor(8000)
+    }
+    const keys = (values: string[]) => [...latestByKey(values).keys()]
+    // Each offset is tried, because only a read that begins in the cache is served from it.
+    for (let offset = 0; offset < 20; offset++) {
+      const aborted = keys(await topic.read(offset)).filter(
+        (key) => !keys(topic.values).includes(key),
+      )
+      assert.deepEqual(aborted, [])
+    }
+  })
+
+  story('a transaction ends once its corrupt marker is repaired', async (topic, all) => {
+    await topic.transact(8, new SimRandom('marker'), 1000)
+    await topic.write(2)
+    await topic.stop(ALL, 'kill')
+    topic.flip(1, topic.markers(1).at(-1)!)
+    await all.start(...ALL)
+    await topic.repaired()
+    assert.equal(topic.replica(1)!.log.firstUnstableOffset, undefined)
+    await topic.keepOnly(1)
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('a repair does not reopen a transaction whose marker was compacted', async (topic, all) => {
+    await topic.configure(COMPACTED)
+    await topic.transact(40, new SimRandom('reopen'), 5)
+    await topic.write(20, 5)
+    while (ALL.some((id) => topic.replica(id)!.log.tombstonesFrom < 20)) {
+      await topic.write(10, 5, 5)
+      await all.cluster.sim.runFor(6000)
+    }
+    await topic.stop([2], 'clean')
+    topic.flip(2, 0)
+    await all.start(2)
+    await topic.repaired()
+    assert.equal(topic.replica(2)!.log.firstUnstableOffset, undefined)
+    await topic.keepOnly(2)
+    assert.deepEqual(latestByKey(await topic.read()), latestByKey(topic.values))
+  })
+
+  story(
+    'skipping a commit marker and the next abort marker keeps both outcomes',
+    async (topic, all) => {
+      await topic.transactInTurn(['commit', 'abort', 'commit'])
+      await topic.stop(ALL, 'clean')
+      for (const id of ALL) for (const offset of [1, 3]) topic.flip(id, offset)
+      await all.start(...ALL)
+      await topic.configure({ 'corrupt.skip.ranges': '0:1-3' })
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values)
+    },
+  )
+
+  story('a transaction whose marker and index are lost is not committed', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.transactInTurn(['commit', 'abort', 'commit'])
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      topic.flip(id, 3)
+      all.node(id).host.disk.flip(topic.files(id).find((path) => path.endsWith('.txnindex'))!, 5)
+    }
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(8000)
+    all.kill(...ALL)
+    await all.start(...ALL)
+    await topic.configure({ 'corrupt.skip.ranges': '0:3-3' })
+    await topic.repaired()
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('skipping a data record does not abort its transaction', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.transactInTurn(['commit', 'abort'], 4)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) {
+      topic.flip(id, 2)
+      all.node(id).host.disk.flip(topic.files(id).find((path) => path.endsWith('.txnindex'))!, 5)
+    }
+    await all.start(...ALL)
+    await topic.configure({ 'corrupt.skip.ranges': '0:2-2' })
+    await topic.repaired()
+    assert.deepEqual(await topic.read(), topic.values.toSpliced(2, 1))
+  })
+
+  story('a loss that another replica can prove is not taken for a gap', async (topic, all) => {
+    await topic.configure({ ...COMPACTED, 'min.cleanable.dirty.ratio': '1' })
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) topic.shorten(id, 30)
+    topic.flipSums(1, 30)
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(15_000)
+    for (const id of ALL) {
+      assert.deepEqual(topic.replica(id)!.log.damage, [{ fromOffset: 30, toOffset: 40 }])
+    }
+  })
+
+  for (const seed of SEEDS) {
+    story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {
+      const random = new SimRandom(`corruption/${seed}`)
+      const isCompacted = seed % 3 === 2
+      const keys = isCompacted ? 25 : 1000
+      if (isCompacted) await topic.configure(COMPACTED)
+      await topic.transact(30, random, keys)
+      if (isCompacted) await all.cluster.sim.runFor(random.pick([0, 8000, 16_000]))
+      if (random.chance(0.5)) await all.moved('t', [2, 3, 1])
+      await topic.transact(30, random, keys)
+      const how = random.pick(['clean', 'clean', 'kill', 'kill-late'] as const)
+      await topic.stop(ALL, how)
+      // Directly after a crash, missing data cannot be told from data that was never written.
+      for (let i = 0; i < 9; i++) topic.harm(ALL[i % 3]!, random, how !== 'kill')
+      await all.start(...ALL)
+      await topic.write(1)
+      const check = async () => {
+        const values = await topic.read()
+        if (!isCompacted) return assert.deepEqual(values, topic.values)
+        assert.deepEqual(latestByKey(values), latestByKey(topic.values))
+        assert.ok(values.every((value) => topic.values.includes(value)))
+      }
+      await check()
+      await topic.repaired()
+      await topic.keepOnly(random.pick(ALL))
+      await check()
+    })
+  }
+})

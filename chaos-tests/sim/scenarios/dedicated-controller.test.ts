@@ -1,0 +1,44 @@
+/** A cluster whose third voter has only a controller listener. */
+import assert from 'node:assert/strict'
+import { healthOf } from '../../../cli/commands/cluster.ts'
+import { createTopics } from '../../../kafka/api/19-create-topics.ts'
+import { PEER_PORT } from '../runner/cluster.ts'
+import { Operated } from './operated-cluster.ts'
+
+const DEDICATED = { 'process.roles': 'controller', listeners: `CONTROLLER://n3:${PEER_PORT}` }
+
+function play(story: (all: Operated) => Promise<void>): Promise<void> {
+  const settingsOf = (id: number) => (id === 3 ? DEDICATED : {})
+  return Operated.play('dedicated controller', story, { nodes: 3, settingsOf })
+}
+
+describe('chaos-tests/sim: dedicated controller', () => {
+  it('is listed by cluster health, which fails while it is down', () =>
+    play(async (all) => {
+      const before = await all.withClient(healthOf)
+      assert.equal(before.isHealthy, true)
+      assert.equal(before.nodes.find(({ node }) => node === 3)?.status, 'no-listener')
+      all.kill(3)
+      await all.until('node 3 is fenced', () => all.image?.brokers.get(3)?.isFenced === true)
+      await all.cluster.sim.runFor(1000)
+      const after = await all.withClient(healthOf)
+      assert.equal(after.isHealthy, false)
+      assert.equal(after.nodes.find(({ node }) => node === 3)?.status, 'unreachable')
+    }))
+
+  it('gets replicas only if there are too few brokers, and then the last ones', () =>
+    play(async (all) => {
+      const topics = [1, 2, 3].map((replicationFactor) => {
+        const name = `t${replicationFactor}`
+        return { name, numPartitions: 6, replicationFactor, assignments: [], configs: [] }
+      })
+      const request = { topics, timeoutMs: 5000, validateOnly: false }
+      await all.withClient((client) => client.request(undefined, createTopics, request))
+      await all.until('the topics exist', () => all.image?.topics.has('t3') === true)
+      for (const { name, replicationFactor } of topics) {
+        for (const { replicas } of all.image!.topics.get(name)!.partitions) {
+          assert.equal(replicas.indexOf(3), replicationFactor === 3 ? 2 : -1, name)
+        }
+      }
+    }))
+})

@@ -1,0 +1,61 @@
+/** Metadata changes close to the size limit, on a cluster of three voters. */
+import assert from 'node:assert/strict'
+import { METADATA_CHANGE_BYTES_MAX } from '../../../base/size-limits.ts'
+import { createAcls } from '../../../kafka/api/30-create-acls.ts'
+import { INVALID_REQUEST, NONE } from '../../../wire/errors.ts'
+import { Operated } from './operated-cluster.ts'
+
+const ACL_COUNT = 600
+const TOPIC = 2
+const LITERAL = 3
+const READ = 3
+const ALLOW = 3
+
+/** Sends one CreateAcls request, which is one atomic change, of slightly more than `sizeBytes`. */
+async function createLongAcls(all: Operated, nodeId: number, sizeBytes: number) {
+  const creations = Array.from({ length: ACL_COUNT }, (_, index) => ({
+    ...{ resourceType: TOPIC, resourceName: 't', resourcePatternType: LITERAL },
+    principal: `User:${index}`.padEnd(Math.floor(sizeBytes / ACL_COUNT), 'x'),
+    ...{ host: '*', operation: READ, permissionType: ALLOW },
+  }))
+  const { results } = await all.withClient(async (client) => {
+    await client.controller()
+    return client.request(nodeId, createAcls, { creations })
+  })
+  return [...results]
+}
+
+const OPTIONS = {
+  nodes: 3,
+  settingsOf: () => ({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:ANONYMOUS',
+  }),
+}
+
+describe('chaos-tests/sim: large metadata changes', () => {
+  it('replicates a change just below the limit, and the changes after it', async () => {
+    const story = async (all: Operated) => {
+      const followerId = (all.cluster.controller()!.id % 3) + 1
+      const results = await createLongAcls(all, followerId, METADATA_CHANGE_BYTES_MAX - 65_536)
+      assert.deepEqual(new Set(results.map(({ errorCode }) => errorCode)), new Set([NONE]))
+      await all.make('orders', [1, 2, 3])
+    }
+    await Operated.play('large change', story, OPTIONS)
+  })
+
+  it('rejects a change above the limit on every node, and accepts the next one', async () => {
+    const story = async (all: Operated) => {
+      const controllerId = all.cluster.controller()!.id
+      for (const nodeId of [controllerId, (controllerId % 3) + 1]) {
+        // The request is within the limit. Its records, each with an ID and a header, are not.
+        const [first] = await createLongAcls(all, nodeId, METADATA_CHANGE_BYTES_MAX - 12_000)
+        assert.equal(first!.errorCode, INVALID_REQUEST)
+        assert.ok(first!.errorMessage?.includes(String(METADATA_CHANGE_BYTES_MAX)))
+      }
+      await all.says(controllerId, /metadata\.change_too_large/)
+      await all.make('orders', [1, 2, 3])
+    }
+    await Operated.play('too large change', story, OPTIONS)
+  })
+})

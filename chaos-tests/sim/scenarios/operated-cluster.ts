@@ -1,0 +1,301 @@
+/**
+ * A cluster on virtual time that a person operates, a step at a time: three voters and two more
+ * brokers, topics whose replicas a test chooses, and what is read of them in the end.
+ */
+import assert from 'node:assert/strict'
+import type { Disk } from '../../../base/disk.ts'
+import { offsetCommit } from '../../../kafka/api/08-offset-commit.ts'
+import { createTopics } from '../../../kafka/api/19-create-topics.ts'
+import { initProducerId } from '../../../kafka/api/22-init-producer-id.ts'
+import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
+import { Cluster, check, KafkaError } from '../../../kafka/client/cluster.ts'
+import { Consumer } from '../../../kafka/client/consumer.ts'
+import { CoordinatorLink, fetchCommitted } from '../../../kafka/client/coordinator.ts'
+import { Producer } from '../../../kafka/client/producer.ts'
+import { LogProbe } from '../../../log/probe.ts'
+import { readMetaProperties } from '../../../metadata/identity/meta-properties.ts'
+import type { MetadataImage, PartitionImage } from '../../../metadata/image/image.ts'
+import { forceQuorum } from '../../../metadata/quorum/forced-quorum.ts'
+import { watchRejections } from '../observers/unhandled-rejections.ts'
+import { DATA_DIRECTORY, PEER_PORT, SimCluster, type SimNode } from '../runner/cluster.ts'
+
+const LIMIT_MS = 60_000
+const GROUP_TIMEOUT_MS = 10_000
+/** OffsetCommit names topics by name up to this version. */
+const BY_NAME = 9
+const LINK_US = 200
+const DISK_US = 100
+const VOTER_IDS = [1, 2, 3]
+
+export interface OperatedOptions {
+  readonly nodes?: number
+  readonly voterIds?: readonly number[]
+  /** Started before the story begins; all when absent. */
+  readonly startIds?: readonly number[]
+  readonly settingsOf?: (nodeId: number) => Readonly<Record<string, string>>
+  /** Everything takes as long as the last time: for figures. */
+  readonly isEven?: boolean
+}
+
+export class Operated {
+  readonly cluster: SimCluster
+  #clients = 0
+  #written = 0
+
+  private constructor(seed: string, options: OperatedOptions) {
+    const { nodes = 5, voterIds = VOTER_IDS } = options
+    const voters = voterIds.map((id) => `${id}@n${id}:${PEER_PORT}`).join(',')
+    this.cluster = new SimCluster(seed, {
+      nodes,
+      maybeProbability: 0,
+      settings: { 'controller.quorum.voters': voters },
+      ...(options.isEven === true && {
+        latencyUs: () => LINK_US,
+        diskLatencyUs: () => DISK_US,
+        isPunctual: true,
+      }),
+      settingsOf: (id) => ({
+        'process.roles': voterIds.includes(id) ? 'broker,controller' : 'broker',
+        ...options.settingsOf?.(id),
+      }),
+    })
+  }
+
+  /** Errors that nobody handles fail the test. */
+  static async play(
+    seed: string,
+    story: (operated: Operated) => Promise<void>,
+    options: OperatedOptions = {},
+  ): Promise<void> {
+    const operated = new Operated(seed, options)
+    const errors: unknown[] = []
+    const complete = async () => {
+      await operated.start(...(options.startIds ?? operated.cluster.nodes.map(({ id }) => id)))
+      await story(operated)
+      for (const node of operated.cluster.nodes) operated.cluster.kill(node)
+    }
+    await watchRejections(complete, (error) => errors.push(error))
+    assert.deepEqual(errors, [], 'errors that nobody handles')
+    assert.deepEqual(operated.cluster.crashes, [], 'no process ends by itself')
+  }
+
+  /** Resolves when all of them serve. */
+  async start(...ids: number[]): Promise<void> {
+    this.boot(...ids)
+    await this.until('they serve', () => ids.every((id) => this.#isServing(id)))
+  }
+
+  /** Begins to start them. */
+  boot(...ids: number[]): void {
+    for (const id of ids) this.cluster.start(this.cluster.node(id))
+  }
+
+  #isServing(id: number): boolean {
+    return this.image?.brokers.get(id)?.isFenced === false && this.node(id).running !== undefined
+  }
+
+  kill(...ids: number[]): void {
+    for (const id of ids) this.cluster.kill(this.node(id))
+  }
+
+  /** Their disks are gone. */
+  wipe(...ids: number[]): void {
+    for (const id of ids) this.cluster.wipe(this.node(id))
+  }
+
+  node(id: number): SimNode {
+    return this.cluster.node(id)
+  }
+
+  /** As the controller has it. */
+  get image(): MetadataImage | undefined {
+    return this.cluster.controller()?.running?.quorum.image
+  }
+
+  partition(topic: string): PartitionImage | undefined {
+    return this.image?.topics.get(topic)?.partitions[0]
+  }
+
+  ask<T>(promise: Promise<T>): Promise<T> {
+    return this.cluster.sim.complete(promise, LIMIT_MS)
+  }
+
+  async until(what: string, condition: () => boolean): Promise<void> {
+    const deadlineMs = this.cluster.nowMs + LIMIT_MS
+    while (!condition()) {
+      assert.ok(this.cluster.nowMs < deadlineMs, `not in ${LIMIT_MS} ms: ${what}`)
+      await this.cluster.sim.runFor(20)
+    }
+  }
+
+  /** A client of its own, on a machine of its own; to be closed. */
+  connect(): Cluster {
+    const name = `client-${++this.#clients}`
+    const { bootstrap } = this.cluster
+    const options = { bootstrap, clientId: name, timeoutMs: 20_000 }
+    return new Cluster(this.cluster.clientWorld(name), options)
+  }
+
+  async withClient<T>(run: (client: Cluster) => Promise<T>): Promise<T> {
+    const client = this.connect()
+    const answer = await this.ask(run(client))
+    await this.ask(client.close())
+    return answer
+  }
+
+  /** Asks the coordinator of a group, as soon as there is one. */
+  async withCoordinator<T>(group: string, run: (link: CoordinatorLink) => Promise<T>): Promise<T> {
+    const deadlineMs = this.cluster.nowMs + LIMIT_MS
+    for (;;) {
+      try {
+        return await this.withClient((client) => run(new CoordinatorLink(client, group)))
+      } catch (error) {
+        if (!(error instanceof KafkaError) || this.cluster.nowMs > deadlineMs) throw error
+        await this.cluster.sim.runFor(100)
+      }
+    }
+  }
+
+  /** As tools do, which are no members. */
+  async commit(group: string, topic: string, committedOffset: number): Promise<void> {
+    const partition = { partitionIndex: 0, committedOffset, committedMetadata: '' }
+    const topics = [{ name: topic, partitions: [partition] }]
+    const body = { groupId: group, generationIdOrMemberEpoch: -1, memberId: '', topics }
+    const options = { timeoutMs: GROUP_TIMEOUT_MS, newestVersion: BY_NAME }
+    await this.withCoordinator(group, async (link) => {
+      const answer = await link.ask(offsetCommit, () => body, options)
+      check(answer.topics[0]!.partitions[0]!.errorCode, group)
+    })
+  }
+
+  /** Of the first partition of whatever the group has read; undefined: of nothing. */
+  committed(group: string): Promise<number | undefined> {
+    return this.withCoordinator(group, async (link) => {
+      const options = { requireStable: false, timeoutMs: GROUP_TIMEOUT_MS }
+      const found = await fetchCommitted(await link.connection(), group, null, options)
+      return found[0]?.partitions[0]?.committedOffset
+    })
+  }
+
+  /** One partition, on these nodes. */
+  async make(topic: string, brokerIds: readonly number[], minInSync = 1): Promise<void> {
+    await this.withClient(async (client) => {
+      const assignments = [{ partitionIndex: 0, brokerIds }]
+      const configs = [{ name: 'min.insync.replicas', value: String(minInSync) }]
+      const one = { name: topic, numPartitions: -1, replicationFactor: -1, assignments, configs }
+      const request = { topics: [one], timeoutMs: 5000, validateOnly: false }
+      const { topics } = await client.request(undefined, createTopics, request)
+      assert.equal(topics[0]!.errorCode, 0, topics[0]!.errorMessage ?? '')
+    })
+    await this.until(`${topic} is whole`, () => {
+      return this.partition(topic)?.isr.length === brokerIds.length
+    })
+  }
+
+  /** Acknowledged by all in sync. Returns what was written. */
+  async write(topic: string, count: number): Promise<string[]> {
+    const values = Array.from({ length: count }, () => `v${++this.#written}`)
+    await this.withClient((client) => {
+      const records = values.map((value) => ({
+        key: null,
+        value: Buffer.from(value),
+        partition: 0,
+      }))
+      return new Producer(client, { deliveryTimeoutMs: 30_000 }).send(topic, records)
+    })
+    return values
+  }
+
+  async read(topic: string): Promise<string[]> {
+    return await this.withClient(async (client) => {
+      const consumer = new Consumer(client, { startAt: 'earliest' })
+      const endOffset = await consumer.offset(topic, 0, 'latest')
+      await consumer.assign([{ topic, partition: 0 }])
+      const values: string[] = []
+      while (consumer.positions()[0]!.offset < endOffset) {
+        for (const { value } of await consumer.poll()) values.push(String(value))
+      }
+      return values
+    })
+  }
+
+  /** Begins a move; `null` takes it back. */
+  async move(topic: string, replicas: readonly number[] | null): Promise<void> {
+    await this.withClient(async (client) => {
+      const partitions = [{ partitionIndex: 0, replicas }]
+      const request = { timeoutMs: 5000, topics: [{ name: topic, partitions }] }
+      const answer = await client.request(undefined, alterPartitionReassignments, request)
+      assert.equal(answer.responses[0]!.partitions[0]!.errorCode, 0)
+    })
+  }
+
+  async moved(topic: string, replicas: readonly number[]): Promise<void> {
+    await this.move(topic, replicas)
+    await this.until('it is moved', () => {
+      const { replicas: now = [], addingReplicas = [] } = this.partition(topic) ?? {}
+      return addingReplicas.length === 0 && now.join() === replicas.join()
+    })
+  }
+
+  async newProducerId(): Promise<number> {
+    const request = {
+      transactionalId: null,
+      transactionTimeoutMs: 0,
+      producerId: -1,
+      producerEpoch: -1,
+    }
+    const answer = await this.withClient((client) =>
+      client.request(undefined, initProducerId, request),
+    )
+    assert.equal(answer.errorCode, 0)
+    return answer.producerId
+  }
+
+  /** `odradek cluster recover` on a node that does not run. */
+  async recover(id: number, lostIds?: readonly number[]) {
+    const { host } = this.node(id)
+    const { disk, clock, random, logger } = host.boot()
+    const directory = DATA_DIRECTORY
+    const { directoryId } = readMetaProperties(disk, directory)!
+    const probe = new LogProbe()
+    const forced = await this.ask(
+      forceQuorum({
+        ...{ disk, clock, random, logger, probe, maybe: () => false },
+        ...{ directory, directoryId, nodeId: id },
+        ...(lostIds !== undefined && { lostIds }),
+      }),
+    )
+    host.kill()
+    return forced
+  }
+
+  /** Something done to the disk of a node that does not run. */
+  async onDisk(id: number, run: (disk: Disk) => Promise<void>): Promise<void> {
+    const { host } = this.node(id)
+    await this.ask(run(host.boot().disk))
+    host.kill()
+  }
+
+  /** Names of the folders of logs on a node's disk; those that were set aside with `-stray`. */
+  logs(id: number): string[] {
+    const { disk } = this.node(id).host
+    return disk
+      .list(DATA_DIRECTORY)
+      .filter(({ name, isDirectory }) => isDirectory && /-\d+(\.[0-9a-f]{32}-stray)?$/.test(name))
+      .map(({ name }) => name.replace(/\.[0-9a-f]{32}/, ''))
+      .filter((name) => !name.startsWith('__'))
+      .sort()
+  }
+
+  /** Of a node's log: level, sentence, fields. */
+  lines(id: number): string[] {
+    return this.node(id).host.logLines.map(({ level, message, fields }) => {
+      return `${level} ${message} ${JSON.stringify(fields)}`
+    })
+  }
+
+  async says(id: number, pattern: RegExp): Promise<void> {
+    const isSaid = () => this.lines(id).some((line) => !/^debug/.test(line) && pattern.test(line))
+    await this.until(`node ${id} says ${pattern}`, isSaid)
+  }
+}

@@ -1,0 +1,206 @@
+/** After the disks of most voters are lost: what one with old metadata makes of what others have. */
+import assert from 'node:assert/strict'
+import { electLeaders, UNCLEAN_ELECTION } from '../../../kafka/api/43-elect-leaders.ts'
+import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
+import { PEER_PORT } from '../runner/cluster.ts'
+import { Operated, type OperatedOptions } from './operated-cluster.ts'
+
+function story(
+  name: string,
+  play: (operated: Operated) => Promise<void>,
+  options?: OperatedOptions,
+): void {
+  it(name, async () => {
+    await Operated.play(name, play, options)
+  })
+}
+
+describe('chaos-tests/sim: recovery from the loss of a majority', () => {
+  story('a healthy broker keeps the only copy, which old metadata give to others', async (all) => {
+    await all.make('orders', [1, 2])
+    const values = await all.write('orders', 5)
+    all.kill(1)
+    await all.until('1 is out of sync', () => all.partition('orders')?.isr.join() === '2')
+    await all.moved('orders', [4])
+    values.push(...(await all.write('orders', 5)))
+    all.kill(2, 3, 4, 5)
+    all.wipe(2, 3)
+    const { awaitedIds } = await all.recover(1)
+    assert.deepEqual(awaitedIds, [4, 5])
+    await all.start(1, 4, 5)
+    assert.deepEqual(await all.read('orders'), values)
+    values.push(...(await all.write('orders', 5)))
+    assert.deepEqual(await all.read('orders'), values)
+    // The replicas of the old metadata get it, and the broker that had it lets go of it then.
+    assert.deepEqual(all.partition('orders')?.replicas, [1, 2, 4])
+    await all.start(2, 3)
+    await all.until('they have it', () => all.partition('orders')?.replicas.join() === '1,2')
+    await all.until('it is gone from 4', () => all.logs(4).length === 0)
+    assert.deepEqual(await all.read('orders'), values)
+  })
+
+  story(
+    'a replica that had left the ISR does not lead, though old metadata say so',
+    async (all) => {
+      await all.make('orders', [1, 4, 5])
+      const values = await all.write('orders', 5)
+      // From then on 4 leads, and goes on in its epoch when 1 is away again.
+      all.kill(1)
+      await all.until('4 leads', () => all.partition('orders')?.leader === 4)
+      await all.start(1)
+      await all.until('1 is in sync', () => all.partition('orders')?.isr.length === 3)
+      values.push(...(await all.write('orders', 5)))
+      all.kill(1)
+      values.push(...(await all.write('orders', 5)))
+      all.kill(2, 3, 4, 5)
+      all.wipe(2, 3)
+      await all.recover(1)
+      await all.start(1)
+      await all.says(1, /^warn Partitions have no leader until all brokers.*"nodes":"4, 5"/)
+      assert.equal(all.partition('orders')?.leader, -1)
+      await all.start(4, 5)
+      assert.deepEqual(await all.read('orders'), values)
+      await all.until('all are in sync', () => all.partition('orders')?.isr.length === 3)
+    },
+  )
+
+  story('who has the newest records leads, also when it restarts just then', async (all) => {
+    await all.make('orders', [1, 4])
+    const values = await all.write('orders', 5)
+    all.kill(1)
+    values.push(...(await all.write('orders', 5)))
+    all.kill(2, 3, 4, 5)
+    all.wipe(2, 3)
+    await all.recover(1)
+    await all.start(1, 4, 5)
+    // It has said what it has, and the others are still waited for.
+    await all.cluster.sim.runFor(2000)
+    all.kill(4)
+    await all.cluster.sim.runFor(20_000)
+    assert.equal(all.partition('orders')?.leader, -1)
+    await all.start(4)
+    assert.deepEqual(await all.read('orders'), values)
+  })
+
+  story('no producer id is given twice', async (all) => {
+    all.kill(1)
+    const before = await all.newProducerId()
+    all.kill(2, 3, 4, 5)
+    all.wipe(2, 3)
+    await all.recover(1)
+    await all.start(1, 4, 5)
+    assert.ok((await all.newProducerId()) > before)
+  })
+
+  story('a person goes on without a broker that does not come back', async (all) => {
+    await all.make('orders', [1, 4])
+    const values = await all.write('orders', 5)
+    all.kill(1, 2, 3, 4, 5)
+    all.wipe(2, 3)
+    await all.recover(1)
+    await all.start(1, 5)
+    await all.says(1, /^warn Partitions have no leader until all brokers.*"nodes":"4"/)
+    await all.withClient((client) => {
+      const topicPartitions = [{ topic: 'orders', partitions: [0] }]
+      const request = { electionType: UNCLEAN_ELECTION, topicPartitions, timeoutMs: 5000 }
+      return client.request(undefined, electLeaders, request)
+    })
+    assert.deepEqual(await all.read('orders'), values)
+  })
+
+  story(
+    'of five voters another is left, whose metadata are newer: it follows, and its records count',
+    async (all) => {
+      await all.make('orders', [1, 2])
+      const values = await all.write('orders', 5)
+      all.kill(1)
+      values.push(...(await all.write('orders', 5)))
+      await all.make('later', [2, 3])
+      await all.write('later', 3)
+      all.kill(2, 3, 4, 5)
+      all.wipe(3, 4, 5)
+      assert.deepEqual((await all.recover(1, [3, 4, 5])).awaitedIds, [2])
+      await all.start(1, 2)
+      assert.deepEqual(await all.read('orders'), values)
+      assert.deepEqual(all.logs(2), ['later-0-stray', 'orders-0'])
+      // Those with empty disks are brokers again, and get what they should have.
+      await all.start(3, 4, 5)
+      await all.moved('orders', [3, 4])
+      assert.deepEqual(await all.read('orders'), values)
+    },
+    { voterIds: [1, 2, 3, 4, 5] },
+  )
+
+  story('a broker that never voted goes on, when the disks of all voters are lost', async (all) => {
+    await all.make('orders', [1, 4])
+    const values = await all.write('orders', 5)
+    all.kill(1, 2, 3, 4, 5)
+    all.wipe(1, 2, 3)
+    await all.recover(4, [1, 2, 3])
+    const voters = { 'controller.quorum.voters': `4@n4:${PEER_PORT}` }
+    all.node(4).settings = { ...voters, 'process.roles': 'broker,controller' }
+    all.node(5).settings = voters
+    await all.start(4, 5)
+    assert.deepEqual(await all.read('orders'), values)
+  })
+
+  story('brokers that were not stopped meanwhile go on', async (all) => {
+    await all.make('orders', [4, 5])
+    const values = await all.write('orders', 5)
+    all.kill(1)
+    await all.make('later', [4, 5])
+    await all.write('later', 3)
+    values.push(...(await all.write('orders', 5)))
+    all.kill(2, 3)
+    all.wipe(2, 3)
+    await all.recover(1)
+    await all.start(1, 4, 5)
+    assert.deepEqual(await all.read('orders'), values)
+    assert.deepEqual(all.logs(5), ['later-0-stray', 'orders-0'])
+    values.push(...(await all.write('orders', 5)))
+    assert.deepEqual(await all.read('orders'), values)
+  })
+
+  story(
+    'brokers that the old metadata never heard of are waited for too',
+    async (all) => {
+      await all.make('orders', [1, 2])
+      const values = await all.write('orders', 5)
+      all.kill(1)
+      await all.start(4, 5)
+      await all.moved('orders', [4, 5])
+      values.push(...(await all.write('orders', 5)))
+      all.kill(2, 3, 4, 5)
+      all.wipe(2, 3)
+      assert.deepEqual((await all.recover(1)).awaitedIds, [])
+      all.boot(1)
+      await all.cluster.sim.runFor(3000)
+      await all.start(4, 5)
+      assert.deepEqual(await all.read('orders'), values)
+    },
+    { startIds: [1, 2, 3] },
+  )
+
+  story('a recovery goes on ahead of one that its metadata never heard of', async (all) => {
+    await all.make('orders', [4, 1])
+    const values = await all.write('orders', 5)
+    all.kill(1, 2, 3, 4, 5)
+    all.wipe(2, 3)
+    await all.recover(1)
+    all.boot(1, 4)
+    await all.cluster.sim.runFor(3000)
+    await all.withClient((client) => client.request(undefined, unregisterBroker, { brokerId: 5 }))
+    await all.until('somebody leads', () => (all.partition('orders')?.leader ?? -1) > 0)
+    values.push(...(await all.write('orders', 5)))
+    all.kill(1, 4)
+    all.wipe(1)
+    const voters = { 'controller.quorum.voters': `5@n5:${PEER_PORT}` }
+    all.node(5).settings = { ...voters, 'process.roles': 'broker,controller' }
+    all.node(4).settings = voters
+    await all.recover(5, [1, 2, 3])
+    await all.start(4, 5)
+    assert.deepEqual(await all.read('orders'), values)
+    values.push(...(await all.write('orders', 5)))
+    assert.deepEqual(await all.read('orders'), values)
+  })
+})

@@ -1,0 +1,94 @@
+/** A cluster recovers from a lack of disk space or file descriptors without a restart. */
+import assert from 'node:assert/strict'
+import { createTopics } from '../../../kafka/api/19-create-topics.ts'
+import { deleteTopics } from '../../../kafka/api/20-delete-topics.ts'
+import { AppendOutcome } from '../../../log/append-outcome.ts'
+import { encodeBatch } from '../../../log/format/records.ts'
+import { encodeMarker } from '../../../log/producers/transaction-index.ts'
+import { NONE } from '../../../wire/errors.ts'
+import type { SimNode } from '../runner/cluster.ts'
+import { BadDay, TOPIC } from './scenario-cluster.ts'
+
+const SHORTAGES: Record<string, (node: SimNode) => void> = {
+  'disk space': ({ host: { disk } }) => {
+    disk.quotaBytes = disk.usedBytes()
+    disk.fault = (operation) => (operation === 'makeDirectory' ? 'ENOSPC' : undefined)
+  },
+  'file descriptors': ({ host: { disk } }) => {
+    disk.fault = (operation) =>
+      /^(open|list|syncDirectory)$/.test(operation) ? 'EMFILE' : undefined
+  },
+}
+
+async function createTopic(day: BadDay, name: string): Promise<void> {
+  const topic = { name, numPartitions: 1, replicationFactor: 3, assignments: [], configs: [] }
+  const request = { topics: [topic], timeoutMs: 3000, validateOnly: false }
+  const response = await day.ask(day.client.request(undefined, createTopics, request))
+  assert.equal(response.topics[0]!.errorCode, NONE)
+}
+
+const replicaOf = (node: SimNode, topic = TOPIC) => node.running?.partitions.find(topic, 0)
+
+describe('chaos-tests/sim: shortages', () => {
+  for (const [resource, runOut] of Object.entries(SHORTAGES)) {
+    it(`recovers when all nodes run out of ${resource} while a topic is created`, async () => {
+      await BadDay.play(resource, async (day) => {
+        const { nodes, crashes } = day.cluster
+        await day.runFor(2000)
+        for (const node of nodes) runOut(node)
+        await createTopic(day, 'late')
+        await day.runFor(10_000)
+        await day.says(nodes[0]!, new RegExp(`${resource}.*replica\\.creation_delayed`))
+        for (const node of nodes) day.cluster.restoreDisk(node)
+        await day.until('the new topic is in sync', () => {
+          return nodes.every((node) => replicaOf(node, 'late')?.isr.length === 3)
+        })
+        assert.deepEqual(crashes, [])
+      })
+    })
+  }
+
+  it('starts on full disks, where deleting a topic frees space', async () => {
+    await BadDay.play('full start', async (day) => {
+      const { nodes, crashes } = day.cluster
+      await createTopic(day, 'large')
+      await day.runFor(2000)
+      const leader = nodes.map((node) => replicaOf(node, 'large')!).find((one) => one.isLeader)!
+      const batch = encodeBatch([{ timestampMs: 1, key: null, value: Buffer.alloc(700_000) }])
+      leader.appendAsCoordinator(batch, new AppendOutcome())
+      await day.runFor(500)
+      for (const { host } of nodes) host.disk.quotaBytes = host.disk.usedBytes()
+      await day.runFor(3000)
+      for (let start = 0; start < 2; start++) {
+        for (const node of nodes) day.restart(node)
+        await day.until('all serve', () => nodes.every(({ running }) => running !== undefined))
+        for (const { running } of nodes) assert.equal(running!.store.lastEnd, 'crashed')
+      }
+      const topics = [{ topicId: leader.topicId }]
+      const request = { topics, timeoutMs: 3000 }
+      await day.ask(day.client.request(undefined, deleteTopics, request))
+      await day.until('all replicas are in sync', () => day.partition.isr.length === 3)
+      await day.goesOn()
+      assert.deepEqual(crashes, [])
+      for (const node of nodes) day.cluster.restoreDisk(node)
+    })
+  })
+
+  it('keeps no memory for replicated transactions on any replica', async () => {
+    await BadDay.play('ended transactions', async (day) => {
+      await createTopic(day, 'tx')
+      await day.runFor(500)
+      const replicas = day.cluster.nodes.map((node) => replicaOf(node, 'tx')!)
+      const leader = replicas.find((one) => one.isLeader)!
+      const producer = { producerId: 7, producerEpoch: 0 }
+      const record = { timestampMs: 1, key: null, value: Buffer.from('v') }
+      const marker = { ...producer, coordinatorEpoch: 0, timestampMs: 1, isAbort: false }
+      const data = encodeBatch([record], { ...producer, baseSequence: 0, isTransactional: true })
+      leader.appendAsCoordinator(data, new AppendOutcome())
+      leader.appendAsCoordinator(encodeMarker(marker), new AppendOutcome())
+      await day.until('it is replicated', () => replicas.every((one) => one.highWatermark === 2))
+      // A replica that still held the transaction would report its first offset, 0.
+      for (const { log } of replicas) assert.equal(log.lastStableOffset(1), 1)
+    })
+  })
+})

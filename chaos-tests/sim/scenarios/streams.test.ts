@@ -1,0 +1,171 @@
+/**
+ * Processes of an application on virtual time: they join, leave and are killed, and so are nodes.
+ * Each record counts once, in order; and those of partitions that stay where they are hardly wait.
+ */
+import assert from 'node:assert/strict'
+import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
+import { GroupMember } from '../../../kafka/client/group-member.ts'
+import { Producer } from '../../../kafka/client/producer.ts'
+import { app } from '../../../streams/app.ts'
+import {
+  numbers,
+  PARTITIONS,
+  play,
+  playAtRandom,
+  playWithBadDisks,
+  SESSION_MS,
+} from '../workloads/streams-app.ts'
+
+/** Longer than when nothing changes. */
+const UNMOVED_MS_MAX = 100
+const MOVED_MS_MAX = 500
+const OUTAGE_MS = 130_000
+
+/** How long records waited at most, of partitions that stayed where they were and of others. */
+interface Waits {
+  readonly unmoved: number
+  readonly moved: number
+}
+
+describe('chaos-tests/sim: streams', () => {
+  it('go on with what stays while processes join, leave and are killed', async () => {
+    const options = { seed: 'moves', isEven: true }
+    await play(options, async (shop, all) => {
+      const measure = async (change: () => unknown, forMs = 1500): Promise<Waits> => {
+        const before = shop.owners()
+        const startMs = shop.nowMs
+        await change()
+        await all.cluster.sim.runFor(forMs)
+        const after = shop.owners()
+        const longest = (isMoved: boolean) => {
+          const waits = shop.seen
+            .filter(({ atMs }) => atMs > startMs)
+            .filter(({ key }) => (before.get(key) !== after.get(key)) === isMoved)
+            .map(({ atMs, sentMs }) => atMs - sentMs)
+          return Math.round(Math.max(0, ...waits))
+        }
+        return { unmoved: longest(false), moved: longest(true) }
+      }
+      const first = await shop.start()
+      await all.cluster.sim.runFor(1000)
+      const rest = await measure(() => {})
+      const joins = await measure(() => shop.start())
+      const joinsToo = await measure(() => shop.start())
+      const leaves = await measure(() => shop.stop(first))
+      const dies = await measure(() => shop.kill([...shop.running.keys()][0]!), SESSION_MS + 1000)
+      const figures = JSON.stringify({ rest, joins, joinsToo, leaves, dies })
+      for (const { unmoved } of [joins, joinsToo, leaves, dies]) {
+        assert.ok(unmoved - rest.unmoved <= UNMOVED_MS_MAX, figures)
+      }
+      for (const { moved } of [joins, joinsToo, leaves]) assert.ok(moved <= MOVED_MS_MAX, figures)
+      assert.ok(dies.moved <= SESSION_MS + MOVED_MS_MAX, figures)
+      process.stdout.write(`${figures}\n`)
+    })
+  })
+
+  it('have their own again after a restart, and need not wait for the end of a session', async () => {
+    await play({ seed: 'restarts', isEven: true }, async (shop, all) => {
+      const names = [await shop.start(), await shop.start(), await shop.start()]
+      await all.cluster.sim.runFor(1000)
+      const before = shop.owners()
+      const startMs = shop.nowMs
+      for (const name of names) {
+        if (name === names[1]) await shop.stop(name)
+        else shop.kill(name)
+        await all.cluster.sim.runFor(200)
+        await shop.start(name)
+        await all.cluster.sim.runFor(1000)
+        assert.deepEqual(shop.owners(), before, name)
+      }
+      const late = shop.seen.filter(({ atMs, sentMs }) => sentMs > startMs && atMs - sentMs > 1000)
+      assert.deepEqual(late, [], 'records wait for the restart alone')
+    })
+  })
+
+  it('wait for brokers that are gone for minutes', async () => {
+    await play({ seed: 'outage' }, async (shop, all) => {
+      await shop.start()
+      await shop.start()
+      await all.cluster.sim.runFor(500)
+      all.kill(1)
+      await all.cluster.sim.runFor(OUTAGE_MS)
+      assert.match(shop.lines.at(-1)!, /the brokers at .* do not answer .*: trying on/)
+      await all.start(1)
+      await all.cluster.sim.runFor(5000)
+      assert.equal(shop.running.size, 2)
+    })
+  })
+
+  it('end with a sentence when brokers stay away', async () => {
+    await play({ seed: 'long outage', isFed: false }, async (shop, all) => {
+      const name = await shop.start()
+      await all.cluster.sim.runFor(500)
+      all.kill(1)
+      await all.cluster.sim.runFor(330_000)
+      assert.match(shop.lines.at(-1)!, /ended: .* not answered for minutes .*: start again when/)
+      shop.running.delete(name)
+      await all.start(1)
+    })
+  })
+
+  it('read new partitions, or end with a sentence when they keep state by partition', async () => {
+    await play({ seed: 'growth', isFed: false }, async (shop, all) => {
+      const seen = new Set<number>()
+      const reader = app('reader', (t) => {
+        t.each('read', numbers, {}, (_, { partition }) => void seen.add(partition))
+      })
+      await shop.start('reader-1', reader)
+      await shop.start('reader-2', reader)
+      const counter = await shop.start()
+      await all.withClient(async (client) => {
+        const topics = [{ name: 'numbers', count: PARTITIONS + 2, assignments: null }]
+        const request = { topics, timeoutMs: 5000, validateOnly: false }
+        const { results } = await client.request(undefined, createPartitions, request)
+        assert.equal(results[0]!.errorCode, 0)
+      })
+      await all.cluster.sim.runFor(35_000)
+      await all.withClient((client) => {
+        const record = { key: Buffer.from('k'), value: Buffer.from('0') }
+        return new Producer(client).send('numbers', [{ ...record, partition: PARTITIONS + 1 }])
+      })
+      await all.cluster.sim.runFor(1000)
+      assert.ok(seen.has(PARTITIONS + 1))
+      const sentence =
+        /shop-1 ended: UserError: numbers has 8 partitions, and the state of count was kept for 6/
+      assert.ok(shop.lines.some((line) => sentence.test(line)))
+      shop.running.delete(counter)
+    })
+  })
+
+  it('share with a process of the first release, which gives up all at each change', async () => {
+    await play({ seed: 'eager' }, async (shop, all) => {
+      await shop.start()
+      await shop.start()
+      const client = all.connect()
+      // It takes its share, and then hangs: others do that work when it is gone.
+      const old = new GroupMember(client, {
+        group: 'shop',
+        topics: ['numbers'],
+        sessionTimeoutMs: SESSION_MS,
+        heartbeatMs: 100,
+      })
+      assert.equal((await all.ask(old.join())).length, PARTITIONS / 3)
+      await all.cluster.sim.runFor(500)
+      const last = await shop.start()
+      await all.ask(old.join())
+      await all.cluster.sim.runFor(500)
+      await all.ask(old.close())
+      await all.ask(client.close())
+      await all.cluster.sim.runFor(1000)
+      const before = shop.lines.length
+      await shop.stop(last)
+      await all.cluster.sim.runFor(1000)
+      const said = shop.lines.slice(before).join()
+      assert.equal(said.match(/reads/g)?.length, 2, 'the others keep what they have')
+    })
+  })
+
+  it('count each record once while processes and nodes come and go', () => playAtRandom(1))
+
+  it('count each record once while the disks of their state fail', () => playWithBadDisks(7))
+})

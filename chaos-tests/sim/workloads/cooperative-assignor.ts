@@ -1,0 +1,68 @@
+/**
+ * Shares as cooperative consumers make them (KIP-429): everybody keeps what he has as far as that is
+ * fair, and what has to move is nobody's for one round, in which its owner gives it up.
+ */
+import {
+  type Assigned,
+  type Assignor,
+  decodeSubscription,
+  encodeSubscription,
+  type JoinedMember,
+  type Share,
+} from '../../../kafka/client/consumer-protocol.ts'
+
+export const COOPERATIVE: Assignor = {
+  name: 'cooperative-sticky',
+  isCooperative: true,
+  subscribe(topics, owned, generation) {
+    return encodeSubscription({ topics, userData: null, owned, generation })
+  },
+  assign(members, partitionCounts) {
+    const places = [...partitionCounts].flatMap(([topic, count]) => {
+      return Array.from({ length: count }, (_, partition) => ({ topic, partition }))
+    })
+    return shareOut(members, places)
+  },
+}
+
+/** Of a group whose members all want the same topics. */
+function shareOut(members: readonly JoinedMember[], places: readonly Assigned[]): Share[] {
+  const owners = ownersOf(members)
+  const least = Math.floor(places.length / members.length)
+  let extra = places.length % members.length
+  const shares = new Map<string, Assigned[]>(members.map(({ memberId }) => [memberId, []]))
+  const free = places.filter((place) => {
+    const share = shares.get(owners.get(nameOf(place)) ?? '')
+    const isFair =
+      share !== undefined && (share.length < least || (share.length === least && extra > 0))
+    if (!isFair) return true
+    if (share.length === least) extra--
+    share.push(place)
+    return false
+  })
+  for (const place of free) {
+    // Its owner has it still: it is given away when he has come back without it.
+    if (owners.has(nameOf(place))) continue
+    const [smallest] = [...shares.values()].sort((a, b) => a.length - b.length)
+    smallest!.push(place)
+  }
+  return [...shares].map(([memberId, assigned]) => ({ memberId, assigned }))
+}
+
+/** Whoever claims a place in the newest generation has it; when two do, nobody. */
+function ownersOf(members: readonly JoinedMember[]): Map<string, string> {
+  const claims = new Map<string, { memberId: string; generation: number }>()
+  for (const { memberId, metadata } of members) {
+    const { owned, generation } = decodeSubscription(metadata)
+    for (const place of owned) {
+      const name = nameOf(place)
+      const other = claims.get(name)
+      if (other === undefined || other.generation < generation) {
+        claims.set(name, { memberId, generation })
+      } else if (other.generation === generation) claims.delete(name)
+    }
+  }
+  return new Map([...claims].map(([name, { memberId }]) => [name, memberId]))
+}
+
+const nameOf = ({ topic, partition }: Assigned): string => `${topic}-${partition}`

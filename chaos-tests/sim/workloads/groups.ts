@@ -1,0 +1,184 @@
+/** A member of a consumer group: takes its share, reads, commits, and sometimes goes away. */
+import type { Cluster } from '../../../kafka/client/cluster.ts'
+import { Consumer } from '../../../kafka/client/consumer.ts'
+import { type CommittedPosition, GroupMember } from '../../../kafka/client/group-member.ts'
+import type { Commit } from '../../checkers/history.ts'
+import type { ClientContext } from './client-context.ts'
+import { COOPERATIVE } from './cooperative-assignor.ts'
+import { type Place, Reading } from './readers.ts'
+
+export interface MemberSpec {
+  readonly kind: 'member'
+  readonly group: string
+  readonly topic: string
+  readonly pauseMs: number
+  readonly timeoutMs: number
+  readonly sessionTimeoutMs: number
+  /** Of a commit after a poll. */
+  readonly commitChance: number
+  /** Of going away after a poll, to join again. */
+  readonly leaveChance: number
+  /** Whether it comes back to its share after a restart (group.instance.id). */
+  readonly isStatic?: boolean
+  /** Whether it reads and commits on while the group changes (KIP-429). */
+  readonly isCooperative?: boolean
+}
+
+export async function runMember(context: ClientContext, spec: MemberSpec): Promise<void> {
+  const instance = spec.isStatic === true ? { instanceId: instanceOf(context) } : {}
+  for (let life = 0; !context.isOver; life++) {
+    const cluster = context.connect(spec.timeoutMs)
+    const member = new GroupMember(cluster, {
+      group: spec.group,
+      topics: [spec.topic],
+      sessionTimeoutMs: spec.sessionTimeoutMs,
+      heartbeatMs: Math.floor(spec.sessionTimeoutMs / 4),
+      ...instance,
+      ...(spec.isCooperative === true ? { assignor: COOPERATIVE } : {}),
+    })
+    try {
+      await live(context, spec, { cluster, member, life })
+    } catch {
+      await context.pause(100)
+    }
+    await member.close().catch(() => undefined)
+    await cluster.close()
+    await context.pause(context.random.below(300))
+  }
+}
+
+/** The same in each life of the client. */
+const instanceOf = ({ name }: ClientContext): string => name.replace(/\..*/, '')
+
+async function live(
+  context: ClientContext,
+  spec: MemberSpec,
+  parts: { cluster: Cluster; member: GroupMember; life: number },
+): Promise<void> {
+  const { recorder, random } = context
+  const { cluster, member } = parts
+  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+  let reading: Reading | undefined
+  let lossCount = 0
+  for (let round = 0; !context.isOver; round++) {
+    const startMs = recorder.nowMs
+    let joinedMs = startMs
+    let joinedLossCount = lossCount
+    // A cooperative member keeps reading during the join, and may see its result much later.
+    const joining = member.join().finally(() => {
+      joinedMs = recorder.nowMs
+      joinedLossCount = member.lossCount
+    })
+    if (spec.isCooperative === true && reading !== undefined) {
+      const isLost = () => member.lossCount > lossCount
+      await readMeanwhile(context, spec, { member, reading, joining, isLost })
+    }
+    const share = await joining
+    if (member.lossCount > lossCount) reading = undefined
+    lossCount = member.lossCount
+    const { memberId, generation } = member.identity
+    const session = `${context.name}/${parts.life}/${round}`
+    recorder.add({
+      op: 'assign',
+      client: context.name,
+      group: spec.group,
+      generation,
+      member: memberId,
+      ...(spec.isStatic === true ? { instance: instanceOf(context) } : {}),
+      owned: share.map(({ topic, partition, offset }) => {
+        return { topic, partition, offset: offset ?? -1 }
+      }),
+      startMs,
+      endMs: joinedMs,
+    })
+    // The member was removed from the group after this join, so the assignment is already lost. The
+    // classic protocol does not check ownership: a later commit would overwrite the new owner's.
+    if (member.lossCount > joinedLossCount) continue
+    const before: readonly Place[] = reading?.places ?? []
+    if (member.mustRejoin) await giveUp(context, spec, { member, before, share })
+    reading = new Reading(context, session, consumer)
+    await reading.assign(
+      share.map((one) => (one.isKept === true ? (samePlace(before, one) ?? one) : one)),
+    )
+    while (!member.mustRejoin && !context.isOver) {
+      if (!(await reading.poll())) await context.pause(100)
+      // What was read is worked on, then committed: by then the group may have gone on.
+      await context.rest(spec.pauseMs)
+      if (random.chance(spec.commitChance)) await commit(context, spec, member, reading.places)
+      if (random.chance(spec.leaveChance)) return
+    }
+  }
+}
+
+/** Until the member has joined, or failed to (`joining` tells which), or others have its share. */
+async function readMeanwhile(
+  context: ClientContext,
+  spec: MemberSpec,
+  parts: {
+    member: GroupMember
+    reading: Reading
+    joining: Promise<unknown>
+    isLost: () => boolean
+  },
+): Promise<void> {
+  const { member, reading, joining, isLost } = parts
+  let isJoining = true
+  const joined = () => {
+    isJoining = false
+  }
+  joining.then(joined, joined)
+  while (isJoining && !isLost() && !context.isOver) {
+    if (!(await reading.poll())) await context.pause(100)
+    const isCommitted = context.random.chance(spec.commitChance)
+    if (isCommitted && isJoining && !isLost()) await commit(context, spec, member, reading.places)
+    await context.rest(spec.pauseMs)
+  }
+}
+
+/** What others are to have next is committed first: they go on from there. */
+async function giveUp(
+  context: ClientContext,
+  spec: MemberSpec,
+  parts: { member: GroupMember; before: readonly Place[]; share: readonly CommittedPosition[] },
+): Promise<void> {
+  const lost = parts.before.filter((one) => samePlace(parts.share, one) === undefined)
+  await commit(context, spec, parts.member, lost)
+}
+
+function samePlace<T extends Pick<Place, 'topic' | 'partition'>>(
+  places: readonly T[],
+  { topic, partition }: Pick<Place, 'topic' | 'partition'>,
+): T | undefined {
+  return places.find((one) => one.topic === topic && one.partition === partition)
+}
+
+async function commit(
+  context: ClientContext,
+  spec: MemberSpec,
+  member: GroupMember,
+  offsets: readonly Place[],
+): Promise<void> {
+  const { recorder } = context
+  const { memberId, generation } = member.identity
+  if (offsets.length === 0 || (member.mustRejoin && spec.isCooperative !== true)) return
+  const entry = recorder.begin<Commit>({
+    op: 'commit',
+    client: context.name,
+    group: spec.group,
+    generation,
+    member: memberId,
+    offsets,
+    startMs: recorder.nowMs,
+    outcome: 'unknown',
+  })
+  try {
+    const isCommitted = await member.commit(offsets)
+    entry.endMs = recorder.nowMs
+    if (isCommitted) entry.outcome = 'ok'
+    // Who commits while it joins may have done so as a member of the next generation.
+    entry.generation = Math.max(generation, member.identity.generation)
+  } catch (error) {
+    recorder.failed(entry, error)
+    throw error
+  }
+}

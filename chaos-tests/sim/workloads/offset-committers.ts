@@ -1,0 +1,139 @@
+/**
+ * Somebody who keeps positions in groups without members, as tools do that choose partitions
+ * themselves, and deletes them again. It waits for each answer, so that what a group has is known;
+ * one whose last change was not answered is left alone, and another takes its place.
+ */
+import { offsetCommit } from '../../../kafka/api/08-offset-commit.ts'
+import { deleteGroups } from '../../../kafka/api/42-delete-groups.ts'
+import { offsetDelete } from '../../../kafka/api/47-offset-delete.ts'
+import { type Cluster, check } from '../../../kafka/client/cluster.ts'
+import { CoordinatorLink, fetchCommitted } from '../../../kafka/client/coordinator.ts'
+import { GROUP_ID_NOT_FOUND } from '../../../wire/errors.ts'
+import type { Bookmark } from '../../checkers/history.ts'
+import type { ClientContext } from './client-context.ts'
+
+export interface BookmarkerSpec {
+  readonly kind: 'bookmarker'
+  readonly topic: string
+  readonly groups: number
+  /** Of what it does, how much is to look. */
+  readonly looks: number
+  readonly pauseMs: number
+  readonly timeoutMs: number
+}
+
+/** OffsetCommit names topics by name up to this version. */
+const BY_NAME = 9
+
+export async function runBookmarker(context: ClientContext, spec: BookmarkerSpec): Promise<void> {
+  const { random } = context
+  const cluster = context.connect(spec.timeoutMs)
+  let made = 0
+  const next = () => new Place(context, cluster, spec, `b-${context.name}-${made++}`)
+  const places = Array.from({ length: spec.groups }, next)
+  while (!context.isOver) {
+    await context.rest(spec.pauseMs)
+    const index = random.below(places.length)
+    const place = places[index]!
+    if (random.chance(spec.looks)) await place.look()
+    else if (!(await place.change())) places[index] = next()
+  }
+  await cluster.close()
+}
+
+class Place {
+  readonly #context: ClientContext
+  readonly #link: CoordinatorLink
+  readonly #topic: string
+  readonly #group: string
+  readonly #timeoutMs: number
+  #offset = -1
+
+  constructor(context: ClientContext, cluster: Cluster, spec: BookmarkerSpec, group: string) {
+    this.#context = context
+    this.#link = new CoordinatorLink(cluster, group)
+    this.#topic = spec.topic
+    this.#group = group
+    this.#timeoutMs = spec.timeoutMs
+  }
+
+  async look(): Promise<void> {
+    await this.#did('look', -1, async () => {
+      const connection = await this.#link.connection()
+      const options = { requireStable: false, timeoutMs: this.#timeoutMs }
+      const found = await fetchCommitted(connection, this.#group, null, options)
+      return found[0]?.partitions[0]?.committedOffset ?? -1
+    })
+  }
+
+  /** False when it is not known what the group has now. */
+  change(): Promise<boolean> {
+    const { random } = this.#context
+    if (this.#offset === -1 || random.chance(0.5)) return this.#set(random.below(1_000_000))
+    return random.chance(0.5) ? this.#deleteGroup() : this.#deleteOffset()
+  }
+
+  #set(committedOffset: number): Promise<boolean> {
+    return this.#did('set', committedOffset, async () => {
+      const partition = { partitionIndex: 0, committedOffset, committedMetadata: '' }
+      const body = {
+        groupId: this.#group,
+        generationIdOrMemberEpoch: -1,
+        memberId: '',
+        topics: [{ name: this.#topic, partitions: [partition] }],
+      }
+      const options = { timeoutMs: this.#timeoutMs, newestVersion: BY_NAME }
+      const answer = await this.#link.ask(offsetCommit, () => body, options)
+      this.#check(answer.topics[0]?.partitions[0]?.errorCode)
+      return committedOffset
+    })
+  }
+
+  #deleteGroup(): Promise<boolean> {
+    return this.#did('delete', -1, async () => {
+      const body = { groupsNames: [this.#group] }
+      const answer = await this.#link.ask(deleteGroups, () => body, { timeoutMs: this.#timeoutMs })
+      this.#check(answer.results[0]?.errorCode)
+      return -1
+    })
+  }
+
+  #deleteOffset(): Promise<boolean> {
+    return this.#did('delete', -1, async () => {
+      const topics = [{ name: this.#topic, partitions: [{ partitionIndex: 0 }] }]
+      const body = { groupId: this.#group, topics }
+      const answer = await this.#link.ask(offsetDelete, () => body, { timeoutMs: this.#timeoutMs })
+      this.#check(answer.errorCode)
+      this.#check(answer.topics[0]?.partitions[0]?.errorCode)
+      return -1
+    })
+  }
+
+  #check(errorCode = -1): void {
+    if (errorCode !== 0) this.#link.forget()
+    check(errorCode, this.#group)
+  }
+
+  async #did(did: Bookmark['did'], offset: number, work: () => Promise<number>): Promise<boolean> {
+    const { recorder, name: client } = this.#context
+    const entry = recorder.begin<Bookmark>({
+      ...{ op: 'bookmark', client, group: this.#group, did, offset },
+      ...{ startMs: recorder.nowMs, outcome: 'unknown' },
+    })
+    try {
+      entry.offset = await work()
+      if (did !== 'look') this.#offset = entry.offset
+      entry.outcome = 'ok'
+      entry.endMs = recorder.nowMs
+      return true
+    } catch (error) {
+      this.#link.forget()
+      recorder.failed(entry, error)
+      // What was to be deleted is not there: that is as good as a look.
+      if (did === 'delete' && (error as { code?: unknown }).code === GROUP_ID_NOT_FOUND) {
+        Object.assign(entry, { did: 'look', offset: -1, outcome: 'ok' })
+      }
+      return false
+    }
+  }
+}

@@ -1,0 +1,258 @@
+/**
+ * Somebody who writes each value to two topics in one transaction, and gives some up. Sometimes another
+ * producer takes over the transactional id while a transaction is open, and the one before goes on: it
+ * must not succeed. The topics are its own.
+ */
+import { createTopics } from '../../../kafka/api/19-create-topics.ts'
+import { type Cluster, KafkaError } from '../../../kafka/client/cluster.ts'
+import { Consumer } from '../../../kafka/client/consumer.ts'
+import { TransactionalProducer } from '../../../kafka/client/transactional-producer.ts'
+import { INVALID_TXN_STATE, NONE, TOPIC_ALREADY_EXISTS } from '../../../wire/errors.ts'
+import type { Transacted } from '../../checkers/history.ts'
+import { LateEnds } from '../faults/late-ends.ts'
+import type { ClientContext } from './client-context.ts'
+
+export interface TransactorSpec {
+  readonly kind: 'transactor'
+  /** Begins the names of its topics, and is its transactional id. */
+  readonly topic: string
+  readonly replicas: number
+  readonly abortChance: number
+  /** Of another producer in the midst of a transaction. */
+  readonly successionChance: number
+  readonly pauseMs: number
+  readonly timeoutMs: number
+  readonly deliveryTimeoutMs: number
+}
+
+const ADMIN_TIMEOUT_MS = 3000
+const TRANSACTION_TIMEOUT_MS = 5000
+/** In the end, for the last producer to begin and for readers to see everything. */
+const LAST_MS = 20_000
+
+export async function runTransactor(context: ClientContext, spec: TransactorSpec): Promise<void> {
+  const network = new LateEnds(context.world, context.random.split('late ends'))
+  const cluster = context.connect(spec.timeoutMs, network)
+  const transactor = new Transactor(context, spec, cluster)
+  if (await transactor.makeTopics()) {
+    while (!context.isOver) {
+      await transactor.transact()
+      await transactor.look()
+      await context.rest(spec.pauseMs)
+    }
+    await transactor.leaveOpen()
+    await transactor.readAll()
+  }
+  await cluster.close()
+}
+
+class Transactor {
+  readonly #context: ClientContext
+  readonly #spec: TransactorSpec
+  readonly #cluster: Cluster
+  readonly #topics: readonly string[]
+  #producer: TransactionalProducer | undefined
+  #reader: Consumer | undefined
+  #written = 0
+
+  constructor(context: ClientContext, spec: TransactorSpec, cluster: Cluster) {
+    this.#context = context
+    this.#spec = spec
+    this.#cluster = cluster
+    this.#topics = [`${spec.topic}-a`, `${spec.topic}-b`]
+  }
+
+  /** False: the run was over before. */
+  async makeTopics(): Promise<boolean> {
+    const { replicas: replicationFactor } = this.#spec
+    const shape = { numPartitions: 1, replicationFactor, assignments: [], configs: [] }
+    const topics = this.#topics.map((name) => ({ name, ...shape }))
+    const request = { topics, timeoutMs: ADMIN_TIMEOUT_MS, validateOnly: false }
+    while (!this.#context.isOver) {
+      try {
+        const answer = await this.#cluster.request(undefined, createTopics, request)
+        const areThere = answer.topics.every(({ errorCode }) => {
+          return errorCode === NONE || errorCode === TOPIC_ALREADY_EXISTS
+        })
+        if (areThere) return true
+      } catch (error) {
+        if (error instanceof TypeError) throw error
+      }
+      await this.#context.pause(100)
+    }
+    return false
+  }
+
+  async #open(): Promise<TransactionalProducer> {
+    const { topic: transactionalId, deliveryTimeoutMs } = this.#spec
+    const options = { transactionalId, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
+    const producer = new TransactionalProducer(this.#cluster, { ...options, deliveryTimeoutMs })
+    await producer.open()
+    return producer
+  }
+
+  #enter(): Transacted {
+    const { recorder, name: client } = this.#context
+    const value = `${client}:${this.#written++}`
+    const common = { id: this.#spec.topic, value, isFenced: false, startMs: recorder.nowMs }
+    const entry: Transacted = { op: 'transacted', client, ...common, outcome: 'unknown' }
+    recorder.add(entry)
+    return entry
+  }
+
+  /** Begins a transaction and writes everything. */
+  async #write({ value }: Transacted): Promise<TransactionalProducer> {
+    this.#producer ??= await this.#open()
+    const producer = this.#producer
+    producer.begin()
+    const record = { value: Buffer.from(value), partition: 0 }
+    for (const topic of this.#topics) await producer.send(topic, [record])
+    return producer
+  }
+
+  /** `meanwhile` is done when everything is written. */
+  async transact(meanwhile = async () => {}): Promise<void> {
+    const { recorder, random } = this.#context
+    const entry = this.#enter()
+    let isDecided = false
+    try {
+      const producer = await this.#write(entry)
+      await meanwhile()
+      if (random.chance(this.#spec.successionChance)) {
+        this.#producer = undefined
+        await this.transact(() => this.#goOn(producer, entry))
+        return
+      }
+      isDecided = !random.chance(this.#spec.abortChance)
+      if (isDecided) await producer.commit()
+      else await producer.abort()
+      entry.outcome = isDecided ? 'committed' : 'aborted'
+    } catch (error) {
+      if (error instanceof TypeError) throw error
+      if (!isDecided) entry.outcome = 'aborted'
+      await this.#giveUp(entry)
+    } finally {
+      entry.endMs = recorder.nowMs
+    }
+  }
+
+  /** The program vanishes in the midst of it. */
+  async leaveOpen(): Promise<void> {
+    const entry = this.#enter()
+    entry.outcome = 'aborted'
+    try {
+      await this.#write(entry)
+    } catch (error) {
+      if (error instanceof TypeError) throw error
+    }
+    entry.endMs = this.#context.recorder.nowMs
+  }
+
+  /** Another has its transactional id, and a transaction open. */
+  async #goOn(producer: TransactionalProducer, entry: Transacted): Promise<void> {
+    entry.isFenced = true
+    try {
+      await producer.commit()
+      entry.outcome = 'committed'
+    } catch (error) {
+      if (error instanceof TypeError) throw error
+    }
+  }
+
+  /** Goes on with the same producer, which finds out how it ended, or leaves that to the next one. */
+  async #giveUp(entry: Transacted): Promise<void> {
+    const producer = this.#producer
+    this.#producer = undefined
+    if (producer === undefined || this.#context.random.chance(0.5)) return
+    try {
+      await producer.abort()
+      entry.outcome = 'aborted'
+      this.#producer = producer
+    } catch (error) {
+      if (error instanceof TypeError) throw error
+      const isCommitted = error instanceof KafkaError && error.code === INVALID_TXN_STATE
+      if (isCommitted) entry.outcome = 'committed'
+    }
+  }
+
+  /** What readers of committed records are shown meanwhile. */
+  async look(): Promise<void> {
+    const { recorder, name: client } = this.#context
+    const startMs = recorder.nowMs
+    try {
+      this.#reader ??= await this.#read()
+      const found = await this.#poll(this.#reader)
+      if (found.every((values) => values.length === 0)) return
+      const common = { id: this.#spec.topic, found, isFinal: false, isStuck: false }
+      recorder.add({ op: 'committed-read', client, ...common, startMs, endMs: recorder.nowMs })
+    } catch (error) {
+      if (error instanceof TypeError) throw error
+      recorder.unread(client, error)
+    }
+  }
+
+  async #read(): Promise<Consumer> {
+    const options = { startAt: 'earliest', isolation: 'committed', maxWaitMs: 100 } as const
+    const reader = new Consumer(this.#cluster, options)
+    await reader.assign(this.#topics.map((topic) => ({ topic, partition: 0, offset: 0 })))
+    return reader
+  }
+
+  /** New values of each topic. */
+  async #poll(reader: Consumer): Promise<string[][]> {
+    const records = await reader.poll()
+    return this.#topics.map((name) => {
+      const own = records.filter(({ topic }) => topic === name)
+      return own.map(({ value }) => value?.toString() ?? '')
+    })
+  }
+
+  /** When nobody writes any more. Nothing is said where too much is broken to know it. */
+  async readAll(): Promise<void> {
+    const { recorder, name: client, isCalm } = this.#context
+    const startMs = recorder.nowMs
+    const untilMs = startMs + LAST_MS
+    // Whoever wrote last can write no more, and what was open is over.
+    if ((await this.#persist(() => this.#open(), untilMs)) === undefined) return
+    const found: string[][] = this.#topics.map(() => [])
+    const reader = await this.#persist(() => this.#read(), untilMs)
+    const ends = await this.#persist(() => this.#ends(), untilMs)
+    if (reader === undefined || ends === undefined) return
+    const isAtEnd = () => reader.positions().every(({ offset }, i) => offset >= ends[i]!)
+    let isBroken = false
+    while (!isAtEnd() && recorder.nowMs < untilMs) {
+      try {
+        const more = await this.#poll(reader)
+        more.forEach((values, i) => {
+          found[i]!.push(...values)
+        })
+      } catch (error) {
+        if (error instanceof TypeError) throw error
+        isBroken = true
+        await this.#context.pause(100)
+      }
+    }
+    const isStuck = !isAtEnd()
+    if (isStuck && (isBroken || !isCalm)) return
+    const common = { id: this.#spec.topic, found, isFinal: !isStuck, isStuck }
+    recorder.add({ op: 'committed-read', client, ...common, startMs, endMs: recorder.nowMs })
+  }
+
+  /** Of all records, committed or not. */
+  #ends(): Promise<number[]> {
+    const all = new Consumer(this.#cluster, { startAt: 'earliest' })
+    return Promise.all(this.#topics.map((topic) => all.offset(topic, 0, 'latest')))
+  }
+
+  async #persist<T>(attempt: () => Promise<T>, untilMs: number): Promise<T | undefined> {
+    while (this.#context.recorder.nowMs < untilMs) {
+      try {
+        return await attempt()
+      } catch (error) {
+        if (error instanceof TypeError) throw error
+        await this.#context.pause(100)
+      }
+    }
+    return undefined
+  }
+}

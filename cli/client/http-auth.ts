@@ -1,0 +1,17 @@
+/** Authenticates to a node's HTTP endpoints with the same credentials as for the Kafka protocol. */
+
+import { isLoopback } from '../commands/doctor-checks.ts'
+import { accessOf } from './client-properties.ts'
+
+/**
+ * Returns the headers for a request to `address` (HOST:PORT). The endpoints are not encrypted, so
+ * credentials are sent only to loopback addresses. Throws UserError, whose message never includes a
+ * password.
+ */
+export function httpHeaders(address: string, commandConfig?: string): Record<string, string> {
+  const host = address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
+  const login = isLoopback(host) ? accessOf(commandConfig).login : undefined
+  if (login === undefined) return {}
+  const pair = Buffer.from(`${login.user}:${login.password}`).toString('base64')
+  return { authorization: `Basic ${pair}` }
+}

@@ -1,0 +1,70 @@
+/** Consumer lag as the commands show it, measured through the Kafka protocol. */
+import { fetch } from '../../kafka/api/01-fetch.ts'
+import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
+import { ClientError } from '../../kafka/client/connection.ts'
+import { SCAN_READ_BYTES, UnreadRecords } from '../../kafka/client/unread-records.ts'
+
+/** The last version of Fetch that identifies topics by name. */
+const FETCH_VERSION = 12
+const READ_COMMITTED = 1
+/** Fetch size while crossing a long run of aborted records. */
+const LATER_READ_BYTES = 1024 * 1024
+const FETCHES_MAX = 256
+
+export interface OffsetRange {
+  readonly topic: string
+  readonly partition: number
+  readonly fromOffset: number
+  readonly endOffset: number
+}
+
+/**
+ * Counts the records in the range, without transaction markers and aborted records. Offsets that
+ * cannot be fetched count as records: a user may have Describe on the topic but not Read.
+ */
+export async function countUnread(cluster: Cluster, range: OffsetRange): Promise<number> {
+  const unread = new UnreadRecords(range.fromOffset)
+  try {
+    for (let fetches = 0; fetches < FETCHES_MAX && unread.needsMore(range.endOffset); fetches++) {
+      const { position } = unread
+      const maxBytes = fetches === 0 ? SCAN_READ_BYTES : LATER_READ_BYTES
+      const { records, abortedTransactions } = await fetchAt(cluster, range, position, maxBytes)
+      if (records !== null) unread.scan(records, abortedTransactions ?? [])
+      if (unread.position === position) break
+    }
+  } catch (error) {
+    if (!(error instanceof KafkaError || error instanceof ClientError)) throw error
+  }
+  // The scan may have seen records that were appended after the end offset was read.
+  return Math.min(unread.lag(range.endOffset), Math.max(0, range.endOffset - range.fromOffset))
+}
+
+async function fetchAt(
+  cluster: Cluster,
+  { topic, partition }: OffsetRange,
+  fetchOffset: number,
+  maxBytes: number,
+) {
+  const { leaderId } = await cluster.leader(topic, partition)
+  const connection = await cluster.node(leaderId)
+  const response = await connection.request(
+    fetch,
+    {
+      replicaId: -1,
+      maxWaitMs: 0,
+      minBytes: 0,
+      maxBytes,
+      isolationLevel: READ_COMMITTED,
+      sessionId: 0,
+      sessionEpoch: -1,
+      topics: [{ topic, partitions: [{ partition, fetchOffset, partitionMaxBytes: maxBytes }] }],
+      forgottenTopicsData: [],
+      rackId: '',
+    },
+    cluster.options.timeoutMs,
+    Math.min(connection.version(fetch as never), FETCH_VERSION),
+  )
+  const result = response.responses[0]?.partitions[0]
+  check(result?.errorCode ?? -1, `${topic}-${partition}`)
+  return result!
+}

@@ -1,0 +1,80 @@
+/** Asks each node for its health findings, over the Kafka listener that the client already uses. */
+import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { ClientError } from '../../kafka/client/connection.ts'
+import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+
+const RESPONSE_TIMEOUT_MS = 5000
+/** The client allows one second for the first connection attempt, and doubles that each time. */
+const ATTEMPTS = 3
+
+export interface NodeFinding {
+  /** The node that observed the problem. */
+  readonly node: number
+  readonly kind: string
+  readonly resource: string
+  readonly durationMs: number
+  readonly offsets: string
+  readonly evidence: string
+  readonly action: string
+}
+
+export interface NodeHealth {
+  readonly node: number
+  /**
+   * `unsupported`: the node runs a release without findings. `denied`: an ACL is missing.
+   * `no-listener`: the node is alive, but does not have the listener that the client uses.
+   */
+  readonly status: 'checked' | 'unreachable' | 'unsupported' | 'denied' | 'no-listener'
+  /** Includes the findings that the node did not list. */
+  readonly findingCount: number
+  readonly findings: readonly NodeFinding[]
+}
+
+interface Broker {
+  readonly brokerId: number
+  readonly host: string
+  readonly port: number
+  readonly isFenced: boolean
+}
+
+export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<NodeHealth> {
+  const node = broker.brokerId
+  const without = (status: NodeHealth['status']) => ({
+    node,
+    status,
+    findingCount: 0,
+    findings: [],
+  })
+  const health = broker.isFenced ? undefined : await ask(cluster, broker)
+  if (health === undefined) return without('unreachable')
+  if (health.nodeId < 0) return without('unsupported')
+  // The advertised address leads to another node, so clients cannot reach this one.
+  if (health.nodeId !== node) return without('unreachable')
+  if (health.errorCode === CLUSTER_AUTHORIZATION_FAILED) return without('denied')
+  check(health.errorCode, `health of node ${node}`)
+  const findings = health.findings.map((finding) => ({ node, ...finding }))
+  return { node, status: 'checked', findingCount: health.findingCount, findings }
+}
+
+/** A node that the client cannot ask is judged by its heartbeats to the controller. */
+export function healthOfUnlistedNode(node: { nodeId: number; isFenced: boolean }): NodeHealth {
+  const status = node.isFenced ? 'unreachable' : 'no-listener'
+  return { node: node.nodeId, status, findingCount: 0, findings: [] }
+}
+
+async function ask(cluster: Cluster, { brokerId: nodeId, host, port }: Broker) {
+  const { clock, options } = cluster
+  const timeoutMs = Math.min(options.timeoutMs, RESPONSE_TIMEOUT_MS)
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const request = { includeClusterAuthorizedOperations: false, includeHealth: true }
+  for (let attempt = 0; attempt < ATTEMPTS && clock.monotonicMs() < deadlineMs; attempt++) {
+    cluster.learnNode({ nodeId, host, port })
+    try {
+      return (await cluster.request(nodeId, describeCluster, request, timeoutMs)).health
+    } catch (error) {
+      if (!(error instanceof ClientError) || error.code === 'denied') throw error
+    }
+  }
+  return undefined
+}

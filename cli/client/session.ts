@@ -1,0 +1,161 @@
+/** The Kafka client used by commands, along with their shared options and exit codes. */
+import { type Command, Option } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { Cluster, KafkaError } from '../../kafka/client/cluster.ts'
+import { ClientError } from '../../kafka/client/connection.ts'
+import { errorOf, THROTTLING_QUOTA_EXCEEDED } from '../../wire/errors.ts'
+import { type Format, formatOf } from '../output.ts'
+import { accessOf } from './client-properties.ts'
+
+export interface SharedOptions {
+  readonly bootstrap: string
+  readonly output: string
+  readonly timeout: string
+  readonly commandConfig?: string
+}
+
+export const EXIT = {
+  ok: 0,
+  failure: 1,
+  usage: 2,
+  unreachable: 3,
+  notFound: 4,
+  timeout: 5,
+  denied: 6,
+  unhealthy: 7,
+  interrupted: 130,
+} as const
+
+const DEFAULT_BOOTSTRAP = '127.0.0.1:9092'
+const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
+const NOT_FOUND_ERRORS: ReadonlySet<number> = new Set([3, 69, 91, 100])
+const DENIED_ERRORS: ReadonlySet<number> = new Set([29, 30, 31, 53, 58])
+
+export const commandConfigOption = () =>
+  new Option(
+    '--command-config <file>',
+    'Properties file with Kafka client settings for TLS and SASL',
+  ).env('ODRADEK_COMMAND_CONFIG')
+
+export function withSharedOptions(command: Command): Command {
+  return command
+    .addOption(
+      new Option(
+        '-b, --bootstrap <addresses>',
+        'Bootstrap brokers, as a comma-separated list of HOST:PORT',
+      )
+        .env('ODRADEK_BOOTSTRAP')
+        .default(DEFAULT_BOOTSTRAP),
+    )
+    .addOption(commandConfigOption())
+    .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
+    .option('--timeout <ms>', 'Request timeout in milliseconds', '15000')
+}
+
+type Work = (cluster: Cluster, format: Format) => Promise<void>
+
+/** Runs `work` with a cluster client, then closes it. Adds hints to connection errors. */
+export async function withCluster(options: SharedOptions, work: Work): Promise<void> {
+  try {
+    await withAnyCluster(options, work)
+  } catch (error) {
+    throw withHint(error, options.bootstrap)
+  }
+}
+
+/** Like `withCluster`, but without hints, for callers that expect the cluster may be down. */
+export async function withAnyCluster(options: SharedOptions, work: Work): Promise<void> {
+  const format = formatOf(options.output)
+  const { network, login } = accessOf(options.commandConfig)
+  const cluster = new Cluster(
+    { network, clock: realClock },
+    {
+      login,
+      bootstrap: addressesOf(options.bootstrap),
+      clientId: 'odradek-cli',
+      timeoutMs: wholeNumber(options.timeout, '--timeout'),
+    },
+  )
+  try {
+    await work(cluster, format)
+  } finally {
+    await cluster.close()
+  }
+}
+
+/** Parses a comma-separated list of broker addresses. Throws UserError. */
+export function addressesOf(bootstrap: string): string[] {
+  const addresses = bootstrap.split(',').map((address) => address.trim())
+  const odd = addresses.find((address) => !ADDRESS.test(address))
+  if (odd === undefined) return addresses
+  throw new UserError(`--bootstrap takes HOST:PORT, by comma, not '${odd}'`, EXIT.usage)
+}
+
+/** Adds advice to an error: the cluster may not exist yet, or one of its nodes may be down. */
+function withHint(error: unknown, bootstrap: string): unknown {
+  if (isOutage(error)) {
+    const text = `${error.message}; \`odradek cluster health\` says what is missing`
+    return new UserError(text, exitCodeOf(error), { cause: error })
+  }
+  if (error instanceof ClientError && error.code === 'closed') {
+    // A broker that requires SASL responds to ApiVersions and disconnects at the next request.
+    const hint = 'where it asks for a login, --command-config FILE has to have one'
+    return new UserError(`${error.message}; ${hint}`, EXIT.unreachable, { cause: error })
+  }
+  if (!(error instanceof ClientError) || error.code !== 'unreachable') return error
+  const { cause } = error
+  if (cause instanceof ClientError && cause.code === 'closed') {
+    const hint = 'it hangs up; where it asks for TLS or a login, pass --command-config FILE'
+    return new UserError(`${error.message}: ${hint}`, EXIT.unreachable, { cause: error })
+  }
+  const isNobody = error.message.startsWith('no broker answers')
+  if (isNobody && bootstrap !== DEFAULT_BOOTSTRAP) return error
+  const hint = isNobody
+    ? 'start a cluster by `odradek dev`, or say where yours is: --bootstrap HOST:PORT'
+    : 'a node of the cluster should be there; `odradek cluster health` says what is missing'
+  return new UserError(`${error.message}: ${hint}`, EXIT.unreachable, { cause: error })
+}
+
+/** Whether a request was retried until it timed out, which usually means that nodes are down. */
+function isOutage(error: unknown): error is ClientError | KafkaError {
+  if (error instanceof ClientError) return error.code === 'timeout'
+  if (!(error instanceof KafkaError) || NOT_FOUND_ERRORS.has(error.code)) return false
+  // This error's own message already says what to do.
+  if (error.code === THROTTLING_QUOTA_EXCEEDED) return false
+  return errorOf(error.code)?.isRetriable === true
+}
+
+/** Rejects with ClientError 'timeout' if `answer` takes longer than --timeout in total. */
+export async function inTime<T>(cluster: Cluster, answer: Promise<T>, what: string): Promise<T> {
+  const { timeoutMs } = cluster.options
+  return new Promise((resolve, reject) => {
+    const timer = cluster.clock.after(timeoutMs, () => {
+      reject(new ClientError('timeout', `${what} has not answered within ${timeoutMs} ms`))
+    })
+    answer.then(resolve, reject).finally(() => timer.cancel())
+  })
+}
+
+export function wholeNumber(text: string, name: string): number {
+  const value = Number(text)
+  if (!Number.isSafeInteger(value) || value < 0 || text.trim() === '') {
+    throw new UserError(`${name} takes a whole number, not '${text}'`, EXIT.usage)
+  }
+  return value
+}
+
+export function exitCodeOf(error: unknown): number {
+  if (error instanceof UserError) return error.exitCode
+  if (error instanceof ClientError) {
+    if (error.code === 'timeout') return EXIT.timeout
+    if (error.code === 'denied') return EXIT.denied
+    return error.code === 'unreachable' || error.code === 'closed' ? EXIT.unreachable : EXIT.failure
+  }
+  if (error instanceof KafkaError) {
+    if (NOT_FOUND_ERRORS.has(error.code)) return EXIT.notFound
+    if (DENIED_ERRORS.has(error.code)) return EXIT.denied
+    return error.code === 7 ? EXIT.timeout : EXIT.failure
+  }
+  return EXIT.failure
+}

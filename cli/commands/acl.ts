@@ -1,0 +1,230 @@
+/** odradek acl list|allow|deny|delete */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { describeAcls } from '../../kafka/api/29-describe-acls.ts'
+import { createAcls } from '../../kafka/api/30-create-acls.ts'
+import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import {
+  type Acl,
+  type AclFilter,
+  ANY,
+  aclWords,
+  CLUSTER_NAME,
+  EVERYONE,
+  OPERATIONS,
+  PATTERNS,
+  PERMISSIONS,
+  RESOURCES,
+  WILDCARD,
+} from '../../security/acls.ts'
+import { ROLE } from '../../security/authorizer.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { type Format, printRows, say } from '../output.ts'
+
+interface AclOptions extends SharedOptions {
+  readonly user?: string[]
+  readonly role?: string[]
+  readonly everybody?: boolean
+  readonly topic?: string[]
+  readonly group?: string[]
+  readonly transactionalId?: string[]
+  readonly cluster?: boolean
+  readonly prefix?: boolean
+  readonly host?: string
+  readonly yes?: boolean
+}
+
+export function addAclCommands(program: Command): void {
+  const group = program.command('acl').description('List, create or delete ACLs')
+  withEntry(
+    group.command('list').description('List all ACLs, or those that match the options'),
+  ).action((options: AclOptions) =>
+    withCluster(options, async (cluster, format) => {
+      printAcls(await findAcls(cluster, filtersOf(options)), format)
+    }),
+  )
+  for (const [name, permission, description] of [
+    [
+      'allow',
+      PERMISSIONS.allow,
+      'Allow operations, for example: allow read --user alice --topic orders',
+    ],
+    ['deny', PERMISSIONS.deny, 'Deny operations; a deny ACL takes precedence over any allow ACL'],
+  ] as const) {
+    withEntry(group.command(`${name} <operation...>`).description(description)).action(
+      (operations: string[], options: AclOptions) =>
+        withCluster(options, async (cluster) => {
+          const codes = operations.map(operationOf)
+          const acls = entriesOf(options).flatMap((entry) =>
+            codes.map((operation) => ({ ...entry, operation, permissionType: permission })),
+          )
+          await addAcls(cluster, acls)
+          say(`${acls.length === 1 ? 'an ACL is' : `${acls.length} ACLs are`} in force`)
+        }),
+    )
+  }
+  withEntry(
+    group
+      .command('delete [operation...]')
+      .description('Delete the matching ACLs, both allow and deny'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((operations: string[], options: AclOptions) =>
+      withCluster(options, async (cluster, format) => {
+        const codes = operations.length === 0 ? [ANY] : operations.map(operationOf)
+        const filters = filtersOf(options).flatMap((filter) =>
+          codes.map((operation) => ({ ...filter, operation })),
+        )
+        const found = await findAcls(cluster, filters)
+        if (found.length === 0) throw new UserError('there is no such ACL', EXIT.notFound)
+        printAcls(found, format)
+        await ask(`delete ${found.length === 1 ? 'it' : 'them'}?`, options.yes === true)
+        await removeAcls(cluster, filters)
+        say('deleted')
+      }),
+    )
+}
+
+function withEntry(command: Command): Command {
+  return withSharedOptions(command)
+    .option('--user <name...>', 'Users that the ACLs apply to')
+    .option('--role <name...>', 'Roles that the ACLs apply to')
+    .option('--everybody', 'Use the wildcard principal User:*, which applies to all users')
+    .option('--topic <name...>', 'Topics that the ACLs apply to; * is the wildcard')
+    .option('--group <name...>', 'Consumer groups that the ACLs apply to')
+    .option('--transactional-id <id...>', 'Transactional IDs that the ACLs apply to')
+    .option('--cluster', 'Use the cluster resource')
+    .option('--prefix', 'Treat resource names as prefixes (pattern type PREFIXED)')
+    .option('--host <address>', 'Client IP address that the ACLs apply to (default: any)')
+}
+
+function principalsOf({ user = [], role = [], everybody }: AclOptions): string[] {
+  return [
+    ...user.map((name) => `User:${name}`),
+    ...role.map((name) => ROLE + name),
+    ...(everybody === true ? [EVERYONE] : []),
+  ]
+}
+
+type Pattern = Pick<Acl, 'resourceType' | 'resourceName' | 'patternType'>
+
+function patternsOf(options: AclOptions): Pattern[] {
+  const patternType = options.prefix === true ? PATTERNS.prefixed : PATTERNS.literal
+  const named = [
+    [RESOURCES.topic, options.topic],
+    [RESOURCES.group, options.group],
+    [RESOURCES.transactionalId, options.transactionalId],
+  ] as const
+  const patterns = named.flatMap(([resourceType, names = []]) =>
+    names.map((resourceName) => ({ resourceType, resourceName, patternType })),
+  )
+  if (options.cluster !== true) return patterns
+  const cluster = { resourceType: RESOURCES.cluster, resourceName: CLUSTER_NAME }
+  return [...patterns, { ...cluster, patternType: PATTERNS.literal }]
+}
+
+function entriesOf(options: AclOptions): Omit<Acl, 'operation' | 'permissionType'>[] {
+  const principals = principalsOf(options)
+  const patterns = patternsOf(options)
+  if (principals.length === 0) {
+    throw new UserError('say for whom: --user, --role or --everybody', EXIT.usage)
+  }
+  if (patterns.length === 0) {
+    const message = 'say on what: --topic, --group, --transactional-id or --cluster'
+    throw new UserError(message, EXIT.usage)
+  }
+  const host = options.host ?? WILDCARD
+  return principals.flatMap((principal) =>
+    patterns.map((pattern) => ({ ...pattern, principal, host })),
+  )
+}
+
+/** Builds ACL filters from the options. An omitted option matches anything. */
+function filtersOf(options: AclOptions): AclFilter[] {
+  const principals = principalsOf(options)
+  const patterns = patternsOf(options)
+  const anything = { resourceType: ANY, resourceName: null, patternType: ANY }
+  return (principals.length > 0 ? principals : [null]).flatMap((principal) =>
+    (patterns.length > 0 ? patterns : [anything]).map((pattern) => ({
+      ...pattern,
+      principal,
+      host: options.host ?? null,
+      operation: ANY,
+      permissionType: ANY,
+    })),
+  )
+}
+
+function operationOf(name: string): number {
+  const found = Object.entries(OPERATIONS).find(([one]) => isSameWord(one, name))
+  if (found !== undefined) return found[1]
+  const names = Object.keys(OPERATIONS).join(', ')
+  throw new UserError(`'${name}' is no operation: there are ${names}`, EXIT.usage)
+}
+
+/** Ignores case and separators, so that `describe-configs` works as it does in Kafka's tool. */
+const isSameWord = (one: string, other: string) =>
+  one.toLowerCase() === other.toLowerCase().replaceAll(/[-_]/g, '')
+
+const asWire = ({
+  resourceType,
+  resourceName,
+  patternType,
+  principal,
+  host,
+  ...rest
+}: AclFilter) => ({
+  resourceTypeFilter: resourceType,
+  resourceNameFilter: resourceName,
+  patternTypeFilter: patternType,
+  principalFilter: principal,
+  hostFilter: host,
+  ...rest,
+})
+
+export async function findAcls(cluster: Cluster, filters: readonly AclFilter[]): Promise<Acl[]> {
+  const found: Acl[] = []
+  for (const filter of filters) {
+    const answer = await cluster.request(undefined, describeAcls, asWire(filter))
+    check(answer.errorCode, answer.errorMessage ?? 'ACLs')
+    for (const { acls, ...pattern } of answer.resources) {
+      for (const acl of acls) found.push({ ...pattern, ...acl })
+    }
+  }
+  return found
+}
+
+export async function addAcls(cluster: Cluster, acls: readonly Acl[]): Promise<void> {
+  const creations = acls.map(({ patternType: resourcePatternType, ...rest }) => {
+    return { ...rest, resourcePatternType }
+  })
+  const answer = await cluster.request(undefined, createAcls, { creations })
+  for (const { errorCode, errorMessage } of answer.results) check(errorCode, errorMessage ?? 'ACL')
+}
+
+export async function removeAcls(cluster: Cluster, filters: readonly AclFilter[]): Promise<void> {
+  const answer = await cluster.request(undefined, deleteAcls, { filters: filters.map(asWire) })
+  for (const { errorCode, errorMessage } of answer.filterResults) {
+    check(errorCode, errorMessage ?? 'ACLs')
+  }
+}
+
+function printAcls(acls: readonly Acl[], format: Format): void {
+  const sorted = acls
+    .map(aclWords)
+    .sort((one, other) => (JSON.stringify(one) < JSON.stringify(other) ? -1 : 1))
+  printRows(
+    sorted,
+    [
+      { title: 'PRINCIPAL', value: (row) => row.principal },
+      { title: 'MAY', value: (row) => (row.permission === 'deny' ? 'NOT' : '') },
+      { title: 'OPERATION', value: (row) => row.operation },
+      { title: 'ON', value: (row) => row.resource },
+      { title: 'NAME', value: (row) => row.name + (row.pattern === 'prefixed' ? '...' : '') },
+      { title: 'FROM', value: (row) => row.host },
+    ],
+    format,
+  )
+}

@@ -1,0 +1,301 @@
+/**
+ * odradek demo: produces orders at a steady rate, consumes them with a group of three, and prints
+ * the counts every second while the user kills nodes.
+ */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
+import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
+import { ClientError } from '../../kafka/client/connection.ts'
+import { Consumer } from '../../kafka/client/consumer.ts'
+import { GroupMember } from '../../kafka/client/group-member.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import { TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import { commandConfigOption, EXIT, wholeNumber, withCluster } from '../client/session.ts'
+import { print, say } from '../output.ts'
+import { Tally } from './demo-tally.ts'
+
+interface DemoOptions {
+  readonly commandConfig?: string
+  readonly bootstrap: string
+  readonly rate: string
+  readonly seconds?: string
+  readonly keep?: boolean
+  readonly topic?: string
+}
+
+/** The topic that the examples in docs/streams.md read. */
+const TOPIC = 'orders'
+const DEFAULT_BOOTSTRAP = '127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292'
+const PARTITIONS = 6
+const CONSUMERS = 3
+const TICK_MS = 100
+/** The maximum number of sends in flight. Further sends wait, as they would in an application. */
+const SENDS_MAX = 50
+const PAUSE_MS = 200
+const READ_WITHIN_MS = 30_000
+const SESSION_TIMEOUT_MS = 6000
+const HEARTBEAT_MS = 1000
+/** The request timeout, which bounds the delay that a stopped node can cause. */
+const TIMEOUT_MS = '5000'
+const RATE_MAX = 20_000
+const USERS = 50
+const AMOUNT_MAX = 100
+/** The header that distinguishes this run's orders from other records in the topic. */
+const RUN_HEADER = 'demo'
+
+export function addDemoCommand(program: Command): void {
+  program
+    .command('demo')
+    .description(
+      'Produce and consume sample orders, counting lost and duplicated records while you ' +
+        'kill nodes',
+    )
+    .option(
+      '-b, --bootstrap <addresses>',
+      'Bootstrap brokers, as a comma-separated list of HOST:PORT',
+      DEFAULT_BOOTSTRAP,
+    )
+    .addOption(commandConfigOption())
+    .option('--rate <n>', 'Orders to produce per second', '500')
+    .option('--seconds <n>', 'Stop after this many seconds (default: run until Ctrl-C)')
+    .option(
+      '--topic <name>',
+      'Topic to use, even if it exists (default: orders, or a generated name if that exists)',
+    )
+    .option('--keep', 'Keep the topic that the demo created instead of deleting it on exit')
+    .action(demo)
+}
+
+async function demo(options: DemoOptions): Promise<void> {
+  const rate = wholeNumber(options.rate, '--rate')
+  if (rate < 10 || rate > RATE_MAX) {
+    throw new UserError(`--rate takes a number from 10 to ${RATE_MAX}`, EXIT.usage)
+  }
+  const seconds =
+    options.seconds === undefined
+      ? Number.POSITIVE_INFINITY
+      : wholeNumber(options.seconds, '--seconds')
+  const end = new AbortController()
+  const interrupt = () => end.abort()
+  process.once('SIGINT', interrupt)
+  process.once('SIGTERM', interrupt)
+  const { bootstrap, commandConfig } = options
+  const access = commandConfig === undefined ? {} : { commandConfig }
+  const shared = { bootstrap, output: 'text', timeout: TIMEOUT_MS, ...access }
+  await withCluster(shared, async (cluster) => {
+    const { topic } = options
+    const run = new Demo(cluster, { rate, seconds, signal: end.signal, ...(topic && { topic }) })
+    const { lost, duplicated, lag } = await run.run(shared)
+    if (options.keep !== true) await run.remove()
+    if (lost + duplicated + lag > 0) {
+      throw new UserError(
+        `${lost} orders are lost, ${duplicated} are there twice, ${lag - lost} were not read in time`,
+        EXIT.unhealthy,
+      )
+    }
+  })
+}
+
+interface DemoRun {
+  readonly rate: number
+  readonly seconds: number
+  readonly signal: AbortSignal
+  /** If undefined, the demo creates its own topic. */
+  readonly topic?: string
+}
+
+/** The options needed to connect another client to the same cluster. */
+type Shared = Parameters<typeof withCluster>[0]
+
+export class Demo {
+  topic = TOPIC
+  readonly tally = new Tally()
+  readonly #name: string
+  /** Whether this run created the topic. */
+  #isOwn = false
+  readonly #cluster: Cluster
+  readonly #run: DemoRun
+  readonly #startedMs: number
+  #failed = 0
+  #order = 0
+  #sends = 0
+  #isDone = false
+  #nodes = 0
+
+  constructor(cluster: Cluster, run: DemoRun) {
+    this.#cluster = cluster
+    this.#run = run
+    this.#startedMs = cluster.clock.monotonicMs()
+    this.#name = `demo-orders-${cluster.clock.nowMs().toString(36)}`
+  }
+
+  /** Runs until the time is up and everything has been consumed, then returns the totals. */
+  async run(shared: Shared): Promise<{ lost: number; duplicated: number; lag: number }> {
+    await this.#makeTopic()
+    say(`orders go to ${this.topic}, ${this.#run.rate} a second; kill nodes, and look on`)
+    print(
+      row('SECONDS', 'ACKED', 'CONSUMED', 'LAG', 'LOST', 'DUPLICATED', 'AGAIN', 'FAILED', 'NODES'),
+    )
+    const readers = Array.from({ length: CONSUMERS }, () =>
+      withCluster(shared, (cluster) => this.#consume(cluster)),
+    )
+    const shown = this.#show()
+    await this.#produce()
+    await this.#until(() => this.#sends === 0 && this.tally.lag === 0, READ_WITHIN_MS)
+    this.#isDone = true
+    await Promise.all([...readers, shown])
+    this.#print()
+    const { lost, duplicated, lag } = this.tally
+    return { lost, duplicated, lag }
+  }
+
+  /** Deletes the topic if this run created it. */
+  async remove(): Promise<void> {
+    if (!this.#isOwn) return
+    const topics = [{ name: this.topic, topicId: ZERO_UUID }]
+    const controller = await this.#cluster.controller()
+    await controller.request(
+      deleteTopics,
+      { topics, topicNames: [this.topic], timeoutMs: this.#cluster.options.timeoutMs },
+      this.#cluster.options.timeoutMs,
+    )
+  }
+
+  /** Creates the topic. An existing `orders` topic is used only if the user named it. */
+  async #makeTopic(): Promise<void> {
+    const { topic } = this.#run
+    this.topic = topic ?? TOPIC
+    this.#isOwn = await this.#make(this.topic)
+    if (this.#isOwn || topic !== undefined) return
+    this.topic = this.#name
+    this.#isOwn = await this.#make(this.topic)
+  }
+
+  /** Creates a topic. Returns false if it already exists. */
+  async #make(name: string): Promise<boolean> {
+    const controller = await this.#cluster.controller()
+    const { timeoutMs } = this.#cluster.options
+    const topic = { name, numPartitions: PARTITIONS, replicationFactor: -1 }
+    const answer = await controller.request(
+      createTopics,
+      { topics: [{ ...topic, assignments: [], configs: [] }], timeoutMs, validateOnly: false },
+      timeoutMs,
+    )
+    const made = answer.topics[0]
+    if (made?.errorCode === TOPIC_ALREADY_EXISTS) return false
+    check(made?.errorCode ?? -1, made?.errorMessage ?? name)
+    return true
+  }
+
+  async #produce(): Promise<void> {
+    const producer = new Producer(this.#cluster)
+    while (!this.#isOver()) {
+      const due = Math.floor((this.#elapsedMs() / 1000) * this.#run.rate)
+      const count = Math.min(due - this.#order, this.#run.rate)
+      if (count > 0 && this.#sends < SENDS_MAX) void this.#send(producer, count)
+      await this.#cluster.pause(TICK_MS)
+    }
+  }
+
+  async #send(producer: Producer, count: number): Promise<void> {
+    const orders = Array.from({ length: count }, () => this.#order++)
+    this.#sends++
+    try {
+      const headers = [{ key: RUN_HEADER, value: Buffer.from(this.#name) }]
+      const records = orders.map((order) => {
+        const user = `user-${order % USERS}`
+        const amount = 1 + ((order * 37) % AMOUNT_MAX)
+        const value = Buffer.from(JSON.stringify({ order, user, amount }))
+        return { key: Buffer.from(user), value, headers }
+      })
+      const places = await producer.send(this.topic, records)
+      for (const [at, place] of places.entries()) this.tally.ack(orders[at]!, place)
+    } catch (error) {
+      if (!isExpected(error)) throw error
+      this.#failed += count
+    } finally {
+      this.#sends--
+    }
+  }
+
+  async #consume(cluster: Cluster): Promise<void> {
+    const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: PAUSE_MS })
+    const member = new GroupMember(cluster, {
+      group: this.#name,
+      topics: [this.topic],
+      sessionTimeoutMs: SESSION_TIMEOUT_MS,
+      heartbeatMs: HEARTBEAT_MS,
+    })
+    try {
+      while (!this.#isDone) {
+        try {
+          if (member.mustRejoin) await consumer.assign(await member.join())
+          for (const { partition, offset, value, headers } of await consumer.poll()) {
+            if (!headers.some((one) => String(one.value) === this.#name)) continue
+            const { order } = JSON.parse(value?.toString() ?? '{}') as { order: number }
+            this.tally.read(order, { partition, offset })
+          }
+          for (const { partition, offset } of consumer.positions()) {
+            this.tally.passed(partition, offset)
+          }
+          await member.commit(consumer.positions())
+        } catch (error) {
+          if (!isExpected(error)) throw error
+          await cluster.pause(PAUSE_MS)
+        }
+      }
+    } finally {
+      await member.close()
+    }
+  }
+
+  async #show(): Promise<void> {
+    for (let second = 1; !this.#isDone; second++) {
+      await this.#until(() => this.#isDone || this.#elapsedMs() >= second * 1000, 1000)
+      void this.#countNodes()
+      if (!this.#isDone) this.#print()
+    }
+  }
+
+  async #countNodes(): Promise<void> {
+    try {
+      this.#nodes = (await this.#cluster.metadata([])).brokers.length
+    } catch (error) {
+      if (!isExpected(error)) throw error
+      this.#nodes = 0
+    }
+  }
+
+  #print(): void {
+    const { acked, consumed, lag, lost, duplicated, readAgain } = this.tally
+    const seconds = (this.#elapsedMs() / 1000).toFixed(0)
+    print(
+      row(seconds, acked, consumed, lag, lost, duplicated, readAgain, this.#failed, this.#nodes),
+    )
+  }
+
+  #elapsedMs(): number {
+    return this.#cluster.clock.monotonicMs() - this.#startedMs
+  }
+
+  #isOver(): boolean {
+    return this.#run.signal.aborted || this.#elapsedMs() >= this.#run.seconds * 1000
+  }
+
+  async #until(isSo: () => boolean, limitMs: number): Promise<void> {
+    const untilMs = this.#elapsedMs() + limitMs
+    while (!isSo() && this.#elapsedMs() < untilMs) await this.#cluster.pause(TICK_MS)
+  }
+}
+
+/** Whether an error is expected from a cluster with faults. Any other is a bug in the demo. */
+function isExpected(error: unknown): boolean {
+  return error instanceof KafkaError || error instanceof ClientError
+}
+
+function row(...cells: readonly (string | number)[]): string {
+  return cells.map((cell) => String(cell).padStart(11)).join('')
+}

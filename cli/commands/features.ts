@@ -1,0 +1,120 @@
+/**
+ * odradek cluster features|finalize: shows the cluster's feature levels, and raises them after an
+ * upgrade (KIP-584).
+ */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { apiVersions } from '../../kafka/api/18-api-versions.ts'
+import { SAFE_DOWNGRADE, UPGRADE, updateFeatures } from '../../kafka/api/57-update-features.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import {
+  EXIT,
+  type SharedOptions,
+  wholeNumber,
+  withCluster,
+  withSharedOptions,
+} from '../client/session.ts'
+import { type Format, printRows, say } from '../output.ts'
+
+export interface Feature {
+  readonly feature: string
+  /** The finalized level, or 0 if the feature is disabled. */
+  readonly finalized: number
+  /** The range of levels that the queried node supports. */
+  readonly lowest: number
+  readonly highest: number
+}
+
+export interface FinalizeOptions {
+  readonly dryRun?: boolean
+  readonly downgrade?: boolean
+}
+
+const UPDATE_OF = /^([a-z.]+)=(\d+)$/
+
+export function addFeatureCommands(group: Command): void {
+  withSharedOptions(
+    group
+      .command('features')
+      .description('Show the finalized and supported levels of each feature'),
+  ).action((options: SharedOptions) =>
+    withCluster(options, async (cluster, format) => printFeatures(cluster, format)),
+  )
+  withSharedOptions(
+    group
+      .command('finalize [feature=level...]')
+      .description(
+        'Finalize feature levels, such as metadata.version, after upgrading all nodes ' +
+          '(default: the highest supported levels)',
+      ),
+  )
+    .option('--dry-run', 'Check that every node supports the levels, without changing them')
+    .option('--downgrade', 'Allow a safe downgrade, which loses no metadata')
+    .action((words: string[], options: SharedOptions & FinalizeOptions) =>
+      withCluster(options, async (cluster) => say(await finalize(cluster, words, options))),
+    )
+}
+
+export async function featuresOf(cluster: Cluster): Promise<Feature[]> {
+  const software = { clientSoftwareName: 'odradek-cli', clientSoftwareVersion: '0' }
+  const answer = await cluster.request(undefined, apiVersions, software)
+  check(answer.errorCode, 'features')
+  const levels = new Map(answer.finalizedFeatures.map((one) => [one.name, one.maxVersionLevel]))
+  return answer.supportedFeatures.map(({ name, minVersion, maxVersion }) => ({
+    feature: name,
+    finalized: levels.get(name) ?? 0,
+    lowest: minVersion,
+    highest: maxVersion,
+  }))
+}
+
+/**
+ * Updates feature levels. Without arguments, raises every feature to the highest level that the
+ * queried node supports. The controller checks that all nodes support it.
+ */
+export async function finalize(
+  cluster: Cluster,
+  words: readonly string[],
+  options: FinalizeOptions,
+): Promise<string> {
+  const features = await featuresOf(cluster)
+  const wanted =
+    words.length > 0
+      ? words.map(levelOf)
+      : features.map(({ feature, highest }) => ({ feature, level: highest }))
+  const changes = wanted.filter(({ feature, level }) =>
+    features.every((one) => one.feature !== feature || one.finalized !== level),
+  )
+  if (changes.length === 0) return 'nothing to change: the cluster runs at these levels'
+  const answer = await cluster.request(undefined, updateFeatures, {
+    timeoutMs: cluster.options.timeoutMs,
+    featureUpdates: changes.map(({ feature, level }) => ({
+      feature,
+      maxVersionLevel: level,
+      upgradeType: options.downgrade === true ? SAFE_DOWNGRADE : UPGRADE,
+    })),
+    validateOnly: options.dryRun === true,
+  })
+  check(answer.errorCode, answer.errorMessage ?? 'finalize')
+  const levels = changes.map(({ feature, level }) => `${feature} ${level}`).join(', ')
+  return options.dryRun === true ? `could be finalized: ${levels}` : `finalized: ${levels}`
+}
+
+function levelOf(word: string): { feature: string; level: number } {
+  const [, feature, level] = UPDATE_OF.exec(word) ?? []
+  if (feature !== undefined) return { feature, level: wholeNumber(level!, feature) }
+  const message = `finalize takes FEATURE=LEVEL, such as metadata.version=30, not '${word}'`
+  throw new UserError(message, EXIT.usage)
+}
+
+async function printFeatures(cluster: Cluster, format: Format): Promise<void> {
+  printRows(
+    await featuresOf(cluster),
+    [
+      { title: 'FEATURE', value: (row) => row.feature },
+      { title: 'FINALIZED', value: (row) => row.finalized },
+      { title: 'CAN BE', value: (row) => `${row.lowest} to ${row.highest}` },
+    ],
+    format,
+  )
+}

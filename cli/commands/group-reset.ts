@@ -1,0 +1,171 @@
+/** odradek group reset: resets the committed offsets of an inactive group. */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+import { type Cluster, KafkaError } from '../../kafka/client/cluster.ts'
+import { Consumer } from '../../kafka/client/consumer.ts'
+import { fetchCommitted } from '../../kafka/client/coordinator.ts'
+import { errorName, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
+import { coordinatorOf } from '../client/coordinator.ts'
+import {
+  EXIT,
+  type SharedOptions,
+  wholeNumber,
+  withCluster,
+  withSharedOptions,
+} from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { printRows } from '../output.ts'
+
+interface ResetOptions extends SharedOptions {
+  readonly to: string
+  readonly topic?: string[]
+  readonly yes?: boolean
+}
+
+interface Row {
+  readonly topic: string
+  readonly partition: number
+  readonly committed: number
+  readonly next: number
+}
+
+/** The last version of OffsetCommit that identifies topics by name. */
+const BY_NAME = 9
+
+export function addResetCommand(group: Command): void {
+  withSharedOptions(
+    group
+      .command('reset <name>')
+      .description('Reset the committed offsets of an inactive group, after showing the changes'),
+  )
+    .requiredOption(
+      '--to <place>',
+      'New position: beginning, end, an offset, or a timestamp such as 2026-03-01T12:00Z',
+    )
+    .option(
+      '--topic <topic...>',
+      'TOPIC or TOPIC:PARTITION to reset (default: all with a committed offset)',
+    )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((name: string, options: ResetOptions) =>
+      withCluster(options, async (cluster, format) => {
+        const rows = await planOf(cluster, name, options)
+        printRows(
+          rows,
+          [
+            { title: 'TOPIC', value: (row) => row.topic },
+            { title: 'PARTITION', value: (row) => row.partition },
+            { title: 'COMMITTED', value: (row) => (row.committed < 0 ? '-' : row.committed) },
+            { title: 'NEW', value: (row) => row.next },
+          ],
+          format,
+        )
+        await ask(`let ${name} read on there?`, options.yes === true)
+        await commit(cluster, name, rows)
+      }),
+    )
+}
+
+async function planOf(cluster: Cluster, name: string, options: ResetOptions): Promise<Row[]> {
+  const place = placeOf(options.to)
+  const { timeoutMs } = cluster.options
+  const known = await fetchCommitted(await coordinatorOf(cluster, name), name, null, {
+    requireStable: false,
+    timeoutMs,
+  })
+  const committed = new Map<string, number>()
+  for (const topic of known) {
+    for (const one of topic.partitions) {
+      committed.set(`${topic.name}:${one.partitionIndex}`, one.committedOffset)
+    }
+  }
+  const wanted = options.topic === undefined ? [...committed.keys()] : await named(cluster, options)
+  if (wanted.length === 0) {
+    throw new UserError(`${name} has committed nothing: name a topic by --topic`, EXIT.notFound)
+  }
+  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const rows = wanted.map(async (text) => {
+    const { topic, partition } = partitionOf(text)
+    const next = await offsetAt(consumer, { topic, partition }, place)
+    return { topic, partition: partition, committed: committed.get(text) ?? -1, next }
+  })
+  return Promise.all(rows)
+}
+
+type Place = 'earliest' | 'latest' | { readonly offset: number } | { readonly timeMs: number }
+
+/** Parses the value of --to. Throws UserError. */
+export function placeOf(text: string): Place {
+  if (text === 'beginning') return 'earliest'
+  if (text === 'end') return 'latest'
+  if (/^\d+$/.test(text)) return { offset: wholeNumber(text, '--to') }
+  const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN
+  if (Number.isFinite(timeMs)) return { timeMs }
+  const places = 'beginning, end, an offset, or a time such as 2026-03-01T12:00Z'
+  throw new UserError(`--to takes ${places}, not '${text}'`, EXIT.usage)
+}
+
+/** Resolves the reset target to an offset within the partition's range. */
+async function offsetAt(
+  consumer: Consumer,
+  { topic, partition }: { topic: string; partition: number },
+  place: Place,
+): Promise<number> {
+  if (typeof place === 'string') return consumer.offset(topic, partition, place)
+  const end = await consumer.offset(topic, partition, 'latest')
+  if ('timeMs' in place) {
+    const found = await consumer.offset(topic, partition, place.timeMs)
+    return found < 0 ? end : found
+  }
+  const start = await consumer.offset(topic, partition, 'earliest')
+  return Math.min(Math.max(place.offset, start), end)
+}
+
+/** Returns `TOPIC:PARTITION` for each partition that the options select. */
+async function named(cluster: Cluster, { topic: texts = [] }: ResetOptions): Promise<string[]> {
+  const found = texts.map(async (text) => {
+    if (/:\d+$/.test(text)) return [text]
+    const leaders = await cluster.leaders(text)
+    return leaders.map((_, partition) => `${text}:${partition}`)
+  })
+  return [...new Set((await Promise.all(found)).flat())]
+}
+
+function partitionOf(text: string): { topic: string; partition: number } {
+  const at = text.lastIndexOf(':')
+  return { topic: text.slice(0, at), partition: Number(text.slice(at + 1)) }
+}
+
+async function commit(cluster: Cluster, name: string, rows: readonly Row[]): Promise<void> {
+  const coordinator = await coordinatorOf(cluster, name)
+  const topics = [...new Set(rows.map(({ topic }) => topic))]
+  const version = Math.min(coordinator.version(offsetCommit as never), BY_NAME)
+  const answer = await coordinator.request(
+    offsetCommit,
+    {
+      groupId: name,
+      generationIdOrMemberEpoch: -1,
+      memberId: '',
+      topics: topics.map((topic) => ({
+        name: topic,
+        partitions: rows
+          .filter((row) => row.topic === topic)
+          .map(({ partition, next }) => {
+            return { partitionIndex: partition, committedOffset: next, committedMetadata: '' }
+          }),
+      })),
+    },
+    cluster.options.timeoutMs,
+    version,
+  )
+  for (const { name: topic, partitions } of answer.topics) {
+    for (const { partitionIndex, errorCode } of partitions) {
+      if (errorCode === 0) continue
+      if (errorCode === UNKNOWN_MEMBER_ID) {
+        throw new UserError(`members of ${name} are reading: stop them first; nothing was changed`)
+      }
+      throw new KafkaError(errorCode, `${topic}:${partitionIndex} ${errorName(errorCode)}`)
+    }
+  }
+}

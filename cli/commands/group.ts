@@ -1,0 +1,183 @@
+/** odradek group list|describe|reset|delete */
+import type { Command } from 'commander'
+import { describeGroups } from '../../kafka/api/15-describe-groups.ts'
+import { listGroups } from '../../kafka/api/16-list-groups.ts'
+import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { Consumer } from '../../kafka/client/consumer.ts'
+import { decodeAssignment } from '../../kafka/client/consumer-protocol.ts'
+import { fetchCommitted } from '../../kafka/client/coordinator.ts'
+import { coordinatorOf } from '../client/coordinator.ts'
+import { fromEachNode } from '../client/each-node.ts'
+import { countUnread } from '../client/lag.ts'
+import { type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { forEach } from '../outcomes.ts'
+import { print, printRows, say } from '../output.ts'
+import { addResetCommand } from './group-reset.ts'
+
+/** Number of partitions whose lag is measured at the same time. */
+const CONCURRENT_PARTITIONS = 16
+
+export function addGroupCommands(program: Command): void {
+  const group = program
+    .command('group')
+    .description('List, describe, reset or delete consumer groups')
+  addList(group)
+  addDescribe(group)
+  addResetCommand(group)
+  addDelete(group)
+}
+
+function addList(group: Command): void {
+  withSharedOptions(group.command('list').description('List consumer groups')).action(
+    (options: SharedOptions) =>
+      withCluster(options, async (cluster, format) => {
+        const found = await fromEachNode(cluster, 'groups', async (node) => {
+          const filters = { statesFilter: [], typesFilter: [] }
+          const answer = await cluster.request(node, listGroups, filters)
+          check(answer.errorCode, `groups of node ${node}`)
+          return [...answer.groups].map(({ groupId: group, groupState: state, protocolType }) => {
+            return { group, state, protocol: protocolType, node }
+          })
+        })
+        printRows(
+          found.rows,
+          [
+            { title: 'GROUP', value: (row) => row.group },
+            { title: 'STATE', value: (row) => row.state },
+            { title: 'PROTOCOL', value: (row) => row.protocol, isWide: true },
+            { title: 'COORDINATOR', value: (row) => row.node },
+          ],
+          format,
+        )
+        found.expectAll()
+      }),
+  )
+}
+
+function addDescribe(group: Command): void {
+  withSharedOptions(
+    group
+      .command('describe <name>')
+      .description('Show the state, assignments, committed offsets and lag of a group'),
+  ).action((name: string, options: SharedOptions) =>
+    withCluster(options, async (cluster, format) => {
+      const coordinator = await coordinatorOf(cluster, name)
+      const answer = await coordinator.request(
+        describeGroups,
+        { groups: [name], includeAuthorizedOperations: false },
+        cluster.options.timeoutMs,
+      )
+      const found = answer.groups[0]
+      check(found?.errorCode ?? -1, found?.errorMessage ?? name)
+      const readers = readersOf(found!.protocolType, found!.members)
+      const offsets = (await committedOffsets(cluster, name, readers.keys())).map((row) => {
+        return { ...row, reader: readers.get(`${row.topic}:${row.partition}`) ?? null }
+      })
+      if (format === 'json' || format === 'ndjson') {
+        const members = found!.members.map(({ memberId, clientId, clientHost }) => ({
+          memberId,
+          clientId,
+          clientHost,
+        }))
+        print(JSON.stringify({ name, state: found!.groupState, members, offsets }, null, 2))
+        return
+      }
+      say(`group ${name}  state ${found!.groupState}  members ${found!.members.length}`)
+      printRows(
+        offsets,
+        [
+          { title: 'TOPIC', value: (row) => row.topic },
+          { title: 'PARTITION', value: (row) => row.partition },
+          { title: 'COMMITTED', value: (row) => (row.committed < 0 ? '-' : row.committed) },
+          { title: 'END', value: (row) => row.end },
+          { title: 'LAG', value: (row) => row.lag },
+          { title: 'READ BY', value: (row) => row.reader ?? '-' },
+        ],
+        format,
+      )
+    }),
+  )
+}
+
+/** Maps each `TOPIC:PARTITION` to the client ID and host of its consumer. */
+function readersOf(
+  protocolType: string,
+  members: Iterable<{
+    readonly clientId: string
+    readonly clientHost: string
+    readonly memberAssignment: Uint8Array
+  }>,
+): Map<string, string> {
+  const readers = new Map<string, string>()
+  if (protocolType !== 'consumer') return readers
+  for (const { clientId, clientHost, memberAssignment } of members) {
+    if (memberAssignment.length === 0) continue
+    for (const { topic, partition } of decodeAssignment(Buffer.from(memberAssignment))) {
+      readers.set(`${topic}:${partition}`, `${clientId} ${clientHost}`)
+    }
+  }
+  return readers
+}
+
+/** Returns committed offsets and lag. Partitions in `read` with no commit have offset -1. */
+export async function committedOffsets(cluster: Cluster, name: string, read: Iterable<string>) {
+  const coordinator = await coordinatorOf(cluster, name)
+  const found = await fetchCommitted(coordinator, name, null, {
+    requireStable: false,
+    timeoutMs: cluster.options.timeoutMs,
+  })
+  const consumer = new Consumer(cluster, { startAt: 'latest' })
+  const places = found.flatMap(({ name: topic, partitions }) =>
+    partitions.map(({ partitionIndex: partition, committedOffset: committed }) => {
+      return { topic, partition, committed }
+    }),
+  )
+  const known = new Set(places.map(({ topic, partition }) => `${topic}:${partition}`))
+  for (const text of read) {
+    if (known.has(text)) continue
+    const at = text.lastIndexOf(':')
+    places.push({ topic: text.slice(0, at), partition: Number(text.slice(at + 1)), committed: -1 })
+  }
+  const withLag = async ({ topic, partition, committed }: (typeof places)[number]) => {
+    const end = await consumer.offset(topic, partition, 'latest')
+    const start = committed < end ? await consumer.offset(topic, partition, 'earliest') : committed
+    const range = { topic, partition, fromOffset: Math.max(committed, start), endOffset: end }
+    return { topic, partition, committed, end, lag: await countUnread(cluster, range) }
+  }
+  const rows = []
+  for (let at = 0; at < places.length; at += CONCURRENT_PARTITIONS) {
+    rows.push(...(await Promise.all(places.slice(at, at + CONCURRENT_PARTITIONS).map(withLag))))
+  }
+  return rows.sort((one, other) => {
+    return one.topic === other.topic
+      ? one.partition - other.partition
+      : one.topic < other.topic
+        ? -1
+        : 1
+  })
+}
+
+function addDelete(group: Command): void {
+  withSharedOptions(
+    group
+      .command('delete <name...>')
+      .description('Delete consumer groups and their committed offsets'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((names: string[], options: SharedOptions & { yes?: boolean }) =>
+      withCluster(options, async (cluster) => {
+        await ask(`delete ${names.join(', ')} and their committed offsets?`, options.yes === true)
+        await forEach(names, 'deleted group', async (name) => {
+          const coordinator = await coordinatorOf(cluster, name)
+          const answer = await coordinator.request(
+            deleteGroups,
+            { groupsNames: [name] },
+            cluster.options.timeoutMs,
+          )
+          for (const { groupId, errorCode } of answer.results) check(errorCode, groupId)
+        })
+      }),
+    )
+}

@@ -1,0 +1,121 @@
+import assert from 'node:assert/strict'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
+import type { Cluster } from '../../kafka/client/cluster.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import { startCluster } from '../../node/testing/cluster.ts'
+import { withCluster } from '../client/session.ts'
+import { brokersOf } from './cluster.ts'
+import { empty } from './empty-node.ts'
+import { elect } from './partition.ts'
+import { type Move, movesOf, outlook } from './reassignments.ts'
+
+const WITHIN_MS = 50_000
+
+async function seen<T>(look: () => Promise<T | undefined>): Promise<T> {
+  for (const untilMs = Date.now() + WITHIN_MS; ; ) {
+    const found = await look()
+    if (found !== undefined) return found
+    assert.ok(Date.now() < untilMs, 'it comes in time')
+    await new Promise((resolve) => setTimeout(resolve, 50))
+  }
+}
+
+async function partitionOf(cluster: Cluster) {
+  const { topics } = await cluster.metadata(['a'])
+  return topics[0]!.partitions[0]
+}
+
+const create = (cluster: Cluster, brokerIds: number[]) =>
+  cluster.request(undefined, createTopics, {
+    topics: [
+      {
+        name: 'a',
+        numPartitions: -1,
+        replicationFactor: -1,
+        assignments: [{ partitionIndex: 0, brokerIds }],
+        configs: [],
+      },
+    ],
+    timeoutMs: 10_000,
+    validateOnly: false,
+  })
+
+const move = (cluster: Cluster, replicas: number[]) =>
+  cluster.request(undefined, alterPartitionReassignments, {
+    timeoutMs: 10_000,
+    topics: [{ name: 'a', partitions: [{ partitionIndex: 0, replicas }] }],
+  })
+
+describe('cli/commands/partition', () => {
+  it('elects for all that wait for a lost node, and not while another may have more', async () => {
+    await using nodes = await startCluster({ nodes: 5, settings: { 'min.insync.replicas': 1 } })
+    const [first, , third] = nodes.nodes
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    const lost = { unclean: true, yes: true, lost: '3' }
+    await withCluster(options, async (cluster) => {
+      await create(cluster, [3, 1])
+      const until = (isSo: (one: Awaited<ReturnType<typeof partitionOf>>) => boolean) =>
+        seen(async () => (isSo(await partitionOf(cluster)) ? true : undefined))
+      await until((one) => one?.leaderId === 3)
+      await first!.kill()
+      await until((one) => one?.isrNodes.length === 1)
+      await new Producer(cluster).send('a', [{ value: Buffer.from('x'), partition: 0 }])
+      await third!.kill()
+      await until((one) => one?.leaderId === -1)
+      await assert.rejects(elect(cluster, [], lost), /away too.*: 1\. .* --lost 3,1$/)
+      await first!.start()
+      await seen(async () => {
+        const { brokers } = await brokersOf(cluster)
+        return brokers.some((one) => one.brokerId === 1 && !one.isFenced) ? true : undefined
+      })
+      assert.equal((await partitionOf(cluster))?.leaderId, -1)
+      await elect(cluster, [], lost)
+      await until((one) => one?.leaderId === 1)
+      await elect(cluster, [], lost)
+      await assert.rejects(elect(cluster, [], { ...lost, lost: '9' }), /there is no node 9/)
+      await assert.rejects(elect(cluster, [], { lost: '3' }), /--lost goes with --unclean/)
+    })
+  })
+
+  it('gets partitions to work again whose only node is lost, without their records', async () => {
+    await using nodes = await startCluster({ nodes: 4 })
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    const lost = { unclean: true, yes: true, lost: '4' }
+    await withCluster(options, async (cluster) => {
+      await create(cluster, [4])
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === 4 ? true : undefined))
+      await nodes.nodes[3]!.kill()
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === -1 ? true : undefined))
+      await assert.rejects(
+        elect(cluster, [], lost),
+        /only: odradek node empty NODE, then this again/,
+      )
+      await assert.rejects(empty(cluster, 4, { yes: true, wait: true }), /elect --unclean --lost 4/)
+      await elect(cluster, [], lost)
+      await seen(async () => ((await partitionOf(cluster))!.leaderId > 0 ? true : undefined))
+      await empty(cluster, 4, { yes: true, wait: true })
+    })
+  })
+
+  it('says for which nodes a move waits, and nobody goes before', async () => {
+    await using nodes = await startCluster({ nodes: 3 })
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    await withCluster(options, async (cluster) => {
+      await create(cluster, [1, 2, 3])
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === 1 ? true : undefined))
+      await nodes.nodes[1]!.kill()
+      await seen(async () =>
+        (await partitionOf(cluster))?.isrNodes.length === 2 ? true : undefined,
+      )
+      await move(cluster, [1, 2])
+      const waiting = await seen<Move>(async () => (await movesOf(cluster, 'a'))[0])
+      assert.deepEqual([waiting.waitsFor, waiting.away, waiting.removing], [[2], [2], [3]])
+      assert.equal(outlook(waiting), 'waits for 2 (away) to be in sync; 3 will go then')
+      assert.deepEqual([...(await partitionOf(cluster))!.replicaNodes], [1, 2, 3])
+      await nodes.nodes[1]!.start()
+      await seen(async () => ((await movesOf(cluster)).length === 0 ? true : undefined))
+      assert.deepEqual([...(await partitionOf(cluster))!.replicaNodes], [1, 2])
+    })
+  })
+})

@@ -1,0 +1,238 @@
+/** odradek partition move|moves|elect|skip-corrupt */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import {
+  electLeaders,
+  PREFERRED_ELECTION,
+  UNCLEAN_ELECTION,
+} from '../../kafka/api/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { ELECTION_NOT_NEEDED, errorName } from '../../wire/errors.ts'
+import {
+  EXIT,
+  type SharedOptions,
+  wholeNumber,
+  withCluster,
+  withSharedOptions,
+} from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { type Format, printRows, say } from '../output.ts'
+import { brokersOf } from './cluster.ts'
+import { awaited, movesOf, outlook } from './reassignments.ts'
+import { addSkipCorruptCommand } from './skip-corrupt.ts'
+
+const POLL_MS = 500
+
+export function addPartitionCommands(program: Command): void {
+  const group = program.command('partition').description('Reassign partitions and elect leaders')
+  withSharedOptions(
+    group
+      .command('move <partition> [nodes]')
+      .description(
+        'Reassign a partition (TOPIC:INDEX) to a comma-separated list of node IDs; the first ' +
+          'is the preferred leader',
+      ),
+  )
+    .option('--cancel', 'Cancel the reassignment in progress; no node IDs are needed')
+    .option('--wait', 'Wait until the reassignment completes')
+    .action((text: string, nodes: string | undefined, options: SharedOptions & MoveOptions) =>
+      withCluster(options, (cluster) => move(cluster, parsePartition(text), nodes, options)),
+    )
+  withSharedOptions(
+    group.command('moves').description('List the reassignments in progress'),
+  ).action((options: SharedOptions) => withCluster(options, printMoves))
+  withSharedOptions(
+    group
+      .command('elect [partition...]')
+      .description('Elect the preferred leader of each partition (TOPIC:INDEX; default: all)'),
+  )
+    .option(
+      '--unclean',
+      'Run an unclean election for partitions without a leader; this can lose acknowledged ' +
+        'records',
+    )
+    .option(
+      '--lost <nodes>',
+      'With --unclean: IDs of permanently lost nodes, comma-separated. Selects every ' +
+        'partition without a leader, provided that no other node is down',
+    )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((texts: string[], options: SharedOptions & ElectOptions) =>
+      withCluster(options, (cluster) => elect(cluster, texts.map(parsePartition), options)),
+    )
+  addSkipCorruptCommand(group, parsePartition)
+}
+
+export interface ElectOptions {
+  readonly unclean?: boolean
+  /** Comma-separated node IDs. */
+  readonly lost?: string
+  readonly yes?: boolean
+}
+
+interface MoveOptions {
+  readonly cancel?: boolean
+  readonly wait?: boolean
+}
+
+interface TopicPartition {
+  readonly topic: string
+  readonly index: number
+}
+
+function parsePartition(text: string): TopicPartition {
+  const at = text.lastIndexOf(':')
+  if (at < 1) throw new UserError(`'${text}' is no partition: write TOPIC:INDEX`, EXIT.usage)
+  return { topic: text.slice(0, at), index: wholeNumber(text.slice(at + 1), 'the partition') }
+}
+
+async function move(
+  cluster: Cluster,
+  { topic, index }: TopicPartition,
+  nodes: string | undefined,
+  options: MoveOptions,
+): Promise<void> {
+  if (options.cancel !== true && nodes === undefined) {
+    throw new UserError('name the nodes that are to have it, for example 1,2,3', EXIT.usage)
+  }
+  const replicas =
+    options.cancel === true || nodes === undefined
+      ? null
+      : nodes.split(',').map((text) => wholeNumber(text.trim(), 'a node'))
+  const controller = await cluster.controller()
+  const answer = await controller.request(
+    alterPartitionReassignments,
+    {
+      timeoutMs: cluster.options.timeoutMs,
+      topics: [{ name: topic, partitions: [{ partitionIndex: index, replicas }] }],
+    },
+    cluster.options.timeoutMs,
+  )
+  check(answer.errorCode, answer.errorMessage ?? topic)
+  const result = answer.responses[0]?.partitions[0]
+  check(result?.errorCode ?? -1, result?.errorMessage ?? `${topic}:${index}`)
+  say(`${topic}:${index} ${replicas === null ? 'stays' : `moves to ${replicas.join(',')}`}`)
+  await follow(cluster, { topic, index }, options.wait === true)
+}
+
+/** Prints what a reassignment is waiting for and, with `isWaiting`, follows it to the end. */
+async function follow(
+  cluster: Cluster,
+  { topic, index }: TopicPartition,
+  isWaiting: boolean,
+): Promise<void> {
+  let last = ''
+  for (;;) {
+    const move = (await movesOf(cluster, topic)).find(({ partition }) => partition === index)
+    if (move === undefined) return
+    const text = outlook(move)
+    if (text !== last) say(`${topic}:${index} ${text}`)
+    if (!isWaiting) return
+    last = text
+    await cluster.pause(POLL_MS)
+  }
+}
+
+/**
+ * Returns the leaderless partitions, provided that only the nodes listed in `text` are down. Any
+ * other offline node might have all the records and return shortly.
+ */
+async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartition[]> {
+  const lost = text.split(',').map((id) => wholeNumber(id.trim(), '--lost'))
+  const { brokers, controllerId } = await brokersOf(cluster)
+  if (controllerId < 0) {
+    throw new UserError(
+      'nobody leads the metadata quorum, so nobody elects leaders: start its voters, or see ' +
+        'odradek cluster recover',
+    )
+  }
+  const unknown = lost.find((id) => brokers.every(({ brokerId }) => brokerId !== id))
+  if (unknown !== undefined) throw new UserError(`there is no node ${unknown}`, EXIT.notFound)
+  const others = brokers.filter(({ brokerId, isFenced }) => isFenced && !lost.includes(brokerId))
+  if (others.length > 0) {
+    const ids = others.map(({ brokerId }) => brokerId).join(',')
+    throw new UserError(
+      `other nodes are away too, and may have what is missing: ${ids}. Start them first; ` +
+        `if they are lost for good as well: --lost ${[...lost, ids].join(',')}`,
+    )
+  }
+  const { topics } = await cluster.metadata(null)
+  return topics.flatMap(({ name, partitions }) =>
+    partitions
+      .filter(({ leaderId }) => leaderId < 0)
+      .map(({ partitionIndex: index }) => ({ topic: name ?? '', index })),
+  )
+}
+
+async function printMoves(cluster: Cluster, format: Format): Promise<void> {
+  printRows(
+    await movesOf(cluster),
+    [
+      { title: 'TOPIC', value: (row) => row.topic },
+      { title: 'PARTITION', value: (row) => row.partition },
+      { title: 'REPLICAS', value: (row) => row.replicas.join(',') },
+      { title: 'ADDING', value: (row) => row.adding.join(',') || '-' },
+      { title: 'REMOVING', value: (row) => row.removing.join(',') || '-' },
+      { title: 'WAITS FOR', value: (row) => awaited(row) || '-' },
+    ],
+    format,
+  )
+}
+
+export async function elect(
+  cluster: Cluster,
+  named: readonly TopicPartition[],
+  options: ElectOptions,
+): Promise<void> {
+  const isUnclean = options.unclean === true
+  if (options.lost !== undefined && (!isUnclean || named.length > 0)) {
+    throw new UserError('--lost goes with --unclean, and without partitions', EXIT.usage)
+  }
+  const wanted = options.lost === undefined ? named : await waitingFor(cluster, options.lost)
+  if (options.lost !== undefined && wanted.length === 0) {
+    say('every partition has a leader')
+    return
+  }
+  const many = wanted.length > 1 ? `, for ${wanted.length} partitions` : ''
+  const question = `take leaders that may lack acknowledged records${many}?`
+  if (isUnclean) await ask(question, options.yes === true)
+  const controller = await cluster.controller()
+  const answer = await controller.request(
+    electLeaders,
+    {
+      electionType: isUnclean ? UNCLEAN_ELECTION : PREFERRED_ELECTION,
+      topicPartitions:
+        wanted.length === 0
+          ? null
+          : wanted.map(({ topic, index }) => ({ topic, partitions: [index] })),
+      timeoutMs: cluster.options.timeoutMs,
+    },
+    cluster.options.timeoutMs,
+  )
+  check(answer.errorCode, 'elections')
+  const refused: string[] = []
+  let elected = 0
+  for (const { topic, partitionResult } of answer.replicaElectionResults) {
+    for (const { partitionId, errorCode, errorMessage } of partitionResult) {
+      const name = `${topic}:${partitionId}`
+      if (errorCode === ELECTION_NOT_NEEDED) {
+        if (wanted.length > 0) say(`${name} has that leader already`)
+      } else if (errorCode === 0) {
+        elected++
+        if (wanted.length > 0) say(`${name} has another leader now`)
+      } else {
+        const why = errorMessage ?? errorName(errorCode)
+        refused.push(`${name} keeps what it has: ${why}`)
+      }
+    }
+  }
+  for (const line of refused) say(line)
+  say(`${elected} ${elected === 1 ? 'leader' : 'leaders'} elected`)
+  if (refused.length === 0) return
+  const more =
+    options.lost === undefined
+      ? ''
+      : '. Of those that were on lost nodes only: odradek node empty NODE, then this again'
+  throw new UserError(`${refused.length} of the partitions could not change${more}`)
+}

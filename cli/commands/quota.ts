@@ -1,0 +1,144 @@
+/** odradek quota list|set|delete */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { describeClientQuotas } from '../../kafka/api/48-describe-client-quotas.ts'
+import {
+  type AlterQuotasRequest,
+  alterClientQuotas,
+} from '../../kafka/api/49-alter-client-quotas.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
+import { type Format, printRows, say } from '../output.ts'
+
+interface EntityOptions extends SharedOptions {
+  readonly user?: string
+  readonly clientId?: string
+  readonly address?: string
+  readonly defaultUser?: boolean
+  readonly defaultClientId?: boolean
+  readonly defaultAddress?: boolean
+}
+
+type Entity = AlterQuotasRequest['entries'][number]['entity']
+type Op = AlterQuotasRequest['entries'][number]['ops'][number]
+
+export function addQuotaCommands(program: Command): void {
+  const group = program.command('quota').description('List, set or delete client quotas')
+  withSharedOptions(group.command('list').description('List client quotas')).action(
+    (options: SharedOptions) => withCluster(options, list),
+  )
+  const set = group
+    .command('set <limit=value...>')
+    .description(
+      'Set quotas for a user, client ID or IP address, for example producer_byte_rate=1000000',
+    )
+  withEntity(set).action((limits: string[], options: EntityOptions) =>
+    withCluster(options, async (cluster) => {
+      await alter(cluster, entityOf(options), limits.map(limitOf))
+      say('set; it counts from now on')
+    }),
+  )
+  const remove = group
+    .command('delete [limit...]')
+    .description(
+      'Delete the named quotas of a user, client ID or IP address (default: all of them)',
+    )
+  withEntity(remove).action((limits: string[], options: EntityOptions) =>
+    withCluster(options, async (cluster) => {
+      const entity = entityOf(options)
+      const names = limits.length > 0 ? limits : await limitsOf(cluster, entity)
+      if (names.length === 0) throw new UserError('there is no such quota', EXIT.notFound)
+      const ops = names.map((key) => ({ key, value: 0, remove: true }))
+      await alter(cluster, entity, ops)
+      say(`deleted: ${names.join(', ')}`)
+    }),
+  )
+}
+
+function withEntity(command: Command): Command {
+  return withSharedOptions(command)
+    .option('--user <name>', 'User that the quota applies to')
+    .option('--client-id <id>', 'Client ID that the quota applies to; can be combined with a user')
+    .option('--address <ip>', 'Client IP address that the quota applies to')
+    .option('--default-user', 'Select the default quota for users that have none of their own')
+    .option(
+      '--default-client-id',
+      'Select the default quota for client IDs that have none of their own',
+    )
+    .option(
+      '--default-address',
+      'Select the default quota for IP addresses that have none of their own',
+    )
+}
+
+function entityOf(options: EntityOptions): Entity {
+  const named = [
+    ['user', options.user, options.defaultUser],
+    ['client-id', options.clientId, options.defaultClientId],
+    ['ip', options.address, options.defaultAddress],
+  ] as const
+  const entity = named.flatMap(([entityType, name, isDefault]) => {
+    if (name !== undefined && isDefault === true) {
+      throw new UserError('a quota is of one, or of all without a quota: not of both', EXIT.usage)
+    }
+    if (name === undefined && isDefault !== true) return []
+    return [{ entityType, entityName: name ?? null }]
+  })
+  if (entity.length > 0) return entity
+  throw new UserError('say whose: --user, --client-id, --address, or a --default-...', EXIT.usage)
+}
+
+function limitOf(text: string): Op {
+  const at = text.indexOf('=')
+  const value = Number(text.slice(at + 1))
+  if (at < 1 || text.length === at + 1 || Number.isNaN(value)) {
+    throw new UserError(`'${text}' is no limit: write producer_byte_rate=1000000`, EXIT.usage)
+  }
+  return { key: text.slice(0, at), value, remove: false }
+}
+
+async function alter(cluster: Cluster, entity: Entity, ops: Op[]): Promise<void> {
+  const request = { entries: [{ entity, ops }], validateOnly: false }
+  const answer = await cluster.request(undefined, alterClientQuotas, request)
+  for (const { errorCode, errorMessage } of answer.entries)
+    check(errorCode, errorMessage ?? 'quota')
+}
+
+async function limitsOf(cluster: Cluster, entity: Entity): Promise<string[]> {
+  const components = [...entity].map(({ entityType, entityName }) => {
+    return { entityType, matchType: entityName === null ? 1 : 0, match: entityName }
+  })
+  const answer = await cluster.request(undefined, describeClientQuotas, {
+    components,
+    strict: true,
+  })
+  check(answer.errorCode, answer.errorMessage ?? 'quotas')
+  return [...(answer.entries ?? [])].flatMap(({ values }) => [...values].map(({ key }) => key))
+}
+
+async function list(cluster: Cluster, format: Format): Promise<void> {
+  const answer = await cluster.request(undefined, describeClientQuotas, {
+    components: [],
+    strict: false,
+  })
+  check(answer.errorCode, answer.errorMessage ?? 'quotas')
+  const rows = [...(answer.entries ?? [])].flatMap(({ entity, values }) => {
+    const names = Object.fromEntries(
+      [...entity].map(({ entityType, entityName }) => [entityType, entityName ?? '(default)']),
+    )
+    const { user, 'client-id': clientId, ip: address } = names
+    return [...values].map(({ key: limit, value }) => ({ user, clientId, address, limit, value }))
+  })
+  const sorted = rows.sort((one, other) => (JSON.stringify(one) < JSON.stringify(other) ? -1 : 1))
+  printRows(
+    sorted,
+    [
+      { title: 'USER', value: (row) => row.user ?? '' },
+      { title: 'CLIENT ID', value: (row) => row.clientId ?? '' },
+      { title: 'ADDRESS', value: (row) => row.address ?? '' },
+      { title: 'LIMIT', value: (row) => row.limit },
+      { title: 'A SECOND', value: (row) => row.value },
+    ],
+    format,
+  )
+}

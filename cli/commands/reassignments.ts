@@ -1,0 +1,66 @@
+/** Lists partition reassignments in progress and the replicas that each is waiting for. */
+import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+
+export interface Move {
+  readonly topic: string
+  readonly partition: number
+  readonly replicas: readonly number[]
+  readonly adding: readonly number[]
+  readonly removing: readonly number[]
+  /** The replicas that are out of sync or offline. No replica is removed until they catch up. */
+  readonly waitsFor: readonly number[]
+  /** The replicas in `waitsFor` whose node is down or whose disk has failed. */
+  readonly away: readonly number[]
+}
+
+/** Lists the reassignments of one topic, or of all topics. */
+export async function movesOf(
+  cluster: Cluster,
+  topic?: string,
+  timeoutMs = cluster.options.timeoutMs,
+): Promise<Move[]> {
+  const controller = await cluster.controller()
+  const answer = await controller.request(
+    listPartitionReassignments,
+    { timeoutMs, topics: null },
+    timeoutMs,
+  )
+  check(answer.errorCode, answer.errorMessage ?? 'reassignments')
+  const moving = answer.topics.filter(({ name }) => topic === undefined || name === topic)
+  if (moving.length === 0) return []
+  const known = await cluster.metadata(moving.map(({ name }) => name))
+  return moving.flatMap(({ name, partitions }) => {
+    const states = known.topics.find((one) => one.name === name)?.partitions ?? []
+    return partitions.map((one) => {
+      const state = states.find(({ partitionIndex }) => partitionIndex === one.partitionIndex)
+      const move = {
+        topic: name,
+        partition: one.partitionIndex,
+        replicas: [...one.replicas],
+        adding: [...one.addingReplicas],
+        removing: [...one.removingReplicas],
+      }
+      const offline = new Set(state?.offlineReplicas)
+      const inSync = new Set([...(state?.isrNodes ?? [])].filter((id) => !offline.has(id)))
+      const staying = move.replicas.filter((id) => !move.removing.includes(id))
+      const wanted = move.removing.length === 0 ? move.adding : staying
+      const waitsFor = wanted.filter((id) => !inSync.has(id))
+      return { ...move, waitsFor, away: waitsFor.filter((id) => offline.has(id)) }
+    })
+  })
+}
+
+/** Formats the replicas that a reassignment is waiting for, such as '2, 4 (away)'. */
+export function awaited({ waitsFor, away }: Move): string {
+  return waitsFor.map((id) => (away.includes(id) ? `${id} (away)` : `${id}`)).join(', ')
+}
+
+/** Describes the remaining steps, as the end of a sentence whose subject is the partition. */
+export function outlook(move: Move): string {
+  const { removing, waitsFor } = move
+  const going = removing.length === 0 ? '' : `; ${removing.join(', ')} will go then`
+  return waitsFor.length === 0
+    ? `is about to end its move${going}`
+    : `waits for ${awaited(move)} to be in sync${going}`
+}

@@ -1,0 +1,126 @@
+/** odradek cluster recover FILE: restarts the quorum from one node after most voters are lost. */
+
+import type { Command } from 'commander'
+import type { DiskLock } from '../../base/disk.ts'
+import { UserError } from '../../base/errors.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { RealDisk } from '../../base/real/disk.ts'
+import { realLogger } from '../../base/real/logger.ts'
+import { realRandom } from '../../base/real/random.ts'
+import { loadSettings } from '../../config/load.ts'
+import { LogProbe } from '../../log/probe.ts'
+import { rejectForeignDirectories } from '../../metadata/identity/foreign-directories.ts'
+import {
+  checkOwners,
+  lockMetadataDirectory,
+  readMetaProperties,
+} from '../../metadata/identity/meta-properties.ts'
+import {
+  findMetadataLog,
+  readStored,
+  type Stored,
+} from '../../metadata/identity/metadata-location.ts'
+import { forceQuorum } from '../../metadata/quorum/forced-quorum.ts'
+import { wholeNumber } from '../client/session.ts'
+import { say } from '../output.ts'
+import { readSettingsFile } from '../server/settings-file.ts'
+import { asSentence } from '../server/storage-errors.ts'
+
+interface RecoverOptions {
+  readonly acceptLoss?: boolean
+  readonly lost?: string
+}
+
+export function addRecoverCommand(group: Command): void {
+  group
+    .command('recover <file>')
+    .description(
+      'Recover from the permanent loss of a majority of voters by making the stopped node ' +
+        'that this properties file configures the only voter',
+    )
+    .option(
+      '--accept-loss',
+      'Accept the loss of metadata changes that this node has not replicated',
+    )
+    .option(
+      '--lost <nodes>',
+      'IDs of nodes whose disks are lost, comma-separated; leader elections do not wait ' +
+        'for them',
+    )
+    .action(async (file: string, options: RecoverOptions) => {
+      try {
+        await recover(file, options)
+      } catch (error) {
+        throw asSentence(error)
+      }
+    })
+}
+
+async function recover(file: string, options: RecoverOptions): Promise<void> {
+  const settings = loadSettings({
+    file: { path: file, text: readSettingsFile(file) },
+    environment: process.env,
+  })
+  const { nodeId, logDirectories, metadataDirectory: wanted } = settings
+  const disk = new RealDisk()
+  const directories = [...new Set([...logDirectories, wanted])].filter((one) => disk.exists(one))
+  rejectForeignDirectories(disk, directories)
+  checkOwners(disk, directories, { nodeId })
+  const locks: (DiskLock | undefined)[] = []
+  try {
+    for (const directory of directories)
+      locks.push(await lockMetadataDirectory(disk, directory, []))
+    const parts = {
+      disk,
+      clock: realClock,
+      logger: realLogger({ level: 'error' }),
+      probe: new LogProbe(),
+      maybe: () => false,
+    }
+    const topicIds = () => new Set<string>()
+    const directory = await findMetadataLog({
+      ...parts,
+      ...{ nodeId, directories, wanted, topicIds },
+    })
+    const meta = readMetaProperties(disk, directory)
+    if (meta === undefined) {
+      throw new UserError(`${directory} is new: there is nothing in it to recover from`)
+    }
+    if (options.acceptLoss !== true) {
+      throw new UserError(lossOf(nodeId, await readStored({ ...parts, directory })))
+    }
+    const { votersBefore, endOffset, awaitedIds } = await forceQuorum({
+      ...parts,
+      random: realRandom,
+      directory,
+      nodeId,
+      directoryId: meta.directoryId,
+      ...(options.lost !== undefined && { lostIds: parseNodes(options.lost) }),
+    })
+    say(`node ${nodeId} is the only voter now; before: ${votersBefore.join(', ')}`)
+    say(`its metadata ends at ${endOffset}: what was decided behind that is lost`)
+    if (awaitedIds.length > 0) {
+      say(
+        `partitions have no leader until these nodes run too, and say what they have: ${awaitedIds}`,
+      )
+    }
+    if (!votersBefore.includes(nodeId)) {
+      say('it did not vote before: it needs process.roles=broker,controller, and on all nodes')
+      say('controller.quorum.voters has to name it')
+    }
+    say('start it; start each other voter with an empty directory, and a controller.quorum.voters')
+    say('of this node and itself; then odradek cluster add-voter NODE')
+  } finally {
+    for (const lock of locks) lock?.release()
+  }
+}
+
+const lossOf = (nodeId: number, { term, endOffset }: Stored): string =>
+  `the metadata of node ${nodeId} end at ${endOffset}, in epoch ${term}: of the nodes that are left, ` +
+  'take the one with the highest epoch, then the highest end. It would be the only voter, and changes ' +
+  'of topics, leaders and settings that it has not heard of would be lost. Only when the disks of most ' +
+  'voters are gone for good: say so with --accept-loss'
+
+function parseNodes(text: string): number[] {
+  return text.split(',').map((one) => wholeNumber(one.trim(), 'a node'))
+}

@@ -1,0 +1,19 @@
+/** Deletes topics by name and reports the outcome for each. */
+import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
+import type { Cluster } from '../../kafka/client/cluster.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import { sayEach } from '../outcomes.ts'
+
+/** The first version of DeleteTopics that identifies topics by either name or ID. */
+const TOPICS_SINCE = 6
+
+export async function removeTopics(cluster: Cluster, names: readonly string[]): Promise<void> {
+  const { timeoutMs } = cluster.options
+  const controller = await cluster.controller()
+  const isNew = controller.version(deleteTopics as never) >= TOPICS_SINCE
+  const named = isNew
+    ? { topics: names.map((name) => ({ name, topicId: ZERO_UUID })) }
+    : { topicNames: names }
+  const answer = await controller.request(deleteTopics, { ...named, timeoutMs }, timeoutMs)
+  await sayEach(answer.responses, 'deleted topic')
+}

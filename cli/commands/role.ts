@@ -1,0 +1,123 @@
+/**
+ * odradek role list|add|remove|delete
+ *
+ * A role is a principal, `Role:NAME`, that has ACLs like any other. A principal that is allowed all
+ * operations on the user resource of that name is a member and has the role's permissions.
+ */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import {
+  type Acl,
+  type AclFilter,
+  ANY,
+  OPERATIONS,
+  PATTERNS,
+  PERMISSIONS,
+  RESOURCES,
+  WILDCARD,
+} from '../../security/acls.ts'
+import { ROLE } from '../../security/authorizer.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { printRows, say } from '../output.ts'
+import { addAcls, findAcls, removeAcls } from './acl.ts'
+
+const ALL: AclFilter = {
+  resourceType: ANY,
+  resourceName: null,
+  patternType: ANY,
+  principal: null,
+  host: null,
+  operation: ANY,
+  permissionType: ANY,
+}
+
+export function addRoleCommands(program: Command): void {
+  const group = program
+    .command('role')
+    .description('Manage roles, which grant the same ACLs to several users')
+  addList(group)
+  withSharedOptions(
+    group.command('add <role> <user...>').description('Add users to a role'),
+  ).action((role: string, users: string[], options: SharedOptions) =>
+    withCluster(options, async (cluster) => {
+      await addAcls(
+        cluster,
+        users.map((user) => membership(role, `User:${user}`)),
+      )
+      say(`members of ${role}: ${users.join(', ')}`)
+      const rights = await findAcls(cluster, [{ ...ALL, principal: ROLE + role }])
+      if (rights.length > 0) return
+      say(`it has no rights yet: odradek acl allow read --role ${role} --topic NAME`)
+    }),
+  )
+  withSharedOptions(
+    group.command('remove <role> <user...>').description('Remove users from a role'),
+  ).action((role: string, users: string[], options: SharedOptions) =>
+    withCluster(options, async (cluster) => {
+      const filters = users.map((user) => membership(role, `User:${user}`))
+      const found = await findAcls(cluster, filters)
+      if (found.length === 0) throw new UserError(`no such member of ${role}`, EXIT.notFound)
+      await removeAcls(cluster, filters)
+      say(`no more members of ${role}: ${users.join(', ')}`)
+    }),
+  )
+  withSharedOptions(
+    group.command('delete <role>').description('Delete a role, including its ACLs and memberships'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((role: string, options: SharedOptions & { yes?: boolean }) =>
+      withCluster(options, async (cluster) => {
+        const members = { ...ALL, resourceType: RESOURCES.user, resourceName: ROLE + role }
+        const filters = [{ ...ALL, principal: ROLE + role }, members]
+        const found = await findAcls(cluster, filters)
+        if (found.length === 0) throw new UserError(`there is no role ${role}`, EXIT.notFound)
+        await ask(`delete role ${role}?`, options.yes === true)
+        await removeAcls(cluster, filters)
+        say(`role ${role} is deleted`)
+      }),
+    )
+}
+
+const membership = (role: string, principal: string): Acl => ({
+  resourceType: RESOURCES.user,
+  resourceName: ROLE + role,
+  patternType: PATTERNS.literal,
+  principal,
+  host: WILDCARD,
+  operation: OPERATIONS.all,
+  permissionType: PERMISSIONS.allow,
+})
+
+function addList(group: Command): void {
+  withSharedOptions(group.command('list').description('List roles and their members')).action(
+    (options: SharedOptions) =>
+      withCluster(options, async (cluster, format) => {
+        const acls = await findAcls(cluster, [ALL])
+        const roles = new Map<string, { rights: number; members: string[] }>()
+        const roleOf = (principal: string) => {
+          const role = roles.get(principal) ?? { rights: 0, members: [] }
+          roles.set(principal, role)
+          return role
+        }
+        for (const { principal, resourceType, resourceName, operation } of acls) {
+          if (principal.startsWith(ROLE)) roleOf(principal).rights++
+          const isMembership = resourceType === RESOURCES.user && operation === OPERATIONS.all
+          if (!isMembership || !resourceName.startsWith(ROLE)) continue
+          roleOf(resourceName).members.push(principal.replace(/^User:/, ''))
+        }
+        const rows = [...roles]
+          .map(([principal, role]) => ({ role: principal.slice(ROLE.length), ...role }))
+          .sort((one, other) => (one.role < other.role ? -1 : 1))
+        printRows(
+          rows,
+          [
+            { title: 'ROLE', value: (row) => row.role },
+            { title: 'RIGHTS', value: (row) => row.rights },
+            { title: 'MEMBERS', value: (row) => row.members.sort().join(', ') },
+          ],
+          format,
+        )
+      }),
+  )
+}

@@ -1,0 +1,288 @@
+/** odradek topic list|create|describe|alter|delete */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
+import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
+import { ClientError } from '../../kafka/client/connection.ts'
+import {
+  EXIT,
+  type SharedOptions,
+  wholeNumber,
+  withCluster,
+  withSharedOptions,
+} from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { sayEach } from '../outcomes.ts'
+import { print, printRows, say, yamlOf } from '../output.ts'
+import { type Move, movesOf, outlook } from './reassignments.ts'
+import { removeTopics } from './remove-topics.ts'
+import { addRestoreCommand } from './restore.ts'
+
+const TOPIC_RESOURCE = 2
+const SET = 0
+const DELETE = 1
+const DYNAMIC_TOPIC_CONFIG = 1
+/** The timeout for listing reassignments. It is short, as a live controller responds quickly. */
+const MOVES_MS = 2000
+
+export function addTopicCommands(program: Command): void {
+  const topic = program
+    .command('topic')
+    .description('List, create, describe, alter, delete or restore topics')
+  addList(topic)
+  addCreate(topic)
+  addDescribe(topic)
+  addAlter(topic)
+  addDelete(topic)
+  addRestoreCommand(topic)
+}
+
+function addList(topic: Command): void {
+  withSharedOptions(topic.command('list').description('List topics'))
+    .option('--internal', 'Include internal topics')
+    .action((options: SharedOptions & { internal?: boolean }) =>
+      withCluster(options, async (cluster, format) => {
+        const { topics } = await cluster.metadata(null)
+        const rows = topics
+          .filter((one) => options.internal === true || !one.isInternal)
+          .map((one) => ({
+            name: one.name ?? '',
+            partitions: one.partitions.length,
+            replicas: one.partitions[0]?.replicaNodes.length ?? 0,
+            id: one.topicId,
+          }))
+          .sort((a, b) => (a.name < b.name ? -1 : 1))
+        printRows(
+          rows,
+          [
+            { title: 'TOPIC', value: (row) => row.name },
+            { title: 'PARTITIONS', value: (row) => row.partitions },
+            { title: 'REPLICAS', value: (row) => row.replicas },
+            { title: 'ID', value: (row) => row.id, isWide: true },
+          ],
+          format,
+        )
+      }),
+    )
+}
+
+function addCreate(topic: Command): void {
+  withSharedOptions(topic.command('create <name...>').description('Create topics'))
+    .option(
+      '-p, --partitions <n>',
+      'Number of partitions (default: the broker setting num.partitions)',
+    )
+    .option(
+      '-r, --replicas <n>',
+      'Replication factor (default: the broker setting default.replication.factor)',
+    )
+    .option('-c, --config <key=value...>', 'Topic settings')
+    .option('--validate-only', 'Validate the request without creating the topics')
+    .action(
+      (
+        names: string[],
+        options: SharedOptions & {
+          partitions?: string
+          replicas?: string
+          config?: string[]
+          validateOnly?: boolean
+        },
+      ) =>
+        withCluster(options, async (cluster) => {
+          const configs = (options.config ?? []).map(splitSetting)
+          const controller = await cluster.controller()
+          const answer = await controller.request(
+            createTopics,
+            {
+              topics: names.map((name) => ({
+                name,
+                numPartitions: numberOr(options.partitions, '--partitions', -1),
+                replicationFactor: numberOr(options.replicas, '--replicas', -1),
+                assignments: [],
+                configs,
+              })),
+              timeoutMs: cluster.options.timeoutMs,
+              validateOnly: options.validateOnly ?? false,
+            },
+            cluster.options.timeoutMs,
+          )
+          const isTried = options.validateOnly === true
+          await sayEach(answer.topics, isTried ? 'would make topic' : 'made topic')
+        }),
+    )
+}
+
+function addDescribe(topic: Command): void {
+  withSharedOptions(
+    topic
+      .command('describe <name>')
+      .description('Show the partitions, leaders, replicas, ISR and setting overrides of a topic'),
+  ).action((name: string, options: SharedOptions) =>
+    withCluster(options, async (cluster, format) => {
+      const { topics } = await cluster.metadata([name])
+      const found = topics[0]
+      check(found?.errorCode ?? 3, name)
+      const moves = await knownMovesOf(cluster, name)
+      const partitions = found!.partitions
+        .map((one) => ({
+          partition: one.partitionIndex,
+          leader: one.leaderId,
+          epoch: one.leaderEpoch,
+          replicas: [...one.replicaNodes],
+          isr: [...one.isrNodes],
+          ...movingOf(moves, one.partitionIndex),
+        }))
+        .sort((a, b) => a.partition - b.partition)
+      const configs = await topicSettings(cluster, name)
+      if (format === 'json' || format === 'ndjson') {
+        print(JSON.stringify({ name, id: found!.topicId, configs, partitions }, null, 2))
+        return
+      }
+      if (format === 'yaml') {
+        for (const line of yamlOf({ name, id: found!.topicId, configs, partitions }, ''))
+          print(line)
+        return
+      }
+      print(`topic ${name}  id ${found!.topicId}`)
+      for (const [key, value] of Object.entries(configs)) print(`  ${key}=${value}`)
+      printRows(
+        partitions,
+        [
+          { title: 'PARTITION', value: (row) => row.partition },
+          { title: 'LEADER', value: (row) => row.leader },
+          { title: 'REPLICAS', value: (row) => row.replicas.join(',') },
+          { title: 'ISR', value: (row) => row.isr.join(',') },
+          { title: 'EPOCH', value: (row) => row.epoch, isWide: true },
+        ],
+        format,
+      )
+      for (const move of moves) print(`partition ${move.partition} ${outlook(move)}`)
+    }),
+  )
+}
+
+/** Lists reassignments if possible. The rest of `describe` works without a controller. */
+async function knownMovesOf(cluster: Cluster, name: string): Promise<Move[]> {
+  try {
+    return await movesOf(cluster, name, Math.min(cluster.options.timeoutMs, MOVES_MS))
+  } catch (error) {
+    if (!(error instanceof KafkaError || error instanceof ClientError)) throw error
+    say(`whether replicas are on the move is not known: ${error.message}`)
+    return []
+  }
+}
+
+/** Returns the extra fields shown for a partition that is being reassigned. */
+function movingOf(moves: readonly Move[], index: number): Partial<Move> {
+  const move = moves.find(({ partition }) => partition === index)
+  if (move === undefined) return {}
+  const { adding, removing, waitsFor, away } = move
+  return { adding, removing, waitsFor, away }
+}
+
+/** Returns the settings that are overridden for a topic. */
+async function topicSettings(cluster: Cluster, name: string): Promise<Record<string, string>> {
+  const answer = await cluster.request(undefined, describeConfigs, {
+    resources: [{ resourceType: TOPIC_RESOURCE, resourceName: name, configurationKeys: null }],
+    includeSynonyms: false,
+    includeDocumentation: false,
+  })
+  const result = answer.results[0]
+  check(result?.errorCode ?? -1, result?.errorMessage ?? name)
+  const own = result!.configs.filter((config) => config.configSource === DYNAMIC_TOPIC_CONFIG)
+  return Object.fromEntries(own.map((config) => [config.name, config.value ?? '']))
+}
+
+function addAlter(topic: Command): void {
+  withSharedOptions(
+    topic.command('alter <name>').description('Change the settings of a topic or add partitions'),
+  )
+    .option('-p, --partitions <n>', 'Increase the number of partitions to this total')
+    .option('-c, --config <key=value...>', 'Topic settings to add or change')
+    .option('-d, --delete-config <key...>', 'Topic settings to reset to their defaults')
+    .action(
+      (
+        name: string,
+        options: SharedOptions & {
+          partitions?: string
+          config?: string[]
+          deleteConfig?: string[]
+        },
+      ) =>
+        withCluster(options, async (cluster) => {
+          const changes = [
+            ...(options.config ?? []).map((text) => ({
+              ...splitSetting(text),
+              configOperation: SET,
+            })),
+            ...(options.deleteConfig ?? []).map((key) => ({
+              name: key,
+              value: null,
+              configOperation: DELETE,
+            })),
+          ]
+          if (changes.length > 0) await alterSettings(cluster, name, changes)
+          if (options.partitions !== undefined) {
+            await grow(cluster, name, wholeNumber(options.partitions, '--partitions'))
+          }
+          say(`changed topic ${name}`)
+        }),
+    )
+}
+
+async function alterSettings(
+  cluster: Cluster,
+  name: string,
+  configs: { name: string; value: string | null; configOperation: number }[],
+): Promise<void> {
+  const controller = await cluster.controller()
+  const answer = await controller.request(
+    incrementalAlterConfigs,
+    {
+      resources: [{ resourceType: TOPIC_RESOURCE, resourceName: name, configs }],
+      validateOnly: false,
+    },
+    cluster.options.timeoutMs,
+  )
+  for (const { errorCode, errorMessage } of answer.responses) check(errorCode, errorMessage ?? name)
+}
+
+async function grow(cluster: Cluster, name: string, count: number): Promise<void> {
+  const controller = await cluster.controller()
+  const answer = await controller.request(
+    createPartitions,
+    {
+      topics: [{ name, count, assignments: null }],
+      timeoutMs: cluster.options.timeoutMs,
+      validateOnly: false,
+    },
+    cluster.options.timeoutMs,
+  )
+  for (const { errorCode, errorMessage } of answer.results) check(errorCode, errorMessage ?? name)
+}
+
+function addDelete(topic: Command): void {
+  withSharedOptions(
+    topic.command('delete <name...>').description('Delete topics and all their records'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((names: string[], options: SharedOptions & { yes?: boolean }) =>
+      withCluster(options, async (cluster) => {
+        await ask(`delete ${names.join(', ')} and all records in them?`, options.yes === true)
+        await removeTopics(cluster, names)
+      }),
+    )
+}
+
+function splitSetting(text: string): { name: string; value: string } {
+  const at = text.indexOf('=')
+  if (at < 1) throw new UserError(`'${text}' is not a setting: write key=value`, EXIT.usage)
+  return { name: text.slice(0, at), value: text.slice(at + 1) }
+}
+
+function numberOr(text: string | undefined, name: string, fallback: number): number {
+  return text === undefined ? fallback : wholeNumber(text, name)
+}

@@ -1,0 +1,243 @@
+/** odradek transaction list|describe|abort */
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
+import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
+import { listTransactions } from '../../kafka/api/66-list-transactions.ts'
+import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
+import { CoordinatorLink, TRANSACTION_KEY } from '../../kafka/client/coordinator.ts'
+import { persist } from '../../kafka/client/retry.ts'
+import { TRANSACTIONAL_ID_NOT_FOUND } from '../../wire/errors.ts'
+import { fromEachNode } from '../client/each-node.ts'
+import {
+  EXIT,
+  inTime,
+  type SharedOptions,
+  wholeNumber,
+  withCluster,
+  withSharedOptions,
+} from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { type Format, printRows, say } from '../output.ts'
+import {
+  abortHanging,
+  findHanging,
+  type HangingFilter,
+  type HangingTransaction,
+} from './hanging-transactions.ts'
+
+const SECOND_MS = 1000
+/** The transaction timeout of the producer that briefly takes over the transactional ID. */
+const TIMEOUT_MS = 60_000
+
+interface HangingOptions extends SharedOptions {
+  readonly hanging?: boolean
+  readonly topic?: string
+  readonly partition?: string
+  readonly producerId?: string
+  readonly startOffset?: string
+}
+
+export function addTransactionCommands(program: Command): void {
+  const group = program.command('transaction').description('List, describe or abort transactions')
+  withFilterOptions(
+    withSharedOptions(group.command('list').description('List transactions'))
+      .option('--open <seconds>', 'List only transactions that have been open for longer', '')
+      .option('--hanging', 'List open transactions that no coordinator will complete'),
+  ).action((options: HangingOptions & { open: string }) => {
+    const filter = filterOf(options)
+    if (filter !== undefined && options.open !== '') {
+      throw new UserError('--open and --hanging cannot be used together', EXIT.usage)
+    }
+    return withCluster(options, (cluster, format) =>
+      filter === undefined
+        ? list(cluster, options.open, format)
+        : listHanging(cluster, filter, format),
+    )
+  })
+  withSharedOptions(
+    group
+      .command('describe <id>')
+      .description('Show the state, producer and partitions of a transaction'),
+  ).action((id: string, options: SharedOptions) =>
+    withCluster(options, (cluster, format) => describe(cluster, id, format)),
+  )
+  withFilterOptions(
+    withSharedOptions(
+      group.command('abort [id]').description('Abort a transaction and fence its producer'),
+    ).option('--hanging', 'Abort hanging transactions instead of naming a transactional ID'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((id: string | undefined, options: HangingOptions & { yes?: boolean }) => {
+      const filter = filterOf(options)
+      if ((id === undefined) === (filter === undefined)) {
+        throw new UserError('Specify either a transactional ID or --hanging', EXIT.usage)
+      }
+      const isConfirmed = options.yes === true
+      return withCluster(options, async (cluster) => {
+        if (id !== undefined) await abort(cluster, id, isConfirmed)
+        else if ((await abortAllHanging(cluster, filter!, isConfirmed)) === 0) {
+          throw new UserError('No matching hanging transaction was found', EXIT.notFound)
+        }
+      })
+    })
+}
+
+function withFilterOptions(command: Command): Command {
+  return command
+    .option('--topic <name>', 'With --hanging: only in this topic')
+    .option('--partition <index>', 'With --hanging and --topic: only in this partition')
+    .option('--producer-id <id>', 'With --hanging: only from this producer')
+    .option('--start-offset <offset>', 'With --hanging and --partition: only at this offset')
+}
+
+/** Returns undefined without --hanging. Throws UserError for an invalid combination of options. */
+function filterOf(options: HangingOptions): HangingFilter | undefined {
+  const { hanging, topic, partition, producerId, startOffset } = options
+  const dependencies = [
+    ['--topic', topic, '--hanging', hanging],
+    ['--producer-id', producerId, '--hanging', hanging],
+    ['--partition', partition, '--topic', topic],
+    ['--start-offset', startOffset, '--partition', partition],
+  ] as const
+  for (const [name, value, required, requiredValue] of dependencies) {
+    if (value !== undefined && requiredValue === undefined) {
+      throw new UserError(`${name} requires ${required}`, EXIT.usage)
+    }
+  }
+  if (hanging !== true) return undefined
+  const number = (text: string | undefined, name: string) =>
+    text === undefined ? undefined : wholeNumber(text, name)
+  return {
+    topic,
+    partition: number(partition, '--partition'),
+    producerId: number(producerId, '--producer-id'),
+    startOffset: number(startOffset, '--start-offset'),
+  }
+}
+
+async function listHanging(cluster: Cluster, filter: HangingFilter, format: Format): Promise<void> {
+  const { hanging, expectAll } = await findHanging(cluster, filter)
+  const timeOf = (timestampMs: number) => (timestampMs < 0 ? null : new Date(timestampMs).toJSON())
+  printRows(
+    hanging,
+    [
+      { title: 'TOPIC', value: (row) => row.topic },
+      { title: 'PARTITION', value: (row) => row.partition },
+      { title: 'PRODUCER', value: (row) => row.producerId },
+      { title: 'EPOCH', value: (row) => row.producerEpoch },
+      { title: 'COORDINATOR EPOCH', value: (row) => row.coordinatorEpoch, isWide: true },
+      { title: 'START OFFSET', value: (row) => row.startOffset },
+      { title: 'LAST WRITE', value: (row) => timeOf(row.lastTimestampMs) ?? '-' },
+      { title: 'ID', value: (row) => row.transactionalId ?? '-' },
+    ],
+    format,
+  )
+  if (hanging.length > 0) say('Use `odradek transaction abort --hanging` to end them')
+  expectAll()
+}
+
+/** Returns the number of hanging transactions that matched the filter. */
+async function abortAllHanging(
+  cluster: Cluster,
+  filter: HangingFilter,
+  isConfirmed: boolean,
+): Promise<number> {
+  const { hanging, expectAll } = await findHanging(cluster, filter)
+  const nameOf = ({ producerId, topic, partition, startOffset }: HangingTransaction) =>
+    `transaction of producer ${producerId} in ${topic}:${partition} at offset ${startOffset}`
+  if (hanging.length > 0) {
+    if (!isConfirmed) for (const one of hanging) say(`Found a hanging ${nameOf(one)}`)
+    await ask('abort these transactions and discard their records?', isConfirmed)
+  }
+  for (const one of hanging) {
+    await abortHanging(cluster, one)
+    say(`Aborted the ${nameOf(one)}`)
+  }
+  expectAll()
+  return hanging.length
+}
+
+async function list(cluster: Cluster, open: string, format: Format): Promise<void> {
+  const durationFilter = open === '' ? -1 : wholeNumber(open, '--open') * SECOND_MS
+  const found = await fromEachNode(cluster, 'transactions', async (node) => {
+    const filters = { stateFilters: [], producerIdFilters: [], durationFilter }
+    const answer = await cluster.request(node, listTransactions, filters)
+    check(answer.errorCode, `transactions of node ${node}`)
+    return [...answer.transactionStates].map((one) => {
+      const { transactionalId: id, transactionState: state, producerId: producer } = one
+      return { id, state, producer, node }
+    })
+  })
+  printRows(
+    found.rows,
+    [
+      { title: 'ID', value: (row) => row.id },
+      { title: 'STATE', value: (row) => row.state },
+      { title: 'PRODUCER', value: (row) => row.producer },
+      { title: 'COORDINATOR', value: (row) => row.node },
+    ],
+    format,
+  )
+  found.expectAll()
+}
+
+async function find(cluster: Cluster, id: string) {
+  const { timeoutMs } = cluster.options
+  const link = new CoordinatorLink(cluster, id, TRANSACTION_KEY)
+  const found = persist(cluster, cluster.clock.monotonicMs() + timeoutMs, async () => {
+    const answer = await link.ask(describeTransactions, () => ({ transactionalIds: [id] }), {
+      timeoutMs,
+    })
+    const [found] = answer.transactionStates
+    if (found?.errorCode !== 0) link.forget()
+    check(found?.errorCode ?? -1, id)
+    return found!
+  })
+  try {
+    return await inTime(cluster, found, `the coordinator of ${id}`)
+  } catch (error) {
+    if (!(error instanceof KafkaError) || error.code !== TRANSACTIONAL_ID_NOT_FOUND) throw error
+    const hint = '`odradek transaction list --hanging` finds transactions without a coordinator'
+    throw new UserError(`Transactional ID ${id} does not exist; ${hint}`, EXIT.failure, {
+      cause: error,
+    })
+  }
+}
+
+async function describe(cluster: Cluster, id: string, format: Format): Promise<void> {
+  const found = await find(cluster, id)
+  const { transactionState, producerId, producerEpoch, transactionStartTimeMs: startedMs } = found
+  const since = startedMs > 0 ? `  open since ${new Date(startedMs).toISOString()}` : ''
+  say(`${id}  ${transactionState}  producer ${producerId} epoch ${producerEpoch}${since}`)
+  const rows = found.topics.flatMap(({ topic, partitions }) =>
+    partitions.map((partition) => ({ topic, partition })),
+  )
+  printRows(
+    rows,
+    [
+      { title: 'TOPIC', value: (row) => row.topic },
+      { title: 'PARTITION', value: (row) => row.partition },
+    ],
+    format,
+  )
+}
+
+/** Aborts an open transaction by taking over its transactional ID, which fences the producer. */
+export async function abort(cluster: Cluster, id: string, isAnswered: boolean): Promise<void> {
+  const { transactionState, producerId } = await find(cluster, id)
+  if (transactionState !== 'Ongoing') {
+    // The coordinator may have lost track of a transaction that is still open in its partitions.
+    if ((await abortAllHanging(cluster, { producerId }, isAnswered)) > 0) return
+    throw new UserError(`${id} has nothing open: it is ${transactionState}`)
+  }
+  await ask(`abort what producer ${producerId} has open as ${id}, and fence it?`, isAnswered)
+  const { timeoutMs } = cluster.options
+  const link = new CoordinatorLink(cluster, id, TRANSACTION_KEY)
+  const body = { transactionalId: id, transactionTimeoutMs: TIMEOUT_MS }
+  await persist(cluster, cluster.clock.monotonicMs() + timeoutMs, async () => {
+    const answer = await link.ask(initProducerId, () => body, { timeoutMs })
+    check(answer.errorCode, id)
+  })
+  say(`${id} is aborted`)
+}

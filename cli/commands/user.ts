@@ -1,0 +1,115 @@
+/** odradek user list|add|delete */
+import { readFileSync } from 'node:fs'
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { realRandom } from '../../base/real/random.ts'
+import { describeUserScramCredentials } from '../../kafka/api/50-describe-user-scram-credentials.ts'
+import {
+  type AlterUsersRequest,
+  alterUserScramCredentials,
+} from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import type { ScramMechanism } from '../../security/mechanisms.ts'
+import {
+  ITERATIONS_MIN,
+  SALT_BYTES,
+  SCRAM,
+  saltPassword,
+  scramOfCode,
+} from '../../security/scram.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
+import { ask } from '../confirm.ts'
+import { type Format, print, printRows, say } from '../output.ts'
+
+const MECHANISMS = Object.keys(SCRAM) as ScramMechanism[]
+const PASSWORD_BYTES = 18
+
+export function addUserCommands(program: Command): void {
+  const group = program.command('user').description('Manage the SCRAM credentials of SASL users')
+  withSharedOptions(
+    group.command('list').description('List users and their SCRAM mechanisms'),
+  ).action((options: SharedOptions) => withCluster(options, list))
+  withSharedOptions(
+    group
+      .command('add <name>')
+      .description('Create a user or replace its password, and print the generated password'),
+  )
+    .option(
+      '--password-stdin',
+      'Read the password from the first line of standard input instead of generating one',
+    )
+    .action((name: string, options: SharedOptions & { passwordStdin?: boolean }) =>
+      withCluster(options, (cluster) => add(cluster, name, options.passwordStdin === true)),
+    )
+  withSharedOptions(
+    group
+      .command('delete <name>')
+      .description('Delete the credentials of a user; existing connections stay open'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((name: string, options: SharedOptions & { yes?: boolean }) =>
+      withCluster(options, async (cluster) => {
+        await ask(`delete user ${name}?`, options.yes === true)
+        await remove(cluster, name)
+      }),
+    )
+}
+
+async function list(cluster: Cluster, format: Format): Promise<void> {
+  const answer = await cluster.request(undefined, describeUserScramCredentials, { users: null })
+  check(answer.errorCode, 'users')
+  const rows = [...answer.results].map(({ user: name, credentialInfos }) => {
+    const mechanisms = [...credentialInfos].map(({ mechanism }) => scramOfCode(mechanism))
+    return { name, mechanisms: mechanisms.join(', ') }
+  })
+  printRows(
+    rows,
+    [
+      { title: 'NAME', value: (row) => row.name },
+      { title: 'LOGIN', value: (row) => row.mechanisms },
+    ],
+    format,
+  )
+}
+
+async function add(cluster: Cluster, name: string, isGiven: boolean): Promise<void> {
+  const password = isGiven
+    ? givenPassword()
+    : realRandom.bytes(PASSWORD_BYTES).toString('base64url')
+  const upsertions = await Promise.all(
+    MECHANISMS.map(async (mechanism) => {
+      const salted = { salt: realRandom.bytes(SALT_BYTES), iterations: ITERATIONS_MIN }
+      const saltedPassword = await saltPassword(mechanism, password, salted)
+      return { name, mechanism: SCRAM[mechanism].code, ...salted, saltedPassword }
+    }),
+  )
+  await alter(cluster, { deletions: [], upsertions })
+  say(`user ${name} may log in${isGiven ? '' : ' with this password:'}`)
+  if (!isGiven) print(password)
+}
+
+function givenPassword(): string {
+  const [password = ''] = readFileSync(0, 'utf8').split(/\r?\n/)
+  if (password !== '') return password
+  throw new UserError('--password-stdin: the input begins with no password', EXIT.usage)
+}
+
+async function remove(cluster: Cluster, name: string): Promise<void> {
+  const users = [{ name }]
+  const answer = await cluster.request(undefined, describeUserScramCredentials, { users })
+  const [found] = answer.results
+  check(found?.errorCode ?? 0, `user ${name}`)
+  const deletions = [...(found?.credentialInfos ?? [])].map(({ mechanism }) => ({
+    name,
+    mechanism,
+  }))
+  await alter(cluster, { deletions, upsertions: [] })
+  say(`user ${name} is deleted; who is connected stays so`)
+}
+
+async function alter(cluster: Cluster, changes: AlterUsersRequest): Promise<void> {
+  const answer = await cluster.request(undefined, alterUserScramCredentials, changes)
+  for (const { user, errorCode, errorMessage } of answer.results) {
+    check(errorCode, errorMessage ?? `user ${user}`)
+  }
+}

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { loadSettings } from '../../config/load.ts'
+import { expectFree, expectNodes, expectShared, fileOf, planNodes } from './dev-node.ts'
+
+describe('cli/dev/dev-node', () => {
+  let root: string
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'odradek-'))
+  })
+  afterEach(() => rmSync(root, { recursive: true }))
+
+  const holds = (nodes: readonly number[]) => {
+    for (const id of nodes) writeFileSync(join(root, `node-${id}.properties`), '')
+  }
+  const started = (id: number) => {
+    mkdirSync(join(root, String(id)))
+    writeFileSync(join(root, String(id), 'meta.properties'), '')
+  }
+
+  it('does not wait for a majority that --nodes left out', () => {
+    holds([1, 2, 3])
+    started(1)
+    expectNodes(root, 3)
+    assert.throws(() => expectNodes(root, 1), /has a cluster of 3 nodes: run it with --nodes 3, or/)
+    assert.throws(() => expectNodes(root, 5), /has a cluster of 3 nodes/)
+  })
+
+  it('takes any number of nodes where none has started yet', () => {
+    expectNodes(join(root, 'not-there'), 1)
+    expectNodes(root, 1)
+    holds([1, 2, 3, 4, 5])
+    expectNodes(root, 3)
+  })
+
+  it('refuses a setting for all nodes that each must have for itself', () => {
+    const plans = planNodes(root, 3, 9092)
+    expectShared(['num.partitions', 'log.retention.ms'], plans)
+    for (const name of ['http.address', 'node.id', 'log.dir']) {
+      assert.throws(() => expectShared([name], plans), /chooses it for each node: see --nodes/)
+    }
+  })
+
+  it('writes a file with which the same node starts again', () => {
+    const plans = planNodes('C:\\data', 3, 9092)
+    const text = fileOf(plans[1]!, plans, { 'log.retention.ms': '5000' })
+    const settings = loadSettings({ file: { path: 'node-2.properties', text }, profile: 'dev' })
+    assert.equal(settings.nodeId, 2)
+    assert.equal(settings.number('log.retention.ms'), 5000)
+    assert.deepEqual(settings.logDirectories, [plans[1]!.directory])
+  })
+
+  it('does not take the nodes of another cluster for its own', async () => {
+    const other = createServer((_, response) => response.end('ready'))
+    await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
+    const httpPort = (other.address() as AddressInfo).port
+    await assert.rejects(expectFree([{ httpPort }]), /is taken: stop what runs there, or choose/)
+    other.closeAllConnections()
+    await new Promise((resolve) => other.close(resolve))
+    await expectFree([{ httpPort }])
+  })
+})

@@ -1,0 +1,226 @@
+/** One node of `odradek dev`: its ports, its configuration file and its process. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { UserError } from '../../base/errors.ts'
+import { parseProperties } from '../../config/properties.ts'
+import { PROGRAM } from '../../node/version.ts'
+import type { ReadyNode } from '../server/node-process.ts'
+import { nodeAt } from '../server/resource-holder.ts'
+import { cutsFileOf, readSettingsFile, splitFlags } from '../server/settings-file.ts'
+import { type DevSecurity, secureSettings, writeSecret } from './dev-security.ts'
+
+export interface DevPlan {
+  readonly id: number
+  readonly directory: string
+  readonly kafka: string
+  readonly cluster: string
+  readonly httpPort: number
+  /** If undefined, all connections use plaintext. */
+  readonly security?: DevSecurity
+}
+
+const NODE_PORT_STEP = 100
+const CLUSTER_PORT_OFFSET = 1
+const HTTP_PORT_OFFSET = 552 // Kafka port 9092 gives HTTP port 9644.
+const HOST = '127.0.0.1'
+
+export function planNodes(root: string, count: number, firstPort: number): readonly DevPlan[] {
+  return Array.from({ length: count }, (_, at) => {
+    const port = firstPort + NODE_PORT_STEP * at
+    return {
+      id: at + 1,
+      directory: join(root, String(at + 1)),
+      kafka: `${HOST}:${port}`,
+      cluster: `${HOST}:${port + CLUSTER_PORT_OFFSET}`,
+      httpPort: port + HTTP_PORT_OFFSET,
+    }
+  })
+}
+
+/**
+ * Throws UserError if `root` holds the data of a cluster with a different number of nodes. Fewer
+ * nodes might wait for a majority, and additional ones would join only as observers.
+ */
+export function expectNodes(root: string, count: number): void {
+  if (!existsSync(root)) return
+  const names = readdirSync(root)
+  const held = names.filter((name) => /^node-\d\.properties$/.test(name)).length
+  const hasRecords = names.some((name) => existsSync(join(root, name, 'meta.properties')))
+  if (!hasRecords || held === 0 || held === count) return
+  const nodes = held === 1 ? '1 node' : `${held} nodes`
+  const instead = `run it with --nodes ${held}, or name another directory with --data`
+  throw new UserError(`${root} has a cluster of ${nodes}: ${instead}`)
+}
+
+/**
+ * Throws UserError if nodes in `root` are running. Their configuration files would be overwritten,
+ * so a restarted node would come back with different settings.
+ */
+export function expectIdle(root: string): void {
+  if (!existsSync(root)) return
+  for (const name of readdirSync(root).filter((one) => /^node-\d\.properties$/.test(one))) {
+    const file = join(root, name)
+    const known = parseProperties(readSettingsFile(file))
+    const address = known.find((one) => one.name === 'http.address')?.value ?? ''
+    const owner = nodeAt(Number(address.split(':').at(-1)))
+    if (owner?.includes(file) !== true) continue
+    const instead = 'stop it, or name another directory with --data'
+    throw new UserError(`the cluster in ${root} runs: ${instead}. ${owner}`)
+  }
+}
+
+/**
+ * Throws UserError if a planned HTTP port is in use. Otherwise, responses from another cluster
+ * could be mistaken for those of the new nodes.
+ */
+export async function expectFree(plans: readonly Pick<DevPlan, 'httpPort'>[]): Promise<void> {
+  for (const { httpPort } of plans) {
+    if (!(await isTaken(httpPort))) continue
+    const instead = 'stop what runs there, or choose other ports with --port'
+    const owner = nodeAt(httpPort)
+    const more = owner === undefined ? '' : `. ${owner}`
+    throw new UserError(`${HOST}:${httpPort} is taken: ${instead}${more}`)
+  }
+}
+
+function isTaken(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(port, HOST)
+    socket.once('error', () => resolve(false))
+    socket.once('connect', () => {
+      socket.destroy()
+      resolve(true)
+    })
+  })
+}
+
+/** Throws UserError if one of `names` is a setting that `odradek dev` chooses for each node. */
+export function expectShared(names: readonly string[], plans: readonly DevPlan[]): void {
+  const chosen = new Set([...Object.keys(chosenFor(plans[0]!, plans)), 'log.dir'])
+  chosen.delete('sasl.enabled.mechanisms')
+  const name = names.find((one) => chosen.has(one))
+  if (name === undefined) return
+  const instead = 'see --nodes, --port and --data, or run nodes of your own with odradek start'
+  throw new UserError(`--set ${name}: odradek dev chooses it for each node: ${instead}`, 2)
+}
+
+export interface NodeEnd {
+  /** The exit code, which is 0 after a requested stop. */
+  readonly code: number
+  /** A human-readable description of how the process ended. */
+  readonly how: string
+}
+
+export class DevNode {
+  readonly plan: DevPlan
+  readonly gone: Promise<NodeEnd>
+  readonly #file: string
+  readonly #child: ChildProcess
+  readonly #ready: Promise<ReadyNode | undefined>
+
+  constructor(root: string, plan: DevPlan, all: readonly DevPlan[], settings: readonly string[]) {
+    this.plan = plan
+    this.#file = join(root, `node-${plan.id}.properties`)
+    mkdirSync(root, { recursive: true })
+    const text = fileOf(plan, all, splitFlags(settings))
+    if (plan.security === undefined) writeFileSync(this.#file, text)
+    else writeSecret(this.#file, text)
+    rmSync(cutsFileOf(this.#file), { force: true }) // Left over from the previous run.
+    const level = process.env['ODRADEK_LOG_LEVEL'] ?? 'warn'
+    const flags = settings.flatMap((text) => ['--set', text])
+    const program = fileURLToPath(PROGRAM)
+    this.#child = spawn(
+      process.execPath,
+      [program, 'start', this.#file, '--profile', 'dev', '--log-level', level, ...flags],
+      // A separate process group means that Ctrl-C reaches only this process, which then stops the
+      // nodes. On Windows it also creates a console, which is hidden. The IPC channel closes if
+      // this process is killed, and the node then stops. The log level variable is for this process
+      // only: a node would interpret it as a setting.
+      {
+        stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+        detached: true,
+        windowsHide: true,
+        env: { ...process.env, ODRADEK_LOG_LEVEL: undefined },
+      },
+    )
+    this.gone = new Promise((resolve) => {
+      this.#child.once('exit', (code, signal) => {
+        const how = signal ?? `exit code ${code}`
+        resolve({ code: signal === null ? (code ?? 1) : 1, how })
+      })
+    })
+    this.#ready = new Promise((resolve) => {
+      this.#child.once('message', (said) => resolve(said as ReadyNode))
+      void this.gone.then(() => resolve(undefined))
+    })
+  }
+
+  get pid(): number {
+    return this.#child.pid ?? 0
+  }
+
+  get startCommand(): string {
+    return `npx odradek start ${this.#file} --profile dev`
+  }
+
+  /** Starts a controlled shutdown, in which the node moves leadership away and closes its logs. */
+  stop(): void {
+    // On Windows any signal kills the process, so disconnect instead, which makes the node stop.
+    if (process.platform !== 'win32') this.#signal('SIGTERM')
+    else if (this.#child.connected) this.#child.disconnect()
+  }
+
+  kill(): void {
+    this.#signal('SIGKILL')
+  }
+
+  #signal(name: 'SIGTERM' | 'SIGKILL'): void {
+    if (this.#child.exitCode === null && this.#child.signalCode === null) this.#child.kill(name)
+  }
+
+  /**
+   * Waits for readiness. Returns undefined if the node exits first; throws UserError on timeout.
+   */
+  async ready(timeoutMs: number): Promise<ReadyNode | undefined> {
+    let timer: NodeJS.Timeout | undefined
+    const isLate = new Promise<never>((_, reject) => {
+      const error = new UserError(`node ${this.plan.id} is not ready in time; its log says why`)
+      timer = setTimeout(() => reject(error), timeoutMs)
+    })
+    return Promise.race([this.#ready, isLate]).finally(() => clearTimeout(timer))
+  }
+}
+
+/** Returns the settings that are specific to a node or on which all nodes must agree. */
+function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string, string> {
+  const { security } = plan
+  const name = security === undefined ? 'PLAINTEXT' : 'SASL_SSL'
+  return {
+    'process.roles': 'broker,controller',
+    'node.id': String(plan.id),
+    listeners: `${name}://${plan.kafka},CONTROLLER://${plan.cluster}`,
+    'advertised.listeners': `${name}://${plan.kafka}`,
+    'controller.listener.names': 'CONTROLLER',
+    'controller.quorum.voters': all.map(({ id, cluster }) => `${id}@${cluster}`).join(','),
+    'log.dirs': plan.directory,
+    'http.address': `${HOST}:${plan.httpPort}`,
+    ...(security && secureSettings(dirname(plan.directory), plan.id, security)),
+  }
+}
+
+/** Renders a node's configuration file, including `--set` values so that a restart keeps them. */
+export function fileOf(
+  plan: DevPlan,
+  all: readonly DevPlan[],
+  shared: Readonly<Record<string, string>>,
+): string {
+  const note = '# Written by odradek dev at each start: pass --set key=value to change a setting.\n'
+  // Escape the backslashes in Windows paths, as the properties format requires.
+  const lines = Object.entries({ ...chosenFor(plan, all), ...shared }).map(
+    ([name, value]) => `${name}=${value.replaceAll('\\', '\\\\')}\n`,
+  )
+  return note + lines.join('')
+}

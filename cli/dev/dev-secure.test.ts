@@ -1,0 +1,213 @@
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import fs, {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { gunzipSync } from 'node:zlib'
+import { type Admin, Kafka, logLevel } from 'kafkajs'
+
+const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
+const READY_MS = 50_000
+/** Of settings. */
+const BROKER = 4
+
+describe('cli/dev --secure', () => {
+  const port = 17_500 + (process.pid % 90) * 5
+  let data: string
+  let dev: ChildProcess | undefined
+  /** Of all nodes. */
+  let log = ''
+
+  beforeEach(() => {
+    data = mkdtempSync(join(tmpdir(), 'odradek-secure-'))
+  })
+  afterEach(async () => {
+    await stop()
+    rmSync(data, { recursive: true, force: true })
+  })
+
+  /** What it printed once it was ready. */
+  async function start(...options: readonly string[]): Promise<string> {
+    const args = [MAIN, 'dev', '--nodes', '2', '--data', data, '--port', `${port}`, ...options]
+    const child = spawn(process.execPath, args, {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      env: { ...process.env, ODRADEK_LOG_LEVEL: 'info' },
+    })
+    dev = child
+    child.stderr.on('data', (chunk: Buffer) => {
+      log += chunk
+    })
+    let said = ''
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => reject(new Error(`not ready: ${said}`)), READY_MS)
+      child.stdout.on('data', (chunk: Buffer) => {
+        said += chunk
+        if (!said.includes('new Kafka(')) return
+        clearTimeout(timer)
+        resolve(said)
+      })
+    })
+  }
+
+  async function stop(): Promise<void> {
+    if (dev === undefined || dev.exitCode !== null) return
+    dev.kill('SIGTERM')
+    await once(dev, 'exit')
+  }
+
+  /** The line for kafkajs, as a person pastes it. */
+  function adminBy(line: string): Admin {
+    const made = new Function('Kafka', 'fs', `return ${line}`)
+    const quiet = class extends Kafka {
+      constructor(options: ConstructorParameters<typeof Kafka>[0]) {
+        super({ ...options, logLevel: logLevel.NOTHING, retry: { retries: 0 } })
+      }
+    }
+    return (made(quiet, fs) as Kafka).admin()
+  }
+
+  const lineIn = (said: string) => /new Kafka\(.*\)/.exec(said)![0]
+
+  /** `change` is made to the line before. */
+  async function topicsBy(said: string, change = (line: string) => line): Promise<string[]> {
+    const admin = adminBy(change(lineIn(said)))
+    try {
+      await admin.connect()
+      return await admin.listTopics()
+    } finally {
+      await admin.disconnect()
+    }
+  }
+
+  /** Those for our own commands, and the same without the file, or with a wrong password. */
+  function ownCommands(said: string): void {
+    const [produce = '', consume = ''] = said.match(/(?<=npx odradek ).*/g) ?? []
+    const run = (line: string) => {
+      return spawnSync(process.execPath, [MAIN, ...line.split(' ')], { encoding: 'utf8' })
+    }
+    assert.equal(run(produce).status, 0)
+    assert.match(run(`${consume} --count 1`).stdout, /hello/)
+    const file = / --command-config (\S+)/.exec(produce)![1]!
+    const access = / -b .*/.exec(produce)![0].trimStart()
+    const password = run(`user add carol ${access}`).stdout.trim()
+    assert.match(run(`user list ${access}`).stdout, /^carol +SCRAM-SHA-256, SCRAM-SHA-512$/m)
+    const carol = join(data, 'carol.properties')
+    const login = `username="carol" password="${password}"`
+    writeFileSync(carol, readFileSync(file, 'utf8').replace(/username=.*"/, login))
+    const carols = produce.replace(file, carol)
+    assert.match(run(carols).stderr, /AUTHORIZATION_FAILED/)
+    assert.equal(run(`acl allow write describe --user carol --topic greetings ${access}`).status, 0)
+    assert.equal(run(carols).status, 0)
+    assert.match(run(`acl list --user carol ${access}`).stdout, /^User:carol +write +topic/m)
+    assert.equal(run(`acl delete --user carol --yes ${access}`).status, 0)
+    assert.equal(run(carols).status, 6)
+    assert.equal(run(`acl delete --user carol --yes ${access}`).status, 4)
+    assert.equal(run(`acl allow write --role writers --topic greet --prefix ${access}`).status, 0)
+    assert.equal(run(`role add writers carol ${access}`).status, 0)
+    assert.match(run(`role list ${access}`).stdout, /^writers +1 +carol$/m)
+    assert.equal(run(carols).status, 0)
+    assert.equal(run(`role remove writers carol ${access}`).status, 0)
+    assert.equal(run(carols).status, 6)
+    assert.equal(run(`role delete writers --yes ${access}`).status, 0)
+    assert.equal(run(`acl allow read --user carol ${access}`).status, 2)
+    assert.equal(run(`acl allow eat --user carol --topic greetings ${access}`).status, 2)
+    assert.equal(run(`user delete carol --yes ${access}`).status, 0)
+    assert.equal(run(produce.replace(file, carol)).status, 6)
+    assert.equal(run(`user delete carol --yes ${access}`).status, 4)
+    const wrong = join(data, 'wrong.properties')
+    writeFileSync(wrong, readFileSync(file, 'utf8').replace(/ password="[^"]+"/, ' password="x"'))
+    const denied = run(produce.replace(file, wrong))
+    assert.match(denied.stderr, /user or password is wrong/)
+    assert.equal(denied.status, 6)
+    const without = run(`topic list -b 127.0.0.1:${port} --timeout 2000`)
+    assert.match(without.stderr, /where it asks for TLS or a login, pass --command-config FILE/)
+    assert.equal(without.status, 3)
+    writeFileSync(wrong, readFileSync(file, 'utf8').replace('=SASL_SSL', '=SSL'))
+    const tlsAlone = run(`${produce.replace(file, wrong)} --timeout 2000`)
+    assert.match(tlsAlone.stderr, /where it asks for .*a login/)
+  }
+
+  /** Nothing that a node writes, keeps or answers has a secret. */
+  async function keepsSecrets(said: string): Promise<void> {
+    const secret = 'xyzzy, the password of a store'
+    const admin = adminBy(lineIn(said))
+    const broker = { type: BROKER, name: '1' }
+    await admin.connect()
+    const configEntries = [{ name: 'ssl.truststore.password', value: secret }]
+    const resources = [{ ...broker, configEntries }]
+    await admin.alterConfigs({ validateOnly: false, resources })
+    const answer = await admin.describeConfigs({ includeSynonyms: true, resources: [broker] })
+    await admin.disconnect()
+    assert.match(JSON.stringify(answer), /"ssl\.truststore\.password"/)
+    const file = join(data, 'bundle.tar.gz')
+    const settings = join(data, 'node-1.properties')
+    const http = `127.0.0.1:${port + 552}`
+    const args = [MAIN, 'debug', 'bundle', '--http', http, '--settings', settings, '--file', file]
+    const login = ['--command-config', join(data, 'security/client.properties')]
+    assert.equal(spawnSync(process.execPath, [...args, ...login]).status, 0)
+    const kept = readdirSync(data, { recursive: true, encoding: 'utf8' })
+      .filter((path) => /^\d/.test(path) && statSync(join(data, path)).isFile())
+      .map((path) => [path, readFileSync(join(data, path))] as const)
+    assert.ok(kept.some(([path]) => path.includes('__cluster_metadata')))
+    const password = /password: '([^']+)'/.exec(said)![1]!
+    const authorization = `Basic ${Buffer.from(`admin:${password}`).toString('base64')}`
+    const headers = { authorization, connection: 'close' }
+    const page = await (await fetch(`http://${http}/api/v1/config`, { headers })).text()
+    assert.match(page, /"sasl\.first\.users"/)
+    for (const [where, text] of [
+      ['the page of settings', Buffer.from(page)],
+      ['the log', Buffer.from(log)],
+      ['an answer', Buffer.from(JSON.stringify(answer))],
+      ['the bundle', gunzipSync(readFileSync(file))],
+      ...kept,
+    ] as const) {
+      assert.ok(!text.includes(secret) && !text.includes(password), `${where} has a secret`)
+    }
+    assert.match(log, /"audit":"change".*"names":\["4 1 ssl\.truststore\.password"\]/)
+    assert.match(log, /"audit":"refusal","principal":"User:carol"/)
+  }
+
+  it('lets in who pastes the line, and nobody else; the password stays', async () => {
+    const said = await start('--secure')
+    assert.deepEqual(await topicsBy(said), [])
+    ownCommands(said)
+    await keepsSecrets(said)
+    const refused: string[] = []
+    for (const change of [
+      (line: string) => line.replace(/password: '[^']+'/, "password: 'wrong'"),
+      (line: string) => line.replace(/username: '[^']+'/, "username: 'nobody'"),
+    ]) {
+      await assert.rejects(topicsBy(said, change), (error: Error) => {
+        refused.push(error.message)
+        return /user or password is wrong/.test(error.message)
+      })
+    }
+    assert.equal(refused[0], refused[1])
+    await assert.rejects(
+      topicsBy(said, (line) => line.replace(/ssl: \{[^}]*\}/, 'ssl: true')),
+      'a stranger has signed the certificate',
+    )
+    await assert.rejects(topicsBy(said, (line) => line.replace(/ssl: \{[^}]*\},/, '')))
+    for (const file of [
+      'node-1.properties',
+      'security/ca.key',
+      'security/secrets.key',
+      'security/client.properties',
+    ]) {
+      assert.equal(statSync(join(data, file)).mode & 0o077, 0, `${file} is the owner's alone`)
+    }
+    await stop()
+    const again = await start('--secure')
+    assert.equal(/new Kafka\(.*\)/.exec(again)![0], /new Kafka\(.*\)/.exec(said)![0])
+    assert.deepEqual(await topicsBy(again), ['greetings'])
+  })
+})

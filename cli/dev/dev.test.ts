@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
+const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
+const READY_MS = 50_000
+const GONE_MS = 50_000
+const LOOK_MS = 50
+
+const exists = (pid: number): boolean => {
+  try {
+    process.kill(pid, 0)
+    return true
+  } catch {
+    return false
+  }
+}
+
+async function allGone(pids: readonly number[]): Promise<boolean> {
+  for (let waitedMs = 0; pids.some(exists); waitedMs += LOOK_MS) {
+    if (waitedMs > GONE_MS) return false
+    await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+  }
+  return true
+}
+
+/** The process ids that the table of `odradek dev` shows. */
+async function nodesOf(dev: ChildProcess): Promise<number[]> {
+  let said = ''
+  const ready = new Promise<void>((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error(`not ready: ${said}`)), READY_MS)
+    dev.stdout!.on('data', (chunk: Buffer) => {
+      said += chunk
+      if (!said.includes('ready in')) return
+      clearTimeout(timer)
+      resolve()
+    })
+  })
+  await ready
+  return [...said.matchAll(/^ {2}\d +(\d+) /gm)].map((row) => Number(row[1]))
+}
+
+describe('cli/dev/dev', () => {
+  const port = 17_000 + (process.pid % 100) * 5
+  const command = `"${process.execPath}" "${MAIN}" dev --ephemeral --nodes 2 --port ${port}`
+  let shell: ChildProcess
+  let nodes: number[] = []
+  /** Has the directories of the nodes: who is killed does not remove them. */
+  let temporary: string
+  beforeEach(() => {
+    temporary = mkdtempSync(join(tmpdir(), 'odradek-dev-'))
+  })
+  afterEach(async () => {
+    for (const pid of nodes.filter(exists)) process.kill(pid, 'SIGKILL')
+    await allGone(nodes)
+    rmSync(temporary, { recursive: true, force: true })
+  })
+
+  it('leaves no node behind when npm, which was told to end, ends only its shell', async () => {
+    const env = { ...process.env, npm_lifecycle_event: 'start', TMPDIR: temporary }
+    shell = spawn('sh', ['-c', `${command}; true`], { env, stdio: ['ignore', 'pipe', 'ignore'] })
+    nodes = await nodesOf(shell)
+    assert.equal(nodes.length, 2)
+    shell.kill('SIGTERM')
+    await once(shell, 'exit')
+    assert.ok(await allGone(nodes), 'the nodes run on')
+  })
+
+  it('leaves the settings of nodes that run as they are', async () => {
+    const data = join(temporary, 'data')
+    const args = (first: number) => [
+      MAIN,
+      'dev',
+      '--nodes',
+      '1',
+      '--data',
+      data,
+      '--port',
+      `${first}`,
+    ]
+    shell = spawn(process.execPath, args(port), { stdio: ['ignore', 'pipe', 'ignore'] })
+    nodes = await nodesOf(shell)
+    const file = join(data, 'node-1.properties')
+    const before = readFileSync(file, 'utf8')
+    const other = spawnSync(process.execPath, args(port + 1000), { encoding: 'utf8' })
+    assert.match(other.stderr, /^odradek: the cluster in \S+ runs: stop it, or name another/)
+    assert.equal(other.status, 1)
+    assert.equal(readFileSync(file, 'utf8'), before)
+    shell.kill('SIGTERM')
+    await once(shell, 'exit')
+  })
+
+  it('stops its nodes in order on Windows, where a signal would kill them', async () => {
+    const args = ['--import', AS_WINDOWS, MAIN, 'dev', '--data', temporary, '--nodes', '2']
+    const env = { ...process.env, NODE_OPTIONS: `--import ${AS_WINDOWS}` }
+    const stdio = ['ignore', 'pipe', 'ignore'] as const
+    shell = spawn(process.execPath, [...args, '--port', String(port)], { env, stdio: [...stdio] })
+    nodes = await nodesOf(shell)
+    shell.kill('SIGINT')
+    assert.deepEqual(await once(shell, 'exit'), [0, null])
+    assert.equal(nodes.some(exists), false)
+  })
+
+  it('leaves no node behind when it is killed', async () => {
+    const args = [MAIN, 'dev', '--ephemeral', '--nodes', '2', '--port', String(port)]
+    const env = { ...process.env, TMPDIR: temporary }
+    shell = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'ignore'] })
+    nodes = await nodesOf(shell)
+    shell.kill('SIGKILL')
+    await once(shell, 'exit')
+    assert.ok(await allGone(nodes), 'the nodes run on')
+  })
+})

@@ -1,0 +1,185 @@
+/** odradek dev: runs a local cluster, with one child process per node, until Ctrl-C. */
+
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Command } from 'commander'
+import { UserError } from '../../base/errors.ts'
+import { RealDisk } from '../../base/real/disk.ts'
+import {
+  rejectForeignDirectories,
+  rejectForeignLocation,
+} from '../../metadata/identity/foreign-directories.ts'
+import { wholeNumber } from '../client/session.ts'
+import { print, say } from '../output.ts'
+import { expectNodeJs } from '../server/runtime.ts'
+import { splitFlags } from '../server/settings-file.ts'
+import { asSentence } from '../server/storage-errors.ts'
+import { clientLines } from './client-snippets.ts'
+import {
+  DevNode,
+  type DevPlan,
+  expectFree,
+  expectIdle,
+  expectNodes,
+  expectShared,
+  planNodes,
+} from './dev-node.ts'
+import { prepareSecurity } from './dev-security.ts'
+
+interface DevOptions {
+  readonly nodes: string
+  readonly data: string
+  readonly port: string
+  readonly set?: string[]
+  readonly ephemeral?: boolean
+  readonly secure?: boolean
+}
+
+const READY_TIMEOUT_MS = 60_000
+const NODES_MAX = 9
+const PARENT_LOOK_MS = 500
+
+export function addDevCommand(program: Command): void {
+  program
+    .command('dev')
+    .description('Run a local development cluster until Ctrl-C')
+    .option('--nodes <n>', 'Number of nodes, from 1 to 9', '3')
+    .option(
+      '--data <directory>',
+      'Directory for the data and configuration of the nodes',
+      '.odradek',
+    )
+    .option('--port <port>', 'Kafka port of the first node; each further node adds 100', '9092')
+    .option('--set <key=value...>', 'Broker settings to apply to every node')
+    .option('--ephemeral', 'Use a temporary data directory and delete it on exit')
+    .option('--secure', 'Enable TLS and SASL authentication; see docs/security.md')
+    .action(dev)
+}
+
+async function dev(options: DevOptions): Promise<void> {
+  expectNodeJs(process.versions)
+  const count = wholeNumber(options.nodes, '--nodes')
+  if (count < 1 || count > NODES_MAX) {
+    throw new UserError(`--nodes takes a number from 1 to ${NODES_MAX}`, 2)
+  }
+  const flags = splitFlags(options.set ?? [])
+  const root = options.ephemeral === true ? mkdtempSync(join(tmpdir(), 'odradek-')) : options.data
+  try {
+    expectNodes(root, count)
+    expectIdle(root)
+    const open = planNodes(root, count, wholeNumber(options.port, '--port'))
+    expectShared(Object.keys(flags), open)
+    expectNotForeign(
+      root,
+      open.map(({ directory }) => directory),
+    )
+    await expectFree(open)
+    const plans = options.secure === true ? secured(root, open) : open
+    if (options.secure === true) expectShared(Object.keys(flags), plans)
+    const nodes = plans.map((plan) => new DevNode(root, plan, plans, options.set ?? []))
+    const isStopping = forwardSignals(nodes)
+    process.exitCode = await run(nodes, isStopping)
+  } finally {
+    if (options.ephemeral === true) rmSync(root, { recursive: true, force: true })
+  }
+}
+
+/** The nodes check their own directories too, but only after their settings have been written. */
+function expectNotForeign(root: string, directories: readonly string[]): void {
+  try {
+    const disk = new RealDisk()
+    rejectForeignLocation(disk, root)
+    rejectForeignDirectories(disk, directories)
+  } catch (error) {
+    throw asSentence(error)
+  }
+}
+
+function secured(root: string, plans: readonly DevPlan[]): readonly DevPlan[] {
+  const nodeIds = plans.map(({ id }) => id)
+  const security = prepareSecurity(root, nodeIds)
+  return plans.map((plan) => ({ ...plan, security }))
+}
+
+/** Waits until all nodes have exited, and returns the exit code. */
+async function run(nodes: readonly DevNode[], isStopping: () => boolean): Promise<number> {
+  const ready = await Promise.race([
+    Promise.all(nodes.map((node) => node.ready(READY_TIMEOUT_MS))),
+    Promise.race(nodes.map((node) => node.gone)).then(() => [undefined]),
+  ])
+  const [first] = ready
+  if (first !== undefined && !ready.includes(undefined)) printTable(nodes, first.controller)
+  else if (!isStopping()) {
+    for (const node of nodes) node.stop()
+    await Promise.all(nodes.map((node) => node.gone))
+    return 1
+  }
+  const codes = await Promise.all(
+    nodes.map(async (node) => {
+      const end = await node.gone
+      if (!isStopping()) {
+        say(`node ${node.plan.id} ended (${end.how}); start it again: ${node.startCommand}`)
+      }
+      return end.code
+    }),
+  )
+  return isStopping() ? Math.max(...codes) : 1
+}
+
+/** The first signal stops the nodes gracefully, and a second one kills them. */
+function forwardSignals(nodes: readonly DevNode[]): () => boolean {
+  let count = 0
+  const forward = () => {
+    count++
+    if (count === 1) say('stopping; once more to stop at once')
+    for (const node of nodes) count === 1 ? node.stop() : node.kill()
+  }
+  process.on('SIGINT', forward)
+  process.on('SIGTERM', forward)
+  whenOrphanedByNpm(forward)
+  process.on('exit', () => {
+    for (const node of nodes) node.kill()
+  })
+  return () => count > 0
+}
+
+/**
+ * Calls `stop` when the parent process exits. npm sends signals to the shell between it and this
+ * process, and the shell does not forward them.
+ */
+function whenOrphanedByNpm(stop: () => void): void {
+  if (process.env['npm_lifecycle_event'] === undefined) return
+  const parent = process.ppid
+  const timer = setInterval(() => {
+    if (process.ppid === parent) return
+    clearInterval(timer)
+    stop()
+  }, PARENT_LOOK_MS)
+  timer.unref()
+}
+
+/** `controller` is the node that leads the metadata quorum. */
+function printTable(nodes: readonly DevNode[], controller: number): void {
+  const columns = (row: readonly string[]) =>
+    `  ${[6, 7, 10, 17, 25].map((width, at) => row[at]!.padEnd(width)).join('')}${row[5]}`
+  print(columns(['NODE', 'PID', 'ROLE', 'KAFKA', 'HTTP', 'DATA']))
+  for (const { plan, pid } of nodes) {
+    const role = plan.id === controller ? 'leader' : 'follower'
+    const http = `http://127.0.0.1:${plan.httpPort}`
+    print(columns([String(plan.id), String(pid), role, plan.kafka, http, plan.directory]))
+  }
+  const bootstrap = nodes.map((node) => node.plan.kafka).join(',')
+  // performance.now() is the time since this process started.
+  print(`  ready in ${(performance.now() / 1000).toFixed(1)} s · bootstrap ${bootstrap}`)
+  const security = nodes[0]!.plan.security
+  if (security !== undefined) {
+    for (const { client, lines } of clientLines(bootstrap, security)) {
+      print(`\n  ${client}:`)
+      for (const line of lines) print(`    ${line}`)
+    }
+    return
+  }
+  print(`  try: npx odradek produce greetings hello -b ${bootstrap}`)
+  print(`       npx odradek consume greetings --from-beginning -b ${bootstrap}`)
+}

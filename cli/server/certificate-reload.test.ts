@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import { UserError } from '../../base/errors.ts'
+import { SimLogger } from '../../base/sim/logger.ts'
+import { Renewal } from './certificate-reload.ts'
+
+const DAY_MS = 86_400_000
+
+describe('cli/server/certificate-reload', () => {
+  const scene = (endsMs = 100 * DAY_MS) => {
+    const used: string[] = []
+    const logger = new SimLogger()
+    const self = {
+      file: 'first',
+      nowMs: 0,
+      loads: 0,
+      used,
+      logger,
+      refuses: false,
+      renewal: undefined as unknown as Renewal<{ text: string; expiresAtMs: number }>,
+    }
+    self.renewal = new Renewal({
+      logger,
+      nowMs: () => self.nowMs,
+      read: () => Buffer.from(self.file),
+      load: (read) => {
+        self.loads++
+        const text = read('node.pem').toString()
+        if (text === 'half') throw new UserError('half written')
+        return { text, expiresAtMs: endsMs }
+      },
+      use: ({ text }) => {
+        if (self.refuses) throw Object.assign(new Error('no key'), { code: 'ERR_OSSL' })
+        used.push(text)
+      },
+    })
+    return self
+  }
+
+  it('puts a new certificate in force once, and keeps the old one while the new one is broken', () => {
+    const self = scene()
+    self.renewal.look()
+    assert.deepEqual([self.used, self.loads], [[], 1], 'an unchanged file is not opened again')
+    self.file = 'half'
+    self.renewal.look()
+    self.renewal.look()
+    assert.deepEqual([self.used.length, self.logger.lines.length], [0, 1], 'said once')
+    assert.equal(self.renewal.current.text, 'first')
+    self.file = 'second'
+    self.refuses = true
+    self.renewal.look()
+    assert.equal(self.renewal.current.text, 'first')
+    self.refuses = false
+    self.renewal.look()
+    self.renewal.look()
+    assert.deepEqual(self.used, ['second'])
+    assert.equal(self.renewal.current.text, 'second')
+  })
+
+  it('says once a day that the certificate ends', () => {
+    const self = scene(31 * DAY_MS)
+    self.renewal.look()
+    assert.equal(self.logger.lines.length, 0)
+    self.nowMs = 2 * DAY_MS
+    self.renewal.look()
+    self.renewal.look()
+    assert.equal(self.logger.lines.length, 1)
+    self.nowMs = 3 * DAY_MS
+    self.renewal.look()
+    assert.equal(self.logger.lines.length, 2)
+  })
+})

@@ -1,0 +1,170 @@
+/** Runs a node in this process: sets up its I/O, its HTTP server and its signal handlers. */
+import { resolve } from 'node:path'
+import type { Logger } from '../../base/logger.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
+import { PrometheusMetrics } from '../../base/real/exposition.ts'
+import { type LogLevel, realLogger } from '../../base/real/logger.ts'
+import { realWorld } from '../../base/real/world.ts'
+import { loadSettings, type Profile } from '../../config/load.ts'
+import type { Settings } from '../../config/settings.ts'
+import { AdminServer, isReachable } from '../../http/admin.ts'
+import { NodeAdmin } from '../../http/admin-source.ts'
+import { Node } from '../../node/node.ts'
+import { openFilesFinding, systemText } from '../commands/doctor-checks.ts'
+import { say } from '../output.ts'
+import { withOwner } from './resource-holder.ts'
+import { expectNodeJs } from './runtime.ts'
+import { cutsFileOf, readSettingsFile, splitFlags } from './settings-file.ts'
+import { asSentence } from './storage-errors.ts'
+import { SystemdNotice } from './systemd.ts'
+import { transportsOf } from './transports.ts'
+
+export interface NodeProcessOptions {
+  /** The path of the configuration file. */
+  readonly file: string
+  readonly profile: Profile
+  readonly level: LogLevel
+  /** `key=value` settings that override the file. */
+  readonly flags: readonly string[]
+}
+
+/** The IPC message that a node sends to its parent process once `/readyz` returns 200. */
+export interface ReadyNode {
+  /** The leader of the metadata quorum, as known to this node. */
+  readonly controller: number
+}
+
+const CONSOLE_ENDS = ['SIGHUP', 'SIGBREAK'] as const
+const READY_LOOK_MS = 10
+
+/** Runs one node in this process until it is stopped. Throws UserError if startup fails. */
+export async function runNode(options: NodeProcessOptions): Promise<void> {
+  expectNodeJs(process.versions)
+  const { file, profile } = options
+  const settings = loadSettings({
+    file: { path: file, text: readSettingsFile(file) },
+    environment: process.env,
+    flags: splitFlags(options.flags),
+    profile,
+  })
+  const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
+  const logger = realLogger({ level: options.level })
+  sayOpenFiles(logger)
+  const { rpc, network, certificateEndsMs } = transportsOf(settings, logger)
+  // Under `odradek dev`, `odradek chaos cut` can partition the network between nodes.
+  const cuts = new CutList(cutsFileOf(file))
+  const links = profile === 'dev' ? new CutRpc(rpc, (address) => cuts.has(address)) : rpc
+  const world = {
+    ...realWorld({ logger, metrics, rpc: links, ...(network && { network }) }),
+    certificateEndsMs,
+  }
+  const untold = untoldListeners(settings)
+  if (untold.length > 0) {
+    const write = `advertised.listeners=${untold.join(',')}`
+    logger.warn('Clients are told localhost, so those on other machines do not come here.', {
+      write,
+    })
+  }
+  // A node that cannot persist its metadata could not be trusted later, so it exits.
+  const onFatal = (error: unknown) => {
+    say(`odradek: the node ends: ${error instanceof Error ? error.message : String(error)}`)
+    process.exit(1)
+  }
+  // Start HTTP first, so that liveness and readiness probes get responses while logs load.
+  const admin = await listenForHttp(settings, logger).catch((error: unknown) => {
+    throw withOwner(error)
+  })
+  const notice = new SystemdNotice(realClock)
+  let node: Node
+  try {
+    node = await Node.start(world, settings, onFatal)
+  } catch (error) {
+    notice.cancel()
+    await admin?.close()
+    throw withOwner(asSentence(error))
+  }
+  const source = new NodeAdmin(node, world, metrics)
+  admin?.show(source)
+  const where = node.endpoints.map((one) => `${one.name}://${one.host}:${one.port}`).join(', ')
+  const data = settings.logDirectories.map((directory) => resolve(directory)).join(', ')
+  world.logger.info('The node is ready.', { node: settings.nodeId, listeners: where, data })
+  notice.ready()
+  tellWhenReady(node, source)
+  stopOnSignals(node, notice, admin, metrics)
+}
+
+function tellWhenReady(node: Node, source: NodeAdmin): void {
+  if (!process.connected) return
+  if (source.readiness().isReady) {
+    process.send?.({ controller: node.quorum.leaderId } satisfies ReadyNode)
+  } else setTimeout(tellWhenReady, READY_LOOK_MS, node, source)
+}
+
+/** Warns at startup about a low open file limit. Each segment, connection and stream uses one. */
+function sayOpenFiles(logger: Logger): void {
+  const { verdict, says } = openFilesFinding(systemText('/proc/self/limits'))
+  if (verdict === 'fail') logger.warn('Few files may be open.', { limit: says })
+  if (verdict === 'warn') logger.info('Not many files may be open.', { limit: says })
+}
+
+/** Returns the listeners with no advertised host, the most common cause of client problems. */
+function untoldListeners(settings: Settings): string[] {
+  const untold = settings.advertisedListeners.filter(({ host }) => host === '')
+  return untold.map(({ name, port }) => `${name}://HOST:${port}`)
+}
+
+async function listenForHttp(settings: Settings, logger: Logger): Promise<AdminServer | undefined> {
+  if (settings.httpAddress === undefined) return undefined
+  const { host, port } = settings.httpAddress
+  if (isReachable(host, port, settings.boolean('http.insecure'))) {
+    const message = settings.boolean('http.login')
+      ? 'The pages at http.address are not encrypted: passwords can be read on the way.'
+      : 'Anybody who reaches http.address may read these pages.'
+    logger.warn(message, { host, port })
+  }
+  const admin = new AdminServer(logger, namesIn(settings.text('http.hosts')))
+  await admin.listen(host, port)
+  return admin
+}
+
+/** Splits a comma-separated list. */
+function namesIn(text: string): string[] {
+  return text
+    .split(',')
+    .map((name) => name.trim())
+    .filter((name) => name !== '')
+}
+
+function stopOnSignals(
+  node: Node,
+  notice: SystemdNotice,
+  admin: AdminServer | undefined,
+  metrics: PrometheusMetrics,
+): void {
+  let isStopping = false
+  const stop = () => {
+    if (isStopping) return
+    isStopping = true
+    notice.stopping()
+    node.stop().then(
+      async () => {
+        await admin?.close()
+        metrics.close()
+        process.exit(0)
+      },
+      (error: unknown) => {
+        say(`odradek: the node did not stop cleanly: ${String(error)}`)
+        process.exit(1)
+      },
+    )
+  }
+  process.on('SIGTERM', stop)
+  process.on('SIGINT', stop)
+  // On Windows, stop when the console closes or on Ctrl-Break. Elsewhere, leave SIGHUP alone so
+  // that `nohup` works.
+  if (process.platform === 'win32') for (const end of CONSOLE_ENDS) process.on(end, stop)
+  // Stop when a parent with an IPC channel, such as `odradek dev`, has exited.
+  process.on('disconnect', stop)
+  if (process.connected === false) stop()
+}

@@ -1,0 +1,86 @@
+/** Identifies the process that holds a port or directory, which is usually another local node. */
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readlinkSync } from 'node:fs'
+import { TakenPortError } from '../../base/address.ts'
+import { UserError } from '../../base/errors.ts'
+import { systemText } from '../commands/doctor-checks.ts'
+
+const LISTENING = '0A'
+const LSOF_MS_MAX = 5000
+
+/** Adds the owner of the port or directory to an "in use" error, if the owner is a node. */
+export function withOwner(error: unknown): unknown {
+  if (!(error instanceof UserError)) return error
+  const directory = /^(.+) is in use by another node/.exec(error.message)?.[1]
+  const owner =
+    error instanceof TakenPortError
+      ? nodeAt(error.port)
+      : directory && nodeOf(holderOf(`${directory}/.lock`))
+  if (owner === undefined) return error
+  return new UserError(`${error.message}. ${owner}`, error.exitCode, { cause: error })
+}
+
+/** Returns the process ID recorded in a lock file. */
+function holderOf(path: string): string | undefined {
+  const [, processId] = /"pid":(\d+)/.exec(systemText(path) ?? '') ?? []
+  return processId
+}
+
+/** Describes the node listening on a port. Returns undefined if this user can see none. */
+export function nodeAt(port: number): string | undefined {
+  return nodeOf(process.platform === 'linux' ? listenerOnLinux(port) : listenerElsewhere(port))
+}
+
+function nodeOf(processId: string | undefined): string | undefined {
+  if (processId === undefined) return undefined
+  const words = commandOf(processId)
+  const at = words.indexOf('start')
+  const isNode = at > 0 && words.slice(0, at).some((word) => /odradek|cli[/\\]main\.js$/.test(word))
+  if (!isNode || words[at + 1] === undefined) return undefined
+  return `It is the node of ${words[at + 1]}, process ${processId}.`
+}
+
+function commandOf(processId: string): string[] {
+  const text = systemText(`/proc/${processId}/cmdline`)
+  if (text !== undefined) return text.split('\0')
+  return outputOf('ps', ['-o', 'args=', '-p', processId]).split(' ')
+}
+
+function listenerElsewhere(port: number): string | undefined {
+  const text = outputOf('lsof', ['-nP', `-iTCP:${port}`, '-sTCP:LISTEN', '-t'])
+  return text.split('\n').find((line) => line !== '')
+}
+
+function outputOf(program: string, words: readonly string[]): string {
+  return spawnSync(program, words, { encoding: 'utf8', timeout: LSOF_MS_MAX }).stdout ?? ''
+}
+
+function listenerOnLinux(port: number): string | undefined {
+  const sockets = new Set(
+    ['tcp', 'tcp6'].flatMap((table) => {
+      const lines = (systemText(`/proc/net/${table}`) ?? '').split('\n').slice(1)
+      return lines.flatMap((line) => {
+        const [, local = '', , state, , , , , , inode] = line.trim().split(/\s+/)
+        const isIt = state === LISTENING && Number.parseInt(local.split(':')[1] ?? '', 16) === port
+        return isIt ? [`socket:[${inode}]`] : []
+      })
+    }),
+  )
+  if (sockets.size === 0) return undefined
+  const processIds = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
+  return processIds.find((id) => hasOpen(id, sockets))
+}
+
+/** Whether a process has one of the files open. False if access is denied or it is exiting. */
+function hasOpen(processId: string, files: ReadonlySet<string>): boolean {
+  const directory = `/proc/${processId}/fd`
+  const look = <T>(read: () => T): T | undefined => {
+    try {
+      return read()
+    } catch {
+      return undefined
+    }
+  }
+  const names = look(() => readdirSync(directory)) ?? []
+  return names.some((name) => files.has(look(() => readlinkSync(`${directory}/${name}`)) ?? ''))
+}

@@ -1,0 +1,35 @@
+/** Reads a node's settings from a properties file and from `--set key=value` flags. */
+import { readFileSync } from 'node:fs'
+import { UserError } from '../../base/errors.ts'
+import { textOfFile } from '../../config/properties.ts'
+
+/** Reads a configuration file. Throws UserError with the reason if that fails. */
+export function readSettingsFile(path: string): string {
+  try {
+    return textOfFile(readFileSync(path))
+  } catch (error) {
+    throw new UserError(`${path} can't be read: ${whyNot(error)}`, 2, { cause: error })
+  }
+}
+
+function whyNot(error: unknown): string {
+  const { code, message } = error as NodeJS.ErrnoException
+  if (code === 'ENOENT') return 'there is no such file'
+  if (code === 'EISDIR') return 'it is a directory'
+  return code === 'EACCES' ? 'this user may not' : message
+}
+
+/** Parses `key=value` arguments. Throws UserError. */
+export function splitFlags(texts: readonly string[]): Record<string, string> {
+  const flags: Record<string, string> = {}
+  for (const text of texts) {
+    const at = text.indexOf('=')
+    if (at < 1) throw new UserError(`--set takes key=value, not '${text}'`, 2)
+    flags[text.slice(0, at)] = text.slice(at + 1)
+  }
+  return flags
+}
+
+/** The file, next to a node's configuration, that lists the addresses it is partitioned from. */
+export const cutsFileOf = (settingsFile: string): string =>
+  settingsFile.replace(/\.properties$/, '').concat('.cuts')

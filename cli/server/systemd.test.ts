@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict'
+import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { realClock } from '../../base/real/clock.ts'
+import { SimWorld } from '../../base/sim/world.ts'
+import { skip } from '../../base/testing/skip.ts'
+import { SystemdNotice, sendToSystemd } from './systemd.ts'
+
+const SEED = 29
+
+describe('cli/server/systemd', () => {
+  const sent: string[] = []
+  const send = (field: string) => sent.push(field)
+  beforeEach(() => {
+    sent.length = 0
+  })
+
+  it('does not let the first of three machines wait for the second', async () => {
+    const world = new SimWorld(SEED)
+    const notice = new SystemdNotice(world.host('a').boot().clock, send)
+    await world.runFor(4000)
+    assert.deepEqual(sent, [])
+    await world.runFor(4000)
+    assert.deepEqual(sent, ['READY=1'])
+    notice.stopping()
+    assert.deepEqual(sent, ['READY=1', 'STOPPING=1'])
+  })
+
+  it('says so at once when the node serves, and nothing when it could not start', async () => {
+    const world = new SimWorld(SEED)
+    const { clock } = world.host('a').boot()
+    new SystemdNotice(clock, send).ready()
+    new SystemdNotice(clock, send).cancel()
+    await world.runFor(20_000)
+    assert.deepEqual(sent, ['READY=1'])
+  })
+
+  it('leaves the sender for systemd to look at', async function () {
+    if (process.platform !== 'linux') skip(this, 'systemd is on Linux')
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-'))
+    const { PATH } = process.env
+    const note = join(directory, 'note')
+    try {
+      const program = join(directory, 'systemd-notify')
+      writeFileSync(program, `#!/bin/sh\necho "$$ $*" >"${note}.new"; mv "${note}.new" "${note}"\n`)
+      chmodSync(program, 0o755)
+      process.env['PATH'] = `${directory}:${PATH}`
+      process.env['NOTIFY_SOCKET'] = '/nobody'
+      sendToSystemd('READY=1', 'STATUS=It serves.')
+      const pause = (ms: number) => new Promise<void>((resolve) => realClock.after(ms, resolve))
+      while (!existsSync(note)) await pause(5)
+      const [, pid, said] = /^(\d+) (.*)\n$/.exec(readFileSync(note, 'utf8'))!
+      assert.equal(said, 'READY=1 STATUS=It serves.')
+      await pause(100) // it has ended by now
+      assert.ok(existsSync(`/proc/${pid}/cgroup`))
+    } finally {
+      process.env['PATH'] = PATH
+      delete process.env['NOTIFY_SOCKET']
+      rmSync(directory, { recursive: true })
+    }
+  })
+})

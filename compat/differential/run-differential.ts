@@ -1,0 +1,163 @@
+/*
+ * Apache Kafka and one node of ours are asked the same, API by API and version by version, and
+ * their answers are compared field by field.
+ */
+
+import { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
+import { prepareKafkaLibs } from '../../chaos-tests/cluster/toolchains.ts'
+import { AUTHORIZER } from '../../config/security.ts'
+import { print } from '../report.ts'
+import { rights } from './authorization.ts'
+import { type Difference, differences } from './compare.ts'
+import { alteringConfigs, describingCluster, describingConfigs } from './configs.ts'
+import { sendingFrames } from './frames.ts'
+import {
+  committing,
+  describingGroups,
+  findingCoordinators,
+  joiningGroups,
+  leavingGroups,
+  living,
+} from './groups.ts'
+import { KNOWN, type Known, knownOf } from './known.ts'
+import { quotas } from './quotas.ts'
+import { deletingRecords, fetching, findingOffsets, producing, recreatedTopics } from './records.ts'
+import { Side } from './side.ts'
+import {
+  creatingTopics,
+  deletingTopics,
+  describingPartitions,
+  describingTopics,
+  growingTopics,
+} from './topics.ts'
+import { transactions } from './transactions.ts'
+
+const READY_LIMIT_MS = 3 * 60_000
+
+type Stories = Readonly<Record<string, (side: Side) => Promise<void>>>
+
+/** Each asks both sides the same; a story's names and groups are its own. */
+const OPEN: Stories = {
+  // First, while there are no other topics to be listed.
+  'describing topics': describingTopics,
+  'describing partitions': describingPartitions,
+  'joining groups': joiningGroups,
+  'members of groups': living,
+  'leaving groups': leavingGroups,
+  'groups and offsets': committing,
+  'describing groups': describingGroups,
+  'creating topics': creatingTopics,
+  'deleting topics': deletingTopics,
+  'growing topics': growingTopics,
+  'describing the cluster': describingCluster,
+  'sending frames': sendingFrames,
+  'describing configs': describingConfigs,
+  'altering configs': alteringConfigs,
+  'limiting clients': quotas,
+  'producing records': producing,
+  'fetching records': fetching,
+  'remaking topics': recreatedTopics,
+  'finding offsets': findingOffsets,
+  'deleting records': deletingRecords,
+  // Last: it makes Kafka's topics for transactions and share groups, of 50 partitions each.
+  'finding coordinators': findingCoordinators,
+  transactions,
+}
+
+/** Servers of their own, which check rights. */
+const GUARDED: Stories = { rights }
+const GUARD = {
+  'authorizer.class.name': AUTHORIZER,
+  'allow.everyone.if.no.acl.found': 'true',
+}
+
+async function start(
+  peer: 'kafka' | 'odradek',
+  kafkaLibs: string,
+  properties: Readonly<Record<string, string>>,
+): Promise<ServerGroup> {
+  return await ServerGroup.start({
+    count: 1,
+    peer,
+    kafkaLibs,
+    readyTimeoutMs: READY_LIMIT_MS,
+    properties: {
+      'group.initial.rebalance.delay.ms': '0',
+      // Kafka stands still for minutes when it makes the 50 partitions that are its default.
+      'offsets.topic.num.partitions': '1',
+      'transaction.state.log.num.partitions': '1',
+      'share.coordinator.state.topic.num.partitions': '1',
+      'auto.create.topics.enable': 'true',
+      ...properties,
+    },
+  })
+}
+
+/** Gives the exit code. `filter`: stories whose names have it. */
+export async function runDifferential(filter: string | undefined): Promise<number> {
+  const first = await compareSides(OPEN, {}, filter)
+  const second = await compareSides(GUARDED, GUARD, filter)
+  const found = [...first.found, ...second.found]
+  const unwanted = report(found, filter === undefined)
+  const questions = first.questions + second.questions
+  print(`${questions - unwanted} passed, ${unwanted} failed, 0 skipped`)
+  return unwanted === 0 ? 0 : 1
+}
+
+async function compareSides(
+  all: Stories,
+  properties: Readonly<Record<string, string>>,
+  filter = '',
+): Promise<{ readonly questions: number; readonly found: readonly Difference[] }> {
+  const stories = Object.entries(all).filter(([name]) => name.includes(filter))
+  if (stories.length === 0) return { questions: 0, found: [] }
+  const kafkaLibs = await prepareKafkaLibs()
+  const groups = await Promise.all([
+    start('kafka', kafkaLibs, properties),
+    start('odradek', kafkaLibs, properties),
+  ])
+  const [kafka, ours] = groups.map((group, at) => {
+    return new Side(['Kafka', 'Odradek'][at]!, group.nodes[0]!.ports.kafka)
+  }) as [Side, Side]
+  try {
+    for (const [name, story] of stories) {
+      await Promise.all(
+        [kafka, ours].map(async (side) => {
+          side.begin(name)
+          await story(side)
+        }),
+      )
+      print(
+        `asked: ${name}, ${kafka.transcript.size} questions by ${Math.round(performance.now())} ms`,
+      )
+    }
+  } finally {
+    kafka.close()
+    ours.close()
+    await Promise.all(groups.map((group) => group.stop()))
+  }
+  const found = differences(kafka, ours)
+  const isWanted = found.every((difference) => knownOf(difference) !== undefined)
+  if (isWanted) await Promise.all(groups.map((group) => group.remove()))
+  else for (const group of groups) print(`a node's log is ${group.nodes[0]!.logFile}`)
+  return { questions: kafka.transcript.size, found }
+}
+
+/** Prints the differences; gives how many are not wanted. */
+function report(found: readonly Difference[], isWhole: boolean): number {
+  const seen = new Map<Known, number>()
+  const unwanted: Difference[] = []
+  for (const difference of found) {
+    const known = knownOf(difference)
+    if (known === undefined) unwanted.push(difference)
+    else seen.set(known, (seen.get(known) ?? 0) + 1)
+  }
+  for (const { question, path, kafka: theirs, ours: mine, versions } of unwanted) {
+    print(`DIFFERS ${question} v${versions.join(',')}`)
+    print(`  ${path}: Kafka ${theirs}, we ${mine}`)
+  }
+  for (const [{ reason }, count] of seen) print(`wanted: ${count} for ${reason}`)
+  const gone = isWhole ? KNOWN.filter((known) => !seen.has(known)) : []
+  for (const { reason } of gone) print(`DIFFERS no longer: ${reason}`)
+  return unwanted.length + gone.length
+}

@@ -1,0 +1,651 @@
+/**
+ * What each API takes, by Kafka's documentation; and that without it nothing is done and nothing
+ * told.
+ */
+import assert from 'node:assert/strict'
+import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import { ALL_RIGHTS, type ClientRights, NO_RIGHTS } from '../client-permissions.ts'
+import type { TopicDescription } from '../control.ts'
+import { changeIn, errorsIn, pass } from '../gate.ts'
+import { metadata } from './03-metadata.ts'
+import { offsetFetch } from './09-offset-fetch.ts'
+import { findCoordinator } from './10-find-coordinator.ts'
+import { describeGroups } from './15-describe-groups.ts'
+import { listGroups } from './16-list-groups.ts'
+import { createTopics } from './19-create-topics.ts'
+import { deleteTopics } from './20-delete-topics.ts'
+import { initProducerId } from './22-init-producer-id.ts'
+import { addPartitionsToTxn } from './24-add-partitions-to-txn.ts'
+import { alterConfigs } from './33-alter-configs.ts'
+import { incrementalAlterConfigs } from './44-incremental-alter-configs.ts'
+import { alterUserScramCredentials } from './51-alter-user-scram-credentials.ts'
+import { describeCluster } from './60-describe-cluster.ts'
+import { describeTransactions } from './65-describe-transactions.ts'
+import { listTransactions } from './66-list-transactions.ts'
+import { describeTopicPartitions } from './75-describe-topic-partitions.ts'
+import type { Api } from './define.ts'
+import { definitions, internalApis } from './definitions.ts'
+import type { Need } from './required-acls.ts'
+import { FakeRights } from './testing/fake-authorizer.ts'
+import { ask, CLUSTER, fakeBroker, fakeData, fakeTopics, partition } from './testing/fake-broker.ts'
+import { FakeController } from './testing/fake-controller.ts'
+import { errorCodesOf, requestsOf } from './testing/golden-requests.ts'
+
+/**
+ * "Operations and Resources on Protocols" of Kafka's documentation, as its broker does it: Produce
+ * no longer takes IdempotentWrite, and DescribeTransactions leaves out topics that are hidden.
+ */
+const KAFKA: Readonly<Record<string, string>> = {
+  Produce: 'write topic, write transactionalId',
+  Fetch: 'read topic',
+  ListOffsets: 'describe topic',
+  Metadata: 'create cluster, create topic, describe cluster, describe topic',
+  OffsetCommit: 'read group, read topic',
+  OffsetFetch: 'describe group, describe topic',
+  FindCoordinator: 'describe group, describe transactionalId',
+  JoinGroup: 'read group',
+  Heartbeat: 'read group',
+  LeaveGroup: 'read group',
+  SyncGroup: 'read group',
+  DescribeGroups: 'describe group',
+  ListGroups: 'describe cluster, describe group',
+  SaslHandshake: 'anybody',
+  ApiVersions: 'anybody',
+  CreateTopics: 'create cluster, create topic, describeConfigs topic',
+  DeleteTopics: 'delete cluster, delete topic, describe topic',
+  DeleteRecords: 'delete topic',
+  InitProducerId: 'idempotentWrite cluster, write topic, write transactionalId',
+  OffsetForLeaderEpoch: 'clusterAction cluster, describe topic',
+  AddPartitionsToTxn: 'clusterAction cluster, write topic, write transactionalId',
+  AddOffsetsToTxn: 'read group, write transactionalId',
+  EndTxn: 'write transactionalId',
+  WriteTxnMarkers: 'alter cluster, clusterAction cluster',
+  TxnOffsetCommit: 'read group, read topic, write transactionalId',
+  DescribeAcls: 'describe cluster',
+  CreateAcls: 'alter cluster',
+  DeleteAcls: 'alter cluster',
+  DescribeConfigs: 'describeConfigs cluster, describeConfigs group, describeConfigs topic',
+  AlterConfigs: 'alterConfigs cluster, alterConfigs group, alterConfigs topic',
+  DescribeLogDirs: 'describe cluster',
+  SaslAuthenticate: 'anybody',
+  CreatePartitions: 'alter topic',
+  CreateDelegationToken: 'createTokens user',
+  // Who may do it the token says.
+  RenewDelegationToken: '',
+  ExpireDelegationToken: '',
+  DescribeDelegationToken: 'describe delegationToken, describeTokens user',
+  DeleteGroups: 'delete group',
+  ElectLeaders: 'alter cluster',
+  IncrementalAlterConfigs: 'alterConfigs cluster, alterConfigs group, alterConfigs topic',
+  AlterPartitionReassignments: 'alter cluster',
+  ListPartitionReassignments: 'describe cluster',
+  OffsetDelete: 'delete group, read topic',
+  DescribeClientQuotas: 'describeConfigs cluster',
+  AlterClientQuotas: 'alterConfigs cluster',
+  DescribeUserScramCredentials: 'describe cluster',
+  AlterUserScramCredentials: 'alter cluster',
+  DescribeQuorum: 'describe cluster',
+  UpdateFeatures: 'alter cluster',
+  DescribeCluster: 'describe cluster',
+  DescribeProducers: 'read topic',
+  UnregisterBroker: 'alter cluster',
+  DescribeTransactions: 'describe topic, describe transactionalId',
+  ListTransactions: 'describe transactionalId',
+  ListConfigResources: 'describeConfigs cluster',
+  DescribeTopicPartitions: 'describe topic',
+  AddRaftVoter: 'alter cluster',
+  RemoveRaftVoter: 'alter cluster',
+}
+
+/** Kafka's have kinds of resources, and names, that there are not. */
+const MEANT: Readonly<Record<string, object>> = {
+  resources: [2, 4, 32].map((resourceType) => ({
+    resourceType,
+    resourceName: 'one',
+    configurationKeys: null,
+    configs: [],
+  })),
+  topics: [{ name: 'one', partitionIndexes: [0] }],
+}
+
+function allRequestsOf(api: Api, version: number): unknown[] {
+  const requests = requestsOf(api, version)
+  const list = api.name.endsWith('Configs') ? 'resources' : 'topics'
+  if (list === 'topics' && api.name !== 'DescribeProducers') return requests
+  return [...requests, { ...(requests[0] as object), [list]: MEANT[list] }]
+}
+
+interface Taken {
+  readonly need: Need<never>
+  readonly isPart: boolean
+}
+
+function takenBy({ rights }: Api): Taken[] {
+  if (typeof rights === 'string') return []
+  return [
+    ...(rights.whole ?? []).map((need) => ({ need, isPart: false })),
+    ...(rights.parts ?? []).flatMap(({ needs }) => needs.map((need) => ({ need, isPart: true }))),
+  ]
+}
+
+function namesOf(api: Api): string {
+  const { rights } = api
+  if (typeof rights === 'string') return rights
+  const needs = [
+    ...takenBy(api).flatMap(({ need }) => [need, ...(need.or ?? [])]),
+    ...(rights.within ?? []),
+  ]
+  return [...new Set(needs.map(({ to, on }) => `${to} ${on}`))].sort().join(', ')
+}
+
+const ERRORS = { topic: 29, group: 30, cluster: 31, transactionalId: 53 } as const
+
+describe('rights of each API', () => {
+  it("are those of Kafka's documentation", () => {
+    const clients = definitions.filter((api) => !internalApis.includes(api))
+    assert.deepEqual(Object.fromEntries(clients.map((api) => [api.name, namesOf(api)])), KAFKA)
+    assert.ok(internalApis.every(({ rights }) => rights === 'nodes'))
+  })
+
+  for (const api of definitions) {
+    const taken = takenBy(api)
+    if (taken.length === 0) continue
+    it(`${api.name} does nothing for who has none`, () => {
+      let refused = 0
+      for (let version = api.versions[0]; version <= api.versions[1]; version++) {
+        for (const request of allRequestsOf(api, version)) {
+          const rights = new FakeRights(() => false)
+          let isHandled = false
+          const answer = pass(api, { apiVersion: version, rights }, request, () => {
+            isHandled = true
+            return {}
+          })
+          if (isHandled) {
+            // It names nothing that takes a right.
+            assert.deepEqual(rights.refused, [], `v${version}`)
+            continue
+          }
+          refused++
+          assert.ok(rights.refused.length > 0)
+          const codec = api.responseCodec(version)
+          const told = errorCodesOf(codec.decode(codec.encode(answer as never)))
+          const known = [0, 55, ...Object.values(ERRORS)]
+          assert.ok(
+            told.every((code) => known.includes(code)),
+            `v${version} ${told}`,
+          )
+        }
+      }
+      assert.ok(refused > 0)
+    })
+
+    for (const { need } of taken) {
+      it(`${api.name} takes ${need.to} on ${need.on}`, () => {
+        const ways = [need, ...(need.or ?? [])]
+        const isMeant = ({ to, on }: Pick<Need<never>, 'to' | 'on'>) =>
+          ways.some((way) => way.to === to && way.on === on)
+        const told = new Set<number>()
+        for (let version = api.versions[0]; version <= api.versions[1]; version++) {
+          for (const request of allRequestsOf(api, version)) {
+            const rights = new FakeRights((to, on) => !isMeant({ to, on }))
+            const answer = pass(api, { apiVersion: version, rights }, request, () => ({}))
+            for (const code of errorCodesOf(answer)) told.add(code)
+          }
+        }
+        assert.ok(told.has(ERRORS[need.on as keyof typeof ERRORS]), `${[...told]}`)
+      })
+    }
+  }
+})
+
+const [OPEN_ID, HIDDEN_ID] = ['BHJLm_MOSfSN-ix-hyUAjw', 'CHJLm_MOSfSN-ix-hyUAjw']
+const topic = (name: string, id: string): TopicDescription => ({
+  name,
+  id,
+  isInternal: false,
+  partitions: [partition(0), partition(1)],
+})
+/** Sees what is called `open...`, and nothing of the cluster. */
+const seesOpen = () =>
+  new FakeRights((_to, _on, name) => name.startsWith('open'), {
+    [OPEN_ID]: 'open',
+    [HIDDEN_ID]: 'hidden',
+  })
+
+describe('hidden topics', () => {
+  const topics = fakeTopics([topic('open', OPEN_ID), topic('hidden', HIDDEN_ID)])
+  const broker = fakeBroker({ cluster: CLUSTER, topics })
+  const codesOf = (answer: { topics: readonly { errorCode: number; name: string | null }[] }) =>
+    answer.topics.map(({ errorCode, name }) => [name, errorCode])
+
+  it('look in Metadata like those that do not exist, by name; of all they are left out', async () => {
+    const names = ['open', 'hidden', 'nothing', 'open-nothing']
+    for (const version of [1, 4, 8, 12]) {
+      const asked = {
+        topics: names.map((name) => ({ name })),
+        ...(version >= 4 && { allowAutoTopicCreation: false }),
+        ...(version >= 8 && { includeTopicAuthorizedOperations: true }),
+      }
+      if (version < 4) asked.topics.pop()
+      const answer = await ask(metadata, version, broker, asked, { rights: seesOpen() })
+      assert.deepEqual(codesOf(answer).slice(0, 3), [
+        ['open', 0],
+        ['hidden', 29],
+        ['nothing', 29],
+      ])
+      const [, hidden, nothing] = answer.topics
+      assert.deepEqual({ ...hidden, name: '' }, { ...nothing, name: '' })
+      const all = await ask(metadata, version, broker, { topics: null }, { rights: seesOpen() })
+      assert.deepEqual(codesOf(all), [['open', 0]])
+    }
+    const old = await ask(metadata, 0, broker, { topics: [] }, { rights: seesOpen() })
+    assert.deepEqual(codesOf(old), [['open', 0]])
+  })
+
+  it('have no name in Metadata by id', async () => {
+    const ids = [OPEN_ID, HIDDEN_ID].map((topicId) => ({ name: null, topicId }))
+    const answer = await ask(metadata, 12, broker, { topics: ids }, { rights: seesOpen() })
+    assert.deepEqual(codesOf(answer), [
+      ['open', 0],
+      [null, 29],
+    ])
+  })
+
+  it('are made by who may make them alone', async () => {
+    const made: string[] = []
+    const making = fakeBroker({
+      cluster: CLUSTER,
+      topics: {
+        ...topics,
+        async autoCreate(_context, names) {
+          made.push(...names)
+          return new Map(names.map((name) => [name, 0]))
+        },
+      },
+    })
+    const asked = { topics: ['open-new', 'new'].map((name) => ({ name })) }
+    const named = async (rights: FakeRights) =>
+      codesOf(await ask(metadata, 4, making, asked, { rights }))
+    const onlySees = new FakeRights((to, _on, name) => to === 'describe' && name.startsWith('open'))
+    assert.deepEqual(await named(onlySees), [
+      ['open-new', 29],
+      ['new', 29],
+    ])
+    assert.deepEqual(made, [])
+    const byCluster = new FakeRights((to, on) => on === 'cluster' || to === 'describe')
+    assert.deepEqual(await named(byCluster), [
+      ['open-new', 5],
+      ['new', 5],
+    ])
+    assert.deepEqual(await named(seesOpen()), [
+      ['open-new', 5],
+      ['new', 29],
+    ])
+    assert.deepEqual(made, ['open-new', 'new', 'open-new'])
+    const creates = new FakeRights((to) => to === 'create')
+    assert.deepEqual(await named(creates), [
+      ['open-new', 29],
+      ['new', 29],
+    ])
+    assert.equal(made.length, 3)
+  })
+
+  it('are in no page of DescribeTopicPartitions, nor the next cursor', async () => {
+    const rights = seesOpen()
+    const all = await ask(describeTopicPartitions, 0, broker, { topics: [] }, { rights })
+    assert.deepEqual(codesOf(all), [['open', 0]])
+    const one = { topics: [], responsePartitionLimit: 2 }
+    const page = await ask(describeTopicPartitions, 0, broker, one, { rights })
+    assert.equal(page.nextCursor, null)
+    const named = { topics: [{ name: 'hidden' }, { name: 'nothing' }, { name: 'open' }] }
+    const answer = await ask(describeTopicPartitions, 0, broker, named, { rights })
+    assert.deepEqual(codesOf(answer), [
+      ['hidden', 29],
+      ['nothing', 29],
+      ['open', 0],
+    ])
+  })
+
+  it('are in no transaction that is described', async () => {
+    const state = {
+      errorCode: 0,
+      transactionalId: 'open',
+      transactionState: 'Ongoing',
+      transactionTimeoutMs: 1,
+      transactionStartTimeMs: 1,
+      producerId: 1,
+      producerEpoch: 1,
+      topics: ['open', 'hidden'].map((one) => ({ topic: one, partitions: [0] })),
+    }
+    const transactions = {
+      describe: async () => ({ transactionStates: [state] }),
+      list: async () => ({
+        errorCode: 0,
+        unknownStateFilters: [],
+        transactionStates: ['open', 'hidden'].map((transactionalId) => ({
+          transactionalId,
+          producerId: 1,
+          transactionState: 'Ongoing',
+        })),
+      }),
+    }
+    const port = fakeBroker({ transactions })
+    const rights = seesOpen()
+    const ids = { transactionalIds: ['open', 'hidden'] }
+    const described = await ask(describeTransactions, 0, port, ids, { rights })
+    assert.deepEqual(
+      described.transactionStates.map((one) => [one.errorCode, one.topics.length]),
+      [
+        [0, 1],
+        [53, 0],
+      ],
+    )
+    const all = { stateFilters: [], producerIdFilters: [] }
+    const listed = await ask(listTransactions, 2, port, all, { rights })
+    assert.deepEqual(
+      listed.transactionStates.map((one) => one.transactionalId),
+      ['open'],
+    )
+  })
+})
+
+describe('DeleteTopics by id', () => {
+  it('names a topic to who may describe it alone', async () => {
+    const rights = new FakeRights((to, _on, name) => to === 'describe' && name === 'open', {
+      [OPEN_ID]: 'open',
+      [HIDDEN_ID]: 'hidden',
+    })
+    const topics = [OPEN_ID, HIDDEN_ID].map((topicId) => ({ name: null, topicId }))
+    const asked = { topics, timeoutMs: 1 }
+    const { responses } = await ask(deleteTopics, 6, fakeBroker({}), asked, { rights })
+    assert.deepEqual(
+      responses.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]),
+      [
+        ['open', OPEN_ID, 29],
+        [null, HIDDEN_ID, 29],
+      ],
+    )
+  })
+})
+
+describe('rights for groups', () => {
+  const asked = new Set<string | undefined>()
+  const offsets = fakeBroker({
+    data: fakeData([
+      { name: 'open', id: OPEN_ID, count: 1 },
+      { name: 'hidden', id: HIDDEN_ID, count: 1 },
+    ]),
+    groups: {
+      async offsetFetch(_context, { groups }) {
+        for (const { topics } of groups) for (const { name } of topics ?? []) asked.add(name)
+        const known = ['open', 'hidden'].map((name) => ({ name, partitionIndexes: [0] }))
+        return {
+          groups: groups.map(({ groupId, topics }) => ({
+            groupId,
+            errorCode: 0,
+            topics: (topics ?? known).map(({ name, partitionIndexes }) => ({
+              name,
+              partitions: partitionIndexes.map((partitionIndex) => {
+                return { partitionIndex, committedOffset: 7, metadata: '', errorCode: 0 }
+              }),
+            })),
+          })),
+        }
+      },
+    },
+  })
+
+  it('show offsets of topics that may be seen', async () => {
+    const topics = ['open', 'hidden'].map((name) => ({ name, partitionIndexes: [0] }))
+    const rights = seesOpen()
+    const old = await ask(offsetFetch, 7, offsets, { groupId: 'open', topics }, { rights })
+    const codes = (from: readonly { partitions: readonly { errorCode: number }[] }[]) =>
+      from.map(({ partitions }) => partitions[0]!.errorCode)
+    assert.deepEqual(codes(old.topics), [0, 29])
+    const all = await ask(offsetFetch, 7, offsets, { groupId: 'open', topics: null }, { rights })
+    assert.deepEqual(codes(all.topics), [0])
+    const groups = ['open', 'hidden'].map((groupId) => ({ groupId, topics }))
+    const many = await ask(offsetFetch, 9, offsets, { groups }, { rights })
+    assert.deepEqual(
+      many.groups.map((group) => [group.groupId, group.errorCode, codes(group.topics)]),
+      [
+        ['open', 0, [0, 29]],
+        ['hidden', 30, []],
+      ],
+    )
+    const ids = [OPEN_ID, HIDDEN_ID].map((topicId) => ({ topicId, partitionIndexes: [0] }))
+    const byId = { groups: [{ groupId: 'open', topics: ids }] }
+    const answer = await ask(offsetFetch, 10, offsets, byId, { rights })
+    assert.deepEqual(codes(answer.groups[0]!.topics), [0, 29])
+    assert.deepEqual([...asked], ['open'])
+  })
+
+  it('say where the coordinator is, one by one', async () => {
+    const asked: string[] = []
+    const find = async (_context: unknown, request: { coordinatorKeys: readonly string[] }) => {
+      asked.push(...request.coordinatorKeys)
+      const found = { nodeId: 1, host: 'h', port: 1, errorCode: 0, errorMessage: null }
+      return { coordinators: request.coordinatorKeys.map((key) => ({ key, ...found })) }
+    }
+    const port = fakeBroker({
+      groups: { findCoordinator: find },
+      transactions: { findCoordinator: find },
+    })
+    for (const [keyType, code] of [
+      [0, 30],
+      [1, 53],
+    ] as const) {
+      const keys = { coordinatorKeys: ['hidden', 'open'], keyType }
+      const answer = await ask(findCoordinator, 4, port, keys, { rights: seesOpen() })
+      assert.deepEqual(
+        Object.fromEntries(answer.coordinators.map((one) => [one.key, one.errorCode])),
+        { hidden: code, open: 0 },
+      )
+      const one = { key: 'hidden', keyType }
+      const old = await ask(findCoordinator, 3, port, one, { rights: seesOpen() })
+      assert.equal(old.errorCode, code)
+    }
+    assert.deepEqual(asked, ['open', 'open'])
+  })
+
+  it('list those that may be seen, or all to who sees the cluster', async () => {
+    const group = { protocolType: 'consumer', groupState: 'Empty', groupType: 'classic' }
+    const port = fakeBroker({
+      groups: {
+        async listGroups() {
+          return { errorCode: 0, groups: ['open', 'x'].map((groupId) => ({ groupId, ...group })) }
+        },
+      },
+    })
+    const listed = async (rights: FakeRights) =>
+      (await ask(listGroups, 5, port, {}, { rights })).groups.map(({ groupId }) => groupId)
+    assert.deepEqual(await listed(seesOpen()), ['open'])
+    assert.deepEqual(await listed(new FakeRights((_to, on) => on === 'cluster')), ['open', 'x'])
+  })
+})
+
+describe('authorized operations', () => {
+  const may = (...operations: string[]) => new FakeRights((to) => operations.includes(to))
+
+  it('are those that the client has', async () => {
+    const group = {
+      errorCode: 0,
+      groupState: 'Empty',
+      protocolType: '',
+      protocolData: '',
+      members: [],
+    }
+    const port = fakeBroker({
+      cluster: CLUSTER,
+      topics: fakeTopics([topic('t', OPEN_ID)]),
+      groups: { describeGroups: async () => ({ groups: [{ ...group, groupId: 'g' }] }) },
+    })
+    const rights = may('describe', 'read')
+    const bits = (1 << 3) | (1 << 8)
+    const groups = { groups: ['g'], includeAuthorizedOperations: true }
+    const described = await ask(describeGroups, 5, port, groups, { rights })
+    assert.equal(described.groups[0]!.authorizedOperations, bits)
+    const topics = { topics: [{ name: 't' }], includeTopicAuthorizedOperations: true }
+    const told = await ask(metadata, 8, port, topics, { rights })
+    assert.equal(told.topics[0]!.topicAuthorizedOperations, bits)
+    const whole = { includeClusterAuthorizedOperations: true }
+    const cluster = await ask(describeCluster, 0, port, whole, { rights })
+    assert.equal(cluster.clusterAuthorizedOperations, 1 << 8)
+    const blind = await ask(describeCluster, 0, port, whole, { rights: may('create') })
+    assert.equal(blind.clusterAuthorizedOperations, 0)
+  })
+
+  it('health findings need Describe on the cluster, and are sent only on request', async () => {
+    const health = () => ({ findingCount: 1, findings: [] })
+    const port = fakeBroker({ cluster: { ...CLUSTER, nodeId: 1, health } })
+    const healthOf = async (rights: ClientRights, includeHealth: boolean) => {
+      const request = { includeClusterAuthorizedOperations: false, includeHealth }
+      const response = await ask(describeCluster, 2, port, request, { rights })
+      const { nodeId, errorCode, findingCount } = response.health
+      return [nodeId, errorCode, findingCount]
+    }
+    assert.deepEqual(await healthOf(ALL_RIGHTS, true), [1, 0, 1])
+    assert.deepEqual(await healthOf(NO_RIGHTS, true), [1, CLUSTER_AUTHORIZATION_FAILED, 0])
+    assert.deepEqual(await healthOf(ALL_RIGHTS, false), [-1, 0, 0])
+  })
+})
+
+describe('rights for parts of a request', () => {
+  it('let the others go on', async () => {
+    const made: string[] = []
+    const controller = new FakeController()
+      .on(createTopics, async ({ topics }) => {
+        made.push(...topics.map(({ name }) => name))
+        const done = { errorCode: 0, errorMessage: null, configs: [{ name: 'c', value: 'v' }] }
+        return {
+          topics: topics.map(({ name }) => ({
+            name,
+            ...done,
+            numPartitions: 3,
+            configs: [{ name: 'c', value: 'v', readOnly: false, isSensitive: false }],
+          })),
+        }
+      })
+      .on(deleteTopics, async ({ topics }) => ({
+        responses: topics.map(({ name, topicId }) => {
+          return { name, topicId, errorCode: 0, errorMessage: null }
+        }),
+      }))
+    const port = fakeBroker({ controller })
+    const topics = ['open', 'hidden'].map((name) => {
+      return { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
+    })
+    const asked = { topics, timeoutMs: 1, validateOnly: false }
+    const rights = seesOpen()
+    const answer = await ask(createTopics, 7, port, asked, { rights })
+    assert.deepEqual(
+      answer.topics.map(({ name, errorCode, numPartitions }) => [name, errorCode, numPartitions]),
+      [
+        ['open', 0, 3],
+        ['hidden', 29, -1],
+      ],
+    )
+    assert.deepEqual(made, ['open'])
+    const blind = new FakeRights((to) => to !== 'describeConfigs')
+    const withoutSettings = await ask(createTopics, 7, port, asked, { rights: blind })
+    const [first] = withoutSettings.topics
+    assert.deepEqual([first!.topicConfigErrorCode, first!.numPartitions], [29, -1])
+    assert.deepEqual(first!.configs, [])
+    for (const version of [5, 6]) {
+      const names = ['open', 'hidden']
+      const named =
+        version < 6
+          ? { topicNames: names }
+          : { topics: names.map((name) => ({ name, topicId: ZERO_UUID })) }
+      const gone = await ask(deleteTopics, version, port, { ...named, timeoutMs: 1 }, { rights })
+      assert.deepEqual(
+        gone.responses.map(({ name, errorCode }) => [name, errorCode]),
+        [
+          ['open', 0],
+          ['hidden', 29],
+        ],
+      )
+    }
+  })
+
+  it('keep a transaction from taking some of its partitions', async () => {
+    const port = fakeBroker({ data: fakeData([]) })
+    const answer = await ask(
+      addPartitionsToTxn,
+      3,
+      port,
+      {
+        v3AndBelowTransactionalId: 'open',
+        v3AndBelowProducerId: 1,
+        v3AndBelowProducerEpoch: 1,
+        v3AndBelowTopics: ['open', 'hidden', 'open-nothing'].map((name) => ({
+          name,
+          partitions: [0],
+        })),
+      },
+      { rights: seesOpen() },
+    )
+    const codes = answer.resultsByTopicV3AndBelow.map((one) => [
+      one.name,
+      one.resultsByPartition[0]!.partitionErrorCode,
+    ])
+    assert.deepEqual(Object.fromEntries(codes), { open: 55, hidden: 29, 'open-nothing': 3 })
+  })
+
+  it('give an idempotent producer its id if it may write to any topic', async () => {
+    const given = { errorCode: 0, producerId: 5, producerEpoch: 0 }
+    const port = fakeBroker({ producers: { initProducerId: async () => given } })
+    const asked = { transactionalId: null, transactionTimeoutMs: 1 }
+    const idWith = async (rights: FakeRights) =>
+      (await ask(initProducerId, 4, port, asked, { rights })).errorCode
+    assert.equal(await idWith(new FakeRights((to, on) => to === 'write' && on === 'topic')), 0)
+    assert.equal(await idWith(new FakeRights((to) => to === 'idempotentWrite')), 0)
+    assert.equal(await idWith(new FakeRights((to) => to === 'read')), 31)
+  })
+})
+
+describe('changes for the audit log', () => {
+  const rights = Object.assign(new FakeRights(() => true), { topicOf: () => 'named' })
+  const asking = { apiVersion: 1, rights }
+  const secret = Buffer.from('a secret')
+
+  it('name what is changed, and no value', () => {
+    let administrative = 0
+    for (const api of definitions) {
+      const version = api.versions[1]
+      const changes = allRequestsOf(api, version).flatMap((request) => {
+        const meant = { ...(request as object), validateOnly: false }
+        return changeIn(api, { rights, apiVersion: version }, meant) ?? []
+      })
+      if (changes.length === 0) continue
+      administrative++
+      assert.ok(
+        changes.some(({ names }) => names.length > 0),
+        `${api.name} says what it is about`,
+      )
+    }
+    assert.equal(administrative, 22)
+    const settings = [{ name: 'ssl.key.password', value: 'a secret', configOperation: 0 }]
+    const resources = [{ resourceType: 4, resourceName: '1', configs: settings }]
+    const upsertion = { name: 'al', mechanism: 2, iterations: 1, salt: secret }
+    const users = { deletions: [], upsertions: [{ ...upsertion, saltedPassword: secret }] }
+    for (const [api, request, names] of [
+      [incrementalAlterConfigs, { resources, validateOnly: false }, ['4 1 ssl.key.password']],
+      [alterConfigs, { resources, validateOnly: false }, ['4 1 ssl.key.password']],
+      [alterUserScramCredentials, users, ['al']],
+    ] as unknown as [Api, object, string[]][]) {
+      assert.deepEqual(changeIn(api, asking, request)?.names, names)
+    }
+  })
+
+  it('say which errors there were, and nothing of what was only tried', () => {
+    const api = createTopics as unknown as Api
+    const answer = { topics: [{ errorCode: 36 }, { errorCode: 0 }, { errorCode: 36 }] }
+    assert.deepEqual(errorsIn(answer), ['TOPIC_ALREADY_EXISTS'])
+    const request = { topics: [{ name: 'a' }, { name: 'b' }], validateOnly: false }
+    assert.deepEqual(changeIn(api, asking, request)?.names, ['a', 'b'])
+    assert.equal(changeIn(api, asking, { ...request, validateOnly: true }), undefined)
+    assert.equal(changeIn(metadata as unknown as Api, asking, { topics: [] }), undefined)
+  })
+})

@@ -1,0 +1,154 @@
+/**
+ * Dispatches all APIs except Produce and Fetch. Requests are decoded to objects and handled by
+ * ordinary async code. That costs a promise and a few objects per request, but keeps the handlers
+ * readable.
+ */
+import type { Clock } from '../../base/clock.ts'
+import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
+import { Writer } from '../../wire/writer.ts'
+import type { Api, HandlerContext, RequestConnection } from '../api/define.ts'
+import type { Relogin } from '../api/reauthentication.ts'
+import { registry } from '../api/registry.ts'
+import type { Broker } from '../broker.ts'
+import type { ClientRights } from '../client-permissions.ts'
+import { changeIn, errorsIn, pass } from '../gate.ts'
+import { Unavailable } from '../unavailable.ts'
+import { Chunk } from './response-writer.ts'
+import type { Ticket } from './ticket.ts'
+
+export const PRODUCE = 0
+export const FETCH = 1
+export const API_VERSIONS = 18
+
+/** The connection details available to a handler. */
+export interface Peer {
+  readonly connectionId: number
+  /** Absent before authentication. */
+  readonly requestConnection?: RequestConnection
+  readonly listener: string
+  readonly clientHost: string
+  readonly principal: string
+  readonly rights: ClientRights
+  /** Undefined if the connection has no SASL session to re-authenticate. */
+  readonly relogin?: Relogin | undefined
+  /** Reports the client's software name and version (KIP-511). */
+  onSoftware(name: string, version: string): void
+}
+
+const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
+const SOFTWARE_CHARACTERS_MAX = 100
+
+export class SlowRequests {
+  readonly #broker: Broker
+  readonly #clock: Clock
+  readonly #registered: readonly Api[]
+  readonly #apis: (Api | undefined)[] = []
+
+  constructor(broker: Broker, clock: Clock, apis: readonly Api[] = registry) {
+    this.#broker = broker
+    this.#clock = clock
+    this.#registered = apis
+    for (const api of apis) this.#apis[api.key] = api
+  }
+
+  get apis(): readonly Api[] {
+    return this.#registered
+  }
+
+  find(apiKey: number): Api | undefined {
+    return apiKey < 0 ? undefined : this.#apis[apiKey]
+  }
+
+  /**
+   * Decodes the request in `frame`, which includes the header and now belongs to the handler.
+   * Throws WireError if it is malformed. Returns a function that handles the request and stores the
+   * response in the ticket, synchronously or when its promise resolves. Anything that function
+   * throws is a bug.
+   */
+  prepare(api: Api, ticket: Ticket, frame: Buffer, peer: Peer): () => Promise<void> | undefined {
+    const version = ticket.apiVersion
+    const header = new FrameHeader()
+    header.parse(frame, 0, frame.length)
+    const clientId = header.clientId(frame)
+    if (api.isFlexible(version)) header.skipTags(frame, frame.length)
+    const request = api.requestCodec(version).decodeRequest(frame, header.position, frame.length)
+    if (api.key === API_VERSIONS) noteSoftware(request, peer)
+    const context: HandlerContext = {
+      clientId,
+      clientHost: peer.clientHost,
+      listener: peer.listener,
+      principal: peer.principal,
+      apiKey: api.key,
+      apiVersion: version,
+      connectionId: peer.connectionId,
+      connection: peer.requestConnection,
+      nowMs: () => this.#clock.nowMs(),
+      broker: this.#broker,
+      apis: this.#registered,
+      rights: peer.rights,
+      relogin: peer.relogin,
+    }
+    const change = changeIn(api, context, request)
+    const give = (value: unknown) => {
+      if (change !== undefined) peer.rights.noteChange({ ...change, errors: errorsIn(value) })
+      encode(api, ticket, value)
+    }
+    return () => {
+      const answer = pass(api, context, request, (allowed) => api.handle!(context, allowed))
+      if (answer instanceof Promise) {
+        return answer.then(give, (error: unknown) => {
+          if (!(error instanceof Unavailable) || api.refuse === undefined) throw error
+          const { errorCode, message } = error
+          const failure = { errorCode: api.unavailableCode ?? errorCode, message }
+          give(api.refuse(context, request, failure))
+        })
+      }
+      give(answer)
+      return undefined
+    }
+  }
+
+  /** Responds to an unsupported ApiVersions version in v0, with the supported range (KIP-511). */
+  refuseApiVersions(ticket: Ticket): void {
+    const api = this.find(API_VERSIONS)!
+    ticket.apiVersion = 0
+    const [minVersion, maxVersion] = api.advertised
+    encode(api, ticket, {
+      errorCode: UNSUPPORTED_VERSION,
+      apiKeys: [{ apiKey: API_VERSIONS, minVersion, maxVersion }],
+    })
+  }
+}
+
+function noteSoftware(request: unknown, peer: Peer): void {
+  const { clientSoftwareName: name, clientSoftwareVersion: version } = request as {
+    clientSoftwareName: string
+    clientSoftwareVersion: string
+  }
+  const isName = (text: string) =>
+    text.length <= SOFTWARE_CHARACTERS_MAX && SOFTWARE_PATTERN.test(text)
+  if (isName(name) && isName(version)) peer.onSoftware(name, version)
+}
+
+/** Encodes `value` into the ticket, with the longer of the local and controller throttle times. */
+export function encode(api: Api, ticket: Ticket, value: unknown): void {
+  const { apiVersion, correlationId } = ticket
+  const headerVersion = api.responseHeaderVersion(apiVersion)
+  const headerBytes = responseHeaderBytes(headerVersion)
+  const writer = new Writer()
+  writer.reserve(headerBytes)
+  writer.position = headerBytes
+  const { throttleTimeMs = 0 } = value as { throttleTimeMs?: number }
+  const isOwn = ticket.throttleMs > throttleTimeMs
+  if (!isOwn) ticket.throttleMs = throttleTimeMs
+  const answered = isOwn ? { ...(value as object), throttleTimeMs: ticket.throttleMs } : value
+  api.responseCodec(apiVersion).write(writer, answered as never)
+  const answer = writer.finish()
+  writeResponseHeader(answer, 0, answer.length - headerBytes, correlationId, headerVersion)
+  ticket.chunk = new Chunk(answer, undefined)
+  ticket.start = 0
+  ticket.end = answer.length
+  const { errorCode } = value as { errorCode?: unknown }
+  if (typeof errorCode === 'number') ticket.error = errorCode
+}

@@ -1,0 +1,393 @@
+/**
+ * A connection during SASL authentication. It serves only ApiVersions and the SASL requests,
+ * buffers little data, and is closed after a deadline. Once the client has authenticated, a
+ * `KafkaConnection` takes over. Listeners without SASL do not use this module.
+ *
+ * Invariant: no other request is processed before authentication, whatever the client sends.
+ */
+import type { Timer } from '../../../base/clock.ts'
+import type { Connection, ConnectionHandler } from '../../../base/network.ts'
+import {
+  type Exchange,
+  isMechanism,
+  type Mechanism,
+  type Step,
+} from '../../../security/mechanisms.ts'
+import {
+  NONE,
+  SASL_AUTHENTICATION_FAILED,
+  UNSUPPORTED_SASL_MECHANISM,
+} from '../../../wire/errors.ts'
+import { FrameHeader, SIZE_BYTES } from '../../../wire/frame.ts'
+import { WireError } from '../../../wire/reader.ts'
+import type { Infer, Struct } from '../../../wire/schema.ts'
+import { saslHandshake } from '../../api/17-sasl-handshake.ts'
+import { saslAuthenticate } from '../../api/36-sasl-authenticate.ts'
+import type { Api } from '../../api/define.ts'
+import { ANONYMOUS, NO_RIGHTS } from '../../client-permissions.ts'
+import { API_VERSIONS, encode, type Peer } from '../api-dispatch.ts'
+import { guessProtocol, KafkaConnection } from '../connection.ts'
+import type { ServerParts } from '../deps.ts'
+import type { CloseReason } from '../probe.ts'
+import { Ticket } from '../ticket.ts'
+import { LoginSession, type Logins } from './sasl-session.ts'
+
+/** The operations that the server performs on each connection. */
+export interface Served {
+  /** Stops reading from the connection for `waitMs`. */
+  throttle(waitMs: number): void
+  sweep(nowMs: number): void
+  drain(): void
+  close(reason: CloseReason): void
+}
+
+export interface LoginOptions {
+  readonly connectionId: number
+  readonly listener: string
+  readonly connection: Connection
+  readonly parts: ServerParts
+  readonly logins: Logins
+  onGone(connection: Served): void
+}
+
+/** Limit on unprocessed bytes from an unauthenticated client. */
+const HELD_BYTES_MAX = 64 * 1024
+const HELD_BYTES_FIRST = 1024
+/** Authentication normally takes four requests. */
+const REQUESTS_MAX = 16
+const LOGIN_MS = 30_000
+/** Delays the close: kafka-python drops an error response that arrives together with it. */
+const LINGER_MS = 1000
+
+export class LoginConnection implements ConnectionHandler, Served, Peer {
+  readonly connectionId: number
+  readonly listener: string
+  readonly clientHost: string
+  readonly principal = ANONYMOUS
+  readonly rights = NO_RIGHTS
+  readonly #options: LoginOptions
+  readonly #deadline: Timer
+  #throttle: Timer | undefined
+  #linger: Timer | undefined
+  /** Takes over after authentication. */
+  #client: KafkaConnection | undefined
+  #held = Buffer.alloc(0)
+  #heldBytes = 0
+  #requests = 0
+  /** True while a SASL message is being verified or a delayed failure is pending. */
+  #isBusy = false
+  #closeReason: CloseReason | undefined
+  #mechanism: Mechanism | undefined
+  #exchange: Exchange | undefined
+  #lifetimeMs = 0
+  /** True after SaslHandshake v0, when SASL messages have no request header. */
+  #isBare = false
+  #software: readonly [name: string, version: string] | undefined
+
+  constructor(options: LoginOptions) {
+    this.#options = options
+    this.connectionId = options.connectionId
+    this.listener = options.listener
+    this.clientHost = options.connection.remoteAddress
+    this.#deadline = options.parts.clock.after(LOGIN_MS, () => {
+      this.#refuse('denied', 'A client did not log in in time.')
+    })
+  }
+
+  // Socket events
+
+  onBytes(slab: Buffer, start: number, end: number): void {
+    if (this.#client !== undefined) {
+      this.#client.onBytes(slab, start, end)
+      return
+    }
+    if (this.#closeReason !== undefined) return
+    this.#options.parts.probe.bytesIn += end - start
+    if (this.#heldBytes + end - start > HELD_BYTES_MAX) {
+      this.#refuse('malformed', this.#guess(slab, start) ?? 'Too much was sent before a login.')
+      return
+    }
+    this.#hold(slab, start, end)
+    this.#proceed()
+  }
+
+  onDrain(): void {
+    this.#client?.onDrain()
+  }
+
+  onClose(error: Error | undefined): void {
+    this.#deadline.cancel()
+    this.#throttle?.cancel()
+    this.#linger?.cancel()
+    if (this.#client !== undefined) {
+      this.#client.onClose(error)
+      return
+    }
+    this.#closeReason ??= error === undefined ? 'client' : 'broken'
+    this.#options.parts.probe.onRefused(this.listener, this.#closeReason)
+    this.#options.onGone(this)
+  }
+
+  onSoftware(name: string, version: string): void {
+    this.#software = [name, version]
+  }
+
+  // Frames
+
+  #hold(slab: Buffer, start: number, end: number): void {
+    const neededBytes = this.#heldBytes + end - start
+    if (neededBytes > this.#held.length) {
+      const wantedBytes = Math.max(neededBytes, 2 * this.#held.length, HELD_BYTES_FIRST)
+      const grown = Buffer.alloc(Math.min(wantedBytes, HELD_BYTES_MAX))
+      this.#held.copy(grown, 0, 0, this.#heldBytes)
+      this.#held = grown
+    }
+    slab.copy(this.#held, this.#heldBytes, start, end)
+    this.#heldBytes = neededBytes
+  }
+
+  #proceed(): void {
+    while (!this.#isBusy && this.#closeReason === undefined && this.#client === undefined) {
+      if (this.#heldBytes < SIZE_BYTES) return
+      const sizeBytes = this.#held.readInt32BE(0)
+      if (sizeBytes < 0 || sizeBytes > HELD_BYTES_MAX - SIZE_BYTES) {
+        const message = 'The size of a request before a login is out of range.'
+        this.#refuse('malformed', this.#guess(this.#held, 0) ?? message)
+        return
+      }
+      const frameEnd = SIZE_BYTES + sizeBytes
+      if (this.#heldBytes < frameEnd) return
+      const frame = Buffer.from(this.#held.subarray(SIZE_BYTES, frameEnd))
+      this.#held.copyWithin(0, frameEnd, this.#heldBytes)
+      this.#heldBytes -= frameEnd
+      this.#onFrame(frame)
+    }
+  }
+
+  #guess(buffer: Buffer, at: number): string | undefined {
+    const guess = guessProtocol(buffer, at)
+    return guess === undefined ? undefined : `This is ${guess}.`
+  }
+
+  #onFrame(frame: Buffer): void {
+    this.#requests++
+    if (this.#requests > REQUESTS_MAX) {
+      this.#refuse('denied', 'A client sends many requests and does not log in.')
+      return
+    }
+    try {
+      if (this.#isBare) this.#step(frame, (step) => this.#answerBare(step))
+      else this.#onRequest(frame)
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error
+      this.#refuse('malformed', `A request before a login is malformed: ${error.message}.`)
+    }
+  }
+
+  #onRequest(frame: Buffer): void {
+    const { clock, slow } = this.#options.parts
+    const header = new FrameHeader()
+    header.parse(frame, 0, frame.length)
+    const { apiKey, apiVersion } = header
+    const ticket = new Ticket()
+    ticket.apiKey = apiKey
+    ticket.apiVersion = apiVersion
+    ticket.correlationId = header.correlationId
+    ticket.receivedMs = clock.monotonicMs()
+    ticket.requestBytes = SIZE_BYTES + frame.length
+    const api = slow.find(apiKey)
+    if (api?.key === API_VERSIONS && this.#exchange === undefined) {
+      if (api.serves(apiVersion)) void slow.prepare(api, ticket, frame, this)()
+      else slow.refuseApiVersions(ticket)
+      this.#send(ticket)
+    } else if (api === saslHandshake && api.serves(apiVersion) && this.#exchange === undefined) {
+      this.#begin(ticket, messageOf(saslHandshake, header, frame).mechanism)
+    } else if (api === saslAuthenticate && api.serves(apiVersion) && this.#exchange !== undefined) {
+      const { authBytes } = messageOf(saslAuthenticate, header, frame)
+      this.#step(authBytes, (step) => this.#answer(ticket, step))
+    } else {
+      const message = 'A client has to log in first: give it a user, a password and a mechanism.'
+      this.#refuse('denied', message, { apiKey, apiVersion })
+    }
+  }
+
+  // Authentication
+
+  #begin(ticket: Ticket, name: string): void {
+    const { logins } = this.#options
+    const { mechanisms } = logins.parts
+    if (!isMechanism(name) || !mechanisms.includes(name)) {
+      encode(saslHandshake, ticket, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms })
+      this.#send(ticket)
+      this.#sayRefused('its mechanism is not in sasl.enabled.mechanisms')
+      this.#end()
+      return
+    }
+    this.#mechanism = name
+    this.#exchange = logins.exchangeOf(name)
+    this.#isBare = ticket.apiVersion === 0
+    encode(saslHandshake, ticket, { errorCode: NONE, mechanisms })
+    this.#send(ticket)
+  }
+
+  #step(message: Buffer, answer: (step: Step) => void): void {
+    const step = this.#exchange!.step(message)
+    if (!(step instanceof Promise)) {
+      this.#onStep(step, answer)
+      return
+    }
+    this.#isBusy = true
+    this.#options.connection.pause()
+    const done = (made: Step) => {
+      if (this.#closeReason !== undefined) return
+      this.#isBusy = false
+      this.#options.connection.resume()
+      this.#onStep(made, answer)
+      this.#proceed()
+    }
+    step.then(done, (error: unknown) => done({ kind: 'refused', reason: String(error) }))
+  }
+
+  #onStep(step: Step, answer: (step: Step) => void): void {
+    if (step.kind === 'refused') {
+      this.#sayRefused(step.reason)
+      this.#isBusy = true
+      // Delay each failure to slow down password guessing.
+      this.#options.parts.clock.after(this.#options.parts.options.failedLoginDelayMs, () => {
+        if (this.#closeReason !== undefined) return
+        answer(step)
+        this.#end()
+      })
+      return
+    }
+    if (step.kind === 'next') {
+      answer(step)
+      return
+    }
+    const session = new LoginSession(this.#options.logins, this.#mechanism!, step)
+    this.#lifetimeMs = session.lifetimeMs
+    answer(step)
+    this.#goOn(session)
+  }
+
+  #answer(ticket: Ticket, step: Step): void {
+    const isRefused = step.kind === 'refused'
+    encode(saslAuthenticate, ticket, {
+      errorCode: isRefused ? SASL_AUTHENTICATION_FAILED : NONE,
+      errorMessage: isRefused
+        ? `Login by ${this.#mechanism} failed: user or password is wrong.`
+        : null,
+      authBytes: isRefused ? Buffer.alloc(0) : step.answer,
+      sessionLifetimeMs: this.#lifetimeMs,
+    })
+    this.#send(ticket)
+  }
+
+  /** Sends a headerless SASL reply. That format has no errors, so a failure just closes. */
+  #answerBare(step: Step): void {
+    if (step.kind === 'refused') return
+    const size = Buffer.alloc(SIZE_BYTES)
+    size.writeInt32BE(step.answer.length)
+    this.#options.connection.write([size, step.answer])
+  }
+
+  #goOn(session: LoginSession): void {
+    this.#deadline.cancel()
+    const { connectionId, listener, connection, parts } = this.#options
+    const client = new KafkaConnection({
+      connectionId,
+      listener,
+      connection,
+      parts,
+      principal: `User:${session.user}`,
+      session,
+      onGone: () => this.#options.onGone(this),
+    })
+    this.#client = client
+    this.#exchange = undefined
+    if (this.#software !== undefined) client.onSoftware(...this.#software)
+    const rest = this.#held.subarray(0, this.#heldBytes)
+    this.#held = Buffer.alloc(0)
+    if (rest.length > 0) client.onBytes(rest, 0, rest.length)
+  }
+
+  #send(ticket: Ticket): void {
+    const { connection, parts } = this.#options
+    const { buffer } = ticket.chunk!
+    parts.probe.inFlight++
+    parts.probe.bytesOut += ticket.end - ticket.start
+    parts.probe.onAnswered(ticket, parts.clock.monotonicMs())
+    connection.write([buffer.subarray(ticket.start, ticket.end)])
+  }
+
+  // Closing
+
+  #sayRefused(reason: string): void {
+    this.#options.parts.logger.warn('A client could not log in.', {
+      audit: 'login',
+      remote: this.#options.connection.remote,
+      listener: this.listener,
+      mechanism: this.#mechanism,
+      reason,
+    })
+  }
+
+  /** Closes gracefully after flushing. The deadline still applies if the client does not leave. */
+  #end(): void {
+    this.#closeReason = 'denied'
+    const { connection, parts } = this.#options
+    this.#linger = parts.clock.after(LINGER_MS, () => connection.end())
+  }
+
+  #refuse(reason: CloseReason, message: string, fields: Record<string, unknown> = {}): void {
+    if (this.#closeReason === undefined) {
+      const { remote } = this.#options.connection
+      const { listener } = this
+      this.#options.parts.logger.warn(`Connection closed: ${message}`, {
+        remote,
+        listener,
+        ...fields,
+      })
+    }
+    this.close(reason)
+  }
+
+  throttle(waitMs: number): void {
+    const { connection, parts } = this.#options
+    this.#isBusy = true
+    connection.pause()
+    this.#throttle = parts.clock.after(waitMs, () => {
+      if (this.#closeReason !== undefined) return
+      this.#isBusy = false
+      connection.resume()
+      this.#proceed()
+    })
+  }
+
+  sweep(nowMs: number): void {
+    this.#client?.sweep(nowMs)
+  }
+
+  drain(): void {
+    if (this.#client === undefined) this.close('stopping')
+    else this.#client.drain()
+  }
+
+  close(reason: CloseReason): void {
+    if (this.#client !== undefined) {
+      this.#client.close(reason)
+      return
+    }
+    this.#closeReason ??= reason
+    this.#options.connection.destroy()
+  }
+}
+
+function messageOf<Q extends Struct, S extends Struct>(
+  api: Api<Q, S>,
+  header: FrameHeader,
+  frame: Buffer,
+): Infer<Q> {
+  if (api.isFlexible(header.apiVersion)) header.skipTags(frame, frame.length)
+  return api.requestCodec(header.apiVersion).decodeRequest(frame, header.position, frame.length)
+}

@@ -1,0 +1,184 @@
+/**
+ * The SASL state shared by a listener, and the session of an authenticated connection. A session
+ * can expire, and is renewed by re-authenticating on the same connection (KIP-368).
+ */
+import { type Clock, delay } from '../../../base/clock.ts'
+import type { Logger } from '../../../base/logger.ts'
+import type { Random } from '../../../base/random.ts'
+import {
+  type Exchange,
+  isMechanism,
+  type Mechanism,
+  type ScramMechanism,
+  type Step,
+} from '../../../security/mechanisms.ts'
+import { type PasswordChecks, PlainExchange } from '../../../security/plain.ts'
+import {
+  credentialOf,
+  ITERATIONS_MIN,
+  SALT_BYTES,
+  ScramExchange,
+  saltPassword,
+  type TokenLogin,
+} from '../../../security/scram.ts'
+import { TokenExchange } from '../../../security/token-exchange.ts'
+import type { TokenVerifier } from '../../../security/tokens.ts'
+import {
+  ILLEGAL_SASL_STATE,
+  NONE,
+  SASL_AUTHENTICATION_FAILED,
+  UNSUPPORTED_SASL_MECHANISM,
+} from '../../../wire/errors.ts'
+import type { Relogin, ReloginAnswer } from '../../api/reauthentication.ts'
+import type { UsersPort } from '../../control.ts'
+import { API_VERSIONS } from '../api-dispatch.ts'
+
+export interface LoginsParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly random: Random
+  readonly users: UsersPort
+  readonly checks: PasswordChecks
+  readonly mechanisms: readonly Mechanism[]
+  /** Undefined if OAUTHBEARER is not enabled. */
+  readonly tokens: TokenVerifier | undefined
+  /** `connections.max.reauth.ms`. With 0, a session lasts as long as its connection. */
+  readonly sessionMsMax: number
+  readonly failedLoginDelayMs: number
+}
+
+export type LoggedIn = Extract<Step, { kind: 'done' }>
+
+const SASL_HANDSHAKE = 17
+const SASL_AUTHENTICATE = 36
+const REFUSED = 'user or password is wrong'
+
+export class Logins {
+  readonly parts: LoginsParts
+
+  constructor(parts: LoginsParts) {
+    this.parts = parts
+  }
+
+  exchangeOf(mechanism: Mechanism): Exchange {
+    const { users, random, checks, tokens } = this.parts
+    const { secret } = users
+    const randomBytes = (count: number) => random.bytes(count)
+    if (mechanism === 'OAUTHBEARER') return new TokenExchange(tokens ?? NO_TOKENS)
+    if (mechanism === 'PLAIN') {
+      const find: UsersPort['credential'] = (kept, user) => users.credential(kept, user)
+      return new PlainExchange({ checks, find, secret, randomBytes })
+    }
+    const find = (user: string) => users.credential(mechanism, user)
+    const findToken = (id: string) => this.#tokenLogin(mechanism, id)
+    return new ScramExchange({ mechanism, find, findToken, secret, randomBytes })
+  }
+
+  /** Derives a SCRAM credential for a delegation token, whose password is its HMAC. */
+  async #tokenLogin(mechanism: ScramMechanism, id: string): Promise<TokenLogin | undefined> {
+    const { users, clock, random } = this.parts
+    const token = users.token(id, clock.nowMs())
+    if (token === undefined) return undefined
+    const salted = { salt: random.bytes(SALT_BYTES), iterations: ITERATIONS_MIN }
+    const key = await saltPassword(mechanism, token.hmac.toString('base64'), salted)
+    return { ...token, credential: credentialOf(mechanism, key, salted) }
+  }
+
+  /** Returns the session lifetime from now, or 0 if it does not expire. */
+  lifetimeMs({ endsAtMs }: LoggedIn): number {
+    const { clock, sessionMsMax } = this.parts
+    const mostMs = sessionMsMax > 0 ? sessionMsMax : Number.POSITIVE_INFINITY
+    const leftMs = endsAtMs === undefined ? mostMs : Math.max(1, endsAtMs - clock.nowMs())
+    const lifetimeMs = Math.min(mostMs, leftMs)
+    return Number.isFinite(lifetimeMs) ? lifetimeMs : 0
+  }
+}
+
+const NO_TOKENS: Pick<TokenVerifier, 'verify'> = {
+  verify: () => Promise.reject(new Error('no tokens are taken')),
+}
+
+/** The SASL session of an authenticated connection. */
+export class LoginSession implements Relogin {
+  readonly user: string
+  readonly isByToken: boolean
+  readonly #mechanism: Mechanism
+  readonly #logins: Logins
+  /** The lifetime last sent to the client, or 0 if the session does not expire. */
+  lifetimeMs = 0
+  /** Expiry time on the monotonic clock. */
+  #endsAtMs = Number.POSITIVE_INFINITY
+  #exchange: Exchange | undefined
+
+  constructor(logins: Logins, mechanism: Mechanism, login: LoggedIn) {
+    this.#logins = logins
+    this.#mechanism = mechanism
+    this.user = login.user
+    this.isByToken = login.isByToken === true
+    this.#last(login)
+  }
+
+  /** After the session expires, only requests for re-authentication are allowed. */
+  allows(apiKey: number, nowMs: number): boolean {
+    if (nowMs < this.#endsAtMs) return true
+    return apiKey === SASL_HANDSHAKE || apiKey === SASL_AUTHENTICATE || apiKey === API_VERSIONS
+  }
+
+  begin(name: string): { errorCode: number; mechanisms: readonly Mechanism[] } {
+    const { mechanisms } = this.#logins.parts
+    this.#exchange = undefined
+    if (!isMechanism(name) || !mechanisms.includes(name)) {
+      return { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms }
+    }
+    // As in Kafka, re-authentication must use the original mechanism.
+    if (name !== this.#mechanism) return { errorCode: ILLEGAL_SASL_STATE, mechanisms }
+    this.#exchange = this.#logins.exchangeOf(name)
+    return { errorCode: NONE, mechanisms }
+  }
+
+  async step(message: Buffer): Promise<ReloginAnswer> {
+    const exchange = this.#exchange
+    if (exchange === undefined) {
+      const errorMessage = 'This connection is logged in already.'
+      return { ...FAILED, errorCode: ILLEGAL_SASL_STATE, errorMessage }
+    }
+    const step = await exchange.step(message)
+    if (step.kind === 'next') return { ...GOOD, authBytes: step.answer }
+    this.#exchange = undefined
+    if (step.kind === 'done' && isSame(step, this)) {
+      return { ...GOOD, authBytes: step.answer, sessionLifetimeMs: this.#last(step) }
+    }
+    const reason = step.kind === 'done' ? 'it logs in as another user than before' : step.reason
+    return this.#refuse(reason)
+  }
+
+  /** Fails a re-authentication, which also ends the current session. */
+  async #refuse(reason: string): Promise<ReloginAnswer> {
+    const { clock, logger, failedLoginDelayMs } = this.#logins.parts
+    this.#endsAtMs = Number.NEGATIVE_INFINITY
+    const { user } = this
+    logger.warn('A client could not renew its login.', { audit: 'login', user, reason })
+    await delay(clock, failedLoginDelayMs)
+    return { ...FAILED, errorMessage: `Login by ${this.#mechanism} failed: ${REFUSED}.` }
+  }
+
+  #last(login: LoggedIn): number {
+    const lifetimeMs = this.#logins.lifetimeMs(login)
+    this.lifetimeMs = lifetimeMs
+    const nowMs = this.#logins.parts.clock.monotonicMs()
+    this.#endsAtMs = lifetimeMs === 0 ? Number.POSITIVE_INFINITY : nowMs + lifetimeMs
+    return lifetimeMs
+  }
+}
+
+/** A delegation token grants less than its owner has, so the kind of credential must match too. */
+const isSame = (login: LoggedIn, { user, isByToken }: LoginSession) =>
+  login.user === user && (login.isByToken === true) === isByToken
+
+const GOOD = { errorCode: NONE, errorMessage: null, sessionLifetimeMs: 0 } as const
+const FAILED = {
+  errorCode: SASL_AUTHENTICATION_FAILED,
+  errorMessage: null,
+  authBytes: Buffer.alloc(0),
+  sessionLifetimeMs: 0,
+} as const

@@ -1,0 +1,36 @@
+/** The dependencies shared by all connections of a server. */
+import type { Clock } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Turn } from '../../base/turn.ts'
+import type { Subject } from '../../security/authorizer.ts'
+import type { FrameHeader } from '../../wire/frame.ts'
+import type { Reader } from '../../wire/reader.ts'
+import type { ClientRights } from '../client-permissions.ts'
+import type { SlowRequests } from './api-dispatch.ts'
+import type { FetchHandler } from './fetch/fetch.ts'
+import type { BufferPool, MemoryAccountant } from './memory.ts'
+import type { Misdirected } from './misdirected.ts'
+import type { ServerOptions } from './options.ts'
+import type { ServerProbe } from './probe.ts'
+import type { HotRequest, ProduceHandler } from './produce/produce.ts'
+import type { ClientQuotas } from './quotas.ts'
+
+export interface ServerParts {
+  readonly clock: Clock
+  readonly turn: Turn
+  readonly logger: Logger
+  readonly options: ServerOptions
+  readonly memory: MemoryAccountant
+  readonly pool: BufferPool
+  readonly probe: ServerProbe
+  readonly misdirected: Misdirected
+  readonly produce: ProduceHandler
+  readonly fetch: FetchHandler
+  readonly slow: SlowRequests
+  readonly quotas: ClientQuotas
+  rightsOf(client: Subject): ClientRights
+  /** The following objects are reused for each request and must not be retained. */
+  readonly header: FrameHeader
+  readonly reader: Reader
+  readonly hot: HotRequest
+}

@@ -1,0 +1,140 @@
+/**
+ * Reads records that may not be in the page cache, using the thread pool. A consumer with a backlog
+ * next fetches what follows its last response, so that range is read ahead and verified while the
+ * consumer is busy.
+ *
+ * Invariants: only a few reads run concurrently, so that an fsync always finds a free thread.
+ * Read-ahead data is served only if a fresh lookup resolves to the position it was read from.
+ */
+import type { Clock, Timer } from '../../../base/clock.ts'
+import { Slots } from '../../../log/concurrency.ts'
+import type { ReadPlan } from '../../../log/partition-log.ts'
+import type { PartitionPort } from '../../broker.ts'
+import type { BufferPool } from '../memory.ts'
+import { Chunk } from '../response-writer.ts'
+import { reportUnreadable } from './fetch-response.ts'
+import { type Place, placeOf } from './shared-reads.ts'
+
+/** The thread pool has 16 threads. */
+const READS_AT_ONCE = 4
+/** Sweep interval. Unclaimed read-ahead data is dropped after one to two intervals. */
+const KEPT_MS = 1000
+
+/** Whole batches of one partition, starting at the position of `plan`. */
+export interface RecordRange {
+  readonly partition: PartitionPort
+  readonly plan: ReadPlan
+  readonly limitOffset: number
+  readonly sizeBytes: number
+}
+
+export class ColdRead {
+  readonly range: RecordRange
+  readonly place: Place
+  /** Holds the records, from position 0, once the read completes. */
+  readonly chunk: Chunk
+  state: 'reading' | 'read' | 'failed' = 'reading'
+  /** True if the read was already unclaimed at the last sweep. */
+  isOld = false
+  onDone: (() => void) | undefined
+  #isWanted = true
+
+  constructor(range: RecordRange, pool: BufferPool, slots: Slots) {
+    this.range = range
+    this.place = placeOf(range.plan)
+    this.chunk = new Chunk(pool.lend(range.sizeBytes), pool)
+    this.chunk.uses++ // held until the read stops writing to it
+    // A rejection here is a bug, and is left unhandled so that it terminates the process.
+    void slots.run(() => this.#run())
+  }
+
+  beginsAt({ segment, cuts, position }: ReadPlan): boolean {
+    const from = this.place
+    return from.segment === segment && from.cuts === cuts && from.position === position
+  }
+
+  giveUp(): void {
+    this.#isWanted = false
+    this.onDone = undefined
+    this.chunk.release()
+  }
+
+  async #run(): Promise<void> {
+    const { partition, plan, limitOffset, sizeBytes } = this.range
+    const { buffer } = this.chunk
+    let done = 0
+    try {
+      // A copy stops short of corrupt data, and the next one throws.
+      while (done < sizeBytes && this.#isWanted) {
+        const copied = await partition.copyAsync(plan, limitOffset, buffer, done, sizeBytes - done)
+        if (copied === 0) break
+        done += copied
+      }
+    } catch (error) {
+      reportUnreadable(partition, error)
+    }
+    this.state = done === sizeBytes ? 'read' : 'failed'
+    this.chunk.release()
+    this.onDone?.()
+  }
+}
+
+export class ColdReads {
+  readonly #clock: Clock
+  readonly #pool: BufferPool
+  readonly #slots = new Slots(READS_AT_ONCE)
+  readonly #ahead = new Map<PartitionPort, ColdRead[]>()
+  #sweep: Timer | undefined
+
+  constructor(clock: Clock, pool: BufferPool) {
+    this.#clock = clock
+    this.#pool = pool
+  }
+
+  read(range: RecordRange): ColdRead {
+    return new ColdRead(range, this.#pool, this.#slots)
+  }
+
+  /** Reads up to `wantedBytes` past the end of `done`, if there is memory to spare. */
+  readAhead(done: ColdRead, wantedBytes: number): void {
+    const { partition, plan, limitOffset } = done.range
+    if (!this.#pool.memory.hasRoomToSpare(wantedBytes)) return
+    const sizeBytes = partition.wholeBytes(plan, limitOffset, wantedBytes)
+    if (sizeBytes <= 0) return
+    const reads = this.#ahead.get(partition) ?? []
+    reads.push(this.read({ partition, plan, limitOffset, sizeBytes }))
+    this.#ahead.set(partition, reads)
+    this.#sweepLater()
+  }
+
+  /** Returns a read-ahead that covers `range` or a prefix of it. The caller takes ownership. */
+  take({ partition, plan, sizeBytes }: RecordRange): ColdRead | undefined {
+    const reads = this.#ahead.get(partition)
+    const at = reads?.findIndex((read) => read.beginsAt(plan)) ?? -1
+    if (at === -1) return undefined
+    const [read] = reads!.splice(at, 1) as [ColdRead]
+    if (read.state !== 'failed' && read.range.sizeBytes <= sizeBytes) return read
+    read.giveUp()
+    return undefined
+  }
+
+  #sweepLater(): void {
+    this.#sweep ??= this.#clock.after(KEPT_MS, () => {
+      this.#sweep = undefined
+      for (const [partition, reads] of this.#ahead) {
+        while (reads[0]?.isOld === true) reads.shift()!.giveUp()
+        for (const read of reads) read.isOld = true
+        if (reads.length === 0) this.#ahead.delete(partition)
+      }
+      if (this.#ahead.size > 0) this.#sweepLater()
+    })
+  }
+
+  /** Discards all read-ahead data. */
+  empty(): void {
+    this.#sweep?.cancel()
+    this.#sweep = undefined
+    for (const read of [...this.#ahead.values()].flat()) read.giveUp()
+    this.#ahead.clear()
+  }
+}

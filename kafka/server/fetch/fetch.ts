@@ -1,0 +1,663 @@
+/**
+ * Handles Fetch, v4 to v18, with or without a session. A fetch is served immediately or delayed
+ * until there is enough data, as in Kafka's fetch purgatory.
+ *
+ * Invariants: a delayed fetch has a deadline and a waiter on each of its partitions, and both are
+ * removed however it ends. It is re-evaluated at most once per event loop iteration.
+ */
+import { assert } from '../../../base/assert.ts'
+import type { Clock } from '../../../base/clock.ts'
+import { CorruptionError, StorageError } from '../../../base/errors.ts'
+import type { Flushable, Turn } from '../../../base/turn.ts'
+import {
+  FETCH_SESSION_ID_NOT_FOUND,
+  FETCH_SESSION_TOPIC_ID_ERROR,
+  INVALID_FETCH_SESSION_EPOCH,
+  TOPIC_AUTHORIZATION_FAILED,
+} from '../../../wire/errors.ts'
+import { EMPTY_ARRAY, type Reader } from '../../../wire/reader.ts'
+import type { DataPort, DataWaiter, Isolation, PartitionPort } from '../../broker.ts'
+import { type ClientRights, NO_RIGHTS } from '../../client-permissions.ts'
+import type { DeadlineWheel } from '../deadlines.ts'
+import { LeaderHints } from '../leader-hints.ts'
+import type { BufferPool, MemoryWaiter } from '../memory.ts'
+import type { ServerProbe } from '../probe.ts'
+import type { HotRequest } from '../produce/produce.ts'
+import type { ClientAccount } from '../quotas.ts'
+import { AnswerWriter } from '../response-writer.ts'
+import { Ticket, type TicketOwner } from '../ticket.ts'
+import {
+  PARTED_FROM_BYTES,
+  PartedAnswer,
+  type PartedOwner,
+  type PartedRecords,
+} from './chunked-response.ts'
+import type { ColdReads } from './cold-reads.ts'
+import { FetchEntries, FetchEntry } from './fetch-entries.ts'
+import { FetchPlanner, KEPT_ENTRIES, type PlanLimits } from './fetch-plan.ts'
+import { FetchRequest, type PartitionSink } from './fetch-request.ts'
+import { type AnswerFrame, FetchEncoder } from './fetch-response.ts'
+import {
+  type FetchSession,
+  type FetchSessionCache,
+  FINAL_EPOCH,
+  INITIAL_EPOCH,
+  NO_SESSION,
+  nextEpoch,
+  type SessionUser,
+} from './fetch-session.ts'
+import type { SharedReads } from './shared-reads.ts'
+
+/** A recycled ticket keeps its entry arrays up to this capacity. */
+const KEPT_ENTRIES_MAX = 64
+
+/** The callbacks from a fetch ticket to its handler. */
+export interface FetchLooker {
+  /** Schedules a delayed fetch for re-evaluation. */
+  lookAgain(ticket: FetchTicket): void
+  onSuperseded(ticket: FetchTicket): void
+  /** Called when the connection has closed. */
+  onAbandoned(ticket: FetchTicket): void
+  onRecycled(ticket: FetchTicket): void
+}
+
+/** The state of an in-flight fetch: its parameters and what it is waiting for. */
+export class FetchTicket
+  extends Ticket
+  implements DataWaiter, MemoryWaiter, SessionUser, PartitionSink
+{
+  readonly #handler: FetchLooker
+  /** The request's entries when it has no session. */
+  own = new FetchEntries()
+  /** The partitions on which the fetch is waiting for data. */
+  waitsOn: readonly PartitionPort[] = EMPTY_ARRAY
+  session: FetchSession | undefined
+  /** The session epoch for which this is the latest request. */
+  sessionEpoch = 0
+  isFull = true
+  usesTopicIds = false
+  isolation: Isolation = 'uncommitted'
+  rack = ''
+  rights = NO_RIGHTS
+  refusal = 0
+  maxBytes = 0
+  minBytes = 0
+  waitsUntilMs = 0
+  isWaiting = false
+  /** True while waiting for memory for the response. */
+  waitsForMemory = false
+  /** True while queued for re-evaluation. */
+  isListed = false
+  /** True while asynchronous reads for the response are in progress. */
+  isReading = false
+  /** Set while the response is streamed in parts. */
+  parted: PartedAnswer | undefined = undefined
+  /** True once the fetch must stop waiting and return whatever is available. */
+  isDue = false
+  partitionError = 0
+  /** The client's quota account, or undefined if no quotas are configured. */
+  account: ClientAccount | undefined = undefined
+
+  constructor(handler: FetchLooker) {
+    super()
+    this.#handler = handler
+  }
+
+  get isIncremental(): boolean {
+    return this.session !== undefined
+  }
+
+  get entries(): FetchEntries {
+    return this.session?.entries ?? this.own
+  }
+
+  addPartition(
+    topicKey: string,
+    index: number,
+    leaderEpoch: number,
+    fetchOffset: number,
+    lastFetchedEpoch: number,
+    maxBytes: number,
+  ): void {
+    const row = this.session?.open(topicKey, index) ?? this.own.add(topicKey, index)
+    this.entries.ask(row, leaderEpoch, fetchOffset, lastFetchedEpoch, maxBytes)
+  }
+
+  /** Joins a new session, which has taken ownership of this ticket's entries. */
+  join(session: FetchSession): void {
+    this.session = session
+    this.own = new FetchEntries()
+    session.user = this
+    this.sessionEpoch = session.epoch
+  }
+
+  onData(): void {
+    this.#handler.lookAgain(this)
+  }
+
+  onMemory(): void {
+    this.#handler.lookAgain(this)
+  }
+
+  override onDeadline(): void {
+    this.hurry()
+  }
+
+  override hurry(): void {
+    this.isDue = true
+    this.#handler.lookAgain(this)
+  }
+
+  override onRoom(): void {
+    this.parted?.onRoom()
+  }
+
+  onSuperseded(): void {
+    this.#handler.onSuperseded(this)
+  }
+
+  override onAbandon(): void {
+    this.#handler.onAbandoned(this)
+  }
+
+  override onRecycled(): void {
+    if (this.own.capacity > KEPT_ENTRIES_MAX) this.own = new FetchEntries()
+    else this.own.clear()
+    this.session = undefined
+    this.#handler.onRecycled(this)
+  }
+}
+
+const FETCH = 1
+/** Responses up to this size share a chunk. */
+const SMALL_BYTES = 4096
+/** Under memory pressure, a response shrinks to this size before it waits for memory. */
+const SHORT_BYTES = 64 * 1024
+/** After a read fails mid-response, the partition's records are not streamed for this long. */
+const TORN_MS = 60_000
+const FREE_TICKETS_MAX = 1024
+/** Estimated heap use per partition of an in-flight request. */
+const ENTRY_BYTES = 96
+
+export interface FetchOwner extends TicketOwner, PartedOwner {
+  readonly rights: ClientRights
+  accept(ticket: Ticket): void
+  /** Mutes the connection for the throttle time. */
+  throttle(waitMs: number): void
+  /** Called when a partly sent response cannot be completed. */
+  onTorn(): void
+}
+
+export interface FetchParts {
+  readonly data: DataPort
+  readonly clock: Clock
+  readonly turn: Turn
+  readonly pool: BufferPool
+  readonly coldReads: ColdReads
+  readonly sharedReads: SharedReads
+  readonly probe: ServerProbe
+  readonly wheel: DeadlineWheel
+  readonly sessions: FetchSessionCache
+  /** The shared writer for small responses. */
+  readonly writer: AnswerWriter
+  readonly answerBytesMax: number
+  readonly fetchBytesMax: number
+}
+
+export class FetchHandler implements Flushable, FetchLooker {
+  queued = false
+  readonly #parts: FetchParts
+  readonly #request = new FetchRequest()
+  readonly #planner: FetchPlanner
+  readonly #encoder: FetchEncoder
+  readonly #tornAtMs = new WeakMap<PartitionPort, number>()
+  readonly #free: FetchTicket[] = []
+  #listed: FetchTicket[] = []
+  /** Number of fetches waiting for memory. */
+  #hungry = 0
+
+  constructor(parts: FetchParts) {
+    this.#parts = parts
+    this.#planner = new FetchPlanner(parts.data)
+    this.#encoder = new FetchEncoder(parts.writer, new LeaderHints(parts.data))
+  }
+
+  /** `reader` must be positioned after the header. Throws WireError before changing any state. */
+  accept(owner: FetchOwner, hot: HotRequest, reader: Reader): void {
+    const request = this.#request
+    request.check(reader, hot.apiVersion)
+    const ticket = this.#free.pop() ?? new FetchTicket(this)
+    ticket.open(owner, FETCH, hot.apiVersion, hot.correlationId)
+    ticket.receivedMs = hot.receivedMs
+    ticket.requestBytes = hot.requestBytes
+    ticket.heapBytes = request.partitionCount * ENTRY_BYTES
+    ticket.rights = owner.rights
+    ticket.isFull = false
+    ticket.usesTopicIds = request.usesTopicIds
+    ticket.isolation = request.isCommitted ? 'committed' : 'uncommitted'
+    ticket.rack = request.rack
+    ticket.maxBytes = Math.min(Math.max(0, request.maxBytes), this.#parts.fetchBytesMax)
+    ticket.account = hot.account
+    if (hot.account !== undefined) {
+      ticket.maxBytes = Math.min(ticket.maxBytes, hot.account.fetchBytesMax)
+    }
+    ticket.minBytes = Math.min(request.minBytes, ticket.maxBytes)
+    ticket.waitsUntilMs = hot.receivedMs + Math.max(0, request.maxWaitMs)
+    ticket.isDue = request.maxWaitMs <= 0
+    ticket.partitionError = 0
+    // Followers use the inter-node network, so reject replica fetches here (CVE-2018-1288).
+    ticket.refusal = request.replicaId >= 0 ? TOPIC_AUTHORIZATION_FAILED : 0
+    owner.accept(ticket)
+    const error =
+      ticket.refusal === 0 ? this.#openSession(ticket, reader) : this.#noSession(ticket, reader)
+    if (error !== 0) this.#answerError(ticket, error)
+    else this.#look(ticket)
+    if (this.#parts.probe.timesPhases()) ticket.localMs = this.#parts.clock.monotonicMs()
+  }
+
+  #noSession(ticket: FetchTicket, reader: Reader): number {
+    ticket.own.expected = this.#request.partitionCount
+    this.#request.readPartitions(reader, ticket)
+    return 0
+  }
+
+  /** Finds the request's session or prepares a new one (KIP-227). Returns a top-level error. */
+  #openSession(ticket: FetchTicket, reader: Reader): number {
+    const request = this.#request
+    const { sessions } = this.#parts
+    const { sessionId, sessionEpoch } = request
+    if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
+      if (sessionId !== NO_SESSION) this.#endSession(sessionId)
+      ticket.isFull = sessionEpoch === INITIAL_EPOCH
+      return this.#noSession(ticket, reader)
+    }
+    const session = sessions.get(sessionId)
+    if (session === undefined) return FETCH_SESSION_ID_NOT_FOUND
+    if (session.epoch !== sessionEpoch) return INVALID_FETCH_SESSION_EPOCH
+    if (session.usesTopicIds !== request.usesTopicIds) return FETCH_SESSION_TOPIC_ID_ERROR
+    if (session.user !== undefined) {
+      // A client must wait for a response before sending the next request of a session. This one
+      // did not, and the entries are still in use, so end the session for both requests.
+      this.#endSession(sessionId)
+      return INVALID_FETCH_SESSION_EPOCH
+    }
+    const before = session.entries.size
+    ticket.session = session
+    session.entries.expected = request.partitionCount
+    request.readPartitions(reader, ticket)
+    request.readForgotten(reader, (topicKey, index) => session.forget(topicKey, index))
+    sessions.onResized(session, before)
+    if (session.entries.size === 0) {
+      // Close the session, since it has no partitions left.
+      sessions.remove(sessionId)
+      ticket.session = undefined
+      return 0
+    }
+    session.usedMs = ticket.receivedMs
+    session.epoch = nextEpoch(session.epoch)
+    session.user = ticket
+    ticket.sessionEpoch = session.epoch
+    return 0
+  }
+
+  #endSession(sessionId: number): void {
+    const session = this.#parts.sessions.get(sessionId)
+    if (session === undefined) return
+    this.#parts.sessions.remove(sessionId)
+    session.user?.onSuperseded()
+  }
+
+  /** Schedules a delayed fetch for re-evaluation at the end of this event loop iteration. */
+  lookAgain(ticket: FetchTicket): void {
+    if (ticket.isListed || ticket.isDone || ticket.isReading) return
+    ticket.isListed = true
+    this.#listed.push(ticket)
+    if (!this.queued) this.#parts.turn.connections(this)
+  }
+
+  flush(): void {
+    const listed = this.#listed
+    this.#listed = []
+    for (const ticket of listed) {
+      ticket.isListed = false
+      if (ticket.isDone || ticket.isAbandoned || ticket.isReading) continue
+      if (ticket.account === undefined) this.#look(ticket)
+      else ticket.account.timed(() => this.#look(ticket))
+    }
+  }
+
+  onSuperseded(ticket: FetchTicket): void {
+    if (!ticket.isDone && !ticket.isReading) this.#answerError(ticket, INVALID_FETCH_SESSION_EPOCH)
+  }
+
+  /** Called when the connection has closed. */
+  onAbandoned(ticket: FetchTicket): void {
+    if (ticket.isReading) {
+      ticket.parted?.proceed()
+      return // the ticket completes when the read does
+    }
+    this.#stopWaiting(ticket)
+    this.#finish(ticket)
+  }
+
+  onRecycled(ticket: FetchTicket): void {
+    assert(!ticket.isWaiting, 'waits no more')
+    if (ticket.isListed) return // still queued for re-evaluation, so it cannot be reused
+    if (this.#free.length < FREE_TICKETS_MAX) this.#free.push(ticket)
+  }
+
+  #look(ticket: FetchTicket): void {
+    this.#decide(ticket)
+    this.#planner.forget()
+  }
+
+  /** Responds if there is enough data or a reason not to wait. Otherwise delays the fetch. */
+  #decide(ticket: FetchTicket): void {
+    const planner = this.#planner
+    const limits = {
+      usesTopicIds: ticket.usesTopicIds,
+      isolation: ticket.isolation,
+      rack: ticket.rack,
+      listener: ticket.owner!.listener,
+      maxBytes: ticket.maxBytes,
+      isIncremental: ticket.isIncremental,
+      refusal: ticket.refusal,
+      rights: ticket.rights,
+    }
+    planner.plan(ticket.entries, limits)
+    const isEnough = planner.recordBytes >= ticket.minBytes || planner.isUrgent
+    if (!ticket.isDue && !isEnough && ticket.entries.size > 0) {
+      this.#wait(ticket)
+      return
+    }
+    const { memory } = this.#parts.pool
+    // Keep responses small while other fetches are waiting for memory.
+    const isCrowded = this.#hungry > (ticket.waitsForMemory ? 1 : 0)
+    const isTooMuch = () => isCrowded || !memory.hasRoomForWholeAnswer(planner.answerBytes)
+    while (limits.maxBytes > SHORT_BYTES && isTooMuch()) {
+      limits.maxBytes = Math.max(SHORT_BYTES, Math.floor(limits.maxBytes / 2))
+      planner.plan(ticket.entries, limits)
+    }
+    this.#stopWaiting(ticket)
+    if (planner.answerBytes > SMALL_BYTES && !memory.hasRoomForAnswer(planner.answerBytes)) {
+      ticket.waitsForMemory = true
+      this.#hungry++
+      memory.wait(ticket)
+      return
+    }
+    if (ticket.account !== undefined && this.#isThrottled(ticket, ticket.account)) return
+    // Plan again if creating the session removed duplicate partitions.
+    if (this.#beginSession(ticket)) planner.plan(ticket.entries, limits)
+    if (this.#answerInParts(ticket, limits)) return
+    if (planner.isCold) this.#answerCold(ticket, limits)
+    else this.#answer(ticket, limits)
+  }
+
+  /** Sends an empty response with a throttle time if the fetch exceeds the quota (KIP-219). */
+  #isThrottled(ticket: FetchTicket, account: ClientAccount): boolean {
+    const waitMs = account.fetch(this.#planner.answerBytes)
+    if (waitMs === 0) return false
+    this.#answerEmpty(ticket, { ...this.#frame(ticket), throttleMs: waitMs })
+    ;(ticket.owner as FetchOwner).throttle(waitMs)
+    return true
+  }
+
+  /** Creates the session for a full fetch. Returns true if that removed duplicate partitions. */
+  #beginSession(ticket: FetchTicket): boolean {
+    if (!ticket.isFull || ticket.session !== undefined) return false
+    const { sessions, clock } = this.#parts
+    const { size } = ticket.own
+    const session = sessions.create(ticket.own, ticket.usesTopicIds, clock.monotonicMs())
+    if (session === undefined) return false
+    ticket.join(session)
+    return session.entries.size < size
+  }
+
+  #wait(ticket: FetchTicket): void {
+    if (ticket.isWaiting) return
+    ticket.isWaiting = true
+    this.#parts.probe.waitingFetches++
+    const partitions = this.#planner.partitionsOf(ticket.entries, ticket.usesTopicIds)
+    // An indexed loop avoids an iterator allocation per element.
+    for (let i = 0; i < partitions.length; i++) partitions[i]!.addDataWaiter(ticket)
+    ticket.waitsOn = partitions
+    this.#parts.wheel.add(ticket, ticket.waitsUntilMs)
+  }
+
+  #stopWaiting(ticket: FetchTicket): void {
+    this.#parts.pool.memory.forget(ticket)
+    if (ticket.waitsForMemory) this.#hungry--
+    ticket.waitsForMemory = false
+    if (!ticket.isWaiting) return
+    ticket.isWaiting = false
+    this.#parts.probe.waitingFetches--
+    const { waitsOn } = ticket
+    for (let i = 0; i < waitsOn.length; i++) waitsOn[i]!.removeDataWaiter(ticket)
+    ticket.waitsOn = EMPTY_ARRAY
+    this.#parts.wheel.remove(ticket)
+  }
+
+  /** `error` is the top-level error code. */
+  #frame(ticket: FetchTicket, error = 0): AnswerFrame {
+    return {
+      version: ticket.apiVersion,
+      correlationId: ticket.correlationId,
+      listener: ticket.owner!.listener,
+      isolation: ticket.isolation,
+      mayFollow: ticket.rack !== '',
+      error,
+      sessionId: error === 0 ? (ticket.session?.id ?? NO_SESSION) : NO_SESSION,
+      throttleMs: 0,
+      partitionError: 0,
+    }
+  }
+
+  #answer(ticket: FetchTicket, limits: PlanLimits): void {
+    const planner = this.#planner
+    const { included, answerBytes } = planner
+    const isSmall = answerBytes <= SMALL_BYTES
+    const encoder = isSmall ? this.#encoder : this.#largeEncoder(answerBytes)
+    const frame = this.#frame(ticket)
+    encoder.begin(frame, included.topicCount)
+    for (let i = 0; i < included.count; i++) {
+      if (included.startsTopic(i)) encoder.beginTopic(included, i)
+      const entry = planner.entryAt(i, limits)
+      const bytes = encoder.partition(frame, entry)
+      const row = included.rowAt(i)
+      included.entries.remember(row, entry)
+      if (bytes > 0) ticket.session?.entries.moveToEnd(row)
+      if (included.startsTopic(i + 1)) encoder.endTopic()
+    }
+    encoder.end(frame)
+    ticket.error = frame.partitionError
+    encoder.writer.finish(ticket)
+    if (!isSmall) encoder.writer.close()
+    this.#finish(ticket)
+  }
+
+  /** Starts a streamed response. Returns false if the response must be built in one piece. */
+  #answerInParts(ticket: FetchTicket, limits: PlanLimits): boolean {
+    const planner = this.#planner
+    const { included } = planner
+    if (planner.recordBytes < PARTED_FROM_BYTES || included.count > KEPT_ENTRIES) return false
+    const promised = this.#promises(ticket, limits)
+    if (promised === undefined) return false
+    const records = this.#encodeWithoutRecords(ticket, limits, promised)
+    const { clock, pool, coldReads, sharedReads } = this.#parts
+    const parted = new PartedAnswer({
+      clock,
+      pool,
+      coldReads,
+      sharedReads,
+      owner: ticket.owner as FetchOwner,
+      ticket,
+      records,
+      onUnreadable: (partition) => this.#tornAtMs.set(partition, clock.monotonicMs()),
+      onEnd: (isWhole) => this.#endParts(ticket, isWhole),
+    })
+    if (!parted.prepare()) {
+      ticket.dropChunk()
+      planner.plan(ticket.entries, limits)
+      return false
+    }
+    ticket.isReading = true
+    ticket.parted = parted
+    ticket.partedBytes = parted.sizeBytes
+    ticket.plannedBytes = parted.sizeBytes
+    ticket.owner!.onPlanned(ticket)
+    parted.proceed()
+    return true
+  }
+
+  /** Encodes everything except the records into the ticket. */
+  #encodeWithoutRecords(
+    ticket: FetchTicket,
+    limits: PlanLimits,
+    promised: readonly number[],
+  ): PartedRecords[] {
+    const planner = this.#planner
+    const { included } = planner
+    const encoder = this.#encoder
+    const frame = this.#frame(ticket)
+    const records: PartedRecords[] = []
+    encoder.begin(frame, included.topicCount)
+    for (let i = 0; i < included.count; i++) {
+      if (included.startsTopic(i)) encoder.beginTopic(included, i)
+      const entry = planner.entryAt(i, limits)
+      const row = included.rowAt(i)
+      const { limitOffset, wantedBytes } = entry
+      const range = {
+        partition: entry.partition!,
+        plan: entry.plan!,
+        limitOffset,
+        sizeBytes: promised[i]!,
+      }
+      const ahead = range.sizeBytes > 0 ? this.#parts.coldReads.take(range) : undefined
+      if (ahead !== undefined) range.sizeBytes = ahead.range.sizeBytes
+      const at = encoder.withoutRecords(frame, entry, range.sizeBytes)
+      included.entries.remember(row, entry)
+      if (at !== -1) {
+        records.push({ ...range, wantedBytes, ahead, at })
+        entry.plan = undefined // the later read owns the plan, and the entry is reused
+        ticket.session?.entries.moveToEnd(row)
+      }
+      if (included.startsTopic(i + 1)) encoder.endTopic()
+    }
+    encoder.end(frame)
+    ticket.error = frame.partitionError
+    encoder.writer.finish(ticket)
+    return records
+  }
+
+  /** Returns each partition's exact record size, or undefined if a size requires reading first. */
+  #promises(ticket: FetchTicket, limits: PlanLimits): number[] | undefined {
+    const promised: number[] = []
+    for (let i = 0; i < this.#planner.included.count; i++) {
+      const entry = this.#planner.entryAt(i, limits)
+      const bytes = entry.wantedBytes > 0 ? this.#wholeBytes(entry) : 0
+      if (entry.wantedBytes > 0 && bytes === 0) return undefined
+      if (bytes > 0 && ticket.isolation === 'committed' && mayHaveAborted(entry)) return undefined
+      promised.push(bytes)
+    }
+    return promised
+  }
+
+  /** Returns the size of the whole batches to send, or 0 if it is unknown before reading. */
+  #wholeBytes({ partition, plan, limitOffset, wantedBytes }: FetchEntry): number {
+    const tornAtMs = this.#tornAtMs.get(partition!)
+    if (tornAtMs !== undefined && this.#parts.clock.monotonicMs() - tornAtMs < TORN_MS) return 0
+    return Math.max(0, partition!.wholeBytes(plan!, limitOffset, wantedBytes))
+  }
+
+  #endParts(ticket: FetchTicket, isWhole: boolean): void {
+    ticket.isReading = false
+    ticket.parted = undefined
+    ticket.dropChunk()
+    // A torn response closes the connection, which abandons this ticket and so completes it.
+    if (isWhole || ticket.isAbandoned) this.#finish(ticket)
+    else (ticket.owner as FetchOwner).onTorn()
+  }
+
+  #largeEncoder(answerBytes: number): FetchEncoder {
+    const { pool, data, answerBytesMax } = this.#parts
+    return new FetchEncoder(
+      new AnswerWriter(pool, answerBytesMax, answerBytes),
+      new LeaderHints(data),
+    )
+  }
+
+  /** Builds a response asynchronously, because some records are not in the page cache. */
+  #answerCold(ticket: FetchTicket, limits: PlanLimits): void {
+    ticket.isReading = true
+    ticket.plannedBytes = this.#planner.answerBytes
+    ticket.owner!.onPlanned(ticket)
+    // A rejection here is a bug, and is left unhandled so that it terminates the process.
+    void this.#read(ticket, limits)
+  }
+
+  async #read(ticket: FetchTicket, limits: PlanLimits): Promise<void> {
+    const included = this.#planner.included.copy()
+    const encoder = this.#largeEncoder(this.#planner.answerBytes)
+    const frame = this.#frame(ticket)
+    const { session } = ticket
+    const isWanted = () =>
+      !ticket.isAbandoned && (session === undefined || session.epoch === ticket.sessionEpoch)
+    encoder.begin(frame, included.topicCount)
+    const moved: number[] = []
+    const entry = new FetchEntry()
+    for (let i = 0; i < included.count && isWanted(); i++) {
+      if (included.startsTopic(i)) encoder.beginTopic(included, i)
+      // The plan may be out of date after the previous read.
+      this.#planner.lookAgain(included, i, limits, entry)
+      const bytes = await encoder.partitionCold(frame, entry, isWanted)
+      if (!isWanted()) break
+      included.entries.remember(included.rowAt(i), entry)
+      if (bytes > 0) moved.push(included.rowAt(i))
+      if (included.startsTopic(i + 1)) encoder.endTopic()
+    }
+    ticket.isReading = false
+    if (isWanted()) {
+      if (session !== undefined) for (const row of moved) session.entries.moveToEnd(row)
+      encoder.end(frame)
+      ticket.error = frame.partitionError
+      encoder.writer.finish(ticket)
+      encoder.writer.close()
+      this.#finish(ticket)
+      return
+    }
+    encoder.writer.abandon()
+    encoder.writer.close()
+    if (ticket.isAbandoned) this.#finish(ticket)
+    else this.#answerError(ticket, INVALID_FETCH_SESSION_EPOCH)
+  }
+
+  /** Responds with a top-level error and no topics. */
+  #answerError(ticket: FetchTicket, error: number): void {
+    this.#answerEmpty(ticket, this.#frame(ticket, error))
+  }
+
+  #answerEmpty(ticket: FetchTicket, frame: AnswerFrame): void {
+    this.#stopWaiting(ticket)
+    this.#encoder.begin(frame, 0)
+    this.#encoder.end(frame)
+    ticket.error = frame.error
+    this.#encoder.writer.finish(ticket)
+    this.#finish(ticket)
+  }
+
+  #finish(ticket: FetchTicket): void {
+    const { session } = ticket
+    if (session?.user === ticket) session.user = undefined
+    ticket.done()
+  }
+}
+
+/** An unreadable transaction index is reported when the response is written. */
+function mayHaveAborted({ partition, fetchOffset, limitOffset }: FetchEntry): boolean {
+  try {
+    return partition!.abortedTransactions(fetchOffset, limitOffset).length > 0
+  } catch (error) {
+    if (error instanceof CorruptionError || error instanceof StorageError) return true
+    throw error
+  }
+}

@@ -1,0 +1,483 @@
+/**
+ * Handles Produce, v3 to v13, directly from request bytes to response bytes. The first pass
+ * validates the request, so that a truncated one appends nothing. The second appends each batch
+ * from where it is and writes its part of the response. The only per-request object is a pooled
+ * ticket.
+ *
+ * Invariant: a response completes when the records are in the page cache (acks=1) or replicated
+ * (acks=-1). Until then it is delayed, as in Kafka's produce purgatory, and each appended partition
+ * has a slot in it. All fields are written up front; a late failure changes only the error code in
+ * its slot, as in Kafka.
+ */
+import { assert } from '../../../base/assert.ts'
+import type { Clock } from '../../../base/clock.ts'
+import {
+  baseSequenceAt,
+  producerEpochAt,
+  producerIdAt,
+  writeInt16,
+  writeInt64,
+} from '../../../log/format/batch-layout.ts'
+import { isTransactionalBatch } from '../../../log/format/batch-validation.ts'
+import { AppendOutcome } from '../../../log/partition-log.ts'
+import {
+  INVALID_RECORD,
+  INVALID_REQUIRED_ACKS,
+  INVALID_TOPIC_EXCEPTION,
+  NOT_LEADER_OR_FOLLOWER,
+  TOPIC_AUTHORIZATION_FAILED,
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../wire/errors.ts'
+import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../../wire/reader.ts'
+import type { AckWaiter, DataPort, PartitionPort, ProduceOptions, TopicPort } from '../../broker.ts'
+import type { ClientRights } from '../../client-permissions.ts'
+import type { TransactionsPort } from '../../control.ts'
+import { IdTable, TextTable } from '../interned.ts'
+import { LeaderHints } from '../leader-hints.ts'
+import type { ServerProbe } from '../probe.ts'
+import type { ClientAccount } from '../quotas.ts'
+import { AnswerTooLarge, type AnswerWriter } from '../response-writer.ts'
+import { Ticket, type TicketOwner } from '../ticket.ts'
+import { TransactionalAppends } from './transactional-appends.ts'
+
+const FLEXIBLE_SINCE = 9
+const TOPIC_IDS_SINCE = 13
+const LEADER_HINTS_SINCE = 10
+const RECORD_ERRORS_SINCE = 8
+const ZSTD_SINCE = 7
+/** From this version, Produce implicitly adds partitions to the transaction (KIP-890). */
+const ADDS_PARTITIONS_SINCE = 12
+const KNOWS_ABORTABLE_SINCE = 11
+const LOG_START_SINCE = 5
+const UUID_BYTES = 16
+const ERROR_MESSAGE_CHARACTERS_MAX = 1000
+
+export interface ProduceOwner extends TicketOwner {
+  readonly rights: ClientRights
+  accept(ticket: Ticket): void
+  /** Closes the connection, which is the only way to report an error with acks=0. */
+  closeAfterProduceError(): void
+}
+
+/** The header fields and context of a Produce or Fetch request. */
+export interface HotRequest {
+  apiVersion: number
+  correlationId: number
+  receivedMs: number
+  requestBytes: number
+  /** The client's quota account, or undefined if no quotas are configured. */
+  account: ClientAccount | undefined
+  /** The throttle time for the response. */
+  throttleMs: number
+}
+
+class ProduceTicket extends Ticket implements AckWaiter {
+  pending = 0
+  readonly #free: ProduceTicket[]
+
+  constructor(free: ProduceTicket[]) {
+    super()
+    this.#free = free
+  }
+
+  onAck(slot: number, error: number): void {
+    assert(this.pending > 0, 'each slot is answered once')
+    if (error !== 0) {
+      if (this.chunk !== undefined) writeInt16(this.chunk.buffer, this.start + slot, error)
+      if (this.error === 0) this.error = error
+    }
+    if (--this.pending === 0) this.done()
+  }
+
+  /** Fills in the offsets of a held transactional batch once it has been appended. */
+  onAppended(slot: number, outcome: AppendOutcome): void {
+    assert(this.pending > 0, 'the slot waits')
+    if (this.chunk === undefined) return
+    const { buffer } = this.chunk
+    const at = this.start + slot + 2
+    writeInt64(buffer, at, outcome.firstOffset)
+    writeInt64(buffer, at + 8, outcome.logAppendTimeMs)
+    if (this.apiVersion >= LOG_START_SINCE) writeInt64(buffer, at + 16, outcome.logStartOffset)
+  }
+
+  override onRecycled(): void {
+    if (this.#free.length < FREE_TICKETS_MAX) this.#free.push(this)
+  }
+}
+
+const FREE_TICKETS_MAX = 4096
+/** Placeholder outcome for a batch that has not been appended yet. */
+const NOWHERE = new AppendOutcome()
+
+export class ProduceHandler {
+  readonly #data: DataPort
+  readonly #clock: Clock
+  readonly #writer: AnswerWriter
+  readonly #probe: ServerProbe
+  readonly #hints: LeaderHints
+  readonly #transactional: TransactionalAppends
+  readonly #names = new TextTable()
+  readonly #ids = new IdTable()
+  readonly #free: ProduceTicket[] = []
+  readonly #outcome = new AppendOutcome()
+  readonly #options: ProduceOptions = { acks: -1, allowsZstd: true, nowMs: 0 }
+  // State of the current request
+  #version = 0
+  #isFlexible = false
+  #deadlineMs = 0
+  /** An error code to return for every partition, or 0. */
+  #refusal = 0
+  /** The authorization error for the whole request or the current topic, or 0. */
+  #denial = 0
+  #hasTransactional = false
+  /** Position of the transactional ID in the request. `#idStart` is -1 if there is none. */
+  #idStart = -1
+  #idEnd = -1
+  #ticket: ProduceTicket | undefined
+
+  constructor(parts: {
+    data: DataPort
+    transactions: Pick<TransactionsPort, 'admit'>
+    clock: Clock
+    writer: AnswerWriter
+    probe: ServerProbe
+  }) {
+    this.#data = parts.data
+    this.#clock = parts.clock
+    this.#writer = parts.writer
+    this.#probe = parts.probe
+    this.#hints = new LeaderHints(parts.data)
+    this.#transactional = new TransactionalAppends(parts.transactions)
+  }
+
+  /** `reader` must be positioned after the header. Throws WireError before appending anything. */
+  accept(owner: ProduceOwner, request: HotRequest, reader: Reader): void {
+    this.#version = request.apiVersion
+    this.#isFlexible = request.apiVersion >= FLEXIBLE_SINCE
+    const bodyStart = reader.position
+    reader.allowElements(REQUEST_ELEMENTS_MAX)
+    this.#check(reader)
+    reader.position = bodyStart
+    reader.allowElements(REQUEST_ELEMENTS_MAX)
+
+    const ticket = this.#free.pop() ?? new ProduceTicket(this.#free)
+    ticket.open(owner, 0, request.apiVersion, request.correlationId)
+    ticket.receivedMs = request.receivedMs
+    ticket.requestBytes = request.requestBytes
+    ticket.pending = 0
+    this.#ticket = ticket
+    const writer = this.#writer
+    writer.begin(request.correlationId, this.#isFlexible)
+    this.#hints.clear()
+    try {
+      this.#answer(owner, reader, request)
+    } catch (error) {
+      if (!(error instanceof AnswerTooLarge)) throw error
+      writer.abandon()
+      ticket.isAbandoned = true
+      if (ticket.pending === 0) ticket.done()
+      throw new WireError('the answer would be too large')
+    }
+    const needsAnswer = this.#options.acks !== 0
+    if (needsAnswer) writer.finish(ticket)
+    else writer.abandon()
+    owner.accept(ticket)
+    const error = ticket.error
+    if (this.#probe.timesPhases()) ticket.localMs = this.#clock.monotonicMs()
+    if (ticket.pending === 0) ticket.done()
+    if (!needsAnswer && error !== 0) owner.closeAfterProduceError()
+  }
+
+  /** Validates every length in the request. */
+  #check(reader: Reader): void {
+    const isFlexible = this.#isFlexible
+    const hasId = skipNullableText(reader, isFlexible) !== -1
+    this.#hasTransactional = false
+    reader.take(6)
+    const topics = readCount(reader, isFlexible, 3)
+    for (let t = 0; t < topics; t++) {
+      if (this.#version >= TOPIC_IDS_SINCE) reader.take(UUID_BYTES)
+      else reader.skipText(isFlexible ? reader.compactLength() : reader.stringLength())
+      const partitions = readCount(reader, isFlexible, 5)
+      for (let p = 0; p < partitions; p++) {
+        reader.take(4)
+        const length = isFlexible ? reader.compactLength() : reader.bytesLength()
+        if (length < -1) throw new WireError(`records of ${length} bytes`)
+        if (length > 0) {
+          const at = reader.take(length)
+          if (hasId && isTransactionalBatch(reader.buffer, at, at + length)) {
+            this.#hasTransactional = true
+          }
+        }
+        if (isFlexible) reader.skipTags()
+      }
+      if (isFlexible) reader.skipTags()
+    }
+    if (isFlexible) reader.skipTags()
+    // Kafka ignores trailing bytes, but they may be records that a wrong count left out.
+    if (reader.position !== reader.end) {
+      throw new WireError(`${reader.end - reader.position} bytes after the message`)
+    }
+  }
+
+  #answer(
+    owner: ProduceOwner,
+    reader: Reader,
+    { receivedMs, throttleMs }: Readonly<HotRequest>,
+  ): void {
+    const isFlexible = this.#isFlexible
+    const writer = this.#writer
+    const idLength = skipNullableText(reader, isFlexible)
+    this.#idEnd = reader.position
+    this.#idStart = idLength < 0 ? -1 : reader.position - idLength
+    const acks = reader.int16()
+    const timeoutMs = reader.int32()
+    const options = this.#options
+    options.acks = acks === 0 || acks === 1 ? acks : -1
+    options.allowsZstd = this.#version >= ZSTD_SINCE
+    options.nowMs = this.#clock.nowMs()
+    this.#deadlineMs = receivedMs + Math.max(0, timeoutMs)
+    this.#refusal = 0
+    if (acks < -1 || acks > 1) this.#refusal = INVALID_REQUIRED_ACKS
+    const denial = this.#hasTransactional ? this.#denialOfId(owner.rights, reader.buffer) : 0
+
+    const topics = isFlexible ? reader.compactLength() : reader.int32()
+    writer.length(topics, isFlexible)
+    for (let t = 0; t < topics; t++) {
+      this.#denial = denial
+      this.#topic(owner.rights, reader)
+    }
+    writer.int32(throttleMs)
+    if (this.#version >= LEADER_HINTS_SINCE) this.#hints.writeEndpoints(writer, owner.listener)
+    else if (isFlexible) writer.int8(0)
+  }
+
+  #denialOfId(rights: ClientRights, buffer: Buffer): number {
+    const id = buffer.toString('utf8', this.#idStart, this.#idEnd)
+    const isAllowed = rights.check('write', 'transactionalId', id)
+    return isAllowed ? 0 : TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+  }
+
+  #topic(rights: ClientRights, reader: Reader): void {
+    const isFlexible = this.#isFlexible
+    const writer = this.#writer
+    const { buffer } = reader
+    const before = reader.position
+    let topic: TopicPort | undefined
+    let name: string | undefined
+    if (this.#version >= TOPIC_IDS_SINCE) {
+      const at = reader.take(UUID_BYTES)
+      topic = this.#data.topicById(this.#ids.get(buffer, at, at + UUID_BYTES))
+      name = topic?.name
+    } else {
+      const length = isFlexible ? reader.compactLength() : reader.stringLength()
+      const at = reader.take(length)
+      name = this.#names.get(buffer, at, at + length)
+      topic = this.#data.topic(name)
+    }
+    if (this.#denial === 0 && name !== undefined && !rights.check('write', 'topic', name)) {
+      this.#denial = TOPIC_AUTHORIZATION_FAILED
+    }
+    writer.bytes(buffer, before, reader.position)
+    const partitions = isFlexible ? reader.compactLength() : reader.int32()
+    writer.length(partitions, isFlexible)
+    for (let p = 0; p < partitions; p++) {
+      const index = reader.int32()
+      const length = isFlexible ? reader.compactLength() : reader.bytesLength()
+      const start = length > 0 ? reader.take(length) : reader.position
+      this.#partition(topic, index, buffer, length < 0 ? -1 : start, start + length)
+      if (isFlexible) reader.skipTags()
+    }
+    if (isFlexible) {
+      reader.skipTags()
+      writer.int8(0)
+    }
+  }
+
+  /** `start` is -1 if the records field is null. */
+  #partition(
+    topic: TopicPort | undefined,
+    index: number,
+    source: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    const refusal = this.#refusalOf(topic, index)
+    if (refusal !== 0) {
+      this.#writeError(topic, index, refusal, null)
+      return
+    }
+    assert(topic !== undefined)
+    if (start === -1) {
+      this.#writeError(topic, index, INVALID_RECORD, 'There are no records.')
+      return
+    }
+    const partition = topic.partitions[index]!
+    if (isTransactionalBatch(source, start, end) && !this.#isOpen(partition, source, start)) {
+      if (this.#idStart === -1) {
+        const message = 'Transactional records need a transactional id.'
+        this.#writeError(topic, index, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
+      } else this.#hold(partition, index, source, start, end)
+      return
+    }
+    const outcome = this.#outcome
+    partition.append(source, start, end, this.#options, outcome)
+    if (outcome.error !== 0) this.#writeError(topic, index, outcome.error, outcome)
+    else this.#writeAppended(partition, index)
+  }
+
+  /** Returns true if the partition is already known to be in the producer's transaction. */
+  #isOpen(partition: PartitionPort, source: Buffer, start: number): boolean {
+    const producerEpoch = producerEpochAt(source, start)
+    return (
+      this.#idStart !== -1 &&
+      this.#transactional.isOpen(partition, producerIdAt(source, start), producerEpoch)
+    )
+  }
+
+  /** Holds a batch, and its response slot, until the transaction coordinator has verified it. */
+  #hold(partition: PartitionPort, index: number, source: Buffer, start: number, end: number): void {
+    const ticket = this.#ticket!
+    const slot = this.#writeSlot(index, NOWHERE)
+    const options = { ...this.#options }
+    const deadlineMs = this.#deadlineMs
+    const records = Buffer.from(source.subarray(start, end))
+    ticket.pending++
+    this.#transactional.hold(partition, {
+      claim: {
+        transactionalId: source.toString('utf8', this.#idStart, this.#idEnd),
+        producerId: producerIdAt(source, start),
+        producerEpoch: producerEpochAt(source, start),
+        topic: partition.topic,
+        partition: partition.index,
+        adds: this.#version >= ADDS_PARTITIONS_SINCE,
+        knowsAbortable: this.#version >= KNOWS_ABORTABLE_SINCE,
+      },
+      baseSequence: baseSequenceAt(source, start),
+      proceed: (refusal) => {
+        if (refusal !== 0) {
+          ticket.onAck(slot, refusal)
+          return refusal
+        }
+        const outcome = this.#outcome
+        options.nowMs = this.#clock.nowMs()
+        partition.append(records, 0, records.length, options, outcome)
+        if (outcome.error !== 0) {
+          ticket.onAck(slot, outcome.error)
+          return outcome.error
+        }
+        ticket.onAppended(slot, outcome)
+        const { lastOffset } = outcome
+        if (options.acks === 1) partition.awaitWrite(lastOffset, ticket, slot)
+        else if (options.acks === -1 && !partition.isReplicated(lastOffset)) {
+          partition.awaitReplication(lastOffset, deadlineMs, ticket, slot)
+        } else ticket.onAck(slot, 0)
+        return 0
+      },
+    })
+  }
+
+  /** Returns the error that rejects the partition before its records are examined, or 0. */
+  #refusalOf(topic: TopicPort | undefined, index: number): number {
+    if (this.#denial !== 0) return this.#denial
+    if (topic === undefined) {
+      return this.#version >= TOPIC_IDS_SINCE ? UNKNOWN_TOPIC_ID : UNKNOWN_TOPIC_OR_PARTITION
+    }
+    if (index < 0 || index >= topic.partitionCount) return UNKNOWN_TOPIC_OR_PARTITION
+    if (this.#refusal !== 0) return this.#refusal
+    // Only coordinators may write to internal topics.
+    if (topic.isInternal) return INVALID_TOPIC_EXCEPTION
+    return topic.partitions[index] === undefined ? NOT_LEADER_OR_FOLLOWER : 0
+  }
+
+  #writeAppended(partition: PartitionPort, index: number): void {
+    const outcome = this.#outcome
+    const ticket = this.#ticket!
+    const slot = this.#writeSlot(index, outcome)
+    const { acks } = this.#options
+    if (acks === 1) {
+      ticket.pending++
+      partition.awaitWrite(outcome.lastOffset, ticket, slot)
+    } else if (acks === -1 && !partition.isReplicated(outcome.lastOffset)) {
+      ticket.pending++
+      partition.awaitReplication(outcome.lastOffset, this.#deadlineMs, ticket, slot)
+    }
+  }
+
+  /** Writes a successful result. Returns the offset of its error code, for later patching. */
+  #writeSlot(index: number, outcome: AppendOutcome): number {
+    const writer = this.#writer
+    writer.int32(index)
+    const slot = writer.offset
+    writer.int16(0)
+    writer.int64(outcome.firstOffset)
+    writer.int64(outcome.logAppendTimeMs)
+    if (this.#version >= LOG_START_SINCE) writer.int64(outcome.logStartOffset)
+    if (this.#version >= FLEXIBLE_SINCE) {
+      writer.int8(1) // no record errors
+      writer.int8(0) // no message
+      writer.int8(0) // no tagged fields
+    } else if (this.#version >= RECORD_ERRORS_SINCE) {
+      writer.int32(0)
+      writer.int16(-1)
+    }
+    return slot
+  }
+
+  #writeError(
+    topic: TopicPort | undefined,
+    index: number,
+    error: number,
+    reason: AppendOutcome | string | null,
+  ): void {
+    const ticket = this.#ticket!
+    if (ticket.error === 0) ticket.error = error
+    const version = this.#version
+    const isFlexible = this.#isFlexible
+    const writer = this.#writer
+    const outcome = reason instanceof AppendOutcome ? reason : undefined
+    writer.int32(index)
+    writer.int16(error)
+    writer.int64(-1)
+    writer.int64(-1)
+    if (version >= LOG_START_SINCE) writer.int64(outcome?.logStartOffset ?? -1)
+    if (version >= RECORD_ERRORS_SINCE) {
+      const count = outcome?.recordErrors.length ?? 0
+      writer.length(count, isFlexible)
+      for (let i = 0; i < count; i++) {
+        const { batchIndex, message } = outcome!.recordErrors[i]!
+        writer.int32(batchIndex)
+        writer.nullableString(shorten(message), isFlexible)
+        if (isFlexible) writer.int8(0)
+      }
+      const message = typeof reason === 'string' ? reason : outcome?.message
+      writer.nullableString(shorten(message), isFlexible)
+    }
+    if (!isFlexible) return
+    const isHinted =
+      version >= LEADER_HINTS_SINCE &&
+      error === NOT_LEADER_OR_FOLLOWER &&
+      topic !== undefined &&
+      this.#hints.add(topic, index)
+    writer.int8(isHinted ? 1 : 0)
+    if (isHinted) this.#hints.writeLeader(writer, 0)
+  }
+}
+
+function shorten(message: string | null | undefined): string | null | undefined {
+  return message?.slice(0, ERROR_MESSAGE_CHARACTERS_MAX)
+}
+
+/** Returns the string's length, or -1 if it is null. */
+function skipNullableText(reader: Reader, isFlexible: boolean): number {
+  const length = isFlexible ? reader.compactLength() : reader.stringLength()
+  if (length !== -1) reader.skipText(length)
+  return length
+}
+
+function readCount(reader: Reader, isFlexible: boolean, elementBytesMin: number): number {
+  const declared = isFlexible ? reader.compactLength() : reader.int32()
+  return reader.count(declared, elementBytesMin)
+}

@@ -1,0 +1,130 @@
+/**
+ * Holds the first records of a transaction in a partition until the transaction coordinator
+ * confirms that the partition is part of it (KIP-890). Otherwise the partition might never get a
+ * marker, and the hanging transaction would block read_committed consumers forever. Later records
+ * of the transaction are appended immediately.
+ *
+ * Invariant, for idempotence: a producer's batches are appended in arrival order. If one is
+ * rejected, so are those after it, until it is retried.
+ */
+import {
+  CONCURRENT_TRANSACTIONS,
+  NONE,
+  NOT_ENOUGH_REPLICAS,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+} from '../../../wire/errors.ts'
+import type { PartitionPort } from '../../broker.ts'
+import type { Admission, TransactionsPort } from '../../control.ts'
+
+/** A batch that is waiting for verification. */
+export interface HeldAppend {
+  readonly claim: Admission
+  readonly baseSequence: number
+  /** Appends the batch if `error` is 0, or else fails it. Returns the error known so far. */
+  proceed(error: number): number
+}
+
+/**
+ * A rejected first batch of a transaction. A log accepts any sequence number from a producer that
+ * it does not know, so until it does, this entry keeps later batches from overtaking the first. It
+ * is void after a leader change, because the producer may have continued on another node.
+ */
+interface Refused {
+  readonly leaderEpoch: number
+  readonly producerEpoch: number
+  readonly baseSequence: number
+  readonly error: number
+}
+
+/** Errors that the producer retries. Later batches get OUT_OF_ORDER_SEQUENCE_NUMBER. */
+const PASSING: ReadonlySet<number> = new Set([CONCURRENT_TRANSACTIONS, NOT_ENOUGH_REPLICAS])
+
+/** Verification is retried if the transaction ends while the coordinator is being asked. */
+const TRIES_MAX = 5
+/** Limit on remembered rejections. The oldest are evicted first. */
+const REFUSED_MAX = 10_000
+
+export class TransactionalAppends {
+  readonly #transactions: Pick<TransactionsPort, 'admit'>
+  /** Keyed by partition and producer ID. */
+  readonly #held = new Map<PartitionPort, Map<number, HeldAppend[]>>()
+  /** Keyed by topic ID, partition and producer ID. */
+  readonly #refused = new Map<string, Refused>()
+
+  constructor(transactions: Pick<TransactionsPort, 'admit'>) {
+    this.#transactions = transactions
+  }
+
+  /** Returns true if the producer's batch can be appended without asking the coordinator. */
+  isOpen(partition: PartitionPort, producerId: number, producerEpoch: number): boolean {
+    if (this.#held.size > 0 && this.#held.get(partition)?.has(producerId) === true) return false
+    return partition.isInTransaction(producerId, producerEpoch)
+  }
+
+  hold(partition: PartitionPort, append: HeldAppend): void {
+    const { producerId } = append.claim
+    const ofPartition = this.#held.get(partition) ?? new Map<number, HeldAppend[]>()
+    this.#held.set(partition, ofPartition)
+    const queue = ofPartition.get(producerId)
+    if (queue !== undefined) {
+      queue.push(append)
+      return
+    }
+    const fresh = [append]
+    ofPartition.set(producerId, fresh)
+    void this.#serve(partition, producerId, fresh)
+  }
+
+  async #serve(partition: PartitionPort, producerId: number, queue: HeldAppend[]): Promise<void> {
+    for (let next = queue[0]; next !== undefined; next = queue[0]) {
+      const isOpen = partition.isInTransaction(producerId, next.claim.producerEpoch)
+      const before = isOpen ? undefined : this.#refusedBefore(partition, next)
+      // A new batch must not proceed synchronously, because its response is still being written.
+      const error = isOpen ? NONE : await (before ?? this.#ask(partition, next.claim))
+      queue.shift()
+      const outcome = next.proceed(error)
+      if (!isOpen && before === undefined) this.#note(partition, next, outcome)
+    }
+    // Remove the empty queue synchronously, or a batch added to it would never be served.
+    const ofPartition = this.#held.get(partition)!
+    ofPartition.delete(producerId)
+    if (ofPartition.size === 0) this.#held.delete(partition)
+  }
+
+  /** Returns the error for a batch that follows a rejected one, if it does. */
+  #refusedBefore(
+    partition: PartitionPort,
+    { claim, baseSequence }: HeldAppend,
+  ): number | undefined {
+    const refused = this.#refused.get(keyOf(partition, claim.producerId))
+    if (refused?.producerEpoch !== claim.producerEpoch) return undefined
+    if (refused.leaderEpoch !== partition.leaderEpoch) return undefined
+    if (partition.hasProducer(claim.producerId)) return undefined
+    if (baseSequence <= refused.baseSequence) return undefined
+    return PASSING.has(refused.error) ? OUT_OF_ORDER_SEQUENCE_NUMBER : refused.error
+  }
+
+  #note(partition: PartitionPort, { claim, baseSequence }: HeldAppend, error: number): void {
+    const { producerId, producerEpoch } = claim
+    const key = keyOf(partition, producerId)
+    this.#refused.delete(key)
+    if (error === NONE || partition.hasProducer(producerId)) return
+    const { leaderEpoch } = partition
+    this.#refused.set(key, { leaderEpoch, producerEpoch, baseSequence, error })
+    if (this.#refused.size <= REFUSED_MAX) return
+    this.#refused.delete(this.#refused.keys().next().value!)
+  }
+
+  async #ask(partition: PartitionPort, claim: Admission): Promise<number> {
+    for (let tries = 0; tries < TRIES_MAX; tries++) {
+      const marker = partition.lastMarkerOffset(claim.producerId)
+      const error = await this.#transactions.admit(claim)
+      if (error !== NONE || partition.lastMarkerOffset(claim.producerId) === marker) return error
+    }
+    return NOT_ENOUGH_REPLICAS
+  }
+}
+
+function keyOf({ topicId, index }: PartitionPort, producerId: number): string {
+  return `${topicId}/${index}/${producerId}`
+}

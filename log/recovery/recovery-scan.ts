@@ -1,0 +1,384 @@
+/**
+ * Crash recovery: the data after the recovery point is read, checked and indexed again, and the log
+ * is truncated at the first torn write. Any other bad data is corruption, which is kept and
+ * reported for repair.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Disk } from '../../base/disk.ts'
+import { leaderEpochAt, maxTimestampAt } from '../format/batch-layout.ts'
+import type { LogOptions, LogState } from '../log-state.ts'
+import { replayBatch } from '../producers/producer-state.ts'
+import { placeholder } from '../repair/missing-segments.ts'
+import { isTornWrite } from '../repair/torn-write.ts'
+import { resync } from '../segment/resync.ts'
+import { type ScanEnd, scanSegment, type VisitBatch } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
+import {
+  isFull,
+  loadSnapshot,
+  makeFile,
+  makeGapsDurable,
+  removeIfThere,
+  removeIndexes,
+  removeSegment,
+  saveLater,
+  sayFull,
+  snapshotPath,
+  writeSnapshot,
+} from '../segment/segment-files.ts'
+import { forgetIndexes, forgetSaved, loadSaved, mayHaveGaps } from '../segment/segment-indexes.ts'
+import { forgetFailedSync, hasFailedSync, writeAgain } from './failed-sync.ts'
+import { producersAt } from './rebuild.ts'
+import type { Listing } from './recovery.ts'
+import { noteCut } from './truncated-end.ts'
+
+interface TailStart {
+  readonly segmentIndex: number
+  readonly position: number
+  readonly offset: number
+  /** The saved indexes, including the aborted transaction index, are complete below this offset. */
+  readonly savedOffset: number
+}
+
+export async function recoverTail(
+  state: LogState,
+  options: LogOptions,
+  listing: Listing,
+): Promise<void> {
+  const recoveryPoint = Math.max(0, options.recoveryPoint)
+  const isKnown = options.recoveryPoint >= 0
+  state.segments.at(-1)!.nextOffset = Number.MAX_SAFE_INTEGER
+  const start = await findStart(state, recoveryPoint)
+  for (const segment of state.segments.slice(start.segmentIndex + 1)) {
+    forgetIndexes(segment)
+    forgetSaved(segment)
+    listing.summed.delete(segment.baseOffset)
+    segment.aborted = []
+    segment.hasGaps = mayHaveGaps(segment, state.parts.disk)
+  }
+  if (options.isContinuous === true) for (const segment of state.segments) segment.hasGaps = false
+  const replayFrom = await restoreProducers(state, start, listing.snapshots)
+  // Keep the saved epochs below the recovery point: they also cover compacted and lost records.
+  if (isKnown) state.epochs.truncateFromEnd(recoveryPoint)
+  const { savedOffset } = start
+  const tail = new Tail(state, { recoveryPoint, isKnown, replayFrom, savedOffset })
+  const end = await tail.scan(start)
+  // The epochs of lost records are needed to recognize another replica's copy of them.
+  state.epochs.truncateFromEnd(Math.max(end, recoveryPoint))
+  state.active.nextOffset = end
+  state.logEndOffset = end
+  if (end < recoveryPoint) goOnBehind(state, recoveryPoint, end)
+  for (const offset of listing.snapshots) {
+    if (offset > state.logEndOffset) await removeIfThere(state, snapshotPath(state, offset))
+  }
+  const mustWriteAgain = options.hasFailedSync === true || hasFailedSync(state)
+  if (mustWriteAgain) writeAgain(state, start.segmentIndex, start.position)
+  await syncAll(state, start.segmentIndex)
+  if (mustWriteAgain) await forgetFailedSync(state)
+  state.syncedOffset = state.logEndOffset
+}
+
+/** Finds the last position at or below the recovery point from which the indexes can be resumed. */
+async function findStart(state: LogState, recoveryPoint: number): Promise<TailStart> {
+  const { disk } = state.parts
+  const next = state.segments.findIndex(({ baseOffset }) => baseOffset === recoveryPoint)
+  const before = state.segments[next - 1]
+  if (before !== undefined && isComplete(before, disk)) {
+    before.areIndexesDurable = false // it may have been closed after the checkpoint
+    startAnew(state.segments[next]!, disk)
+    return { segmentIndex: next, position: 0, offset: recoveryPoint, savedOffset: recoveryPoint }
+  }
+  // A segment that ends at the recovery point is scanned too if its indexes are incomplete.
+  const segmentIndex = state.segmentIndexOf(Math.max(0, recoveryPoint - 1))
+  const segment = state.segments[segmentIndex]!
+  const sums = loadSaved(segment, disk)
+  if (sums !== undefined && segment.aborted !== undefined) {
+    const savedOffset = Math.min(recoveryPoint, sums.nextOffset)
+    const start = continueIndex(segment, savedOffset)
+    if (start !== undefined) {
+      forgetSaved(segment)
+      segment.needsRebuild = false
+      return { segmentIndex, ...start, savedOffset }
+    }
+  }
+  startAnew(segment, disk)
+  const { baseOffset } = segment
+  return { segmentIndex, position: 0, offset: baseOffset, savedOffset: baseOffset }
+}
+
+/**
+ * Restores the producer state and returns the offset at which it is valid: the start of the scan,
+ * or a snapshot shortly after it. An older snapshot would mean replaying all records since.
+ */
+async function restoreProducers(
+  state: LogState,
+  start: TailStart,
+  snapshots: readonly number[],
+): Promise<number> {
+  const near = snapshots.filter((offset) => offset > start.offset && offset <= start.savedOffset)
+  for (const offset of near.toReversed()) if (loadSnapshot(state, offset)) return offset
+  await producersAt(state, start.offset, state.producers, snapshots)
+  return start.offset
+}
+
+/** Whether the saved indexes and checksums of a closed segment are complete and valid. */
+function isComplete(segment: Segment, disk: Disk): boolean {
+  const sums = loadSaved(segment, disk)
+  const isRight =
+    sums !== undefined &&
+    sums.logBytes === segment.writtenBytes &&
+    sums.nextOffset === segment.nextOffset &&
+    segment.aborted !== undefined
+  segment.unloadIndexes()
+  return isRight
+}
+
+function startAnew(segment: Segment, disk: Disk): void {
+  forgetIndexes(segment)
+  forgetSaved(segment)
+  segment.aborted = []
+  segment.hasGaps = mayHaveGaps(segment, disk)
+  segment.needsRebuild = false
+}
+
+/** Rewinds the indexes to the last entry below `limit`, whose batch is then scanned again. */
+function continueIndex(
+  segment: Segment,
+  limit: number,
+): { position: number; offset: number } | undefined {
+  const index = segment.index!
+  const entry = index.floor(limit - 1 - segment.baseOffset)
+  if (entry < 0) return undefined
+  const position = index.positionAt(entry)
+  const relativeOffset = index.offsetAt(entry)
+  const batch = segment.batchAt(position)
+  if (batch === undefined || batch.lastOffset !== segment.baseOffset + relativeOffset) {
+    return undefined
+  }
+  const time = segment.timeIndex!
+  index.truncate(entry)
+  time.truncateAbove(relativeOffset)
+  const isTimed = time.count > 0
+  segment.maxTimestampMs = isTimed ? time.timestampAt(time.count - 1) : -1
+  segment.maxTimestampOffset = isTimed ? segment.baseOffset + time.offsetAt(time.count - 1) : -1
+  segment.bytesSinceIndexEntry = Number.MAX_SAFE_INTEGER // the entry comes back with its batch
+  segment.aborted = segment.aborted!.filter(({ lastOffset }) => lastOffset < limit)
+  return { position, offset: batch.baseOffset }
+}
+
+interface TailOptions {
+  readonly recoveryPoint: number
+  readonly isKnown: boolean
+  /** The producer state already includes the batches below this offset. */
+  readonly replayFrom: number
+  /** The aborted transaction index already includes the markers below this offset. */
+  readonly savedOffset: number
+}
+
+class Tail {
+  readonly #state: LogState
+  readonly #recoveryPoint: number
+  readonly #isKnown: boolean
+  readonly #replayFrom: number
+  readonly #savedOffset: number
+  #segment: Segment
+  /** The offset after the last valid batch. A higher base offset indicates a gap. */
+  #expected = 0
+
+  constructor(state: LogState, options: TailOptions) {
+    this.#state = state
+    this.#recoveryPoint = options.recoveryPoint
+    this.#isKnown = options.isKnown
+    this.#replayFrom = options.replayFrom
+    this.#savedOffset = options.savedOffset
+    this.#segment = state.active
+  }
+
+  /** Scans the segments and returns the log end offset. */
+  async scan(start: TailStart): Promise<number> {
+    const { segments } = this.#state
+    let { position, offset } = start
+    let epoch = -1
+    for (let i = start.segmentIndex; i < segments.length; i++) {
+      const end = await this.#scanOne(i, position, offset, epoch)
+      if (end === undefined) return this.#state.active.nextOffset
+      const next = segments[i + 1]
+      epoch = end.epoch
+      offset = end.offset
+      position = 0
+      if (next === undefined) return offset
+      if (offset === next.baseOffset) {
+        // The snapshot written when the segment rolled may not have survived the crash.
+        await saveSnapshot(this.#state, offset)
+        continue
+      }
+      if (offset >= this.#recoveryPoint && this.#isKnown) {
+        await this.#cut(i, end.position, offset)
+        return offset
+      }
+      if (!this.#segment.hasGaps && offset < next.baseOffset) {
+        this.#damaged(offset, next.baseOffset)
+      }
+      offset = Math.max(offset, next.baseOffset)
+    }
+    return offset
+  }
+
+  /** Scans one segment. Returns undefined if the log was truncated in it. */
+  async #scanOne(
+    i: number,
+    position: number,
+    offset: number,
+    epoch: number,
+  ): Promise<ScanEnd | undefined> {
+    const segment = this.#state.segments[i]!
+    this.#segment = segment
+    this.#expected = offset
+    const isLast = i === this.#state.segments.length - 1
+    let from = { position, offset, epoch, allowsGaps: segment.hasGaps }
+    for (;;) {
+      const end = await scanSegment(segment, from, this.#visit)
+      this.#state.parts.probe.recoveredBytes += end.position - from.position
+      if (!end.isDamaged) return end
+      const isTorn = this.#isTorn(segment, end, isLast)
+      const next = isTorn ? undefined : this.#resync(segment, end)
+      if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {
+        await this.#cut(i, end.position, end.offset)
+        return undefined
+      }
+      if (next === undefined) {
+        const endOffset = isLast ? this.#recoveryPoint : segment.nextOffset
+        this.#damaged(end.offset, Math.max(endOffset, end.offset))
+        return { ...end, offset: Math.max(endOffset, end.offset) }
+      }
+      this.#damaged(end.offset, next.baseOffset)
+      this.#expected = next.baseOffset
+      from = { ...from, position: next.position, offset: next.baseOffset, epoch: end.epoch }
+    }
+  }
+
+  #isTorn(segment: Segment, end: ScanEnd, isLast: boolean): boolean {
+    if (!this.#isKnown || end.offset < this.#recoveryPoint) return false
+    // A log without checkpoints is no replica, so nothing could repair a hole in it.
+    return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)
+  }
+
+  #resync(segment: Segment, end: ScanEnd) {
+    return resync(segment, segment.file.use(), end.position + 1, end.offset)
+  }
+
+  readonly #visit: VisitBatch = (buffer, at, end, position, baseOffset, lastOffset) => {
+    const { epochs, producers, config, parts } = this.#state
+    const segment = this.#segment
+    const { nextOffset } = segment
+    const maxTimestampMs = maxTimestampAt(buffer, at)
+    segment.note(position, end - at, lastOffset, maxTimestampMs, config.indexIntervalBytes)
+    segment.nextOffset = nextOffset
+    if (baseOffset > this.#expected) segment.hasGaps = true
+    this.#expected = lastOffset + 1
+    epochs.assign(leaderEpochAt(buffer, at), baseOffset)
+    if (baseOffset < this.#replayFrom) return
+    const aborted = replayBatch(producers, buffer, at, end, baseOffset, parts.clock.nowMs())
+    if (aborted !== undefined && baseOffset >= this.#savedOffset) segment.aborted!.push(aborted)
+  }
+
+  /**
+   * Reports corruption. The range can be empty if misdirected batches overwrote part of the log.
+   */
+  #damaged(fromOffset: number, toOffset: number): void {
+    assert(fromOffset <= toOffset, 'damage ends behind its beginning')
+    if (!this.#segment.isMissing) this.#state.parts.probe.corruptSegments++
+    this.#segment.mayLackAborts ||= toOffset > this.#savedOffset
+    this.#state.corruption.suspect(this.#segment)
+  }
+
+  /**
+   * Truncates segment `i` at `position`. Later segments are deleted first, so that recovery repeats
+   * the truncation after another crash.
+   */
+  async #cut(i: number, position: number, offset: number): Promise<void> {
+    const state = this.#state
+    const { probe, logger } = state.parts
+    const segment = state.segments[i]!
+    const lostBytes = segment.writtenBytes - position
+    await noteCut(state, state.cutBytes + lostBytes)
+    for (const later of state.segments.splice(i + 1).reverse()) await removeSegment(state, later)
+    await state.syncNames()
+    const file = segment.file.pin()
+    try {
+      await file.truncate(position)
+      await file.sync()
+    } finally {
+      segment.file.unpin()
+    }
+    segment.writtenBytes = segment.sizeBytes = segment.syncedBytes = position
+    segment.isSealed = segment.isMissing = false
+    segment.nextOffset = offset
+    probe.truncatedTails++
+    probe.truncatedTailBytes += lostBytes
+    state.cutBytes += lostBytes
+    const message = 'The end of a log was cut at an unfinished write.'
+    logger.info(message, { ...state.fields(), offset, lostBytes })
+  }
+}
+
+/** Writes a producer snapshot to speed up later recoveries. It is skipped if the disk is full. */
+async function saveSnapshot(state: LogState, offset: number): Promise<void> {
+  try {
+    writeSnapshot(state, offset)
+  } catch (error) {
+    if (!isFull(error)) throw error
+    sayFull(state, error)
+    await removeIfThere(state, snapshotPath(state, offset))
+  }
+}
+
+/** Continues the log at the recovery point, so that the offsets of lost records are not reused. */
+function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
+  const { parts } = state
+  const old = state.active
+  assert(old.baseOffset < recoveryPoint, 'the log ends in its last segment')
+  // In a segment with gaps, missing offsets at the end would be mistaken for compaction.
+  const isSeparate = old.hasGaps && end > old.baseOffset
+  old.nextOffset = isSeparate ? end : recoveryPoint
+  if (!isSeparate) {
+    old.hasGaps = false
+    parts.probe.corruptSegments++
+    state.corruption.suspect(old)
+  }
+  if (old.isEmpty && !parts.disk.exists(old.file.path)) makeFile(state, old)
+  const fresh = state.newSegment(recoveryPoint)
+  fresh.startEmpty(parts.clock.nowMs())
+  makeFile(state, fresh)
+  saveLater(state, old, () => old.saveSealed())
+  old.isSealed = true
+  if (isSeparate) state.segments.push(placeholder(state, end, recoveryPoint))
+  state.segments.push(fresh)
+  state.logEndOffset = recoveryPoint
+}
+
+/**
+ * Fsyncs the recovered segments and the directory. The previous process's writes, truncations and
+ * file creations and removals may exist only in the page cache.
+ */
+async function syncAll(state: LogState, first: number): Promise<void> {
+  for (const segment of state.segments.slice(first)) {
+    if (segment.isMissing) continue
+    // The indexes may now be shorter than their files, so the files are rewritten.
+    await removeIndexes(state, segment)
+    if (segment.isSealed) {
+      segment.noteTimeAtClose()
+      saveLater(state, segment, () => segment.saveIndexes())
+    }
+    if (!state.parts.disk.exists(segment.file.path)) continue
+    if (segment.hasGaps) await makeGapsDurable(state, segment)
+    const file = segment.file.pin()
+    try {
+      await file.sync()
+    } finally {
+      segment.file.unpin()
+    }
+    segment.syncedBytes = segment.writtenBytes
+  }
+  await state.syncNames()
+}

@@ -1,0 +1,42 @@
+/**
+ * When recovery truncates a log, the node reports it to the controller, because records may be lost
+ * and the remaining tail may be misdirected writes. The process could crash before that is handled,
+ * so a marker file is made durable before the truncation and kept until then.
+ */
+import { StorageError } from '../../base/errors.ts'
+import type { LogState } from '../log-state.ts'
+import { isFull, removeIfThere, sayFull } from '../segment/segment-files.ts'
+import { readIfThere } from '../store/checkpoints.ts'
+
+export const CUT_NOTE = 'end-cut'
+
+/**
+ * Writes the marker, unless the log is not a replica (no checkpoints). Rejects with StorageError.
+ */
+export async function noteCut(state: LogState, bytes: number): Promise<void> {
+  if (state.shared.checkpoints === undefined) return
+  try {
+    await state.parts.disk.replaceFile(pathOf(state), Buffer.from(`${bytes}\n`))
+  } catch (error) {
+    if (!isFull(error)) throw error
+    sayFull(state, error)
+  }
+}
+
+/** Returns the number of truncated bytes recorded in an existing marker. */
+export function notedBytes(state: LogState): number {
+  const text = readIfThere(state.parts.disk, pathOf(state))?.toString('latin1') ?? ''
+  // A corrupt marker still proves that a truncation happened.
+  return /^[1-9]\d{0,14}\n$/.test(text) ? Number(text) : 1
+}
+
+/** Removes the marker. If that fails, the next startup reports the truncation again. */
+export async function removeNote(state: LogState): Promise<void> {
+  try {
+    await removeIfThere(state, pathOf(state))
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error
+  }
+}
+
+const pathOf = (state: LogState): string => `${state.directory}/${CUT_NOTE}`

@@ -1,0 +1,133 @@
+/**
+ * The scrubber slowly reads all logs in the background, so that corruption in records that no
+ * client reads is found while another replica still has them. Each segment is read after startup,
+ * after it is closed, and then once per interval. The active segment is included.
+ *
+ * One segment is read at a time, throttled to `log.scrub.bytes.per.second`.
+ */
+import type { Clock, Timer } from '../../base/clock.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { LogState } from '../log-state.ts'
+import type { PartitionLog } from '../partition-log.ts'
+import type { LogProbe } from '../probe.ts'
+import { verifySegment } from './verification.ts'
+
+export interface ScrubPace {
+  /** Whether a segment last verified at this monotonic time should be read again. */
+  isDue(scrubbedMs: number): boolean
+  /** Throttles the scan after `bytes` were read. Returns false to stop it. */
+  rest(bytes: number): Promise<boolean>
+}
+
+/**
+ * Verifies the segments of one log that are due, and reports corrupt ones to the log. Yields the
+ * first corrupt offset of each. The active segment is read as far as it was written when its turn
+ * came. Rejects with StorageError.
+ */
+export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGenerator<number> {
+  for (const segment of [...state.segments]) {
+    if (segment.isGone) continue
+    if (segment.isSealed ? segment.nextOffset <= state.logStartOffset : segment.isEmpty) continue
+    // A corrupt segment is read in every round, in case the fault was transient.
+    const known = segment.holes
+    if (known.length === 0 && !pace.isDue(segment.scrubbedMs)) continue
+    const verification = await verifySegment(state, segment, pace.rest.bind(pace))
+    if (verification === undefined) continue
+    if (verification.holes.length === 0 && known.length === 0) {
+      // If the segment was closed during the scan, its end has not been read.
+      const isRead = verification.isSealed === segment.isSealed
+      if (isRead) segment.scrubbedMs = state.parts.clock.monotonicMs()
+      continue
+    }
+    const isKnown = JSON.stringify(verification.holes) === JSON.stringify(known)
+    const hole = isKnown ? known[0] : (await state.corruption.verify(segment))?.holes[0]
+    if (hole !== undefined) yield hole.fromOffset
+  }
+}
+
+export interface ScrubbingOptions {
+  /** The read rate, or 0 to disable scrubbing. Checked after each chunk. */
+  bytesPerSecond(): number
+  /** How long to wait before a verified segment is read again. */
+  intervalMs(): number
+}
+
+export interface ScrubbingParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly probe: LogProbe
+  logs(): Iterable<PartitionLog>
+}
+
+/** Pause between rounds. Each round picks up newly closed or corrupt segments. */
+const ROUND_MS = 10_000
+
+export class Scrubber {
+  readonly #parts: ScrubbingParts
+  readonly #options: ScrubbingOptions
+  #timer: Timer | undefined
+  #wake: (() => void) | undefined
+  #round: Promise<void> | undefined
+  #endedMs: number
+  #isStopped = false
+
+  constructor(parts: ScrubbingParts, options: ScrubbingOptions) {
+    this.#parts = parts
+    this.#options = options
+    this.#endedMs = parts.clock.monotonicMs()
+  }
+
+  /** Starts a round if one is due and none is running. Called by the store's maintenance. */
+  look(): void {
+    const { clock } = this.#parts
+    if (this.#isStopped || this.#round !== undefined) return
+    if (clock.monotonicMs() - this.#endedMs < ROUND_MS) return
+    this.#round = this.run().finally(() => {
+      this.#round = undefined
+      this.#endedMs = clock.monotonicMs()
+    })
+  }
+
+  /** Stops scrubbing and resolves when no read is in flight. */
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    this.#wake?.()
+    await this.#round
+  }
+
+  /** Runs one round over all logs. Storage errors are logged instead of thrown. */
+  async run(): Promise<void> {
+    if (this.#options.bytesPerSecond() === 0) return
+    for (const log of [...this.#parts.logs()]) {
+      if (this.#isStopped) return
+      if (log.isFailed || log.isClosed) continue
+      try {
+        for await (const _offset of log.scrub(this)) this.#parts.probe.corruptReads++
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error
+        if (log.isClosed) continue
+        const { topic, partition } = log
+        const fields = { topic, partition, error: error.message }
+        this.#parts.logger.warn('A log can not be read through in the background.', fields)
+      }
+    }
+  }
+
+  /** See `ScrubPace.isDue`. */
+  isDue(scrubbedMs: number): boolean {
+    return this.#parts.clock.monotonicMs() - scrubbedMs >= this.#options.intervalMs()
+  }
+
+  /** See `ScrubPace.rest`. */
+  async rest(bytes: number): Promise<boolean> {
+    const bytesPerSecond = this.#options.bytesPerSecond()
+    if (bytesPerSecond === 0 || this.#isStopped) return false
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve
+      this.#timer = this.#parts.clock.after((bytes * 1000) / bytesPerSecond, resolve)
+    })
+    return !this.#isStopped
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Distinguishes logs from other directories in a log directory. A name such as `broker-1` or
+ * `backup-2024` looks like a partition, so the name alone never justifies opening or removing one.
+ */
+import type { Disk, DiskEntry } from '../../base/disk.ts'
+import type { Logger } from '../../base/logger.ts'
+import { PARTITION_METADATA, parseTopicId, readIfThere } from './checkpoints.ts'
+import type { LogDirectory } from './log-directory.ts'
+
+/** The files of a log. Add every new kind of file here. */
+const LOG_FILES = [
+  /^\d{20}\.(log|index|timeindex|txnindex|snapshot|sums)$/,
+  /^(leader-epoch|log-start-offset)-checkpoint$/,
+  /^(partition\.metadata|tombstones-from|sync-failed|end-cut)$/,
+]
+/** Suffixes of the checksum files and temporary files that belong to those. */
+const SUFFIXES = /(\.(sum|tmp|cleaned|swap|deleted))+$/
+/** Files that macOS, Windows and NFS clients leave in any directory. */
+const SYSTEM_FILE = /^(\.DS_Store$|\._|\.nfs[0-9a-f]+$|Thumbs\.db$)/
+/** Odradek adds a third line with a checksum. */
+const KAFKA_TOPIC_ID = /^version: 0\r?\ntopic_id: [\w-]{22}(\r?\n)?$/
+
+/** True for a subdirectory, and for a file that no log contains. */
+export function isForeignEntry({ name, isDirectory }: DiskEntry): boolean {
+  if (isDirectory) return true
+  const stem = name.replace(SUFFIXES, '')
+  return !SYSTEM_FILE.test(name) && !LOG_FILES.some((pattern) => pattern.test(stem))
+}
+
+/**
+ * Returns the entry which shows that the subdirectory `name` is not one of this node's logs, or
+ * undefined. A log that the checkpoints or its own checksums identify may contain other files.
+ */
+export function foreignEvidenceIn(
+  disk: Disk,
+  parent: LogDirectory,
+  name: string,
+): string | undefined {
+  if (parent.wasSynced(name) === true) return undefined
+  const path = `${parent.path}/${name}`
+  const id = readIfThere(disk, `${path}/${PARTITION_METADATA}`)?.toString('utf8') ?? ''
+  if (parseTopicId(id) !== undefined) return undefined
+  const entries = disk.list(path)
+  if (entries.some((entry) => !isForeignEntry(entry) && /\.sums?$/.test(entry.name))) {
+    return undefined
+  }
+  return KAFKA_TOPIC_ID.test(id) ? PARTITION_METADATA : entries.find(isForeignEntry)?.name
+}
+
+/** Checks the subdirectories of log directories, and logs each foreign one once. */
+export class ForeignDirectories {
+  readonly #deps: { readonly disk: Disk; readonly logger: Logger }
+  readonly #logged = new Set<string>()
+
+  constructor(deps: { readonly disk: Disk; readonly logger: Logger }) {
+    this.#deps = deps
+  }
+
+  has(parent: LogDirectory, name: string): boolean {
+    const { disk, logger } = this.#deps
+    const evidence = foreignEvidenceIn(disk, parent, name)
+    const path = `${parent.path}/${name}`
+    if (evidence !== undefined && !this.#logged.has(path)) {
+      this.#logged.add(path)
+      logger.warn('Ignoring a directory that is named like a partition but holds other data', {
+        event: 'log.foreign_directory',
+        path,
+        evidence,
+      })
+    }
+    return evidence !== undefined
+  }
+}

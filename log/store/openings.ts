@@ -1,0 +1,173 @@
+/**
+ * Opens the logs found at startup and tracks those that fail. Transient failures (no disk space or
+ * file descriptors) are retried with exponential backoff.
+ *
+ * Invariant: only one attempt to open a log runs at a time, and none runs after `giveUp`, because
+ * the directory may then be renamed.
+ */
+import { Backoff } from '../../base/backoff.ts'
+import type { Clock } from '../../base/clock.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import { Slices } from '../concurrency.ts'
+import type { LogConfig } from '../config.ts'
+import type { PartitionLog } from '../partition-log.ts'
+
+export interface LogPlace {
+  readonly topic: string
+  readonly partition: number
+  /** The log directory that contains this log. */
+  readonly parent: string
+}
+
+/** A log found on disk at startup. */
+export interface ListedLog extends LogPlace {
+  /** 22 characters of base64url. Undefined if `partition.metadata` is missing or corrupt. */
+  readonly topicId: string | undefined
+}
+
+export interface FailedLog {
+  readonly topic: string
+  readonly partition: number
+  readonly directory: string
+  readonly error: unknown
+}
+
+export interface OpeningParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Opens one log, and rejects with its error if that fails. */
+  open(listed: ListedLog, config: LogConfig, isRetry: boolean): Promise<PartitionLog>
+  /** Receives a log that has been opened and is still needed. */
+  adopt(log: PartitionLog): void
+}
+
+const PARALLEL = 32
+const RETRY_MS = 5000
+const RETRY_MAX_MS = 60_000
+
+interface Failure extends FailedLog {
+  readonly listed: ListedLog
+  readonly backoff: Backoff
+  /** When to retry, or undefined if this process will not retry. */
+  readonly dueMs: number | undefined
+}
+
+export class Openings {
+  readonly #parts: OpeningParts
+  readonly #failures = new Map<string, Failure>()
+  /** Attempts in flight, keyed by log name. */
+  readonly #tries = new Map<string, Promise<void>>()
+  #configOf: (topic: string) => LogConfig = () => {
+    throw new Error('logs are opened before they are opened again')
+  }
+
+  constructor(parts: OpeningParts) {
+    this.#parts = parts
+  }
+
+  /** Opens all logs with limited concurrency. Failures are recorded instead of thrown. */
+  async openAll(
+    listed: readonly ListedLog[],
+    configOf: (topic: string) => LogConfig,
+  ): Promise<void> {
+    const configs = new Map<string, LogConfig>()
+    this.#configOf = (topic) => {
+      const config = configs.get(topic) ?? configOf(topic)
+      configs.set(topic, config)
+      return config
+    }
+    await this.#each([...listed], (next) => this.#try(next, undefined))
+    this.#configOf = configOf // it may change until the next try
+  }
+
+  /** Retries the failed logs whose backoff has elapsed. */
+  async retry(): Promise<void> {
+    // Allow 1 ms of slack, so that a retry that is almost due does not wait for the next tick.
+    const nowMs = this.#parts.clock.monotonicMs() + 1
+    const due = [...this.#failures.values()].filter(({ listed, dueMs }) => {
+      return dueMs !== undefined && dueMs <= nowMs && !this.#tries.has(nameOf(listed))
+    })
+    await this.#each(due, (failure) => this.#try(failure.listed, failure))
+  }
+
+  async #each<T>(waiting: T[], run: (one: T) => Promise<void>): Promise<void> {
+    const slices = new Slices(this.#parts.clock)
+    const worker = async () => {
+      for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+        await run(next)
+        if (slices.isOver()) await slices.rest()
+      }
+    }
+    await Promise.all(Array.from({ length: PARALLEL }, worker))
+  }
+
+  async #try(listed: ListedLog, before: Failure | undefined): Promise<void> {
+    const name = nameOf(listed)
+    if (this.#failures.get(name) !== before) return // it was given up
+    const attempt = this.#open(listed, before)
+    this.#tries.set(name, attempt)
+    try {
+      await attempt
+    } finally {
+      this.#tries.delete(name)
+    }
+  }
+
+  async #open(listed: ListedLog, before: Failure | undefined): Promise<void> {
+    const { logger } = this.#parts
+    const { topic, partition, parent } = listed
+    const name = nameOf(listed)
+    const isWanted = () => this.#failures.get(name) === before
+    try {
+      const log = await this.#parts.open(listed, this.#configOf(topic), before !== undefined)
+      if (!isWanted()) return log.abandon()
+      this.#failures.delete(name)
+      if (before !== undefined) logger.info('A log was opened that could not be before.', { name })
+      this.#parts.adopt(log)
+    } catch (error) {
+      if (!isWanted()) return
+      const backoff = before?.backoff ?? new Backoff(RETRY_MS, RETRY_MAX_MS)
+      // This includes an fsync that failed with ENOSPC, because a retry rewrites the suspect bytes.
+      const isTriedAgain =
+        error instanceof StorageError && (error.code === 'ENOSPC' || error.code === 'EMFILE')
+      const dueMs = isTriedAgain ? this.#parts.clock.monotonicMs() + backoff.next() : undefined
+      const directory = `${parent}/${name}`
+      this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs })
+      const fields = { name, error: String(error), isTriedAgain }
+      if (before === undefined || !isTriedAgain) logger.error('A log can not be opened.', fields)
+    }
+  }
+
+  failed(): FailedLog[] {
+    return [...this.#failures.values()]
+  }
+
+  /** The directory of a log that failed to open, or undefined if there is none. */
+  failedAt(name: string): string | undefined {
+    return this.#failures.get(name)?.directory
+  }
+
+  /** Whether the log failed to open and will be retried. */
+  isAwaited(name: string): boolean {
+    return this.#failures.get(name)?.dueMs !== undefined
+  }
+
+  /** Stops retrying a log that this node no longer hosts, and waits for any attempt in flight. */
+  async giveUp(name: string): Promise<void> {
+    this.#failures.delete(name)
+    await this.#tries.get(name)
+  }
+
+  /** Gives up on all failed logs and returns whether there were any. */
+  async close(): Promise<boolean> {
+    const hadFailures = this.#failures.size > 0
+    this.#failures.clear()
+    await Promise.all(this.#tries.values())
+    return hadFailures
+  }
+}
+
+function nameOf({ topic, partition }: ListedLog): string {
+  return `${topic}-${partition}`
+}

@@ -1,0 +1,205 @@
+/**
+ * Deletes and quarantines logs. The directory is renamed first, so that a log with the same name
+ * can be created. Its files are then deleted in the background, or kept with the suffix `-stray`.
+ *
+ * Invariants: operations on one name are serialized, and a directory is renamed only when no I/O is
+ * in flight in it. While the checkpoints may still list a removed log, evidence of the removal
+ * stays on disk; otherwise startup would report it as missing (found-logs.ts).
+ */
+import type { Clock } from '../../base/clock.ts'
+import { parentOf } from '../../base/directories.ts'
+import type { Disk } from '../../base/disk.ts'
+import { isShortage, StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Random } from '../../base/random.ts'
+import type { Slots } from '../concurrency.ts'
+import type { PartitionLog } from '../partition-log.ts'
+import { ShortageRetries } from '../shortage.ts'
+import { LOG_STARTS, renderOffsets, writeChecked } from './checkpoints.ts'
+import { foreignEvidenceIn, isForeignEntry } from './foreign-files.ts'
+import type { LogDirectory } from './log-directory.ts'
+
+export const REMOVED = /\.[0-9a-f]{32}-delete$/
+/** A directory name is limited to 255 bytes, and a topic name can be almost that long. */
+const STEM_LENGTH_MAX = 255 - '.'.length - 32 - '-delete'.length
+
+export interface RemovalParts {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly directories: readonly LogDirectory[]
+  /** See `LogShared.unlinks`. */
+  readonly unlinks: Slots
+  /** Waits for the log's I/O to end, since it could otherwise touch a new log at the same path. */
+  leave(name: string, log: PartitionLog | undefined): Promise<void>
+}
+
+export class Removals {
+  readonly #parts: RemovalParts
+  /** Renames in flight, keyed by `keyOf(name)`. */
+  readonly #renames = new Map<string, Promise<void>>()
+  /** Directory deletions in flight, keyed by path. */
+  readonly #removals = new Map<string, Promise<void>>()
+  readonly #retries: ShortageRetries
+  /** Renamed directories whose new names a shortage has kept from being synced. */
+  readonly #unsynced = new Set<string>()
+
+  constructor(parts: RemovalParts) {
+    this.#retries = new ShortageRetries(parts)
+    this.#parts = parts
+  }
+
+  /** Resolves when the name is free. */
+  async settled(name: string): Promise<void> {
+    await this.#renames.get(keyOf(name))
+  }
+
+  /**
+   * Deletes or quarantines a log. If it is not open, `log` is undefined, and it is taken from
+   * `parent` or from whichever directory contains it. Rejects with StorageError.
+   */
+  takeOut(
+    name: string,
+    log: PartitionLog | undefined,
+    how: { readonly keeps: boolean; readonly parent?: LogDirectory },
+  ): Promise<void> {
+    const key = keyOf(name)
+    const before = this.#renames.get(key) ?? Promise.resolve()
+    const renaming = before
+      .then(async () => {
+        await this.#parts.leave(name, log)
+        const parent = how.parent ?? this.#parentOf(name, log)
+        if (parent === undefined) return
+        if (log !== undefined) parent.logCount--
+        const startOffset = log?.logStartOffset ?? parent.logStarts.get(name) ?? 0
+        parent.forget(name)
+        // Save first: a `-stray` directory remains, so it cannot serve as evidence of one removal.
+        if (how.keeps) await this.#saveForgotten(parent)
+        const away = await this.#rename(parent, name, how.keeps ? 'stray' : 'delete')
+        if (!how.keeps) this.removeLater(parent, away)
+        else if (startOffset > 0) await this.#saveLogStart(away, name, startOffset)
+      })
+      .finally(() => {
+        if (this.#renames.get(key) === renaming) this.#renames.delete(key)
+      })
+    this.#renames.set(key, renaming)
+    return renaming
+  }
+
+  #parentOf(name: string, log: PartitionLog | undefined): LogDirectory | undefined {
+    const { disk, directories } = this.#parts
+    // List the directory: on a case-insensitive disk, `exists` could match another topic's log.
+    const isIn = (path: string) => disk.list(path).some((entry) => entry.name === name)
+    return directories.find((parent) => {
+      if (log !== undefined) return parentOf(log.directory) === parent.path
+      return isIn(parent.path) && foreignEvidenceIn(disk, parent, name) === undefined
+    })
+  }
+
+  /** Lets `odradek topic restore` skip the deleted records of a quarantined log. */
+  async #saveLogStart(path: string, name: string, offset: number): Promise<void> {
+    const { disk, logger } = this.#parts
+    try {
+      await writeChecked(disk, `${path}/${LOG_STARTS}`, renderOffsets(new Map([[name, offset]])))
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      logger.warn('Failed to save the log start offset of a quarantined log', {
+        event: 'log.stray_start_not_saved',
+        path,
+        offset,
+        error: error.message,
+      })
+    }
+  }
+
+  /** Returns the new path. */
+  async #rename(parent: LogDirectory, name: string, suffix: 'delete' | 'stray'): Promise<string> {
+    const { disk, random } = this.#parts
+    const id = random.bytes(16).toString('hex')
+    const away = `${parent.path}/${awayStem(name)}.${id}-${suffix}`
+    await parent.withRoom(async () => disk.rename(`${parent.path}/${name}`, away))
+    try {
+      await parent.syncNames()
+    } catch (error) {
+      if (!isShortage(error) || suffix !== 'delete') throw error
+      this.#unsynced.add(away)
+    }
+    return away
+  }
+
+  /** Removes the log from the checkpoints. Errors are only logged, as the deletion frees space. */
+  async #saveForgotten(parent: LogDirectory): Promise<void> {
+    try {
+      await parent.saveForgotten()
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      this.#parts.logger.warn('Checkpoints of logs can not be written yet.', {
+        path: parent.path,
+        error: error.message,
+      })
+    }
+  }
+
+  removeLater(parent: LogDirectory, path: string): void {
+    if (this.#removals.has(path)) return
+    const { unlinks, logger } = this.#parts
+    const removal = this.#saveForgotten(parent)
+      .then(() =>
+        this.#retries.run(async () => {
+          if (this.#unsynced.has(path)) await parent.syncNames()
+          this.#unsynced.delete(path)
+          await unlinks.run(() => this.#removeDirectory(path))
+        }),
+      )
+      .catch((error: unknown) => {
+        const fields = { path, error: String(error) }
+        logger.warn('A deleted log can not be removed yet.', fields)
+      })
+      .finally(() => this.#removals.delete(path))
+    this.#removals.set(path, removal)
+  }
+
+  /**
+   * Removes the files one by one, because removing a whole directory at once stalls other I/O.
+   * Entries that are not part of a log are kept, in a directory whose name ends in `-stray`.
+   */
+  async #removeDirectory(path: string): Promise<void> {
+    const { disk, logger } = this.#parts
+    if (!disk.exists(path)) return
+    const entries = disk.list(path)
+    try {
+      for (const entry of entries) {
+        if (!isForeignEntry(entry)) await disk.remove(`${path}/${entry.name}`, { isGradual: true })
+      }
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error // what is left goes with the directory
+    }
+    const evidence = entries.find(isForeignEntry)?.name
+    if (evidence === undefined) return disk.removeDirectory(path)
+    const kept = path.replace(/-delete$/, '-stray')
+    disk.rename(path, kept)
+    logger.warn('Keeping files that were stored in a deleted log but are not part of it', {
+      event: 'log.foreign_files_kept',
+      path: kept,
+      evidence,
+    })
+  }
+
+  /** Resolves when no rename or deletion is in flight. */
+  async close(): Promise<void> {
+    this.#retries.stop()
+    await Promise.allSettled(this.#renames.values())
+    await Promise.all(this.#removals.values())
+  }
+}
+
+/** Ignores case, because on some disks a new log's name may collide in everything but case. */
+const keyOf = (name: string): string => name.toLowerCase()
+
+/** The part of a log's name that a removed directory keeps. Long topic names are shortened. */
+export function awayStem(name: string): string {
+  const dash = name.lastIndexOf('-')
+  const partition = name.slice(dash)
+  return name.slice(0, Math.min(dash, STEM_LENGTH_MAX - partition.length)) + partition
+}

@@ -1,0 +1,895 @@
+/**
+ * The log manager: discovers, opens, creates and deletes the logs in a node's log directories, and
+ * writes their checkpoints.
+ *
+ * Invariant: a recovery point is checkpointed only after the records below it and their leader
+ * epochs are durable.
+ */
+import { assert } from '../../base/assert.ts'
+import { type Clock, delay, type Timer } from '../../base/clock.ts'
+import { parentOf } from '../../base/directories.ts'
+import type { Disk } from '../../base/disk.ts'
+import { isShortage, StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Random } from '../../base/random.ts'
+import type { CleanerCheckpoint } from '../compaction/cleaner.ts'
+import { Cleaning, type CleaningOptions } from '../compaction/cleaning-schedule.ts'
+import { allOf, Slices } from '../concurrency.ts'
+import type { LogConfig } from '../config.ts'
+import { type LogParts, PartitionLog } from '../partition-log.ts'
+import { LogProbe } from '../probe.ts'
+import { Scrubber, type ScrubbingOptions } from '../repair/scrubber.ts'
+import { PARTITION_METADATA, parseTopicId, readIfThere, renderTopicId } from './checkpoints.ts'
+import { FlushSchedule } from './flush-schedule.ts'
+import { ForeignDirectories } from './foreign-files.ts'
+import {
+  bytesOfRecords,
+  type CopyRank,
+  isNeverSynced,
+  MissingLogs,
+  newestCopies,
+} from './found-logs.ts'
+import { LogDirectory } from './log-directory.ts'
+import { type FailedLog, type ListedLog, type LogPlace, Openings } from './openings.ts'
+import { REMOVED, Removals } from './removals.ts'
+import { type CheckpointKeeper, LogShared } from './shared-resources.ts'
+
+export interface StoreParts {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  maybe(name: string): boolean
+  /** See `World.spendYoung`. */
+  spendYoung?(bytes: number): void
+}
+
+export interface StoreOptions {
+  /** The log directories. Each is created if it is missing, and locked by this process. */
+  readonly directories: readonly string[]
+  readonly parts: StoreParts
+  /** Interval at which changed offset checkpoints are written. */
+  readonly checkpointMs?: number
+  /** Interval between checks for retention and time-based segment rolls. */
+  readonly maintenanceMs?: number
+  /** Number of segment files that are kept open. */
+  readonly openFilesMax?: number
+  /** Compaction options, by default Kafka's. With 'off', compacted topics keep all records. */
+  readonly cleaning?: CleaningOptions | 'off'
+}
+
+export type { CopyRank } from './found-logs.ts'
+export type { FailedLog, ListedLog } from './openings.ts'
+
+/**
+ * Returns a log's high watermark, for checkpoints and retention. Undefined means that it is
+ * currently unknown, and leaves the checkpoint unchanged.
+ */
+export type WatermarkOf = (log: PartitionLog) => number | undefined
+
+export interface UpkeepOptions {
+  readonly scrubbing?: ScrubbingOptions
+  /** The time used for expiry, by default the clock's. Nothing expires while it is undefined. */
+  expiryTimeMs?(): number | undefined
+  /** Whether every replica has all committed records. Tombstones are kept until they do. */
+  areAllInSync?(topic: string, partition: number): boolean
+}
+
+const CHECKPOINT_MS = 5000
+const MAINTENANCE_MS = 300_000
+/** Interval at which the time used for expiry is saved. */
+const SAVE_TIME_MS = 600_000
+/** A time at which nothing has expired yet. */
+const LONG_AGO_MS = 0
+const CLOSE_PARALLEL = 32
+/** Together with `UPKEEP_SYNCS`, this leaves threads in the pool for I/O that requests wait for. */
+const UPKEEP_PARALLEL = 4
+/** Number of small logs that each checkpoint saves regardless of the fsync load. */
+const SMALL_SAVES_MIN = 100
+const CROWDED_MS = 20
+const NAME = /^([a-zA-Z0-9._-]{1,249})-(\d{1,10})$/
+const METADATA_TOPIC = '__cluster_metadata'
+
+export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
+  readonly probe = new LogProbe()
+  readonly directories: readonly string[]
+  readonly #parts: StoreParts
+  readonly #options: StoreOptions
+  readonly #shared: LogShared
+  /** Shared by the logs of each directory. */
+  readonly #logParts: ReadonlyMap<LogDirectory, LogParts>
+  readonly #directories: readonly LogDirectory[]
+  readonly #logs = new Map<string, PartitionLog>()
+  /** Logs that no longer belong to a partition on this node and are kept unchanged. */
+  readonly #retired = new Map<string, PartitionLog>()
+  readonly #openings: Openings
+  /** Corrupt topic ID files that have already been logged. */
+  readonly #damagedIds = new Set<string>()
+  readonly #foreign: ForeignDirectories
+  /** Topic IDs of the logs found at startup, keyed by directory. */
+  readonly #topicIds = new Map<string, string>()
+  /** Sizes of the never-synced logs that were removed at startup, keyed by name. */
+  readonly #neverSynced = new Map<string, number>()
+  /** Directories that a failed `create` left behind. */
+  readonly #unfinished = new Set<string>()
+  readonly #missing = new MissingLogs()
+  /** Names of the logs that were missing committed records when they were opened. */
+  readonly #short = new Set<string>()
+  readonly #out: Removals
+  readonly #flushes: FlushSchedule
+  readonly #cleaning: Cleaning | undefined
+  #watermarkOf: WatermarkOf = () => undefined
+  #expiryTimeMs: () => number | undefined
+  #areAllInSync: (topic: string, partition: number) => boolean = () => true
+  #onOpened: (log: PartitionLog) => void = () => {}
+  #scrubber: Scrubber | undefined
+  #timer: Timer | undefined
+  #upkeep: Promise<void> = Promise.resolve()
+  #lastMaintenanceMs = 0
+  /** The count of full-disk rejections at the last maintenance check. */
+  #refusals = 0
+  /** The last checkpoint skipped some logs. */
+  #areSavesLeft = false
+  /** The logs found at startup have been opened. */
+  #areOpened = false
+  #isClosed = false
+
+  private constructor(options: StoreOptions, directories: readonly LogDirectory[]) {
+    this.directories = options.directories
+    this.#options = options
+    this.#parts = options.parts
+    this.#directories = directories
+    this.#foreign = new ForeignDirectories(options.parts)
+    const { cleaning } = options
+    const { clock, logger } = options.parts
+    this.#flushes = new FlushSchedule(clock)
+    this.#expiryTimeMs = () => clock.nowMs()
+    const { disk, random } = options.parts
+    const leave = (name: string, log: PartitionLog | undefined) => this.#leave(name, log)
+    this.#openings = new Openings({
+      clock,
+      logger,
+      open: (listed, config, isRetry) => this.#openListed(listed, config, isRetry),
+      adopt: (log) => this.#adopt(log),
+    })
+    this.#shared = new LogShared(options.parts.disk, this.probe, {
+      checkpoints: this,
+      flushes: this.#flushes,
+      ...(options.openFilesMax === undefined ? {} : { openFilesMax: options.openFilesMax }),
+    })
+    const logParts = { ...options.parts, probe: this.probe, shared: this.#shared }
+    this.#logParts = new Map(directories.map((one) => [one, { ...logParts, gate: one.gate }]))
+    const { unlinks } = this.#shared
+    this.#out = new Removals({ disk, clock, random, logger, directories, unlinks, leave })
+    if (cleaning !== 'off') {
+      const { probe } = this
+      const logs = () => this.logs()
+      // Use the checkpointed high watermark, so that compaction is still valid after a crash.
+      const watermarkOf = (log: PartitionLog) => {
+        const { parent, name } = this.#placeOf(log.directory)
+        return Math.min(this.#watermarkOf(log) ?? 0, parent.watermarks.get(name) ?? 0)
+      }
+      const expiryTimeMs = () => this.#expiryTimeMs()
+      const areAllInSync = (topic: string, partition: number) => {
+        return this.#areAllInSync(topic, partition)
+      }
+      const owner = { logs, watermarkOf, areAllInSync, expiryTimeMs }
+      this.#cleaning = new Cleaning({ clock, logger, probe, checkpoint: this, ...owner }, cleaning)
+    }
+  }
+
+  /** Locks the directories and reads the checkpoints. Throws UserError if one is in use. */
+  static async open(options: StoreOptions): Promise<LogStore> {
+    const directories: LogDirectory[] = []
+    try {
+      for (const path of options.directories) {
+        directories.push(await LogDirectory.claim(path, options.parts))
+      }
+    } catch (error) {
+      for (const directory of directories) await directory.release()
+      throw error
+    }
+    const store = new LogStore(options, directories)
+    store.#sayDamage()
+    return store
+  }
+
+  #sayDamage(): void {
+    for (const { path } of this.#directories.flatMap((one) => one.damagedTables())) {
+      this.probe.damagedCheckpoints++
+      this.#parts.logger.error('A checkpoint of a log directory is damaged: it is left out.', {
+        path,
+      })
+    }
+  }
+
+  /** The last saved time used for expiry, or undefined if none was saved. */
+  get expiryTimeMs(): number | undefined {
+    const known = this.#directories.flatMap(({ expiryTimeMs }) => expiryTimeMs ?? [])
+    return known.length === 0 ? undefined : Math.max(...known)
+  }
+
+  /** How the previous process that used these directories ended. */
+  get lastEnd(): 'none' | 'stopped' | 'crashed' {
+    const used = this.#directories.filter(({ isClean, hasRun }) => isClean || hasRun)
+    if (used.length === 0) return 'none'
+    return used.every(({ isClean }) => isClean) ? 'stopped' : 'crashed'
+  }
+
+  /** Whether any log directory is on a case-insensitive file system. */
+  get ignoresCase(): boolean {
+    return this.#directories.some((directory) => directory.ignoresCase)
+  }
+
+  /**
+   * Opens all logs on disk with limited concurrency. Failures are listed in `failedLogs`. If a log
+   * exists in two directories, `rank` helps to choose the newer copy.
+   */
+  async openLogs(configOf: (topic: string) => LogConfig, rank: CopyRank = () => []): Promise<void> {
+    const { disk } = this.#parts
+    const { newest, older } = newestCopies(
+      disk,
+      await this.#dropNeverSynced(await this.#list()),
+      rank,
+    )
+    const away = this.#takenOut()
+    this.#missing.look(this.#directories, newest, new Set(away.map(({ name }) => name)))
+    for (const { directory, path } of away) this.#out.removeLater(directory, path)
+    await this.#setAsideCopies(older)
+    await this.#openings.openAll(newest, configOf)
+    this.#areOpened = true
+  }
+
+  /** Lists the directories of deleted logs, with their original names. */
+  #takenOut(): { directory: LogDirectory; name: string; path: string }[] {
+    return this.#directories.flatMap((directory) =>
+      this.#parts.disk
+        .list(directory.path)
+        .filter(({ name, isDirectory }) => isDirectory && REMOVED.test(name))
+        .map(({ name }) => {
+          return { directory, name: name.replace(REMOVED, ''), path: `${directory.path}/${name}` }
+        }),
+    )
+  }
+
+  /** Quarantines older copies of logs. A copy that cannot be renamed is left unopened. */
+  async #setAsideCopies(copies: readonly ListedLog[]): Promise<void> {
+    const { logger } = this.#parts
+    const counts = new Map<string, number>()
+    const setAside = async ({ topic, partition, parent: path }: ListedLog) => {
+      const name = `${topic}-${partition}`
+      counts.set(path, (counts.get(path) ?? 0) + 1)
+      try {
+        await this.#out.takeOut(name, undefined, { keeps: true, parent: this.#directoryAt(path) })
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error
+        logger.error('An older copy of a log can not be set aside.', { name, error: error.message })
+      }
+    }
+    await Promise.all(copies.map(setAside))
+    for (const [directory, count] of counts) {
+      const message = 'Logs lie in two directories: older copies are set aside, as *-stray.'
+      logger.warn(message, { directory, count })
+    }
+  }
+
+  /** Removes never-synced logs, which their owner will recreate, and returns the others. */
+  async #dropNeverSynced(listed: readonly ListedLog[]): Promise<ListedLog[]> {
+    const { disk, logger } = this.#parts
+    const kept: ListedLog[] = []
+    const drop = async (one: ListedLog) => {
+      const name = `${one.topic}-${one.partition}`
+      try {
+        const bytes = bytesOfRecords(disk, `${one.parent}/${name}`)
+        const parent = this.#directoryAt(one.parent)
+        await this.#out.takeOut(name, undefined, { keeps: false, parent })
+        this.#neverSynced.set(name, bytes)
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error
+        logger.error('A log without its topic can not be removed.', { name, error: error.message })
+      }
+    }
+    const drops: Promise<void>[] = []
+    for (const one of listed) {
+      const isKnown = one.topicId !== undefined
+      if (!isKnown && isNeverSynced(disk, this.#directoryAt(one.parent), one)) drops.push(drop(one))
+      else kept.push(one)
+    }
+    await Promise.all(drops)
+    if (this.#neverSynced.size > 0) {
+      const message = 'New logs that a power loss had left without a durable record are made again.'
+      logger.info(message, { partitions: this.#neverSynced.size })
+    }
+    return kept
+  }
+
+  #directoryAt(path: string): LogDirectory {
+    const directory = this.#directories.find((one) => one.path === path)
+    assert(directory !== undefined, 'a listed log lies in a directory of ours')
+    return directory
+  }
+
+  #openListed(listed: ListedLog, config: LogConfig, isRetry: boolean): Promise<PartitionLog> {
+    const directory = this.#directoryAt(listed.parent)
+    const name = `${listed.topic}-${listed.partition}`
+    const path = `${listed.parent}/${name}`
+    const makeDurable = () => this.#makeDurable(directory, path)
+    return PartitionLog.open({
+      directory: path,
+      topic: listed.topic,
+      partition: listed.partition,
+      config,
+      recoveryPoint: directory.recoveryPointOf(name),
+      logStartOffset: directory.logStarts.get(name) ?? 0,
+      compactedTo: directory.cleaned.get(name) ?? 0,
+      areStartsKept: directory.areStartsKept && directory.logStarts.wasIntact,
+      ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
+      isCleanShutdown: directory.isClean && !isRetry,
+      hasFailedSync: isRetry,
+      parts: this.#logParts.get(directory)!,
+    })
+  }
+
+  #adopt(log: PartitionLog): void {
+    const name = nameOf(log)
+    this.#logs.set(name, log)
+    const { parent } = this.#placeOf(log.directory)
+    parent.logCount++
+    const { logEndOffset, damage } = log
+    const isEndLost = damage.some(({ toOffset }) => toOffset === logEndOffset)
+    if (log.isFrontLost) this.#sayFrontLost(log)
+    const isFrontLost = log.isFrontLost || log.isFirstSegmentMissing
+    if (isFrontLost || isEndLost || logEndOffset < (parent.watermarks.get(name) ?? 0))
+      this.#short.add(name)
+    this.#onOpened(log)
+  }
+
+  #sayFrontLost({ topic, partition, logStartOffset }: PartitionLog): void {
+    const message = 'The first records of a log are missing: a file of it is gone.'
+    this.#parts.logger.error(message, { topic, partition, logStartOffset })
+  }
+
+  /**
+   * Whether the checkpoints show that the log had durable records, but its directory is gone.
+   * `create` discards that information.
+   */
+  isMissing(topic: string, partition: number): boolean {
+    return this.#missing.has(`${topic}-${partition}`)
+  }
+
+  /** Whether the log, when opened, lacked records that an earlier run knew to be committed. */
+  isShort(topic: string, partition: number): boolean {
+    return this.#short.has(`${topic}-${partition}`)
+  }
+
+  /**
+   * Keeps exactly these logs marked as missing until they are recreated. Resolves once the
+   * checkpoints list them. Rejects with StorageError.
+   */
+  async keepMissing(names: ReadonlySet<string>): Promise<void> {
+    for (const name of this.#missing.keep(names)) this.#forget(name)
+    const [first] = this.#directories
+    for (const name of names) {
+      const isNamed = this.#directories.some(
+        ({ recoveryPoints }) => recoveryPoints.get(name) !== undefined,
+      )
+      if (!isNamed) first!.recoveryPoints.set(name, 0)
+    }
+    // Without missing logs there is nothing to record, and a full disk must not prevent a start.
+    const saving = first!.withRoom(() => first!.recoveryPoints.save())
+    await saving.catch((error: unknown) => {
+      if (names.size > 0 || !isShortage(error)) throw error
+    })
+  }
+
+  #forget(name: string): void {
+    for (const directory of this.#directories) directory.forget(name)
+  }
+
+  /** Sets the listener for logs that failed to open at startup and were opened by a retry. */
+  onOpened(listener: (log: PartitionLog) => void): void {
+    this.#onOpened = listener
+  }
+
+  /** Whether the log failed to open and will be retried automatically. */
+  isAwaited(topic: string, partition: number): boolean {
+    return this.#openings.isAwaited(`${topic}-${partition}`)
+  }
+
+  /** Logs found on disk. */
+  listed(): ListedLog[] {
+    return [...this.#listing()]
+  }
+
+  /** Like `listed`, but yields to the event loop, since there may be thousands of cold files. */
+  async #list(): Promise<ListedLog[]> {
+    const slices = new Slices(this.#parts.clock)
+    const found: ListedLog[] = []
+    for (const one of this.#listing()) {
+      if (one.topicId !== undefined) this.#topicIds.set(pathOf(one), one.topicId)
+      found.push(one)
+      if (slices.isOver()) await slices.rest()
+    }
+    return found
+  }
+
+  *#listing(): Generator<ListedLog> {
+    for (const { path } of this.#directories) {
+      for (const { name, isDirectory } of this.#parts.disk.list(path)) {
+        if (!isDirectory) continue
+        const match = NAME.exec(name)
+        if (match === null || REMOVED.test(name) || match[1] === METADATA_TOPIC) continue
+        const place = { topic: match[1]!, partition: Number(match[2]), parent: path }
+        const topicId = this.#topicIds.get(pathOf(place))
+        if (topicId === undefined && this.#foreign.has(this.#directoryAt(path), name)) continue
+        yield { ...place, topicId: topicId ?? this.#topicIdOf(place) }
+      }
+    }
+  }
+
+  #topicIdOf(place: LogPlace): string | undefined {
+    const { disk, logger } = this.#parts
+    const path = `${pathOf(place)}/${PARTITION_METADATA}`
+    const text = readIfThere(disk, path)?.toString('utf8')
+    const topicId = text === undefined ? undefined : parseTopicId(text)
+    if (text === undefined || topicId !== undefined || this.#damagedIds.has(path)) return topicId
+    if (isNeverSynced(disk, this.#directoryAt(place.parent), place)) return undefined
+    this.#damagedIds.add(path)
+    this.probe.damagedCheckpoints++
+    logger.error('The topic of a log is not known: its id is damaged.', { path })
+    return undefined
+  }
+
+  get(topic: string, partition: number): PartitionLog | undefined {
+    return this.#logs.get(`${topic}-${partition}`)
+  }
+
+  logs(): Iterable<PartitionLog> {
+    return this.#logs.values()
+  }
+
+  /** The checkpointed high watermark, or 0 if there is none. */
+  checkpointedWatermark(topic: string, partition: number): number {
+    const name = `${topic}-${partition}`
+    const log = this.#logs.get(name)
+    return log === undefined ? 0 : (this.#placeOf(log.directory).parent.watermarks.get(name) ?? 0)
+  }
+
+  /**
+   * Creates an empty log in the directory with the fewest logs. The log becomes durable with its
+   * first records; if a power loss removes it before that, its owner recreates it.
+   *
+   * Rejects with StorageError, also if a log of this name failed to open in any directory, because
+   * the next startup would find both.
+   */
+  async create(options: {
+    topic: string
+    partition: number
+    topicId: string
+    config: LogConfig
+  }): Promise<PartitionLog> {
+    const { topic, partition, topicId, config } = options
+    const name = `${topic}-${partition}`
+    assert(!this.#logs.has(name), 'a log is made once')
+    await this.#out.settled(name)
+    const failedAt = this.#openings.failedAt(name)
+    if (failedAt !== undefined) throw occupied(this.#parts.disk, failedAt)
+    if (this.#missing.delete(name)) this.#forget(name)
+    for (const { path } of this.#directories) await this.#removeUnfinished(`${path}/${name}`)
+    const parent = this.#emptiest()
+    parent.logCount++
+    try {
+      await parent.admit(name)
+      const directory = `${parent.path}/${name}`
+      await this.#makeDirectory(directory, topicId)
+      assert(!this.#logs.has(name), 'a log is made by one owner')
+      const log = PartitionLog.create({
+        directory,
+        topic,
+        partition,
+        config,
+        parts: this.#logParts.get(parent)!,
+        lostBytes: this.#neverSynced.get(name) ?? 0,
+        makeDurable: () => this.#makeDurable(parent, directory),
+      })
+      this.#neverSynced.delete(name)
+      this.#logs.set(name, log)
+      return log
+    } catch (error) {
+      parent.logCount--
+      throw error
+    }
+  }
+
+  /** Creates the log's directory and writes the topic ID to it. */
+  async #makeDirectory(directory: string, topicId: string): Promise<void> {
+    const { disk } = this.#parts
+    if (disk.exists(directory)) throw occupied(disk, directory)
+    this.#topicIds.delete(directory)
+    disk.makeDirectory(directory)
+    const text = Buffer.from(renderTopicId(topicId))
+    try {
+      const metadata = disk.open(`${directory}/${PARTITION_METADATA}`, 'new')
+      try {
+        metadata.write(text, 0, text.length, 0)
+      } finally {
+        metadata.close()
+      }
+    } catch (error) {
+      this.#unfinished.add(directory)
+      await this.#removeUnfinished(directory)
+      throw error
+    }
+  }
+
+  async #removeUnfinished(directory: string): Promise<void> {
+    if (!this.#unfinished.has(directory)) return
+    await this.#parts.disk.removeDirectory(directory)
+    this.#unfinished.delete(directory)
+  }
+
+  async #makeDurable(parent: LogDirectory, directory: string): Promise<void> {
+    const metadata = this.#parts.disk.open(`${directory}/${PARTITION_METADATA}`, 'write')
+    try {
+      await allOf([metadata.sync(), parent.syncNames()])
+    } finally {
+      metadata.close()
+    }
+  }
+
+  #emptiest(): LogDirectory {
+    return this.#directories.reduce((best, one) => (one.logCount < best.logCount ? one : best))
+  }
+
+  /** Takes a log out of service but keeps its files, exempt from retention and compaction. */
+  retire(topic: string, partition: number): void {
+    const name = `${topic}-${partition}`
+    const log = this.#logs.get(name)
+    assert(log !== undefined && !this.#retired.has(name), 'a log in service retires')
+    this.#logs.delete(name)
+    this.#retired.set(name, log)
+  }
+
+  /** Returns a log that was taken out of service by `retire`. */
+  retired(topic: string, partition: number): PartitionLog | undefined {
+    return this.#retired.get(`${topic}-${partition}`)
+  }
+
+  /** Puts a retired log back into service. */
+  reinstate(topic: string, partition: number): void {
+    const name = `${topic}-${partition}`
+    const log = this.#retired.get(name)
+    assert(log !== undefined && !this.#logs.has(name), 'a log comes back to its own place')
+    this.#retired.delete(name)
+    this.#logs.set(name, log)
+  }
+
+  /**
+   * Renames the log's directory once no operation is in flight, and removes its files in the
+   * background. A log with the same name can be created immediately. Rejects with StorageError.
+   */
+  delete(topic: string, partition: number): Promise<void> {
+    return this.#takeOut(topic, partition, false)
+  }
+
+  /**
+   * Quarantines a log that is not assigned to this node. Its directory gets the suffix `-stray`, so
+   * no records are lost if the metadata turns out to be wrong. Rejects with StorageError.
+   */
+  setAside(topic: string, partition: number): Promise<void> {
+    return this.#takeOut(topic, partition, true)
+  }
+
+  #takeOut(topic: string, partition: number, keeps: boolean): Promise<void> {
+    const name = `${topic}-${partition}`
+    const log = this.#logs.get(name) ?? this.#retired.get(name)
+    this.#logs.delete(name)
+    this.#retired.delete(name)
+    this.#short.delete(name)
+    if (this.#missing.delete(name)) this.#forget(name)
+    log?.abandon()
+    return this.#out.takeOut(name, log, { keeps })
+  }
+
+  async #leave(name: string, log: PartitionLog | undefined): Promise<void> {
+    await this.#openings.giveUp(name)
+    if (log === undefined) return
+    await this.#cleaning?.leave(log)
+    await log.settled()
+  }
+
+  /** Starts background checkpoints, retention, compaction and, optionally, scrubbing. */
+  startMaintenance(watermarkOf: WatermarkOf, upkeep: UpkeepOptions = {}): void {
+    const { scrubbing } = upkeep
+    this.#watermarkOf = watermarkOf
+    if (upkeep.expiryTimeMs) this.#expiryTimeMs = () => upkeep.expiryTimeMs!()
+    if (upkeep.areAllInSync) this.#areAllInSync = (...log) => upkeep.areAllInSync!(...log)
+    this.#lastMaintenanceMs = this.#parts.clock.monotonicMs()
+    this.#schedule()
+    this.#cleaning?.start()
+    if (scrubbing === undefined) return
+    const { clock, logger } = this.#parts
+    const { probe } = this
+    this.#scrubber = new Scrubber({ clock, logger, probe, logs: () => this.logs() }, scrubbing)
+  }
+
+  /** Removes the state of producers that have been idle for `expirationMs` from every log. */
+  expireProducers(expirationMs: number): Promise<void> {
+    const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
+    return this.#eachLog(async (log) => log.expireProducers(nowMs, expirationMs))
+  }
+
+  get #checkpointMs(): number {
+    return this.#options.checkpointMs ?? CHECKPOINT_MS
+  }
+
+  #schedule(): void {
+    if (this.#isClosed) return
+    this.#timer = this.#parts.clock.after(this.#areSavesLeft ? 0 : this.#checkpointMs, () => {
+      this.#areSavesLeft = false
+      this.#upkeep = this.#tick().finally(() => this.#schedule())
+    })
+  }
+
+  async #tick(): Promise<void> {
+    const { clock, logger } = this.#parts
+    try {
+      // These can be slow, so they are not awaited.
+      void this.#openings.retry()
+      this.#scrubber?.look()
+      const isDue = clock.monotonicMs() - this.#lastMaintenanceMs >= this.#maintenanceMs
+      // On a full disk, run retention early: it may be the only way to free space.
+      const isFull =
+        this.probe.fullDiskRefusals > this.#refusals ||
+        this.#directories.some(({ gate }) => gate.isFull)
+      this.#refusals = this.probe.fullDiskRefusals
+      if (isDue || isFull) {
+        this.#lastMaintenanceMs = clock.monotonicMs()
+        const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
+        await this.#eachLog((log) => log.maintain(nowMs, this.#watermarkOf(log) ?? 0))
+      }
+      if (!this.#isClosed) await this.checkpoint()
+      await this.#saveExpiryTime(SAVE_TIME_MS)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      logger.error('Checkpoints of logs can not be written; it is tried again.', {
+        error: error.message,
+      })
+    }
+  }
+
+  /** Saves the time used for expiry, so that a clock jump across a restart can be detected. */
+  async #saveExpiryTime(notWithinMs: number): Promise<void> {
+    const nowMs = this.#expiryTimeMs()
+    if (nowMs === undefined || Math.abs(nowMs - (this.expiryTimeMs ?? 0)) < notWithinMs) return
+    await Promise.all(this.#directories.map((one) => one.saveExpiryTime(nowMs)))
+  }
+
+  /** Runs `run` on each log, a few at a time. A StorageError in one does not stop the others. */
+  async #eachLog(run: (log: PartitionLog) => Promise<void>): Promise<void> {
+    const { clock, logger } = this.#parts
+    const slices = new Slices(clock)
+    const logs = this.#logs.values()
+    const worker = async () => {
+      for (const log of logs) {
+        // Closing the logs saves everything anyway, and with more concurrency.
+        if (this.#isClosed) return
+        try {
+          await run(log)
+        } catch (error) {
+          if (!(error instanceof StorageError)) throw error
+          const { topic, partition } = log
+          logger.error('The upkeep of a log failed.', { topic, partition, error: error.message })
+        }
+        if (slices.isOver()) await slices.rest()
+      }
+    }
+    await Promise.all(Array.from({ length: UPKEEP_PARALLEL }, worker))
+  }
+
+  get #maintenanceMs(): number {
+    return this.#options.maintenanceMs ?? MAINTENANCE_MS
+  }
+
+  failedLogs(): readonly FailedLog[] {
+    return this.#openings.failed()
+  }
+
+  /**
+   * Creates the recovery point checkpoint in each directory. From then on, a missing checkpoint
+   * counts as corruption. Rejects with StorageError.
+   */
+  async makeRecoveryPoints(): Promise<void> {
+    await Promise.all(this.#directories.map((one) => one.withRoom(() => one.recoveryPoints.make())))
+  }
+
+  /**
+   * Writes the changed checkpoints. Thousands of small logs may need to save their leader epochs at
+   * the same time, so they yield to record fsyncs and may be deferred to the next checkpoint.
+   * Rejects with StorageError.
+   */
+  async checkpoint(): Promise<void> {
+    const { clock } = this.#parts
+    const shared = this.#shared
+    const untilMs = clock.monotonicMs() + this.#checkpointMs
+    let smallSaves = 0
+    await this.#eachLog(async (log) => {
+      const isSmallSave = log.hasUnsavedEpochs && log.sizeBytes() < shared.snapshotBytes
+      if (isSmallSave && ++smallSaves > SMALL_SAVES_MIN) {
+        const isInTime = () => clock.monotonicMs() < untilMs && !this.#isClosed
+        while (shared.isCrowded && isInTime()) await delay(clock, CROWDED_MS)
+        if (shared.isCrowded) {
+          this.#areSavesLeft = true
+          return
+        }
+      }
+      await this.#placeOf(log.directory).parent.withRoom(() => log.checkpoint())
+    })
+    await Promise.all(this.#directories.map((directory) => this.#save(directory)))
+  }
+
+  #has(name: string, log: PartitionLog): boolean {
+    return (this.#logs.get(name) ?? this.#retired.get(name)) === log
+  }
+
+  async #save(directory: LogDirectory): Promise<void> {
+    const points = new Map<PartitionLog, { readonly point: number; readonly start: number }>()
+    const slices = new Slices(this.#parts.clock)
+    for (const [name, log] of [...this.#logs, ...this.#retired]) {
+      if (slices.isOver()) await slices.rest()
+      // The log may have been removed meanwhile, and must then not be checkpointed.
+      if (!this.#has(name, log) || !directory.holds(log.directory)) continue
+      // During a truncation, keep the values that the truncation has set.
+      if (log.isEndChanging) continue
+      const point = log.recoveryPoint
+      // Keep the old start offset, so that the next startup also detects the lost records.
+      const start = log.isFrontLost ? log.savedLogStart : log.logStartOffset
+      points.set(log, { point, start })
+      // An entry here, even at offset 0, means that the log was synced (see `wasSynced`).
+      if (log.isLasting) directory.recoveryPoints.set(name, point)
+      else directory.recoveryPoints.delete(name)
+      if (start > 0) directory.logStarts.set(name, start)
+      else directory.logStarts.delete(name)
+      const watermark = this.#retired.has(name) ? undefined : this.#watermarkOf(log)
+      // Cap it at the synced offset: after a power loss, other records may take those offsets.
+      if (watermark !== undefined) {
+        directory.watermarks.set(name, Math.min(watermark, log.syncedOffset))
+      }
+    }
+    await directory.save()
+    for (const [log, { point, start }] of points) {
+      const name = nameOf(log)
+      // Skip logs that were removed, and values that were lowered, during the write.
+      if (!this.#has(name, log)) continue
+      if (directory.recoveryPoints.get(name) === point) log.recoveryPointSaved(point)
+      if ((directory.logStarts.get(name) ?? 0) >= start) log.logStartSaved(start)
+    }
+  }
+
+  /** See `CheckpointKeeper.lower`. */
+  async lower(directory: string, offset: number): Promise<void> {
+    const { parent, name } = this.#placeOf(directory)
+    await parent.lower(name, offset)
+  }
+
+  /** See `CheckpointKeeper.markDirty`. */
+  async markDirty(directory: string, offset: number): Promise<void> {
+    const { parent, name } = this.#placeOf(directory)
+    const cleanedTo = parent.cleaned.get(name)
+    if (cleanedTo === undefined) return
+    parent.cleaned.set(name, Math.min(cleanedTo, offset))
+    await parent.cleaned.save()
+  }
+
+  /** See `CheckpointKeeper.saveStart`. */
+  async saveStart(directory: string, offset: number): Promise<boolean> {
+    const { parent, name } = this.#placeOf(directory)
+    const isOurs = () => this.#logs.get(name)?.directory === directory
+    if (!isOurs()) return false
+    const { logStarts } = parent
+    if ((logStarts.get(name) ?? 0) < offset) logStarts.set(name, offset)
+    await parent.withRoom(() => logStarts.save())
+    return isOurs() && (logStarts.get(name) ?? 0) >= offset
+  }
+
+  /** See `CheckpointKeeper.restart`. */
+  async restart(directory: string, offset: number): Promise<void> {
+    const { parent, name } = this.#placeOf(directory)
+    if (this.#logs.get(name)?.directory !== directory) return // it was deleted meanwhile
+    await parent.restart(name, offset)
+  }
+
+  /** Implements `CleanerCheckpoint`. */
+  firstDirtyOffset(topic: string, partition: number): number | undefined {
+    const log = this.get(topic, partition)
+    return log === undefined
+      ? undefined
+      : this.#placeOf(log.directory).parent.cleaned.get(nameOf(log))
+  }
+
+  /** Implements `CleanerCheckpoint`. */
+  setFirstDirtyOffset(topic: string, partition: number, offset: number): void {
+    const log = this.get(topic, partition)
+    if (log !== undefined) this.#placeOf(log.directory).parent.cleaned.set(nameOf(log), offset)
+  }
+
+  #placeOf(directory: string): { parent: LogDirectory; name: string } {
+    const parent = this.#directories.find((one) => one.holds(directory))
+    assert(parent !== undefined, 'a log lies in a directory of ours')
+    return { parent, name: directory.slice(parent.path.length + 1) }
+  }
+
+  /** Closes all logs. Returns false if any has had a storage error, which it logs itself. */
+  async #closeLogs(): Promise<boolean> {
+    const waiting = [...this.#logs.values(), ...this.#retired.values()]
+    const slices = new Slices(this.#parts.clock)
+    let haveAllClosed = true
+    const worker = async () => {
+      for (let log = waiting.pop(); log !== undefined; log = waiting.pop()) {
+        try {
+          await log.close()
+        } catch (error) {
+          if (!(error instanceof StorageError)) throw error
+          haveAllClosed = false
+        }
+        if (slices.isOver()) await slices.rest()
+      }
+    }
+    await Promise.all(Array.from({ length: CLOSE_PARALLEL }, worker))
+    return haveAllClosed
+  }
+
+  /**
+   * Fsyncs and closes all logs, writes the checkpoints and clean shutdown markers, and releases the
+   * locks. A failed log does not block the shutdown, but prevents the markers.
+   */
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#timer?.cancel()
+    this.#flushes.close()
+    for (const log of [...this.#logs.values(), ...this.#retired.values()]) log.retries.stop()
+    await this.#cleaning?.stop()
+    await this.#scrubber?.stop()
+    const hadFailures = await this.#openings.close()
+    await this.#upkeep
+    await this.#out.close()
+    const haveAllClosed = await this.#closeLogs()
+    const isClean = haveAllClosed && !hadFailures
+    try {
+      await this.checkpoint()
+      for (const directory of this.#directories) {
+        // If the logs were never opened, keep the shutdown state of the previous process.
+        if (isClean && (this.#areOpened || directory.isClean)) await directory.markClean()
+      }
+    } catch (error) {
+      if (!isShortage(error)) throw error
+      this.#parts.logger.warn(
+        'Failed to record a clean shutdown; the next start recovers the logs',
+        {
+          event: 'log.clean_shutdown_unrecorded',
+          error: error.message,
+        },
+      )
+    } finally {
+      for (const directory of this.#directories) await directory.release()
+    }
+  }
+}
+
+function nameOf(log: PartitionLog): string {
+  return `${log.topic}-${log.partition}`
+}
+
+function pathOf({ parent, topic, partition }: LogPlace): string {
+  return `${parent}/${topic}-${partition}`
+}
+
+function occupied(disk: Disk, directory: string): StorageError {
+  const name = directory.slice(directory.lastIndexOf('/') + 1)
+  const names = disk.list(parentOf(directory)).map((entry) => entry.name)
+  const twin = names.find((one) => one !== name && one.toLowerCase() === name.toLowerCase())
+  const isTwin = twin !== undefined && !names.includes(name)
+  const reason = `this disk ignores letter case, and has a log ${twin}`
+  return new StorageError('EEXIST', directory, 'make a log in', isTwin ? { reason } : {})
+}

@@ -1,0 +1,569 @@
+/**
+ * The controller, which decides all metadata changes on the leader of the metadata quorum. This
+ * module routes requests to the decision functions, holds the state that is not in the image (such
+ * as heartbeat times), and runs periodic tasks: fencing expired brokers, finishing changes that did
+ * not fit in one batch, and electing preferred leaders.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Random } from '../../base/random.ts'
+import type { Settings } from '../../config/settings.ts'
+import {
+  type CreateTopicsRequest,
+  type CreateTopicsResponse,
+  createTopics,
+} from '../../kafka/api/19-create-topics.ts'
+import {
+  type DeleteTopicsRequest,
+  type DeleteTopicsResponse,
+  deleteTopics,
+} from '../../kafka/api/20-delete-topics.ts'
+import { createAcls } from '../../kafka/api/30-create-acls.ts'
+import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
+import { alterConfigs } from '../../kafka/api/33-alter-configs.ts'
+import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
+import { createDelegationToken } from '../../kafka/api/38-create-delegation-token.ts'
+import { renewDelegationToken } from '../../kafka/api/39-renew-delegation-token.ts'
+import { expireDelegationToken } from '../../kafka/api/40-expire-delegation-token.ts'
+import {
+  type ElectLeadersRequest,
+  electLeaders,
+  UNCLEAN_ELECTION,
+} from '../../kafka/api/43-elect-leaders.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import {
+  type AlterPartitionReassignmentsRequest,
+  alterPartitionReassignments,
+} from '../../kafka/api/45-alter-partition-reassignments.ts'
+import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
+import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
+import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
+import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
+import { updateFeatures } from '../../kafka/api/57-update-features.ts'
+import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
+import type {
+  BrokerHeartbeatRequest,
+  BrokerHeartbeatResponse,
+} from '../../kafka/api/63-broker-heartbeat.ts'
+import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
+import { allocateProducerIds } from '../../kafka/api/67-allocate-producer-ids.ts'
+import { addRaftVoter } from '../../kafka/api/80-add-raft-voter.ts'
+import { removeRaftVoter } from '../../kafka/api/81-remove-raft-voter.ts'
+import type { Api } from '../../kafka/api/define.ts'
+import { Audit } from '../../kafka/audit.ts'
+import {
+  ALL_RIGHTS,
+  ANONYMOUS,
+  CheckedRights,
+  type ClientRights,
+} from '../../kafka/client-permissions.ts'
+import type { Caller, ControllerPort, RightsPort } from '../../kafka/control.ts'
+import { pass } from '../../kafka/gate.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
+import type { Vault } from '../../security/vault.ts'
+import { NONE } from '../../wire/errors.ts'
+import type { Infer, Struct, Written } from '../../wire/schema.ts'
+import { BrokerSessions } from '../brokers/broker-sessions.ts'
+import { decideDiskGeneration } from '../brokers/broker-states.ts'
+import type { MetadataRecord } from '../image/records.ts'
+import { ElectionFigures } from '../partitions/election-counts.ts'
+import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/elections.ts'
+import { decideFailedReplica } from '../partitions/failed-replicas.ts'
+import { decideAlterPartition } from '../partitions/isr-changes.ts'
+import { decideObjection, decideYield } from '../partitions/leader-objections.ts'
+import {
+  absentNodes,
+  decideReassignments,
+  listReassignments,
+  remainingNodes,
+} from '../partitions/reassignments.ts'
+import { type AskLogEnds, RecoveredPartitions } from '../partitions/recovered-partitions.ts'
+import {
+  type ErrorAnswer,
+  type LeaderObjection,
+  noteDiskGeneration,
+  objectToLeader,
+  reportFailedReplica,
+  reportReplicas,
+  yieldLeadership,
+} from '../partitions/replica-apis.ts'
+import { decideReplicaReport } from '../partitions/replica-reports.ts'
+import { type MetadataQuorum, NotLeaderError } from '../quorum/quorum.ts'
+import { QuorumRequests } from '../quorum/quorum-requests.ts'
+import { decideCreateAcls, decideDeleteAcls } from '../security/acls.ts'
+import {
+  decideCreateToken,
+  decideExpireToken,
+  decideRenewToken,
+  expiredTokenRecords,
+} from '../security/delegation-tokens.ts'
+import { sealRecord, staleSecrets } from '../security/secrets.ts'
+import { decideAlterUsers, firstUserRecords, type NewUser } from '../security/users.ts'
+import {
+  decideCreatePartitions,
+  decideCreateTopics,
+  decideDeleteTopics,
+  deletionPortionsOf,
+  portionsOf,
+} from '../topics/topic-changes.ts'
+import { foundingRecords } from './bootstrap-records.ts'
+import { decideAlterQuotas } from './client-quotas.ts'
+import { decideIncrementalConfigs, decideWholeConfigs } from './config-changes.ts'
+import { type Decision, Decisions, type View } from './decision.ts'
+import { decideUpdateFeatures } from './feature-changes.ts'
+import { MutationQuotas, type Mutations } from './mutation-quotas.ts'
+import { decideAllocation } from './producer-id-blocks.ts'
+
+export interface ControllerParts {
+  readonly nodeId: number
+  readonly quorum: MetadataQuorum
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  /** Returns the settings currently in effect. */
+  settings(): Settings
+  /** The ID for a cluster that has none yet. If undefined, one is generated. */
+  readonly clusterId?: string | undefined
+  /** Users to create if the cluster has none. */
+  readonly firstUsers?: readonly NewUser[]
+  /** The authorizer. If undefined, all requests are allowed. */
+  readonly rights?: RightsPort | undefined
+  /** Encrypts secrets. If undefined, they are stored in the metadata log unencrypted. */
+  readonly vault?: (() => Vault) | undefined
+  /** Returns the milliseconds since each node was last heard from. Called on becoming leader. */
+  silentFor?(): ReadonlyMap<number, number>
+  /** See `BrokerSessionsParts.runningAs`. */
+  runningAs?(nodeId: number): string | undefined
+  /** True if this node's file system is case-insensitive. */
+  readonly ignoresCase?: boolean
+  /** Fault injection hook for simulations; see `World`. */
+  readonly maybe?: (name: string) => boolean
+  /** Asks a node for the log end offsets of its replicas after a forced quorum recovery. */
+  readonly askLogEnds?: AskLogEnds
+}
+
+/** Interval between session expiry checks: a twelfth of the default session timeout. */
+const CHECK_MS = 100
+/** A check that is this late means that this node itself was paused. */
+const PAUSE_MS = 500
+/** Minimum interval between log lines about failed writes, such as on a full disk. */
+const COMPLAIN_MS = 10_000
+
+/** Interval between checks for secrets that need to be re-encrypted. */
+const SEAL_MS = 1000
+const SEALED_AT_ONCE = 200
+
+const NOBODY: ReadonlyMap<number, number> = new Map()
+
+interface Answering {
+  readonly api: Api
+  answer(request: unknown, caller: Caller | undefined): Promise<unknown>
+}
+
+export class Controller implements ControllerPort {
+  /** Election metrics. */
+  readonly elections: ElectionFigures
+  readonly mutationQuotas: MutationQuotas
+  readonly #parts: ControllerParts
+  readonly #decisions: Decisions
+  readonly #sessions: BrokerSessions
+  readonly #recovered: RecoveredPartitions
+  readonly #audit: Audit
+  /** Request handlers by API key. */
+  readonly #apis = new Map<number, Answering>()
+  #unsubscribe: (() => void) | undefined
+  #timer: Timer | undefined
+  #checkedAtMs = 0
+  #expiredAtMs = Number.NEGATIVE_INFINITY
+  #balancedAtMs = 0
+  #sealedAtMs = Number.NEGATIVE_INFINITY
+  #complainedAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(parts: ControllerParts) {
+    const { quorum, clock, logger, vault } = parts
+    this.#parts = parts
+    this.#audit = new Audit(clock, logger)
+    this.elections = new ElectionFigures(logger)
+    this.mutationQuotas = new MutationQuotas(clock, parts.settings())
+    this.#decisions = new Decisions({
+      nodeId: parts.nodeId,
+      quorum,
+      settings: () => parts.settings(),
+      ...(vault && { seal: (record: MetadataRecord) => sealRecord(record, vault()) }),
+      onCommitted: (records, before) => this.elections.committed(records, before),
+    })
+    this.#sessions = new BrokerSessions({
+      nodeId: parts.nodeId,
+      decisions: this.#decisions,
+      clock,
+      logger,
+      sessionTimeoutMs: parts.settings().number('broker.session.timeout.ms'),
+      image: () => quorum.image,
+      settings: () => parts.settings(),
+      onError: (error) => this.#onError(error),
+      ...(parts.maybe && { maybe: parts.maybe }),
+      ...(parts.runningAs && { runningAs: (id: number) => parts.runningAs!(id) }),
+    })
+    this.#recovered = new RecoveredPartitions({
+      clock,
+      logger,
+      decisions: this.#decisions,
+      image: () => quorum.image,
+      ask: parts.askLogEnds ?? (() => Promise.resolve(undefined)),
+    })
+    this.#answerAll()
+  }
+
+  /** Subscribes to the quorum. This node is the active controller whenever it is the leader. */
+  start(): void {
+    assert(this.#unsubscribe === undefined, 'started once')
+    this.#unsubscribe = this.#parts.quorum.onLeadership((leads) => {
+      if (leads) this.#begin()
+      else this.#end()
+    })
+  }
+
+  /** Cancels the timers. In-flight decisions end when the quorum stops. */
+  stop(): void {
+    this.#unsubscribe?.()
+    this.#end()
+  }
+
+  get leads(): boolean {
+    return this.#decisions.leads
+  }
+
+  /** Number of queued decisions. */
+  get waiting(): number {
+    return this.#decisions.waiting
+  }
+
+  /** Reports that a node's process has exited (connection refused, or a newer incarnation). */
+  nodeIsDead(nodeId: number): void {
+    this.#sessions.nodeIsDead(nodeId)
+  }
+
+  /**
+   * Handles a request. Rejects with NotLeaderError if this node is not the quorum leader, and with
+   * StorageError if the metadata log cannot be written. Errors that have a Kafka error code are
+   * returned in the response.
+   */
+  async ask<Q extends Struct, S extends Struct>(
+    api: Api<Q, S>,
+    request: Infer<Q>,
+    caller?: Caller,
+  ): Promise<Written<S>> {
+    const found = this.#apis.get(api.key)
+    assert(found !== undefined, `the controller knows ${api.name}`)
+    if (caller === undefined) return (await found.answer(request, caller)) as Written<S>
+    this.#sayWho(api.name, caller)
+    const asking = { apiVersion: api.versions[1], rights: this.#rightsOf(caller) }
+    const answer = pass(found.api, asking, request, (allowed) => found.answer(allowed, caller))
+    return (await answer) as Written<S>
+  }
+
+  /** Returns undefined if the controller does not handle this API. */
+  api(key: number): Api | undefined {
+    return this.#apis.get(key)?.api
+  }
+
+  /** Authorizes again here, as the forwarding broker may have stale ACLs or not check them. */
+  #rightsOf({ principal, clientHost: host }: Caller): ClientRights {
+    const { rights } = this.#parts
+    return rights === undefined
+      ? ALL_RIGHTS
+      : new CheckedRights(rights, this.#audit, { principal, host })
+  }
+
+  #sayWho(request: string, { principal, clientId, clientHost }: Caller): void {
+    const fields = { request, principal, clientId, clientHost }
+    this.#parts.logger.debug('The controller is asked by a client.', fields)
+  }
+
+  /** Registers the handler for each controller API. */
+  #answerAll(): void {
+    const { random, quorum } = this.#parts
+    const sessions = this.#sessions
+    const voters = new QuorumRequests(quorum, () => this.#parts.settings())
+
+    this.#answer(createTopics, (request, caller) => this.#create(request, caller))
+    this.#answer(deleteTopics, (request, caller) => this.#delete(request, caller))
+    this.#mutate(createPartitions, (view, request, mutations) =>
+      decideCreatePartitions(view, random, request, mutations),
+    )
+    this.#decide(alterConfigs, decideWholeConfigs, 'settles')
+    this.#decide(incrementalAlterConfigs, decideIncrementalConfigs, 'settles')
+    this.#decide(updateFeatures, decideUpdateFeatures, 'settles')
+    this.#decide(alterClientQuotas, decideAlterQuotas)
+    this.#decide(alterUserScramCredentials, (view, request) =>
+      decideAlterUsers(view, request, random),
+    )
+    const askerOf = (caller: Caller | undefined) => ({
+      principal: caller?.principal ?? ANONYMOUS,
+      nowMs: this.#parts.clock.nowMs(),
+    })
+    this.#decide(createDelegationToken, (view, request, caller) =>
+      decideCreateToken(view, request, askerOf(caller), random),
+    )
+    this.#decide(renewDelegationToken, (view, { hmac, renewPeriodMs: periodMs }, caller) =>
+      decideRenewToken(view, { hmac, periodMs }, askerOf(caller)),
+    )
+    this.#decide(expireDelegationToken, (view, { hmac, expiryTimePeriodMs: periodMs }, caller) =>
+      decideExpireToken(view, { hmac, periodMs }, askerOf(caller)),
+    )
+    this.#decide(createAcls, (view, request) => decideCreateAcls(view, request, random))
+    this.#decide(deleteAcls, decideDeleteAcls)
+    this.#answer(electLeaders, (request) => this.#elect(request))
+    this.#answer(alterPartitionReassignments, (request) => this.#reassign(request))
+    this.#decide(listPartitionReassignments, ({ image }, request) => ({
+      records: [],
+      answer: listReassignments(image, request),
+    }))
+    this.#answer(unregisterBroker, (request) => sessions.unregister(request))
+    this.#answer(describeQuorum, () => voters.describeQuorum())
+    this.#answer(addRaftVoter, (request) => voters.addRaftVoter(request))
+    this.#answer(removeRaftVoter, (request) => voters.removeRaftVoter(request))
+
+    // Requests from brokers.
+    this.#answer(brokerRegistration, async (request) => {
+      const answer = await sessions.register(request)
+      await this.#makeFirstUsers()
+      return answer
+    })
+    this.#decide(allocateProducerIds, decideAllocation)
+    this.#decide(alterPartition, decideAlterPartition)
+    this.#hear(reportFailedReplica, decideFailedReplica)
+    this.#hear(reportReplicas, decideReplicaReport, () => this.#recovered.begin())
+    this.#hear(yieldLeadership, decideYield)
+    this.#hear(noteDiskGeneration, decideDiskGeneration)
+    this.#hear(objectToLeader, decideObjection, (request) => this.#sayUnseated(request))
+  }
+
+  #answer<Q extends Struct, S extends Struct>(
+    api: Api<Q, S>,
+    answer: (request: Infer<Q>, caller?: Caller) => Promise<Written<S>>,
+  ): void {
+    assert(!this.#apis.has(api.key), 'one answers')
+    this.#apis.set(api.key, { api, answer: answer as Answering['answer'] })
+  }
+
+  /** Pass `settles` if the change may require new leader elections. */
+  #decide<Q extends Struct, S extends Struct>(
+    api: Api<Q, S>,
+    decide: (view: View, request: Infer<Q>, caller?: Caller) => Decision<Written<S>>,
+    how?: 'settles',
+  ): void {
+    this.#answer(api, async (request, caller) => {
+      const answer = await this.#decisions.add((view) => decide(view, request, caller))
+      if (how === 'settles') this.#sessions.settle()
+      return answer
+    })
+  }
+
+  /** Like `#decide`, for requests that are subject to the controller mutation quota. */
+  #mutate<Q extends Struct, S extends Struct>(
+    api: Api<Q, S>,
+    decide: (view: View, request: Infer<Q>, mutations: Mutations) => Decision<Written<S>>,
+  ): void {
+    this.#answer(api, async (request, caller) => {
+      const mutations = this.mutationQuotas.of(this.#parts.quorum.image, caller)
+      const answer = await this.#decisions.add((view) => decide(view, request, mutations))
+      return this.mutationQuotas.told(answer, mutations)
+    })
+  }
+
+  /** Handles a broker's report ahead of queued decisions. `done` is called on success. */
+  #hear<Q extends Struct>(
+    api: Api<Q, ErrorAnswer>,
+    decide: (view: View, said: Infer<Q>) => Decision<number>,
+    done?: (said: Infer<Q>) => void,
+  ): void {
+    this.#answer(api, async (said) => {
+      const errorCode = await this.#decisions.add((view) => decide(view, said), true)
+      if (errorCode === NONE) done?.(said)
+      return { errorCode }
+    })
+  }
+
+  async #create(request: CreateTopicsRequest, caller?: Caller): Promise<CreateTopicsResponse> {
+    const { random, ignoresCase, quorum } = this.#parts
+    const mutations = this.mutationQuotas.of(quorum.image, caller)
+    const topics: CreateTopicsResponse['topics'][number][] = []
+    for (const portion of portionsOf(request)) {
+      const answer = await this.#decisions.add((view) => {
+        return decideCreateTopics(view, random, portion, ignoresCase, mutations)
+      })
+      topics.push(...answer.topics)
+    }
+    return this.mutationQuotas.told({ topics }, mutations)
+  }
+
+  async #delete(request: DeleteTopicsRequest, caller?: Caller): Promise<DeleteTopicsResponse> {
+    const { image } = this.#parts.quorum
+    const mutations = this.mutationQuotas.of(image, caller)
+    const answers: DeleteTopicsResponse[] = []
+    for (const portion of deletionPortionsOf(image, request)) {
+      answers.push(
+        await this.#decisions.add((view) => decideDeleteTopics(view, portion, mutations)),
+      )
+    }
+    const responses = answers.flatMap((answer) => answer.responses)
+    return this.mutationQuotas.told({ responses }, mutations)
+  }
+
+  async #elect(request: ElectLeadersRequest) {
+    if (request.electionType === UNCLEAN_ELECTION) await this.#recovered.prepare()
+    return this.#decisions.add((view) => decideElectLeaders(view, request, this.#recovered))
+  }
+
+  async #reassign(request: AlterPartitionReassignmentsRequest) {
+    await this.#sessions.confirm(remainingNodes(this.#parts.quorum.image, request))
+    const answer = await this.#decisions.add((view) => decideReassignments(view, request))
+    const nodes = absentNodes(this.#parts.quorum.image, request)
+    if (nodes.length > 0) {
+      this.#parts.logger.warn(
+        'A move of replicas waits for nodes that do not run: until they are in sync nobody goes.',
+        { nodes },
+      )
+    }
+    return answer
+  }
+
+  #sayUnseated({ topicId, partitionIndex: partition, brokerId: follower }: LeaderObjection): void {
+    const topic = this.#parts.quorum.image.topicNames.get(topicId)
+    const message = 'A leader lacked committed records, as a follower has shown: it leads no more.'
+    this.#parts.logger.warn(message, { topic, partition, follower })
+  }
+
+  /**
+   * `loopProgress` increases with each iteration of the broker's main loop. A heartbeat in which it
+   * has not increased does not prove that the broker is alive.
+   */
+  heartbeat(
+    request: BrokerHeartbeatRequest,
+    loopProgress: number,
+  ): Promise<BrokerHeartbeatResponse> {
+    return this.#sessions.heartbeat(request, loopProgress)
+  }
+
+  #begin(): void {
+    const { clock, logger, quorum } = this.#parts
+    logger.info('This node is the controller.', { epoch: quorum.leaderEpoch })
+    this.#found()
+    void this.#makeFirstUsers()
+    this.#checkedAtMs = clock.monotonicMs()
+    this.#balancedAtMs = this.#checkedAtMs
+    this.#sessions.begin(this.#parts.silentFor?.() ?? NOBODY)
+    this.#recovered.begin()
+    this.#schedule()
+  }
+
+  #found(): void {
+    const { random, clusterId } = this.#parts
+    void this.#decisions
+      .add((view) => ({ records: foundingRecords(view, clusterId, random), answer: undefined }))
+      .catch((error: unknown) => this.#onError(error))
+  }
+
+  /** Waits for all voters to register, since only then is their support for user records known. */
+  async #makeFirstUsers(): Promise<void> {
+    const { quorum, random, firstUsers = [] } = this.#parts
+    const isEachKnown = quorum.voters.every(({ nodeId }) => quorum.image.brokers.has(nodeId))
+    if (firstUsers.length === 0 || quorum.image.users.size > 0 || !isEachKnown) return
+    await this.#decisions
+      .add((view) => ({ records: firstUserRecords(view, firstUsers, random), answer: undefined }))
+      .catch((error: unknown) => {
+        if (!(error instanceof Unavailable)) return this.#onError(error)
+        const message = 'The users of sasl.first.users are not made yet.'
+        this.#parts.logger.warn(message, { reason: error.message })
+      })
+  }
+
+  #end(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  #schedule(): void {
+    this.#timer?.cancel()
+    this.#timer = this.#parts.clock.after(CHECK_MS, () => {
+      this.#check()
+      this.#schedule()
+    })
+  }
+
+  #check(): void {
+    const nowMs = this.#parts.clock.monotonicMs()
+    const lateMs = nowMs - this.#checkedAtMs - CHECK_MS
+    this.#checkedAtMs = nowMs
+    if (lateMs > PAUSE_MS) this.#sessions.forgive(lateMs)
+    if (!this.#decisions.leads) return
+    // Retry if the first attempt failed because the disk was full.
+    if (this.#parts.quorum.image.clusterId === undefined) this.#found()
+    this.#sessions.check()
+    this.#recovered.check().catch((error: unknown) => this.#onError(error))
+    this.#balance(nowMs)
+    this.#sealAnew(nowMs)
+    this.#expireTokens(nowMs)
+  }
+
+  #expireTokens(nowMs: number): void {
+    const { clock, quorum, settings } = this.#parts
+    const everyMs = settings().number('delegation.token.expiry.check.interval.ms')
+    if (quorum.image.tokens.size === 0 || nowMs - this.#expiredAtMs < everyMs) return
+    this.#expiredAtMs = nowMs
+    void this.#decisions
+      .add(({ image }) => {
+        return { records: expiredTokenRecords(image, clock.nowMs()), answer: undefined }
+      })
+      .catch((error: unknown) => this.#onError(error))
+  }
+
+  /** Re-encrypts secrets after the key file has changed or is first configured. */
+  #sealAnew(nowMs: number): void {
+    const { vault, quorum, logger } = this.#parts
+    if (vault === undefined || nowMs - this.#sealedAtMs < SEAL_MS) return
+    this.#sealedAtMs = nowMs
+    if (staleSecrets(quorum.image, vault(), 1).length === 0) return
+    void this.#decisions
+      .add(({ image }) => {
+        const records = staleSecrets(image, vault(), SEALED_AT_ONCE)
+        return { records, answer: records.length }
+      })
+      .then((count) => logger.info('Secrets are sealed with the newest key.', { count }))
+      .catch((error: unknown) => this.#onError(error))
+  }
+
+  #balance(nowMs: number): void {
+    const settings = this.#parts.settings()
+    const intervalMs = settings.number('leader.imbalance.check.interval.seconds') * 1000
+    if (nowMs - this.#balancedAtMs < intervalMs) return
+    this.#balancedAtMs = nowMs
+    // Run the unclean elections that topics allow, and any other outstanding repairs.
+    this.#sessions.settle()
+    if (!settings.boolean('auto.leader.rebalance.enable')) return
+    void this.#decisions
+      .add((view) => {
+        const records = balanceRecords(view)
+        return { records, answer: records.length }
+      })
+      .then((count) => {
+        if (count > 0) this.#parts.logger.info('Preferred leaders are restored.', { count })
+        // Continue at the next check instead of waiting for a full interval.
+        if (count >= BALANCE_MAX) this.#balancedAtMs = nowMs - intervalMs
+      })
+      .catch((error: unknown) => this.#onError(error))
+  }
+
+  #onError(error: unknown): void {
+    if (error instanceof NotLeaderError) return
+    const nowMs = this.#parts.clock.monotonicMs()
+    if (nowMs - this.#complainedAtMs < COMPLAIN_MS) return
+    this.#complainedAtMs = nowMs
+    this.#parts.logger.error('The controller could not write what it decided.', {
+      error: error instanceof Error ? error.message : String(error),
+    })
+  }
+}

@@ -1,0 +1,227 @@
+/**
+ * Locates a node's metadata log and determines whether it should have one. The log may not be in
+ * the configured directory, because the setting changed or another disk was listed first. In that
+ * case it is used where it is found. An empty directory is never taken as proof that the node had
+ * no log.
+ */
+import type { Disk } from '../../base/disk.ts'
+import { CorruptionError, UserError } from '../../base/errors.ts'
+import { LAST_RUN } from '../../log/store/checkpoints.ts'
+import type { MetadataImage } from '../image/image.ts'
+import { imageOf } from '../image/stored-image.ts'
+import { METADATA_LOG, RaftLog, type RaftLogOptions } from '../quorum/raft-log.ts'
+import { isOfKafka, META_PROPERTIES, readMetaProperties } from './meta-properties.ts'
+import { VOTER_ID, writeVoterId } from './voter-identity.ts'
+
+/** Returns true if the log has an entry or a snapshot. A log that was only opened has neither. */
+function hasMetadataLog(disk: Disk, directory: string): boolean {
+  return hasFiles(disk, `${directory}/${METADATA_LOG}`, /\.(log|checkpoint)$/)
+}
+
+/** Returns true if the directory holds records of any topic partition. */
+function hasLogs(disk: Disk, directory: string): boolean {
+  if (!disk.exists(directory)) return false
+  return disk.list(directory).some(({ name, isDirectory }) => {
+    const isLog = isDirectory && /-\d+$/.test(name) && name !== METADATA_LOG
+    return isLog && hasFiles(disk, `${directory}/${name}`, /\.log$/)
+  })
+}
+
+function hasFiles(disk: Disk, directory: string, names: RegExp): boolean {
+  if (!disk.exists(directory)) return false
+  return disk
+    .list(directory)
+    .some(({ name }) => names.test(name) && disk.sizeOf(`${directory}/${name}`) > 0)
+}
+
+export interface PlaceOptions extends Omit<RaftLogOptions, 'directory'> {
+  readonly nodeId: number
+  /** All configured directories. */
+  readonly directories: readonly string[]
+  /** The configured metadata directory. */
+  readonly wanted: string
+  /** Returns the IDs of the topics that have logs in these directories. */
+  topicIds(): ReadonlySet<string>
+}
+
+/** Returns `wanted`, unless the metadata log is found in another directory. */
+export async function findMetadataLog(options: PlaceOptions): Promise<string> {
+  const { disk, logger, directories, wanted } = options
+  // List the configured directory first, so that it wins a tie.
+  const places = [wanted, ...directories.filter((directory) => directory !== wanted)].filter(
+    (directory) => hasMetadataLog(disk, directory),
+  )
+  const [first = wanted] = places
+  const found = places.length > 1 ? await newestOf(places, options) : first
+  const others = places.filter((directory) => directory !== found)
+  if (others.length > 0) {
+    logger.warn('There are several metadata logs: the newest is used, the others are left alone.', {
+      directory: found,
+      others: others.join(', '),
+    })
+  }
+  if (places.length > 0) await keepVoterId(found, options)
+  if (found === wanted) return found
+  logger.warn(
+    'The metadata log lies in another directory than the settings say: it is used there.',
+    {
+      directory: found,
+      settings: wanted,
+      reason:
+        `to move it, stop the node, and move ${METADATA_LOG}, quorum-state and ${VOTER_ID} from the ` +
+        'first directory to the second',
+    },
+  )
+  return found
+}
+
+/** Preserves the log's voter identity if its files have been, or will be, moved. */
+async function keepVoterId(found: string, options: PlaceOptions): Promise<void> {
+  const { disk, directories, wanted, nodeId } = options
+  if (disk.exists(`${found}/${VOTER_ID}`)) return
+  const own = readMetaProperties(disk, found)?.directoryId
+  if (own !== undefined) {
+    if (found !== wanted) await writeVoterId(disk, found, own)
+    return
+  }
+  const { voters } = await readStored({ ...options, directory: found })
+  const listed = voters.get(nodeId)
+  const isOurs = directories.some((one) => readMetaProperties(disk, one)?.directoryId === listed)
+  if (listed !== undefined && isOurs) await writeVoterId(disk, found, listed)
+}
+
+interface Evidence {
+  readonly directory: string
+  /** Number of topics with local logs that this metadata log knows. */
+  readonly knownTopics: number
+  readonly term: number
+  readonly endOffset: number
+}
+
+/** Picks the newest metadata log by its contents rather than by directory order. */
+async function newestOf(places: readonly string[], options: PlaceOptions): Promise<string> {
+  const topicIds = options.topicIds()
+  let newest: Evidence | undefined
+  for (const directory of places) {
+    const found = await look(directory, topicIds, options)
+    if (newest === undefined || isNewer(found, newest)) newest = found
+  }
+  return newest!.directory
+}
+
+async function look(
+  directory: string,
+  topicIds: ReadonlySet<string>,
+  options: PlaceOptions,
+): Promise<Evidence> {
+  const nothing = { directory, knownTopics: -1, term: -1, endOffset: -1 }
+  try {
+    const { image, term, endOffset } = await readStored({ ...options, directory })
+    const knownTopics = [...topicIds].filter((id) => image.topicNames.has(id)).length
+    return { directory, knownTopics, term, endOffset }
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error
+    return nothing
+  }
+}
+
+function isNewer(one: Evidence, other: Evidence): boolean {
+  if (one.knownTopics !== other.knownTopics) return one.knownTopics > other.knownTopics
+  if (one.term !== other.term) return one.term > other.term
+  return one.endOffset > other.endOffset
+}
+
+export interface Stored {
+  readonly image: MetadataImage
+  readonly term: number
+  readonly endOffset: number
+  /** Directory IDs of the voters, by node ID. */
+  readonly voters: ReadonlyMap<number, string>
+}
+
+/** Reads the metadata of a stopped node. Rejects with CorruptionError. */
+export async function readStored(options: RaftLogOptions): Promise<Stored> {
+  const storage = await RaftLog.open(options)
+  try {
+    const { terms, startTerm, endOffset, memberships } = storage.state
+    const voters = memberships.at(-1)?.membership.voters ?? []
+    return {
+      image: imageOf(storage),
+      term: terms.at(-1)?.term ?? startTerm,
+      endOffset,
+      voters: new Map(voters.map(({ nodeId, directoryId }) => [nodeId, directoryId])),
+    }
+  } finally {
+    await storage.close()
+  }
+}
+
+/**
+ * Rejects directories that contain logs but no `meta.properties`. Their node and cluster are
+ * unknown, and with new IDs the node would lose its vote and its replicas would be treated as lost.
+ * The UserError includes the file's contents if they can be derived from the metadata log.
+ */
+export async function refuseUnnamed(
+  directories: readonly string[],
+  nodeId: number,
+  options: Omit<RaftLogOptions, 'directory'>,
+): Promise<void> {
+  const { disk } = options
+  const named = directories.filter((one) => disk.exists(`${one}/${META_PROPERTIES}`))
+  for (const directory of directories) {
+    if (named.includes(directory)) continue
+    // A metadata log that was moved here belongs to the node that owns the other directories.
+    const isUnnamed = hasMetadataLog(disk, directory) && named.length === 0
+    if (!isUnnamed && !hasLogs(disk, directory)) continue
+    const lines = await linesFor(directory, { ...options, nodeId, named, directories })
+    throw new UserError(
+      `${directory} has logs, and no ${META_PROPERTIES}, which says whose they are: put the file back` +
+        (lines === undefined ? ' from a copy' : `; for node ${nodeId} its lines are ${lines}`),
+    )
+  }
+}
+
+/** Reconstructs a directory's `meta.properties` from the node's last registration. */
+async function linesFor(
+  directory: string,
+  options: Omit<RaftLogOptions, 'directory'> & {
+    readonly nodeId: number
+    readonly directories: readonly string[]
+    readonly named: readonly string[]
+  },
+): Promise<string | undefined> {
+  const { disk, nodeId, directories, named } = options
+  const place = directories.find((one) => hasMetadataLog(disk, one))
+  if (place === undefined) return undefined
+  try {
+    const { image, voters } = await readStored({ ...options, directory: place })
+    const { clusterId } = image
+    const taken = new Set(named.map((one) => readMetaProperties(disk, one)?.directoryId))
+    const free = (image.brokers.get(nodeId)?.logDirs ?? []).filter((id) => !taken.has(id))
+    const id = place === directory ? voters.get(nodeId) : undefined
+    const directoryId = id || (free.length === 1 ? free[0] : undefined)
+    if (directoryId === undefined || clusterId === undefined) return undefined
+    return `version=1, cluster.id=${clusterId}, node.id=${nodeId}, directory.id=${directoryId}`
+  } catch (error) {
+    if (error instanceof CorruptionError) return undefined
+    throw error
+  }
+}
+
+/**
+ * Returns true if the node has ever belonged to a cluster, even if its metadata log is gone. Such a
+ * node must not bootstrap a cluster or pose as a new node. `clusterId` is the configured ID, which
+ * proves nothing because a node has it before its first start.
+ */
+export function hasBeenMember(
+  disk: Disk,
+  directories: readonly string[],
+  clusterId: string | undefined,
+): boolean {
+  return directories.some((directory) => {
+    if (disk.exists(`${directory}/${LAST_RUN}`) || hasLogs(disk, directory)) return true
+    const meta = readMetaProperties(disk, directory)
+    if (clusterId !== undefined || meta?.clusterId === undefined) return false
+    return !isOfKafka(disk, directory)
+  })
+}

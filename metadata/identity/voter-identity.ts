@@ -1,0 +1,39 @@
+/**
+ * The ID under which this node's metadata log votes. It is the directory ID until the vote or the
+ * log is found to be corrupt. The corrupt files are then quarantined, and the node continues with
+ * an empty log and a new ID, because it can no longer honour the promises made under the old one.
+ */
+import type { Disk } from '../../base/disk.ts'
+import { CorruptionError } from '../../base/errors.ts'
+import { QUORUM_STATE } from '../quorum/quorum-state.ts'
+import { METADATA_LOG } from '../quorum/raft-log.ts'
+
+/** The file that holds the log's ID. If it is absent, the directory ID applies. */
+export const VOTER_ID = 'quorum-directory-id'
+const DAMAGED = '.damaged'
+const ID = /^[\w-]{22}$/
+
+/** Returns undefined if the directory's own ID applies. Throws CorruptionError. */
+export function replacedVoterId(disk: Disk, directory: string): string | undefined {
+  const path = `${directory}/${VOTER_ID}`
+  if (!disk.exists(path)) return undefined
+  const id = disk.readFile(path).toString('latin1').trim()
+  if (!ID.test(id)) throw new CorruptionError(path, 'it has no id')
+  return id
+}
+
+/** Resolves once the ID is durable. */
+export function writeVoterId(disk: Disk, directory: string, id: string): Promise<void> {
+  return disk.replaceFile(`${directory}/${VOTER_ID}`, Buffer.from(`${id}\n`))
+}
+
+/** Durably quarantines the log and the vote. After a crash, it is repeated with another ID. */
+export async function setAsideDamaged(disk: Disk, directory: string, id: string): Promise<void> {
+  await writeVoterId(disk, directory, id)
+  const log = `${directory}/${METADATA_LOG}`
+  await disk.removeDirectory(log + DAMAGED)
+  if (disk.exists(log)) disk.rename(log, log + DAMAGED)
+  const state = `${directory}/${QUORUM_STATE}`
+  if (disk.exists(state)) disk.rename(state, state + DAMAGED)
+  await disk.syncDirectory(directory)
+}

@@ -1,0 +1,113 @@
+/**
+ * The cluster features (KIP-584) that this release implements, and their supported levels. Other
+ * features are not advertised, so clients fall back to their earlier behaviour.
+ */
+import type { FeatureRange } from '../../kafka/control.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
+import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import { hasSealed } from '../security/secrets.ts'
+import type { BrokerImage, MetadataImage } from './image.ts'
+import type { MetadataRecord, RecordName } from './records.ts'
+
+/** Level 7 is 3.3-IV3, the oldest that Kafka 4 supports. Level 30 is 4.3-IV0. */
+const METADATA_VERSION_MIN = 7
+const METADATA_VERSION = 30
+
+/** Eligible leader replicas (KIP-966). */
+export const ELR_FEATURE = 'eligible.leader.replicas.version'
+const ELR_VERSION = 1
+
+/** From level 2, the producer epoch is bumped after every transaction (KIP-890). */
+const TRANSACTION_FEATURE = 'transaction.version'
+const TRANSACTION_VERSION = 2
+
+/**
+ * Gates the record types that earlier releases cannot read. `RECORD_LEVELS` gives the level that
+ * each type requires. A new type takes the next level, which it shares with any other types that
+ * are added in the same release.
+ */
+export const RECORDS_FEATURE = 'odradek.version'
+const RECORD_LEVELS: Partial<Record<RecordName, number>> = {
+  UserScramCredentialRecord: 1,
+  RemoveUserScramCredentialRecord: 1,
+  // Earlier releases can read this record, but omit it from their snapshots.
+  ClientQuotaRecord: 2,
+  AccessControlEntryRecord: 2,
+  RemoveAccessControlEntryRecord: 2,
+  DelegationTokenRecord: 2,
+  RemoveDelegationTokenRecord: 2,
+}
+/** The level required for encrypted secrets. */
+const SEALED_LEVEL = 2
+const RECORDS_VERSION = Math.max(...Object.values(RECORD_LEVELS))
+
+export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
+  { name: 'metadata.version', minVersion: METADATA_VERSION_MIN, maxVersion: METADATA_VERSION },
+  { name: ELR_FEATURE, minVersion: 0, maxVersion: ELR_VERSION },
+  { name: TRANSACTION_FEATURE, minVersion: 0, maxVersion: TRANSACTION_VERSION },
+  { name: RECORDS_FEATURE, minVersion: 0, maxVersion: RECORDS_VERSION },
+]
+
+/**
+ * The finalized levels of a new cluster. RECORDS_FEATURE is omitted so that earlier releases can
+ * join until the first record that needs a higher level is written (see `levelFor`).
+ */
+export const FIRST_FEATURES: ReadonlyMap<string, number> = new Map([
+  ['metadata.version', METADATA_VERSION],
+  [ELR_FEATURE, ELR_VERSION],
+  [TRANSACTION_FEATURE, TRANSACTION_VERSION],
+])
+
+/** Returns a broker's supported levels. A feature that it does not list has only level 0. */
+export function rangeOf(
+  { features }: Pick<BrokerImage, 'features'>,
+  feature: string,
+): readonly [min: number, max: number] {
+  const range = features.find(({ name }) => name === feature)
+  return [range?.minSupportedVersion ?? 0, range?.maxSupportedVersion ?? 0]
+}
+
+/**
+ * Whether producers may start transactions. A release without transactions applies the offsets of
+ * aborted transactions, and only a finalized level keeps such a node from registering. A cluster
+ * that already uses transactions at level 0 keeps them while every registered node supports them.
+ */
+export function allowsTransactions(image: MetadataImage, areInUse: boolean): boolean {
+  if ((image.features.get(TRANSACTION_FEATURE) ?? 0) > 0) return true
+  if (!areInUse) return false
+  return [...image.brokers.values()].every((broker) => rangeOf(broker, TRANSACTION_FEATURE)[1] > 0)
+}
+
+/**
+ * Returns the feature level record that must accompany `records`, if any. Throws Unavailable if a
+ * registered node cannot read them, because that node would have to stop.
+ */
+export function levelFor(
+  image: MetadataImage,
+  records: readonly MetadataRecord[],
+): MetadataRecord | undefined {
+  let needed = 0
+  for (const record of records) {
+    const level = RECORD_LEVELS[record.type] ?? 0
+    needed = Math.max(needed, hasSealed(record) ? SEALED_LEVEL : level)
+  }
+  if (needed === 0 || levelOfRecords(image) >= needed) return undefined
+  const old = [...image.brokers.values()].filter(
+    (broker) => rangeOf(broker, RECORDS_FEATURE)[1] < needed,
+  )
+  if (old.length === 0) {
+    return { type: 'FeatureLevelRecord', name: RECORDS_FEATURE, featureLevel: needed }
+  }
+  const ids = old.map(({ id }) => id).sort((a, b) => a - b)
+  const [nodes, run] = ids.length === 1 ? ['Node', 'runs'] : ['Nodes', 'run']
+  throw new Unavailable(
+    UNSUPPORTED_VERSION,
+    `${nodes} ${ids.join(', ')} ${run} a release that can't read this change: upgrade first, or ` +
+      'unregister what is gone for good.',
+  )
+}
+
+/** Users created before this feature existed prove that all nodes can read level 1 records. */
+function levelOfRecords({ features, loginSecret }: MetadataImage): number {
+  return features.get(RECORDS_FEATURE) ?? (loginSecret === undefined ? 0 : 1)
+}

@@ -1,0 +1,111 @@
+/**
+ * Replaces a leader that is missing committed records, because its disk is corrupt or was restored
+ * from an old copy. Either a follower or the leader itself reports this.
+ *
+ * A replica that is in the ISR, or was in it when it fell below the minimum, has all acknowledged
+ * records, so its report is accepted and another leader is elected. Reports from other replicas are
+ * not, since their records may belong to a history that an unclean election discarded or that
+ * continued without them.
+ *
+ * Invariant: each accepted report removes one replica from those known to be complete, and it can
+ * return only by catching up. Leadership therefore cannot alternate forever.
+ */
+import {
+  ELECTION_NOT_NEEDED,
+  ELIGIBLE_LEADERS_NOT_AVAILABLE,
+  FENCED_LEADER_EPOCH,
+  INELIGIBLE_REPLICA,
+  NONE,
+  NOT_CONTROLLER,
+  STALE_BROKER_EPOCH,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
+import type { Decision, View } from '../controller/decision.ts'
+import { type MetadataImage, type PartitionImage, topicById } from '../image/image.ts'
+import { NO_LEADER } from '../image/records.ts'
+import { ClusterRules } from './cluster-rules.ts'
+import { changedPartition, changePartition, type PartitionRules } from './partition-change.ts'
+import type { LeaderObjection, LeaderYield } from './replica-apis.ts'
+
+/**
+ * Responds with NONE if the leader was removed, ELECTION_NOT_NEEDED if it keeps this epoch, or
+ * ELIGIBLE_LEADERS_NOT_AVAILABLE if the partition must wait for a complete replica.
+ */
+export function decideObjection(view: View, objection: LeaderObjection): Decision<number> {
+  const found = find(view, objection)
+  if (typeof found === 'number') return nothing(found)
+  const { partition, rules, clean } = found
+  const { brokerId, topicId } = objection
+  const { leader } = partition
+  if (leader === NO_LEADER || leader === brokerId) return nothing(FENCED_LEADER_EPOCH)
+  const refusal = refusalOf(view.image, partition, brokerId, rules)
+  if (refusal !== NONE) return nothing(refusal)
+  const record = changePartition(topicId, partition, { lost: new Set([leader]) }, clean)
+  const isLed = record !== undefined && changedPartition(partition, record).leader !== NO_LEADER
+  if (record === undefined || (rules.isUncleanAllowed && !isLed)) {
+    return nothing(ELIGIBLE_LEADERS_NOT_AVAILABLE)
+  }
+  return { records: [record], answer: NONE }
+}
+
+/**
+ * Hands leadership to a successor, in the ISR or not, that has everything the leader may have
+ * acknowledged. Responds with INELIGIBLE_REPLICA if the successor cannot lead now, or with
+ * ELIGIBLE_LEADERS_NOT_AVAILABLE if the leader has lost records and a replica that has more of them
+ * than the successor may return.
+ */
+export function decideYield(view: View, request: LeaderYield): Decision<number> {
+  const found = find(view, request)
+  if (typeof found === 'number') return nothing(found)
+  const { partition, rules, clean } = found
+  const { brokerId, topicId, successorId, isLacking } = request
+  if (partition.leader !== brokerId) return nothing(FENCED_LEADER_EPOCH)
+  const refusal = refusalOf(view.image, partition, successorId, rules)
+  if (isLacking && refusal === ELIGIBLE_LEADERS_NOT_AVAILABLE) return nothing(refusal)
+  const canLead = partition.replicas.includes(successorId) && clean.isActive(partition, successorId)
+  if (!canLead) return nothing(INELIGIBLE_REPLICA)
+  const record = changePartition(topicId, partition, { isr: [successorId] }, clean)
+  if (record?.leader !== successorId) return nothing(INELIGIBLE_REPLICA)
+  return { records: [record], answer: NONE }
+}
+
+const nothing = (error: number) => ({ records: [], answer: error })
+
+interface Found {
+  readonly partition: PartitionImage
+  readonly rules: PartitionRules
+  /** The same rules with unclean elections disabled, regardless of the topic's setting. */
+  readonly clean: PartitionRules
+}
+
+/** Returns the reported partition, or an error code if it is unknown or an epoch does not match. */
+function find({ image, settings }: View, said: LeaderObjection): Found | number {
+  const { brokerId, brokerEpoch, topicId, partitionIndex, leaderEpoch } = said
+  if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) return STALE_BROKER_EPOCH
+  const topic = topicById(image, topicId)
+  if (topic === undefined) return UNKNOWN_TOPIC_ID
+  const partition = topic.partitions[partitionIndex]
+  if (partition?.replicas.includes(brokerId) !== true) return UNKNOWN_TOPIC_OR_PARTITION
+  if (leaderEpoch > partition.leaderEpoch) return NOT_CONTROLLER
+  if (leaderEpoch < partition.leaderEpoch) return FENCED_LEADER_EPOCH
+  const rules = new ClusterRules(image, settings).of(topic.name)
+  return { partition, rules, clean: { ...rules, isUncleanAllowed: false } }
+}
+
+function refusalOf(
+  image: MetadataImage,
+  partition: PartitionImage,
+  brokerId: number,
+  rules: PartitionRules,
+): number {
+  const { isr, eligibleLeaderReplicas, lastKnownElr, leader, replicas } = partition
+  const outside = [...eligibleLeaderReplicas, ...lastKnownElr].filter((id) => {
+    return id !== leader && image.brokers.has(id)
+  })
+  if (isr.includes(brokerId) || outside.includes(brokerId)) return NONE
+  // No write is acknowledged until one of those replicas returns, and it may object as well.
+  const isEnough = isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
+  const isAwaited = !isEnough && outside.length > 0 && !rules.isUncleanAllowed
+  return isAwaited ? ELIGIBLE_LEADERS_NOT_AVAILABLE : ELECTION_NOT_NEEDED
+}

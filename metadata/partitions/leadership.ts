@@ -1,0 +1,85 @@
+/**
+ * Repairs leaders and ISRs after brokers register, leave or are fenced. The changes are derived
+ * from the image alone, never from the triggering event. They can therefore be made in several
+ * batches, and a new controller can finish what its predecessor started.
+ */
+
+import type { MetadataImage, PartitionImage, TopicImage } from '../image/image.ts'
+import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
+import type { ClusterRules } from './cluster-rules.ts'
+import { changePartition, type PartitionRules } from './partition-change.ts'
+
+/** Kept small because each node applies a batch in a single event loop iteration. */
+export const CHANGES_PER_BATCH = 250
+
+/** Yields one repair record for each unhealthy partition. */
+export function* repairs(rules: ClusterRules): Generator<MetadataRecord> {
+  for (const topic of rules.image.topics.values()) {
+    const ofTopic = rules.of(topic.name)
+    for (const partition of topic.partitions) {
+      if (isWell(partition, ofTopic)) continue
+      const record = changePartition(topic.id, partition, {}, ofTopic)
+      if (record !== undefined) yield record
+    }
+  }
+}
+
+/** Returns at most `limit` repair records. */
+export function someRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): MetadataRecord[] {
+  const records: MetadataRecord[] = []
+  if (limit <= 0) return records
+  for (const record of repairs(rules)) {
+    records.push(record)
+    if (records.length >= limit) break
+  }
+  return records
+}
+
+function isWell(partition: PartitionImage, rules: PartitionRules): boolean {
+  const { leader, isr, replicas, eligibleLeaderReplicas, lastKnownElr } = partition
+  const isSole = rules.isDurable && replicas.length === 1 && isr.length === 1
+  if (isSole && leader === replicas[0] && rules.isKept(partition, leader)) {
+    return partition.addingReplicas.length === 0 && partition.removingReplicas.length === 0
+  }
+  if (leader === NO_LEADER || !isr.every((id) => rules.isActive(partition, id))) return false
+  if (partition.addingReplicas.length > 0 || partition.removingReplicas.length > 0) return false
+  const least = Math.min(rules.minInsyncReplicas, replicas.length)
+  const isNobodyKept = eligibleLeaderReplicas.length === 0 && lastKnownElr.length === 0
+  return isNobodyKept || (rules.isElrEnabled && isr.length < least)
+}
+
+/**
+ * Returns true if a broker's controlled shutdown should wait: it leads a partition that another
+ * replica could lead, or an ISR would fall below the minimum without it and another replica could
+ * still join that ISR.
+ */
+export function isNeeded(rules: ClusterRules, brokerId: number): boolean {
+  for (const topic of rules.image.topics.values()) {
+    const ofTopic = rules.of(topic.name)
+    for (const partition of topic.partitions) {
+      if (isNeededIn(partition, ofTopic, brokerId)) return true
+    }
+  }
+  return false
+}
+
+function isNeededIn(partition: PartitionImage, rules: PartitionRules, brokerId: number): boolean {
+  const { isr, leader, replicas } = partition
+  if (!isr.includes(brokerId)) return false
+  const others = replicas.filter((id) => id !== brokerId && rules.isActive(partition, id))
+  if (leader === brokerId && others.length > 0) return true
+  const least = Math.min(rules.minInsyncReplicas, replicas.length)
+  return isr.length - 1 < least && others.some((id) => !isr.includes(id))
+}
+
+/** Yields the partitions that have no reachable leader. */
+export function* offlinePartitions(
+  image: MetadataImage,
+): Generator<{ topic: TopicImage; partition: PartitionImage }> {
+  for (const topic of image.topics.values()) {
+    for (const partition of topic.partitions) {
+      const broker = image.brokers.get(partition.leader)
+      if (broker === undefined || broker.isFenced) yield { topic, partition }
+    }
+  }
+}

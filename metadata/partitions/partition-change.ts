@@ -1,0 +1,458 @@
+/**
+ * Computes the next state of a partition as one PartitionChangeRecord, given a target (a new ISR, a
+ * new replica set or an election) and the set of active brokers. Every partition change goes
+ * through this module, so these invariants hold for every record:
+ *
+ * - The leader is -1 or in the ISR. The ISR and ELR are disjoint subsets of the replicas.
+ * - A replica is removed only once all target replicas are in sync and active. As an exception,
+ *   cancelling a reassignment immediately drops partial copies if enough replicas are complete
+ *   without them.
+ * - An inactive replica leaves the ISR, unless it is the partition's only replica, or it is in
+ *   controlled shutdown and producers would be rejected without it.
+ * - A replica that leaves the ISR while the ISR is, or falls, below `min.insync.replicas` joins the
+ *   ELR (KIP-966), because it has every record acknowledged with acks=all.
+ * - Leaders are elected from the ISR, then the ELR, then the last known ELR. Any other replica
+ *   requires an unclean election, allowed by the topic or requested by an operator; one that a
+ *   reassignment is still adding requires an operator. A leader from outside the ISR and ELR is
+ *   marked as recovering.
+ * - No leader is elected here while it is unknown which replica is complete (`UNVERIFIED`,
+ *   `UNCOMPARED`). Instead, recovered-partitions.ts finds the one with the newest records.
+ * - The last known ELR holds the last leader and the replicas that were eligible before they became
+ *   suspect, for as long as no write can have been acknowledged since. It is used only when the
+ *   whole ISR and ELR are known to be lost, and the election then waits for its first member
+ *   (docs/decisions/0006).
+ * - A new leader or the removal of a replica bumps the leader epoch (KIP-320).
+ */
+import { assert } from '../../base/assert.ts'
+import type { PartitionImage } from '../image/image.ts'
+import { NO_LEADER, partitionChangeRecord, type RecordOf } from '../image/records.ts'
+
+export const RECOVERED = 0
+export const RECOVERING = 1
+/** After a forced recovery, no leader is elected until all brokers have reported their logs. */
+export const UNVERIFIED = 2
+/** Every replica that should be complete is missing records, so the logs must be compared. */
+export const UNCOMPARED = 3
+
+export const isLeaderUnknown = (recoveryState: number): boolean => recoveryState >= UNVERIFIED
+
+/** The cluster state and topic settings that a partition change depends on. */
+export interface PartitionRules {
+  /** Returns true if the replica may join the ISR and become leader. */
+  isActive(partition: PartitionImage, brokerId: number): boolean
+  /** Like `isActive`, but also true in controlled shutdown, when a leader may keep leading. */
+  isServing(partition: PartitionImage, brokerId: number): boolean
+  /** Returns the directory ID for a new replica on the broker. */
+  directoryOf(brokerId: number): string
+  readonly isElrEnabled: boolean
+  readonly minInsyncReplicas: number
+  readonly isUncleanAllowed: boolean
+  /** True if acknowledged records survive a crash or power loss (`flush=group`). */
+  readonly isDurable: boolean
+  /** Returns true if the broker is registered and still has the replica's directory. */
+  isKept(partition: PartitionImage, brokerId: number): boolean
+}
+
+/** The requested change. Omitted fields stay as they are. */
+export interface PartitionTarget {
+  readonly isr?: readonly number[]
+  /** The target replicas, preferred leader first. Starts or redirects a reassignment. */
+  readonly wanted?: readonly number[]
+  /** True if `wanted` is the original replica set and the reassignment is being cancelled. */
+  readonly isCancel?: boolean
+  /** A non-replica that has the records. It is added until the target replicas have copied them. */
+  readonly source?: number
+  readonly leaderRecoveryState?: number
+  /** New directory IDs, by broker ID. */
+  readonly directories?: ReadonlyMap<number, string>
+  /**
+   * Replicas that may have lost records. They leave the ISR and ELR, though the last leader may be
+   * elected again.
+   */
+  readonly uncertain?: ReadonlySet<number>
+  /** Like `uncertain`, but probably complete. They are a last resort if the others are lost. */
+  readonly suspect?: ReadonlySet<number>
+  /** Replicas that are known to have lost records. */
+  readonly lost?: ReadonlySet<number>
+  /**
+   * `preferred` elects the first replica if it is in sync. `unclean` elects any replica if no
+   * eligible one is available.
+   */
+  readonly election?: 'preferred' | 'unclean'
+}
+
+type Change = RecordOf<'PartitionChangeRecord'>
+
+const NOBODY: ReadonlySet<number> = new Set()
+/** Kafka lists adding and removing replicas in ascending order. */
+const byId = (one: number, other: number) => one - other
+
+type Moving = Pick<PartitionImage, 'replicas' | 'addingReplicas' | 'removingReplicas'>
+
+/** Returns the original replicas of a reassignment: all except those being added. */
+export function settledReplicas({ replicas, addingReplicas }: Moving): number[] {
+  return replicas.filter((id) => !addingReplicas.includes(id))
+}
+
+/** Returns the replicas that remain once the reassignment completes. */
+export function wantedReplicas({ replicas, removingReplicas }: Moving): number[] {
+  return replicas.filter((id) => !removingReplicas.includes(id))
+}
+
+/**
+ * Returns the replicas that must be in sync for a reassignment to complete. Until then, a replica
+ * that is being removed may hold the only complete copy.
+ */
+export function awaitedReplicas(partition: Moving): readonly number[] {
+  return partition.removingReplicas.length === 0
+    ? partition.addingReplicas
+    : wantedReplicas(partition)
+}
+
+/** Returns the record for a change, or undefined if nothing changes. */
+export function changePartition(
+  topicId: string,
+  before: PartitionImage,
+  target: PartitionTarget,
+  rules: PartitionRules,
+): Change | undefined {
+  return new PartitionChange(before, target, rules).record(topicId)
+}
+
+/** Applies a change record to a partition. Used by replay and by dependent decisions. */
+export function changedPartition(before: PartitionImage, change: Change): PartitionImage {
+  const isLeaderNamed = change.leader >= NO_LEADER
+  return {
+    index: before.index,
+    replicas: change.replicas ?? before.replicas,
+    isr: change.isr ?? before.isr,
+    removingReplicas: change.removingReplicas ?? before.removingReplicas,
+    addingReplicas: change.addingReplicas ?? before.addingReplicas,
+    leader: isLeaderNamed ? change.leader : before.leader,
+    leaderRecoveryState:
+      change.leaderRecoveryState >= 0 ? change.leaderRecoveryState : before.leaderRecoveryState,
+    leaderEpoch: isLeaderNamed ? before.leaderEpoch + 1 : before.leaderEpoch,
+    partitionEpoch: before.partitionEpoch + 1,
+    directories: change.directories ?? before.directories,
+    eligibleLeaderReplicas: change.eligibleLeaderReplicas ?? before.eligibleLeaderReplicas,
+    lastKnownElr: change.lastKnownElr ?? before.lastKnownElr,
+  }
+}
+
+/** Returns true if the metadata treats the replica as complete, or probably complete. */
+export function isCounted(partition: PartitionImage, brokerId: number): boolean {
+  const { isr, eligibleLeaderReplicas, lastKnownElr } = partition
+  return [isr, eligibleLeaderReplicas, lastKnownElr].some((ids) => ids.includes(brokerId))
+}
+
+/** Returns true if the replica is the only one for which `isCounted` holds. */
+export function isLastWithAll(partition: PartitionImage, brokerId: number): boolean {
+  const { isr, eligibleLeaderReplicas, lastKnownElr } = partition
+  const isOther = (id: number) => id !== brokerId
+  if ([isr, eligibleLeaderReplicas, lastKnownElr].some((ids) => ids.some(isOther))) return false
+  return isCounted(partition, brokerId)
+}
+
+class PartitionChange {
+  readonly #before: PartitionImage
+  /** The partition with its target directories, which determine which replicas are online. */
+  #seen: PartitionImage
+  readonly #target: PartitionTarget
+  readonly #rules: PartitionRules
+  readonly #uncertain: ReadonlySet<number>
+  readonly #suspect: ReadonlySet<number>
+  readonly #lost: ReadonlySet<number>
+  #replicas: readonly number[]
+  #adding: readonly number[]
+  #removing: readonly number[]
+  #isr: readonly number[]
+  #elr: readonly number[] = []
+  #lastKnown: readonly number[] = []
+  #leader = NO_LEADER
+  #recovery: number
+
+  constructor(before: PartitionImage, target: PartitionTarget, rules: PartitionRules) {
+    this.#before = before
+    this.#seen = withDirectories(before, target.directories)
+    this.#target = target
+    this.#rules = rules
+    this.#uncertain = target.uncertain ?? NOBODY
+    this.#suspect = target.suspect ?? NOBODY
+    this.#lost = target.lost ?? NOBODY
+    this.#replicas = before.replicas
+    this.#adding = before.addingReplicas
+    this.#removing = before.removingReplicas
+    if (target.wanted !== undefined) this.#move(target.wanted)
+    if (target.source !== undefined) this.#copyFrom(target.source)
+    this.#recovery = target.leaderRecoveryState ?? before.leaderRecoveryState
+    this.#isr = (target.isr ?? before.isr).filter(
+      (id) => this.#replicas.includes(id) && !this.#isUnfit(id),
+    )
+    this.#completeMove()
+    this.#shrink()
+    this.#keepEligible()
+    this.#keepLastKnown()
+    this.#elect()
+    // An election from outside the ISR may have completed the reassignment.
+    if (this.#leader !== NO_LEADER && !this.#removing.includes(this.#leader)) {
+      this.#completeMove()
+      const isLeft = (id: number) => this.#replicas.includes(id)
+      this.#elr = this.#isEnough() ? [] : this.#elr.filter(isLeft)
+      this.#forgetLastKnown()
+    }
+    assert(this.#leader === NO_LEADER || this.#isr.includes(this.#leader), 'a leader is in sync')
+    assert(
+      this.#isr.every((id) => this.#replicas.includes(id) && !this.#elr.includes(id)),
+      'the ISR is among the replicas, and apart from the ELR',
+    )
+    assert(
+      this.#elr.every((id) => this.#replicas.includes(id)),
+      'the ELR is among the replicas',
+    )
+    assert(
+      this.#lastKnown.every((id) => !this.#lost.has(id) && !this.#isr.includes(id)),
+      'the last known are outside of the ISR, and have what they had',
+    )
+  }
+
+  #isUnfit(id: number): boolean {
+    return this.#uncertain.has(id) || this.#suspect.has(id) || this.#lost.has(id)
+  }
+
+  #isActive(id: number): boolean {
+    return !this.#lost.has(id) && this.#rules.isActive(this.#seen, id)
+  }
+
+  /** True for active replicas and for those in controlled shutdown. */
+  #isServing(id: number): boolean {
+    return !this.#lost.has(id) && this.#rules.isServing(this.#seen, id)
+  }
+
+  /**
+   * Starts or redirects a reassignment (KIP-455). A replica that an earlier reassignment was
+   * adding, and that is no longer a target, is listed as both adding and removing. It is removed on
+   * completion, and a cancellation does not keep it.
+   */
+  #move(wanted: readonly number[]): void {
+    const settled = settledReplicas(this.#before)
+    const useless = this.#target.isCancel === true ? this.#halfCopies(wanted) : []
+    const others = this.#before.replicas.filter((id) => !wanted.includes(id))
+    this.#removing = others.filter((id) => !useless.includes(id)).sort(byId)
+    this.#replicas = [...wanted, ...this.#removing]
+    this.#adding = this.#replicas.filter((id) => !settled.includes(id)).sort(byId)
+  }
+
+  /** Adds the source as a temporary replica, listed as both adding and removing. */
+  #copyFrom(source: number): void {
+    assert(!this.#replicas.includes(source), 'a replica needs no source of itself')
+    this.#replicas = [...this.#replicas, source]
+    this.#adding = [...this.#adding, source]
+    this.#removing = [...this.#removing, source]
+  }
+
+  /**
+   * Returns the partial copies that a cancellation can drop immediately, instead of copying on
+   * while another replica is offline. Only active brokers qualify, because one that is restarting
+   * may have been complete a moment ago.
+   */
+  #halfCopies(wanted: readonly number[]): number[] {
+    const { addingReplicas, eligibleLeaderReplicas, isr, lastKnownElr } = this.#before
+    const inSync = isr.filter((id) => wanted.includes(id) && this.#isActive(id))
+    if (inSync.length < Math.min(this.#rules.minInsyncReplicas, wanted.length)) return []
+    const whole = new Set([...wanted, ...isr, ...eligibleLeaderReplicas, ...lastKnownElr])
+    return addingReplicas.filter((id) => !whole.has(id) && this.#isActive(id))
+  }
+
+  #completeMove(): void {
+    if (this.#adding.length === 0 && this.#removing.length === 0) return
+    const replicas = this.#replicas
+    const moving = { replicas, addingReplicas: this.#adding, removingReplicas: this.#removing }
+    const isInSync = (id: number) => this.#isr.includes(id) && this.#isActive(id)
+    if (!awaitedReplicas(moving).every(isInSync)) return
+    this.#replicas = wantedReplicas(moving)
+    this.#isr = this.#isr.filter((id) => this.#replicas.includes(id))
+    this.#adding = []
+    this.#removing = []
+  }
+
+  /** Removes inactive replicas from the ISR, as far as the invariants allow. */
+  #shrink(): void {
+    if (this.#isSole() || this.#isr.length === 0) return
+    const active = this.#isr.filter((id) => this.#isActive(id))
+    const serving = this.#isr.filter((id) => this.#isServing(id))
+    if (active.length >= this.#least()) this.#isr = active
+    else if (serving.length > 0) this.#isr = serving
+    else if (this.#rules.isElrEnabled) this.#isr = []
+  }
+
+  /**
+   * Returns true for a partition's only replica if it is durable. It stays leader while its broker
+   * is down: no other could lead, and it returns with everything that consumers saw. Electing it
+   * again would only cost a record.
+   */
+  #isSole(): boolean {
+    const [only] = this.#replicas
+    if (this.#replicas.length !== 1 || this.#isr.length !== 1) return false
+    return this.#rules.isDurable && this.#rules.isKept(this.#seen, only!)
+  }
+
+  #keepEligible(): void {
+    if (!this.#rules.isElrEnabled || this.#isEnough()) return
+    const { eligibleLeaderReplicas, isr } = this.#before
+    const candidates = new Set([...eligibleLeaderReplicas, ...isr])
+    this.#elr = [...candidates].filter(
+      (id) => this.#replicas.includes(id) && !this.#isr.includes(id) && !this.#isUnfit(id),
+    )
+  }
+
+  /** Updates the last known ELR, newest first. The last leader has at least what the others had. */
+  #keepLastKnown(): void {
+    if (!this.#rules.isElrEnabled || this.#isEnough()) return
+    const { eligibleLeaderReplicas, isr, leader, lastKnownElr } = this.#before
+    const eligible = [...isr, ...eligibleLeaderReplicas]
+    const known = new Set([
+      ...(this.#isr.length === 0 && leader !== NO_LEADER ? [leader] : []),
+      ...lastKnownElr,
+      ...eligible.filter((id) => this.#suspect.has(id)),
+    ])
+    this.#lastKnown = [...known].filter(
+      (id) => this.#replicas.includes(id) && !this.#isr.includes(id) && !this.#lost.has(id),
+    )
+  }
+
+  /** True if the ISR can acknowledge writes, which replicas outside it may then be missing. */
+  #isEnough(): boolean {
+    return this.#isr.length >= this.#least()
+  }
+
+  #least(): number {
+    return Math.min(this.#rules.minInsyncReplicas, this.#replicas.length)
+  }
+
+  #elect(): void {
+    if (isLeaderUnknown(this.#recovery)) return
+    const clean = this.#cleanLeader()
+    if (clean !== undefined) {
+      this.#leader = clean
+      if (!this.#isr.includes(clean)) {
+        this.#isr = [clean]
+        this.#elr = this.#isEnough() ? [] : this.#elr.filter((id) => id !== clean)
+      }
+      this.#forgetLastKnown()
+      return
+    }
+    const resort = this.#lastResort()
+    const unclean = resort ?? this.#uncleanLeader()
+    if (unclean === undefined) return
+    this.#leader = unclean
+    this.#isr = [unclean]
+    this.#elr = []
+    if (resort === undefined) this.#lastKnown = []
+    this.#forgetLastKnown()
+    this.#recovery = RECOVERING
+  }
+
+  /** Prunes the last known ELR after an election, and clears it once writes can be acknowledged. */
+  #forgetLastKnown(): void {
+    const isLeft = (id: number) =>
+      this.#replicas.includes(id) && !this.#isr.includes(id) && !this.#elr.includes(id)
+    this.#lastKnown = this.#isEnough() ? [] : this.#lastKnown.filter(isLeft)
+  }
+
+  #cleanLeader(): number | undefined {
+    const { leader } = this.#before
+    const inSync = this.#replicas.filter((id) => this.#isr.includes(id))
+    const active = inSync.filter((id) => this.#isActive(id))
+    const [first] = this.#replicas
+    if (this.#target.election === 'preferred' && active.includes(first!)) return first
+    if (inSync.includes(leader)) {
+      if (active.includes(leader) || this.#isSole()) return leader
+      if (active.length === 0 && this.#isServing(leader)) return leader
+    }
+    return active[0] ?? this.#replicas.find((id) => this.#elr.includes(id) && this.#isActive(id))
+  }
+
+  /** Elects the first of the last known ELR, or waits for it, once the ISR and ELR are empty. */
+  #lastResort(): number | undefined {
+    if (this.#isr.length > 0 || this.#elr.length > 0) return undefined
+    const [first] = this.#lastKnown
+    return first !== undefined && this.#isActive(first) ? first : undefined
+  }
+
+  /** Picks a leader that may be missing records, if the topic or an operator allows it. */
+  #uncleanLeader(): number | undefined {
+    if (!this.#rules.isUncleanAllowed && this.#target.election !== 'unclean') return undefined
+    const isActive = (id: number) => this.#rules.isActive(this.#seen, id)
+    const known = this.#lastKnown.find(isActive)
+    if (known !== undefined) return known
+    const candidates = this.#replicas.filter(isActive)
+    const settled = candidates.find((id) => !this.#adding.includes(id))
+    if (settled !== undefined || this.#target.election !== 'unclean') return settled
+    return candidates[0] ?? this.#emptyLeader()
+  }
+
+  /** Starts over with an empty replica if all disks are lost and an operator forces an election. */
+  #emptyLeader(): number | undefined {
+    const { directoryOf, isActive } = this.#rules
+    const anew = new Map(this.#replicas.map((id) => [id, directoryOf(id)]))
+    const seen = withDirectories(this.#seen, anew)
+    const found = this.#replicas.find((id) => isActive(seen, id))
+    if (found === undefined) return undefined
+    this.#seen = withDirectories(this.#seen, new Map([[found, directoryOf(found)]]))
+    return found
+  }
+
+  record(topicId: string): Change | undefined {
+    const before = this.#before
+    const changes: { -readonly [K in keyof Change]?: Change[K] } = {}
+    const isLeft = before.replicas.some((id) => !this.#replicas.includes(id))
+    if (this.#leader !== before.leader || (isLeft && this.#leader !== NO_LEADER)) {
+      changes.leader = this.#leader
+    }
+    if (!isSameSet(this.#isr, before.isr)) changes.isr = [...this.#isr]
+    if (!isSameList(this.#replicas, before.replicas)) changes.replicas = [...this.#replicas]
+    if (!isSameSet(this.#adding, before.addingReplicas)) changes.addingReplicas = [...this.#adding]
+    if (!isSameSet(this.#removing, before.removingReplicas)) {
+      changes.removingReplicas = [...this.#removing]
+    }
+    if (!isSameSet(this.#elr, before.eligibleLeaderReplicas)) {
+      changes.eligibleLeaderReplicas = [...this.#elr]
+    }
+    if (!isSameList(this.#lastKnown, before.lastKnownElr)) {
+      changes.lastKnownElr = [...this.#lastKnown]
+    }
+    if (this.#recovery !== before.leaderRecoveryState) changes.leaderRecoveryState = this.#recovery
+    const directories = this.#directories()
+    if (!isSameList(directories, before.directories)) changes.directories = directories
+    if (Object.keys(changes).length === 0) return undefined
+    return partitionChangeRecord(topicId, before.index, changes)
+  }
+
+  #directories(): string[] {
+    const { replicas, directories } = this.#seen
+    return this.#replicas.map((id) => {
+      const at = replicas.indexOf(id)
+      return (at === -1 ? undefined : directories[at]) ?? this.#rules.directoryOf(id)
+    })
+  }
+}
+
+function withDirectories(
+  partition: PartitionImage,
+  changed: ReadonlyMap<number, string> | undefined,
+): PartitionImage {
+  if (changed === undefined || changed.size === 0) return partition
+  const { replicas, directories } = partition
+  return {
+    ...partition,
+    directories: replicas.map((id, at) => changed.get(id) ?? directories[at]!),
+  }
+}
+
+function isSameList<T>(one: readonly T[], other: readonly T[]): boolean {
+  return one.length === other.length && one.every((value, at) => value === other[at])
+}
+
+function isSameSet(one: readonly number[], other: readonly number[]): boolean {
+  return one.length === other.length && one.every((value) => other.includes(value))
+}

@@ -1,0 +1,327 @@
+/**
+ * Elects leaders for partitions where no replica is known to be complete. The controller asks
+ * brokers for their log ends and, as in Raft, picks the highest leader epoch and then the longest
+ * log. There are two such states:
+ *
+ * - `UNVERIFIED` follows a forced recovery (forced-quorum.ts). The metadata may be older than the
+ *   partition data, so its replica lists cannot be trusted and every broker is asked. The best log
+ *   may be on a broker that is not a listed replica, which then leads until the others are in sync.
+ * - `UNCOMPARED` means that every replica that should be complete is missing records, because disks
+ *   were corrupted or restored from old copies. Only the replicas are asked.
+ *
+ * Invariant: no leader is elected until every broker that was asked has responded, unless an
+ * operator forces an election. The work is derived from the image, and a new controller asks again.
+ */
+import type { Clock } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Decision, Decisions, View } from '../controller/decision.ts'
+import {
+  isActive,
+  type MetadataImage,
+  type PartitionImage,
+  type TopicImage,
+} from '../image/image.ts'
+import type { MetadataRecord, RecordOf } from '../image/records.ts'
+import { ClusterRules } from './cluster-rules.ts'
+import { CHANGES_PER_BATCH } from './leadership.ts'
+import {
+  changePartition,
+  isLeaderUnknown,
+  type PartitionRules,
+  RECOVERED,
+  RECOVERING,
+  UNVERIFIED,
+} from './partition-change.ts'
+
+/** The state of a partition's log on one broker. */
+export interface StoredEnd {
+  /** UNREADABLE: the log cannot be opened at present. MISSING: it existed but is gone. */
+  readonly state: 'NONE' | 'UNREADABLE' | 'MISSING' | 'STORED' | 'LEADING'
+  /** Leader epoch of the last record, or -1 if the log is empty. */
+  readonly epoch: number
+  readonly endOffset: number
+}
+
+export interface LogPlace {
+  readonly topicId: string
+  readonly partition: number
+  /** -1 asks for the log end offset. */
+  readonly epoch: number
+}
+
+/** Resolves with one result per entry of `places`, or undefined if the node does not respond. */
+export type AskLogEnds = (
+  nodeId: number,
+  places: readonly LogPlace[],
+) => Promise<readonly StoredEnd[] | undefined>
+
+export interface RecoveredPartitionsParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly decisions: Decisions
+  image(): MetadataImage
+  readonly ask: AskLogEnds
+}
+
+const LOOK_AGAIN_MS = 500
+const SAY_AGAIN_MS = 30_000
+/** Time to wait after the last new broker registers, as recovered metadata may not list all. */
+const GATHER_MS = 10_000
+
+interface Answer {
+  /** The broker epoch at the time of the response. */
+  readonly epoch: number
+  readonly ends: Map<string, StoredEnd>
+  /** True if some logs were unreadable or missing, so the broker must be asked again. */
+  readonly isPartial: boolean
+}
+
+export class RecoveredPartitions {
+  readonly #parts: RecoveredPartitionsParts
+  readonly #answers = new Map<number, Answer>()
+  /** True if any partition may need such an election. */
+  #isPending = false
+  #looking: Promise<void> | undefined
+  #lookAgainMs = Number.NEGATIVE_INFINITY
+  #sayAgainMs = Number.NEGATIVE_INFINITY
+  readonly #seenIds = new Set<number>()
+  #gatheredMs = Number.NEGATIVE_INFINITY
+
+  constructor(parts: RecoveredPartitionsParts) {
+    this.#parts = parts
+  }
+
+  /** Called on becoming leader, and whenever a partition may have entered one of these states. */
+  begin(): void {
+    this.#isPending = true
+  }
+
+  /** Must be called frequently on the leader. Rejects if a decision fails. */
+  async check(): Promise<void> {
+    if (!this.#isPending) return
+    const nowMs = this.#parts.clock.monotonicMs()
+    if (this.#looking !== undefined || nowMs < this.#lookAgainMs) return
+    this.#lookAgainMs = nowMs + LOOK_AGAIN_MS
+    if (unverified(this.#parts.image()).next().done === true) {
+      this.#isPending = false
+      this.#answers.clear()
+      this.#seenIds.clear()
+      return
+    }
+    for (const id of this.#parts.image().brokers.keys()) {
+      if (!this.#seenIds.has(id)) this.#gatheredMs = nowMs + GATHER_MS
+      this.#seenIds.add(id)
+    }
+    await this.#look()
+    await this.#elect()
+    this.#saySilent()
+  }
+
+  /** Queries all active brokers that have not fully responded yet. */
+  #look(): Promise<void> {
+    this.#looking ??= this.#ask().finally(() => {
+      this.#looking = undefined
+    })
+    return this.#looking
+  }
+
+  async #ask(): Promise<void> {
+    const image = this.#parts.image()
+    const places = [...unverified(image)].map(({ topic, partition }) => {
+      return { topicId: topic.id, partition: partition.index, epoch: -1 }
+    })
+    if (places.length === 0) return
+    const askOne = async (id: number, epoch: number) => {
+      const ends = await this.#parts.ask(id, places)
+      if (ends === undefined) return
+      const byKey = new Map(places.map((place, at) => [keyOf(place), ends[at]!]))
+      const isPartial = ends.some(({ state }) => state === 'UNREADABLE' || state === 'MISSING')
+      this.#answers.set(id, { epoch, ends: byKey, isPartial })
+    }
+    const isAsked = ({ id }: { id: number }) => {
+      const hasSaid = places.every((place) => this.#hasAnswered(image, id, keyOf(place)))
+      return isActive(image, id) && (!hasSaid || this.#answers.get(id)?.isPartial === true)
+    }
+    const brokers = [...image.brokers.values()].filter(isAsked)
+    await Promise.all(brokers.map(({ id, epoch }) => askOne(id, epoch)))
+  }
+
+  /** Returns true if the broker has responded for this partition in its current broker epoch. */
+  #hasAnswered(image: MetadataImage, id: number, key: string): boolean {
+    const known = this.#answers.get(id)
+    return (
+      known !== undefined && known.epoch === image.brokers.get(id)?.epoch && known.ends.has(key)
+    )
+  }
+
+  /** Returns the brokers that block the election: they must still respond, or come back online. */
+  #silentIds(image: MetadataImage, topic: TopicImage, partition: PartitionImage): number[] {
+    const { leaderRecoveryState, replicas, index } = partition
+    const key = keyOf({ topicId: topic.id, partition: index })
+    const asked = [...image.brokers.keys()].filter((id) => {
+      return leaderRecoveryState === UNVERIFIED || replicas.includes(id)
+    })
+    const silent = asked.filter((id) => !this.#hasAnswered(image, id, key))
+    return silent.length > 0 ? silent : this.#awayIds(image, key, asked)
+  }
+
+  /** Returns the brokers that responded with newer records than any active one, then went down. */
+  #awayIds(image: MetadataImage, key: string, asked: readonly number[]): number[] {
+    const here = asked.filter((id) => isActive(image, id)).map((id) => this.#endOf(id, key))
+    return asked.filter((id) => {
+      return !isActive(image, id) && here.every((end) => isNewer(this.#endOf(id, key), end))
+    })
+  }
+
+  #endOf(id: number, key: string): StoredEnd {
+    return this.#answers.get(id)?.ends.get(key) ?? NOTHING
+  }
+
+  #saySilent(): void {
+    const { clock, logger } = this.#parts
+    const nowMs = clock.monotonicMs()
+    const image = this.#parts.image()
+    const silent = new Set<number>()
+    const unreadable = new Set<number>()
+    for (const { topic, partition } of unverified(image)) {
+      for (const id of this.#silentIds(image, topic, partition)) silent.add(id)
+      for (const id of this.#unreadableIds(topic, partition)) unreadable.add(id)
+    }
+    if (silent.size + unreadable.size === 0 || nowMs < this.#sayAgainMs) return
+    this.#sayAgainMs = nowMs + SAY_AGAIN_MS
+    const message = 'Partitions have no leader until all brokers that may have them have said so.'
+    logger.warn(message, {
+      reason:
+        'nobody is known to have all records, since the metadata were recovered, or disks put back ' +
+        'from older times: start these nodes, and mend the disks of those that cannot read a log; ' +
+        'one whose disk is lost with an empty one. Without them: ' +
+        `odradek partition elect --unclean --lost ${[...silent, ...unreadable].join(',')}`,
+      nodes: inOrder(silent),
+      ...(unreadable.size > 0 && { cannotRead: inOrder(unreadable) }),
+    })
+  }
+
+  async #elect(): Promise<void> {
+    const { decisions, logger } = this.#parts
+    for (;;) {
+      const elected = await decisions.add((view) => this.#decide(view), true)
+      if (elected.length === 0) return
+      logger.info('Leaders were elected by what brokers have on their disks.', {
+        partitions: elected.length,
+        leaders: [...new Set(elected.map(({ leader }) => leader))].join(', '),
+      })
+      // The responses for these partitions are now obsolete.
+      for (const { ends } of this.#answers.values()) for (const { key } of elected) ends.delete(key)
+      if (elected.length < CHANGES_PER_BATCH) return
+    }
+  }
+
+  #decide(view: View): Decision<{ readonly key: string; readonly leader: number }[]> {
+    const records: MetadataRecord[] = []
+    const elected: { readonly key: string; readonly leader: number }[] = []
+    const rules = new ClusterRules(view.image, view.settings)
+    for (const { topic, partition } of unverified(view.image)) {
+      if (!this.#isKnown(view.image, topic, partition)) continue
+      const record = this.#change(topic, partition, rules.of(topic.name), RECOVERED)
+      if (record === undefined) continue
+      records.push(record)
+      const key = keyOf({ topicId: topic.id, partition: partition.index })
+      elected.push({ key, leader: record.leader })
+      if (records.length >= CHANGES_PER_BATCH) break
+    }
+    return { records, answer: elected }
+  }
+
+  /** Returns true once every broker that may hold the partition has reported its log. */
+  #isKnown(image: MetadataImage, topic: TopicImage, partition: PartitionImage): boolean {
+    const isGathering =
+      partition.leaderRecoveryState === UNVERIFIED &&
+      this.#parts.clock.monotonicMs() < this.#gatheredMs
+    if (isGathering || this.#silentIds(image, topic, partition).length > 0) return false
+    return this.#unreadableIds(topic, partition).length === 0
+  }
+
+  /** Returns the brokers whose log is unreadable, or is missing while no other has records. */
+  #unreadableIds({ id: topicId }: TopicImage, { index }: PartitionImage): number[] {
+    const key = keyOf({ topicId, partition: index })
+    const ends = [...this.#answers].map(([id, answer]) => ({ id, end: answer.ends.get(key) }))
+    const hasRecords = ends.some(({ end }) => end !== undefined && end.epoch >= 0)
+    return ends
+      .filter(({ end }) => {
+        return end?.state === 'UNREADABLE' || (end?.state === 'MISSING' && !hasRecords)
+      })
+      .map(({ id }) => id)
+  }
+
+  /** Queries the brokers once more before an operator forces an unclean election. */
+  async prepare(): Promise<void> {
+    if (this.#isPending) await this.#look()
+  }
+
+  /** Elects the best available replica, or returns undefined if none. Call `prepare` first. */
+  elected(
+    topic: TopicImage,
+    partition: PartitionImage,
+    rules: PartitionRules,
+  ): RecordOf<'PartitionChangeRecord'> | undefined {
+    return this.#change(topic, partition, rules, RECOVERING)
+  }
+
+  #change(
+    { id: topicId }: TopicImage,
+    partition: PartitionImage,
+    rules: PartitionRules,
+    leaderRecoveryState: number,
+  ): RecordOf<'PartitionChangeRecord'> | undefined {
+    const { replicas, index } = partition
+    const key = keyOf({ topicId, partition: index })
+    const leader = this.#newest(key, partition, rules)
+    if (leader === undefined) return undefined
+    const target = {
+      isr: [leader],
+      leaderRecoveryState,
+      ...(!replicas.includes(leader) && { source: leader }),
+    }
+    return changePartition(topicId, partition, target, rules)
+  }
+
+  /** Returns the active broker with the newest records. Ties go to the preferred replica. */
+  #newest(key: string, partition: PartitionImage, rules: PartitionRules): number | undefined {
+    const { replicas, leaderRecoveryState } = partition
+    const isAnybody = leaderRecoveryState === UNVERIFIED
+    const others = [...this.#answers.keys()]
+      .filter((id) => isAnybody && !replicas.includes(id))
+      .sort((one, other) => one - other)
+    const here = [...replicas, ...others].filter((id) => {
+      return this.#answers.has(id) && rules.isActive(partition, id)
+    })
+    let best = here.find((id) => replicas.includes(id))
+    for (const id of here) {
+      if (isNewer(this.#endOf(id, key), best === undefined ? NOTHING : this.#endOf(best, key)))
+        best = id
+    }
+    return best
+  }
+}
+
+const NOTHING: StoredEnd = { state: 'NONE', epoch: -1, endOffset: 0 }
+
+function isNewer(one: StoredEnd, other: StoredEnd): boolean {
+  if (one.epoch !== other.epoch) return one.epoch > other.epoch
+  return one.endOffset > other.endOffset
+}
+
+function* unverified(
+  image: MetadataImage,
+): Generator<{ topic: TopicImage; partition: PartitionImage }> {
+  for (const topic of image.topics.values()) {
+    for (const partition of topic.partitions) {
+      if (isLeaderUnknown(partition.leaderRecoveryState)) yield { topic, partition }
+    }
+  }
+}
+
+const inOrder = (ids: ReadonlySet<number>) => [...ids].sort((one, other) => one - other).join(', ')
+
+const keyOf = ({ topicId, partition }: Pick<LogPlace, 'topicId' | 'partition'>) =>
+  `${topicId}/${partition}`

@@ -1,0 +1,111 @@
+/**
+ * Internal APIs with which brokers report replica state that Kafka has no API for. They are
+ * declared like Kafka's APIs, use keys far above Kafka's range, and return a Kafka error code.
+ * Clients cannot call them.
+ */
+import { defineApi } from '../../kafka/api/define.ts'
+import {
+  array,
+  bool,
+  type Field,
+  type Infer,
+  int16,
+  int32,
+  int64,
+  string,
+  struct,
+  uuid,
+} from '../../wire/schema.ts'
+
+export type ReplicaState = 'whole' | 'cut' | 'short' | 'missing'
+
+/** Identifies a replica and its broker. */
+const replica = {
+  brokerId: int32(),
+  brokerEpoch: int64(),
+  topicId: uuid(),
+  partitionIndex: int32(),
+  /** The broker's view of the leader epoch. A stale one gets FENCED_LEADER_EPOCH. */
+  leaderEpoch: int32(),
+}
+
+const betweenNodes = { versions: [0, 0], flexibleSince: 0 } as const
+const response = struct({ errorCode: int16() })
+export type ErrorAnswer = typeof response
+
+/**
+ * Reports a failed replica. A leader epoch of -1 matches any epoch. The response is NONE even if
+ * nothing had to change. With no flag set, the replica is offline until its broker registers again.
+ *
+ * - `isDamaged`: the log is corrupt and will be repaired from another leader, if one can be
+ *   elected.
+ * - `isDropping` (with `isDamaged`): the replica is about to drop records and fetch them again, so
+ *   it is not a last resort until it is back in sync.
+ * - `isFull`: the leader's disk is temporarily full. Applies only if another replica can lead.
+ */
+export const reportFailedReplica = defineApi({
+  ...betweenNodes,
+  key: 10_001,
+  name: 'ReportFailedReplica',
+  request: struct({ ...replica, isDamaged: bool(), isDropping: bool(), isFull: bool() }),
+  response,
+  rights: 'nodes',
+})
+export type FailedReplica = Infer<typeof reportFailedReplica.request>
+
+/** Reports each replica's directory and whether it lost records; see replica-reports.ts. */
+export const reportReplicas = defineApi({
+  ...betweenNodes,
+  key: 10_004,
+  name: 'ReportReplicas',
+  request: struct({
+    brokerId: int32(),
+    brokerEpoch: int64(),
+    groups: array({
+      topicId: uuid(),
+      partitionIndexes: array(int32()),
+      state: string() as Field<ReplicaState, ReplicaState, false>,
+      /** The log directory that holds, or last held, the replicas. Empty if unknown. */
+      directoryId: string(),
+    }),
+  }),
+  response,
+  rights: 'nodes',
+})
+export type ReplicaReport = Infer<typeof reportReplicas.request>
+/** Replicas of one topic that share a state and a directory. */
+export type ReplicaGroup = ReplicaReport['groups'][number]
+
+/** Reports a broker's disk generation; see run-marks.ts. */
+export const noteDiskGeneration = defineApi({
+  ...betweenNodes,
+  key: 10_005,
+  name: 'NoteDiskGeneration',
+  request: struct({ brokerId: int32(), brokerEpoch: int64(), diskGeneration: int32() }),
+  response,
+  rights: 'nodes',
+})
+export type DiskGeneration = Infer<typeof noteDiskGeneration.request>
+
+/** Sent by a follower to report that the leader of an epoch is missing committed records. */
+export const objectToLeader = defineApi({
+  ...betweenNodes,
+  key: 10_002,
+  name: 'ObjectToLeader',
+  request: struct(replica),
+  response,
+  rights: 'nodes',
+})
+export type LeaderObjection = Infer<typeof objectToLeader.request>
+
+/** Sent by a leader to hand over to a replica that has all of the leader's records and more. */
+export const yieldLeadership = defineApi({
+  ...betweenNodes,
+  key: 10_003,
+  name: 'YieldLeadership',
+  // `isLacking` is true if the successor knows that the leader is missing committed records.
+  request: struct({ ...replica, successorId: int32(), isLacking: bool() }),
+  response,
+  rights: 'nodes',
+})
+export type LeaderYield = Infer<typeof yieldLeadership.request>

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import type { PartitionImage } from '../image/image.ts'
+import { idOf, imageOf, partitionRecord, topicRecord } from '../testing/records.ts'
+import { isLogGone, type LogFacts, stateOfLog } from './replica-facts.ts'
+
+const [HERE, ELSEWHERE, GONE] = [idOf(101), idOf(102), idOf(103)] as const
+const facts = { nodeId: 1, directoryIds: new Set([HERE, ELSEWHERE]), suspectIds: new Set<string>() }
+const WELL: LogFacts = {
+  directoryId: HERE,
+  isOld: false,
+  wasAway: false,
+  isShort: false,
+  isCut: false,
+}
+
+function partitionIn(directory: string, isr = [1, 2]): PartitionImage {
+  const directories = [directory, idOf(9)]
+  const record = partitionRecord(idOf(7), 0, { replicas: [1, 2], isr, leader: 2, directories })
+  return imageOf([topicRecord('t', idOf(7)), record]).topics.get('t')!.partitions[0]!
+}
+
+describe('metadata/partitions/replica-facts', () => {
+  it('says what a log lacks, where the metadata count on it', () => {
+    const state = (log: Partial<LogFacts>, partition = partitionIn(HERE)) =>
+      stateOfLog(partition, facts, { ...WELL, ...log })
+    assert.equal(state({}), 'whole')
+    assert.equal(state({ isCut: true }), 'cut')
+    assert.equal(state({ isShort: true, isCut: true }), 'short')
+    assert.equal(state({ isOld: true }), 'short')
+    assert.equal(state({ isOld: true, wasAway: true }), 'whole', 'it was waited for')
+    assert.equal(state({ isOld: true, wasAway: true }, partitionIn(ELSEWHERE)), 'short')
+    assert.equal(state({}, partitionIn(GONE)), 'short', 'the metadata count on another copy')
+    assert.equal(state({ isShort: true, isOld: true }, partitionIn(HERE, [2])), 'whole')
+  })
+
+  it('misses a log only where there was one', () => {
+    const suspectIds = new Set([GONE])
+    assert.equal(isLogGone(partitionIn(HERE), facts, false), false)
+    assert.equal(isLogGone(partitionIn(HERE), facts, true), true)
+    assert.equal(isLogGone(partitionIn(GONE), facts, false), true)
+    assert.equal(isLogGone(partitionIn(ZERO_UUID), facts, false), false)
+    assert.equal(isLogGone(partitionIn(ZERO_UUID), { ...facts, suspectIds }, false), true)
+    assert.equal(isLogGone(partitionIn(GONE, [2]), { ...facts, suspectIds }, true), false)
+  })
+})

@@ -1,0 +1,69 @@
+/**
+ * Derives the state of a node's replicas from its disks and the metadata. These pure functions are
+ * shared by the node (node/replicas/replica-evidence.ts) and the controller's model test.
+ */
+import { ZERO_UUID } from '../../wire/schema.ts'
+import type { PartitionImage } from '../image/image.ts'
+import { LOST_DIRECTORY } from './cluster-rules.ts'
+import { isCounted } from './partition-change.ts'
+import type { ReplicaState } from './replica-apis.ts'
+
+export interface NodeFacts {
+  readonly nodeId: number
+  /** IDs of the node's log directories. */
+  readonly directoryIds: ReadonlySet<string>
+  /** IDs of directories that are missing, or that are older than the node's last run. */
+  readonly suspectIds: ReadonlySet<string>
+}
+
+export interface LogFacts {
+  /** The directory that holds the log. */
+  readonly directoryId: string
+  /** The directory is older than the node's last run. */
+  readonly isOld: boolean
+  /** The directory was absent during that run. */
+  readonly wasAway: boolean
+  /** The log ends before an offset that was known to be committed. */
+  readonly isShort: boolean
+  /** The log was truncated at a torn write, or contains corrupt records. */
+  readonly isCut: boolean
+}
+
+/** Returns the replica's directory according to the metadata, or undefined if unknown. */
+export function knownDirectory(partition: PartitionImage, nodeId: number): string | undefined {
+  const id = partition.directories[partition.replicas.indexOf(nodeId)]
+  return id === undefined || id === ZERO_UUID || id === LOST_DIRECTORY ? undefined : id
+}
+
+/**
+ * For a replica with no log, returns true if it had one that the metadata relies on. `isRemembered`
+ * is true if the checkpoint files list it.
+ */
+export function isLogGone(
+  partition: PartitionImage,
+  { nodeId, directoryIds, suspectIds }: NodeFacts,
+  isRemembered: boolean,
+): boolean {
+  if (!isCounted(partition, nodeId)) return false
+  const known = knownDirectory(partition, nodeId)
+  if (isRemembered) return true
+  // If the metadata does not name a directory, the log may have been in any suspect one.
+  if (known === undefined) return suspectIds.size > 0
+  return suspectIds.has(known) || !directoryIds.has(known)
+}
+
+export function stateOfLog(
+  partition: PartitionImage,
+  { nodeId, directoryIds }: NodeFacts,
+  log: LogFacts,
+): ReplicaState {
+  if (!isCounted(partition, nodeId)) return 'whole'
+  const known = knownDirectory(partition, nodeId)
+  // The partition had no leader while the directory was absent, so this log is complete.
+  const wasAwaited = log.wasAway && known === log.directoryId
+  if (log.isOld && !wasAwaited) return 'short'
+  // The metadata expects the log in a missing directory, so this may be an outdated copy.
+  const isOther = known !== undefined && !directoryIds.has(known)
+  if ((isOther && partition.replicas.length > 1) || log.isShort) return 'short'
+  return log.isCut ? 'cut' : 'whole'
+}

@@ -1,0 +1,149 @@
+/** Handles DescribeQuorum, AddRaftVoter and RemoveRaftVoter on the metadata quorum's leader. */
+import type { Settings } from '../../config/settings.ts'
+import type { DescribeQuorumResponse } from '../../kafka/api/55-describe-quorum.ts'
+import type {
+  AddRaftVoterRequest,
+  AddRaftVoterResponse,
+} from '../../kafka/api/80-add-raft-voter.ts'
+import type {
+  RemoveRaftVoterRequest,
+  RemoveRaftVoterResponse,
+} from '../../kafka/api/81-remove-raft-voter.ts'
+import {
+  DUPLICATE_VOTER,
+  INCONSISTENT_CLUSTER_ID,
+  INVALID_REQUEST,
+  NONE,
+  REQUEST_TIMED_OUT,
+  VOTER_NOT_FOUND,
+} from '../../wire/errors.ts'
+import {
+  type MetadataQuorum,
+  ProposalRefusedError,
+  QuorumTimeoutError,
+  type ReplicaDescription,
+  type VoterKey,
+} from './quorum.ts'
+
+const METADATA_TOPIC = '__cluster_metadata'
+
+export class QuorumRequests {
+  readonly #quorum: MetadataQuorum
+  readonly #settings: () => Settings
+
+  constructor(quorum: MetadataQuorum, settings: () => Settings) {
+    this.#quorum = quorum
+    this.#settings = settings
+  }
+
+  async describeQuorum(): Promise<DescribeQuorumResponse> {
+    const { leaderId, leaderEpoch, highWatermark, voters, observers } = this.#quorum.describe()
+    return {
+      errorCode: NONE,
+      errorMessage: null,
+      topics: [
+        {
+          topicName: METADATA_TOPIC,
+          partitions: [
+            {
+              partitionIndex: 0,
+              errorCode: NONE,
+              errorMessage: null,
+              leaderId,
+              leaderEpoch,
+              highWatermark,
+              currentVoters: voters.map(stateOf),
+              observers: observers.map(stateOf),
+            },
+          ],
+        },
+      ],
+      nodes: this.#nodes(),
+    }
+  }
+
+  /**
+   * The new voter must already replicate the log as an observer with this directory ID (KIP-853).
+   */
+  async addRaftVoter(request: AddRaftVoterRequest): Promise<AddRaftVoterResponse> {
+    const { voterId, voterDirectoryId, clusterId } = request
+    const foreign = this.#foreign(clusterId)
+    if (foreign !== undefined) return foreign
+    const { voters, observers } = this.#quorum.describe()
+    if (voters.some((one) => one.nodeId === voterId)) {
+      return refused(DUPLICATE_VOTER, `node ${voterId} is a voter already`)
+    }
+    const isKnown = observers.some(
+      (one) => one.nodeId === voterId && one.directoryId === voterDirectoryId,
+    )
+    if (!isKnown) {
+      const sentence = `node ${voterId} with directory ${voterDirectoryId} does not follow the log`
+      return refused(INVALID_REQUEST, sentence)
+    }
+    return this.#change([...voters, { nodeId: voterId, directoryId: voterDirectoryId }])
+  }
+
+  async removeRaftVoter(request: RemoveRaftVoterRequest): Promise<RemoveRaftVoterResponse> {
+    const { voterId, voterDirectoryId, clusterId } = request
+    const foreign = this.#foreign(clusterId)
+    if (foreign !== undefined) return foreign
+    const { voters } = this.#quorum.describe()
+    const isIt = (one: VoterKey) => one.nodeId === voterId && one.directoryId === voterDirectoryId
+    if (!voters.some(isIt)) {
+      const sentence = `node ${voterId} with directory ${voterDirectoryId} is no voter`
+      return refused(VOTER_NOT_FOUND, sentence)
+    }
+    if (voters.length === 1) return refused(INVALID_REQUEST, 'the last voter stays')
+    return this.#change(voters.filter((one) => !isIt(one)))
+  }
+
+  /** Returns the registered controller listener of each node. */
+  #nodes() {
+    const names = this.#settings().list('controller.listener.names')
+    return [...this.#quorum.image.brokers.values()].flatMap(({ id: nodeId, endpoints }) => {
+      const found = endpoints.find((one) => names.includes(one.name))
+      if (found === undefined) return []
+      const { name, host, port } = found
+      return [{ nodeId, listeners: [{ name, host, port }] }]
+    })
+  }
+
+  #foreign(clusterId: string | null): { errorCode: number; errorMessage: string } | undefined {
+    const own = this.#quorum.image.clusterId
+    if (clusterId === null || clusterId === own) return undefined
+    return refused(INCONSISTENT_CLUSTER_ID, `this is cluster ${own}, not ${clusterId}`)
+  }
+
+  async #change(voters: readonly VoterKey[]) {
+    try {
+      await this.#quorum.changeVoters(
+        voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId })),
+      )
+      return { errorCode: NONE, errorMessage: null }
+    } catch (error) {
+      if (error instanceof ProposalRefusedError) return refused(INVALID_REQUEST, error.message)
+      if (error instanceof QuorumTimeoutError) return refused(REQUEST_TIMED_OUT, error.message)
+      throw error
+    }
+  }
+}
+
+function refused(errorCode: number, errorMessage: string) {
+  return { errorCode, errorMessage }
+}
+
+function stateOf({
+  nodeId,
+  directoryId,
+  logEndOffset,
+  lastFetchMs,
+  lastCaughtUpMs,
+}: ReplicaDescription) {
+  return {
+    replicaId: nodeId,
+    replicaDirectoryId: directoryId,
+    logEndOffset,
+    lastFetchTimestamp: lastFetchMs,
+    lastCaughtUpTimestamp: lastCaughtUpMs,
+  }
+}

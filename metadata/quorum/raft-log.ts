@@ -1,0 +1,411 @@
+/**
+ * Implements Raft storage on top of the metadata log, its snapshots and the quorum state file.
+ *
+ * Invariants: each entry is one record batch, byte-identical on every member. A snapshot covers
+ * everything below the log start offset. A log that is shorter than it is known to have been is
+ * corrupt and is not opened.
+ */
+
+import { assert } from '../../base/assert.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Disk } from '../../base/disk.ts'
+import { CorruptionError, isShortage, StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import { METADATA_BATCH_BYTES_MAX } from '../../base/size-limits.ts'
+import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../log/config.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  CONTROL_KRAFT_VOTERS,
+  CONTROL_LEADER_CHANGE,
+  isControlAt,
+  lastOffsetDeltaAt,
+  leaderEpochAt,
+} from '../../log/format/batch-layout.ts'
+import { decodeBatch } from '../../log/format/records.ts'
+import { PartitionLog, ReadPlan } from '../../log/partition-log.ts'
+import type { LogProbe } from '../../log/probe.ts'
+import { ShortageRetries } from '../../log/shortage.ts'
+import { Reserve } from '../../log/store/reserve.ts'
+import { LogShared } from '../../log/store/shared-resources.ts'
+import type { Entry, EntryKind, SnapshotId } from '../../raft/messages.ts'
+import {
+  type MembershipAt,
+  type RaftStorage,
+  type Snapshot,
+  StorageFull,
+  type StoredState,
+  type TermStart,
+  type Vote,
+} from '../../raft/storage.ts'
+import { errorName, KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
+import { readControlRecord } from './control-records.ts'
+import { NO_VOTE, QuorumState } from './quorum-state.ts'
+import { Checkpoints, type LoadedCheckpoint } from './snapshot-files.ts'
+
+export const METADATA_TOPIC = '__cluster_metadata'
+export const METADATA_LOG = `${METADATA_TOPIC}-0`
+
+const READ_BYTES = 1024 * 1024
+/** Maximum delay before the durable log end offset is recorded in the quorum state file. */
+const NOTE_AFTER_MS = 1000
+
+/** The metadata log has no retention or compaction, and is fsynced before entries take effect. */
+const METADATA_LOG_CONFIG: LogConfig = {
+  ...DEFAULT_LOG_CONFIG,
+  segmentBytes: 64 * 1024 * 1024,
+  isDeleted: false,
+  isCompacted: false,
+  retentionMs: -1,
+  retentionBytes: -1,
+  maxMessageBytes: METADATA_BATCH_BYTES_MAX,
+  timestampAfterMaxMs: Number.MAX_SAFE_INTEGER,
+  flush: 'group',
+}
+
+export interface RaftLogOptions {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly probe: LogProbe
+  readonly maybe: (name: string) => boolean
+  /** Contains `quorum-state` and the log's directory. */
+  readonly directory: string
+}
+
+export class RaftLog implements RaftStorage {
+  readonly state: StoredState
+  readonly log: PartitionLog
+  /** The contents of the newest snapshot at startup. */
+  readonly loaded: LoadedCheckpoint | undefined
+  /** Repeats writes of votes and snapshots during a shortage. The log has its own. */
+  readonly retries: ShortageRetries
+  readonly #clock: Clock
+  readonly #checkpoints: Checkpoints
+  readonly #quorumState: QuorumState
+  /** Reserved disk space, so that a topic deletion can be recorded on a full disk. */
+  readonly #reserve: Reserve
+  readonly #plan = new ReadPlan()
+  #noting: Timer | undefined
+
+  private constructor(
+    options: RaftLogOptions,
+    parts: {
+      readonly log: PartitionLog
+      readonly quorumState: QuorumState
+      readonly checkpoints: Checkpoints
+      readonly loaded: LoadedCheckpoint | undefined
+      readonly reserve: Reserve
+      readonly retries: ShortageRetries
+    },
+  ) {
+    this.#reserve = parts.reserve
+    this.retries = parts.retries
+    this.log = parts.log
+    this.loaded = parts.loaded
+    this.#clock = options.clock
+    this.#quorumState = parts.quorumState
+    this.#checkpoints = parts.checkpoints
+    this.state = this.#read()
+  }
+
+  /** Throws CorruptionError, after which this member must not vote under its previous identity. */
+  static async open(options: RaftLogOptions): Promise<RaftLog> {
+    const { disk, clock, logger, probe, directory, maybe } = options
+    const reserve = new Reserve({ disk, clock, logger, directory: `${directory}/reserve` })
+    const makeRoom = () => reserve.giveUp()
+    const retries = new ShortageRetries({ clock, logger, makeRoom })
+    // Raft cannot wait for a read, so the few segments of this log stay open.
+    const shared = new LogShared(disk, probe, { openFilesMax: Number.POSITIVE_INFINITY })
+    let quorumState: QuorumState | undefined
+    let log: PartitionLog | undefined
+    try {
+      quorumState = await QuorumState.open(disk, directory, retries)
+      log = await PartitionLog.open({
+        directory: `${directory}/${METADATA_LOG}`,
+        topic: METADATA_TOPIC,
+        partition: 0,
+        config: METADATA_LOG_CONFIG,
+        // This log is small and critical, so all of it is verified at each start. A bad batch that
+        // is followed by intact ones is reported as corruption. It is not treated as a torn write,
+        // which would truncate everything after it.
+        recoveryPoint: -1,
+        logStartOffset: 0,
+        isCleanShutdown: false,
+        isContinuous: true,
+        parts: { disk, clock, logger, probe, maybe, makeRoom, shared },
+      })
+      const checkpoints = new Checkpoints(disk, log.directory, logger, retries)
+      const loaded = await checkpoints.open()
+      await checkLog(log, quorumState, checkpoints.newest)
+      return new RaftLog(options, { log, quorumState, checkpoints, loaded, reserve, retries })
+    } catch (error) {
+      log?.abandon()
+      void reserve.close()
+      quorumState?.abandon()
+      throw error
+    }
+  }
+
+  get snapshot(): Snapshot | undefined {
+    return this.#checkpoints.newest
+  }
+
+  get checkpoints(): Checkpoints {
+    return this.#checkpoints
+  }
+
+  /** Makes operations that wait for disk space or file descriptors reject. */
+  stopRetries(): void {
+    this.retries.stop()
+    this.log.retries.stop()
+  }
+
+  async close(): Promise<void> {
+    this.stopRetries()
+    this.#noting?.cancel()
+    this.#checkpoints.close()
+    try {
+      await this.#reserve.close()
+      await this.log.close()
+      await this.#quorumState.raiseLogEnd(this.log.syncedOffset)
+    } catch (error) {
+      // Every start recovers this log from its records, so nothing here is essential.
+      if (!isShortage(error)) throw error
+    } finally {
+      await this.#quorumState.close()
+    }
+  }
+
+  /** Reads the Raft state from the stored files. */
+  #read(): StoredState {
+    const { log } = this
+    const snapshot = this.#checkpoints.newest
+    const terms: TermStart[] = []
+    const memberships: MembershipAt[] = []
+    const startOffset = log.logStartOffset === 0 ? 0 : (snapshot?.endOffset ?? 0)
+    if (snapshot !== undefined) {
+      const { endOffset, membership } = snapshot
+      memberships.push({ endOffset, membership })
+    }
+    for (let offset = startOffset; offset < log.logEndOffset; ) {
+      for (const entry of this.read(offset, log.logEndOffset, READ_BYTES)) {
+        const { baseOffset, count, term, kind, data } = entry
+        assert(baseOffset === offset && term >= (terms.at(-1)?.term ?? 0), 'entries in order')
+        if (term > (terms.at(-1)?.term ?? -1)) terms.push({ term, startOffset: baseOffset })
+        offset = baseOffset + count
+        if (kind !== 'membership' || offset <= (snapshot?.endOffset ?? 0)) continue
+        const membership = membershipOf(data)
+        if (membership !== undefined) memberships.push({ endOffset: offset, membership })
+      }
+    }
+    return {
+      vote: this.#vote(),
+      startOffset,
+      startTerm: startOffset === 0 ? 0 : (snapshot?.term ?? 0),
+      endOffset: log.logEndOffset,
+      terms,
+      memberships,
+      commit: snapshot?.endOffset ?? 0,
+    }
+  }
+
+  #vote(): Vote {
+    const { term, votedId, votedDirectoryId } = this.#quorumState.vote
+    const voted = votedId < 0 ? undefined : { nodeId: votedId, directoryId: votedDirectoryId }
+    return { term, voted }
+  }
+
+  saveVote({ term, voted }: Vote): Promise<void> {
+    const votedId = voted?.nodeId ?? NO_VOTE.votedId
+    const votedDirectoryId = voted?.directoryId ?? NO_VOTE.votedDirectoryId
+    return this.#quorumState.save({ term, votedId, votedDirectoryId }, this.log.syncedOffset)
+  }
+
+  /** True while some reserved disk space remains. */
+  get hasRoom(): boolean {
+    return this.#reserve.pieceCount > 0
+  }
+
+  append(entries: readonly Entry[]): void {
+    const { log } = this
+    assert(entries[0]?.baseOffset === log.logEndOffset, 'entries follow the log')
+    try {
+      for (const { data } of entries) log.appendAsFollower(data, 0, data.length)
+      log.write()
+    } catch (error) {
+      if (!(error instanceof StorageError) || log.isFailed) throw error
+      // Flush the buffered entries that precede the one that failed.
+      this.#writeRest()
+      throw new StorageFull(log.logEndOffset, { cause: error })
+    }
+    const last = entries.at(-1)
+    assert(last !== undefined && log.writtenOffset === last.baseOffset + last.count, 'all is there')
+  }
+
+  #writeRest(): void {
+    try {
+      this.log.write()
+    } catch (error) {
+      if (!(error instanceof StorageError) || this.log.isFailed) throw error
+    }
+    assert(this.log.writtenOffset === this.log.logEndOffset, 'nothing is gathered')
+  }
+
+  async sync(): Promise<number> {
+    const endOffset = await this.log.sync()
+    if (this.#noting === undefined && endOffset > this.#quorumState.logEnd) {
+      this.#noting = this.#clock.after(NOTE_AFTER_MS, () => {
+        this.#noting = undefined
+        this.#noteEnd()
+      })
+    }
+    return endOffset
+  }
+
+  /** Records the durable end offset, so that a later start can detect lost records. */
+  #noteEnd(): void {
+    const work = this.#quorumState.raiseLogEnd(this.log.syncedOffset)
+    work.catch((error: unknown) => {
+      // A failed device is reported by the next vote or fsync.
+      if (!(error instanceof StorageError)) throw error
+    })
+  }
+
+  async truncateTo(endOffset: number): Promise<void> {
+    this.#noting?.cancel()
+    this.#noting = undefined
+    await this.#quorumState.lowerLogEnd(endOffset)
+    await this.log.truncateTo(endOffset)
+    assert(this.log.logEndOffset === endOffset, 'a log is cut between entries')
+  }
+
+  read(from: number, upTo: number, limitBytes: number): Entry[] {
+    const { log } = this
+    const plan = this.#plan
+    log.locate(from, upTo, plan)
+    // An I/O error may be transient, so do not report corruption, which would cost the vote.
+    if (plan.error === KAFKA_STORAGE_ERROR) {
+      throw new StorageError('EIO', log.directory, `read offset ${from} of`)
+    }
+    if (plan.error !== 0) {
+      const why = `offset ${from} of the metadata log can't be read (${errorName(plan.error)})`
+      throw new CorruptionError(log.directory, why)
+    }
+    const length = Math.max(plan.firstBatchBytes, Math.min(limitBytes, READ_BYTES))
+    const buffer = Buffer.allocUnsafe(length)
+    const bytes = log.copy(plan, upTo, buffer, 0, length)
+    const entries: Entry[] = []
+    for (let at = 0; at < bytes; ) {
+      const sizeBytes = batchSizeAt(buffer, at)
+      entries.push(entryOf(buffer.subarray(at, at + sizeBytes)))
+      at += sizeBytes
+    }
+    assert(entries.length > 0 && entries[0]!.baseOffset <= from, 'a read finds its entry')
+    return entries
+  }
+
+  readSnapshot(id: SnapshotId, position: number, lengthBytes: number): Buffer {
+    try {
+      return this.#checkpoints.readPart(id, position, lengthBytes)
+    } catch (error) {
+      if (!isShortage(error)) throw error
+      return Buffer.alloc(0) // The follower reports no progress, and the part is sent again.
+    }
+  }
+
+  receivedBytes(id: SnapshotId): number {
+    return this.#checkpoints.receivedBytes(id)
+  }
+
+  receive(id: SnapshotId, position: number, data: Buffer): void {
+    try {
+      this.#checkpoints.receive(id, position, data)
+    } catch (error) {
+      if (!isShortage(error)) throw error
+      throw new StorageFull(this.log.logEndOffset, { cause: error })
+    }
+  }
+
+  async install(snapshot: Snapshot): Promise<boolean> {
+    if (!(await this.#checkpoints.install(snapshot))) return false
+    await this.beginBehindSnapshot()
+    return true
+  }
+
+  /**
+   * Empties the log and restarts it at the end of the newest snapshot. Resolves once that is
+   * durable. After a crash, the next start completes it.
+   */
+  async beginBehindSnapshot(): Promise<void> {
+    const { snapshot } = this
+    assert(snapshot !== undefined, 'a snapshot has all that goes')
+    this.#noting?.cancel()
+    this.#noting = undefined
+    await this.#quorumState.lowerLogEnd(0)
+    await this.log.truncateFullyAndStartAt(snapshot.endOffset)
+  }
+
+  dropBefore(startOffset: number): void {
+    const { log } = this
+    log.advanceLogStart(startOffset)
+    const work = log.maintain(this.#clock.nowMs(), startOffset)
+    // A failed log reports the error at its next fsync.
+    work.catch((error: unknown) => {
+      if (!(error instanceof StorageError)) throw error
+    })
+  }
+}
+
+/** Rejects a log that has lost records. A log that ends before the snapshot restarts after it. */
+async function checkLog(
+  log: PartitionLog,
+  quorumState: QuorumState,
+  snapshot: Snapshot | undefined,
+): Promise<void> {
+  const covered = snapshot?.endOffset ?? 0
+  // Corruption past the known durable offset is a write torn by a power loss, and is truncated.
+  const hurt = log.damage[0]?.fromOffset
+  if (hurt !== undefined && hurt < quorumState.logEnd) {
+    throw new CorruptionError(log.directory, `records from offset ${hurt} on are damaged`)
+  }
+  if (hurt !== undefined) await log.truncateTo(hurt)
+  if (log.logEndOffset < quorumState.logEnd) {
+    const lost = `it ends at ${log.logEndOffset}, and reached ${quorumState.logEnd}`
+    throw new CorruptionError(log.directory, lost)
+  }
+  if (log.logStartOffset > covered) {
+    throw new CorruptionError(log.directory, 'no snapshot covers what is before its start')
+  }
+  if (log.logEndOffset < covered) await log.truncateFullyAndStartAt(covered)
+}
+
+/** The entry references `data` without copying it. */
+export function entryOf(data: Buffer): Entry {
+  const kind = kindOf(data)
+  return {
+    baseOffset: baseOffsetAt(data, 0),
+    count: lastOffsetDeltaAt(data, 0) + 1,
+    term: leaderEpochAt(data, 0),
+    kind,
+    data,
+  }
+}
+
+function kindOf(data: Buffer): EntryKind {
+  if (!isControlAt(data, 0)) return 'normal'
+  for (const { key, value } of decodeBatch(data, 0, data.length)) {
+    const { type } = readControlRecord(key, value)
+    if (type === CONTROL_LEADER_CHANGE) return 'leader'
+    if (type === CONTROL_KRAFT_VOTERS) return 'membership'
+  }
+  throw new CorruptionError(METADATA_LOG, 'a control batch of an unknown kind')
+}
+
+function membershipOf(data: Buffer) {
+  for (const { key, value } of decodeBatch(data, 0, data.length)) {
+    const { membership } = readControlRecord(key, value)
+    if (membership !== undefined) return membership
+  }
+  return undefined
+}

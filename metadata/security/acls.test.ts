@@ -1,0 +1,152 @@
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
+import type { CreateAclsRequest } from '../../kafka/api/30-create-acls.ts'
+import type { DeleteAclsRequest } from '../../kafka/api/31-delete-acls.ts'
+import { replay } from '../image/apply.ts'
+import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
+import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
+import { imageOfSnapshot, snapshotRecords } from '../image/snapshot-records.ts'
+import { decideCreateAcls, decideDeleteAcls, describeAcls } from './acls.ts'
+
+const [TOPIC, GROUP, CLUSTER] = [2, 3, 4]
+const [ANY, MATCH, LITERAL, PREFIXED] = [1, 2, 3, 4]
+const [DENY, ALLOW] = [2, 3]
+const [READ, WRITE] = [3, 4]
+
+const random = new SimRandom(1)
+
+const creation = (given: object = {}): CreateAclsRequest['creations'][number] => ({
+  resourceType: TOPIC,
+  resourceName: 'orders',
+  resourcePatternType: LITERAL,
+  principal: 'User:alice',
+  host: '*',
+  operation: READ,
+  permissionType: ALLOW,
+  ...given,
+})
+const filter = (given: object = {}): DeleteAclsRequest['filters'][number] => ({
+  resourceTypeFilter: ANY,
+  resourceNameFilter: null,
+  patternTypeFilter: ANY,
+  principalFilter: null,
+  hostFilter: null,
+  operation: ANY,
+  permissionType: ANY,
+  ...given,
+})
+
+function after(image: MetadataImage, records: readonly MetadataRecord[]): MetadataImage {
+  const stored = records.map((record) => decodeRecord(encodeRecord(record)))
+  return replay(image, stored, image.offset + records.length, 1).image
+}
+
+function create(image: MetadataImage, ...creations: CreateAclsRequest['creations']) {
+  const { records, answer } = decideCreateAcls({ image }, { creations }, random)
+  const errors = [...answer.results].map(({ errorCode }) => errorCode)
+  return { image: after(image, records), errors, records }
+}
+
+function remove(image: MetadataImage, ...filters: DeleteAclsRequest['filters']) {
+  const { records, answer } = decideDeleteAcls({ image }, { filters })
+  return { image: after(image, records), results: [...answer.filterResults] }
+}
+
+describe('metadata/security/acls', () => {
+  it('keeps each ACL once, also in a snapshot', () => {
+    const first = create(EMPTY_IMAGE, creation(), creation(), creation({ operation: WRITE }))
+    assert.deepEqual(first.errors, [0, 0, 0])
+    assert.equal(first.image.acls.size, 2)
+    const again = create(first.image, creation())
+    assert.deepEqual(again.errors, [0])
+    assert.equal(again.records.length, 0)
+    const stored = imageOfSnapshot(snapshotRecords(first.image), first.image.offset, 1)
+    assert.deepEqual(new Map(stored.acls.entries()), new Map(first.image.acls.entries()))
+    assert.deepEqual(create(stored, creation()).records, [])
+    const gone = remove(first.image, filter())
+    assert.equal(gone.image.acls.size, 0)
+    assert.equal(gone.image.aclIds.size, 0)
+    assert.equal(create(gone.image, creation()).image.acls.size, 1)
+  })
+
+  it('refuses what would say nothing, and makes the others', () => {
+    const bad = [
+      { resourceType: 1 },
+      { resourceType: 99 },
+      { resourcePatternType: MATCH },
+      { operation: 1 },
+      { operation: 0 },
+      { permissionType: 1 },
+      { resourceName: '' },
+      { resourceType: CLUSTER, resourceName: 'mine' },
+      { principal: 'alice' },
+      { principal: 'User:' },
+      { host: '' },
+    ]
+    const { errors, image } = create(EMPTY_IMAGE, ...bad.map(creation), creation())
+    assert.deepEqual(errors, [...bad.map(() => 42), 0])
+    assert.equal(image.acls.size, 1)
+  })
+
+  const { image } = create(
+    EMPTY_IMAGE,
+    creation(),
+    creation({ operation: WRITE, principal: 'User:bob' }),
+    creation({ resourceName: 'ord', resourcePatternType: PREFIXED }),
+    creation({ resourceName: '*' }),
+    creation({ resourceName: 'other', permissionType: DENY }),
+    creation({ resourceType: GROUP, host: '10.0.0.1' }),
+  )
+  const named = (given: object) =>
+    [...describeAcls(image, filter(given)).resources]
+      .flatMap(({ resourceType, resourceName, acls }) =>
+        [...acls].map((acl) => `${resourceType} ${resourceName} ${acl.principal}`),
+      )
+      .sort()
+
+  it("finds by Kafka's filters", () => {
+    assert.equal(named({}).length, 6)
+    const alices = [
+      '2 * User:alice',
+      '2 ord User:alice',
+      '2 orders User:alice',
+      '2 orders User:bob',
+    ]
+    const orders = { resourceTypeFilter: TOPIC, resourceNameFilter: 'orders' }
+    assert.deepEqual(named({ ...orders, patternTypeFilter: MATCH }), alices)
+    assert.deepEqual(named({ ...orders, patternTypeFilter: LITERAL }), alices.slice(2))
+    assert.deepEqual(named({ ...orders, patternTypeFilter: ANY }), alices.slice(2))
+    assert.deepEqual(named({ ...orders, patternTypeFilter: PREFIXED }), [])
+    assert.deepEqual(named({ patternTypeFilter: PREFIXED }), ['2 ord User:alice'])
+    assert.deepEqual(named({ principalFilter: 'User:bob' }), ['2 orders User:bob'])
+    assert.deepEqual(named({ operation: WRITE }), ['2 orders User:bob'])
+    assert.deepEqual(named({ permissionType: DENY }), ['2 other User:alice'])
+    assert.deepEqual(named({ hostFilter: '10.0.0.1' }), ['3 orders User:alice'])
+    for (const odd of [{ operation: 0 }, { resourceTypeFilter: 0 }, { patternTypeFilter: 9 }]) {
+      assert.equal(describeAcls(image, filter(odd)).errorCode, 42)
+      assert.equal(remove(image, filter(odd)).results[0]?.errorCode, 42)
+    }
+  })
+
+  it('removes what the filters match, once, and says of each what it was', () => {
+    const bobs = filter({ principalFilter: 'User:bob' })
+    const gone = remove(image, bobs, filter({ operation: WRITE }), filter({ hostFilter: 'x' }))
+    assert.deepEqual(
+      gone.results.map(({ matchingAcls }) => matchingAcls.length),
+      [1, 1, 0],
+    )
+    assert.equal(gone.image.acls.size, 5)
+  })
+
+  it('changes no more than one batch holds', () => {
+    const many = (count: number, from = 0) =>
+      Array.from({ length: count }, (_, i) => creation({ resourceName: `t${from + i}` }))
+    const first = create(EMPTY_IMAGE, ...many(10_000))
+    assert.equal(first.image.acls.size, 10_000)
+    assert.ok(create(EMPTY_IMAGE, ...many(10_001)).errors.every((error) => error === 44))
+    const more = create(first.image, ...many(1, 10_000)).image
+    const refused = remove(more, filter())
+    assert.equal(refused.results[0]?.errorCode, 44)
+    assert.equal(refused.image.acls.size, 10_001)
+  })
+})

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
+import { loadSettings } from '../../config/load.ts'
+import type { CreateTokenRequest } from '../../kafka/api/38-create-delegation-token.ts'
+import { replay } from '../image/apply.ts'
+import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
+import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
+import { imageOfSnapshot, snapshotRecords } from '../image/snapshot-records.ts'
+import {
+  decideCreateToken,
+  decideExpireToken,
+  decideRenewToken,
+  describeTokens,
+  expiredTokenRecords,
+} from './delegation-tokens.ts'
+
+const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
+const ALICE = 'User:alice'
+const random = new SimRandom(5)
+const settings = loadSettings({
+  flags: { 'node.id': '1', 'delegation.token.secret.key': 'of the cluster' },
+})
+
+const asked = (given: Partial<CreateTokenRequest> = {}): CreateTokenRequest => ({
+  ownerPrincipalType: null,
+  ownerPrincipalName: null,
+  renewers: [{ principalType: 'User', principalName: 'bob' }],
+  maxLifetimeMs: -1,
+  ...given,
+})
+
+function after(image: MetadataImage, records: readonly MetadataRecord[]): MetadataImage {
+  const stored = records.map((record) => decodeRecord(encodeRecord(record)))
+  return replay(image, stored, image.offset + records.length, 1).image
+}
+
+describe('metadata/security/delegation-tokens', () => {
+  const at = (nowMs: number, principal = ALICE) => ({ principal, nowMs })
+  const create = (given?: Partial<CreateTokenRequest>, principal = ALICE) =>
+    decideCreateToken({ settings }, asked(given), at(1000, principal), random)
+
+  it('are made for who asks, or for somebody else, and have an end', () => {
+    const { records, answer } = create()
+    assert.deepEqual([answer.errorCode, answer.principalName], [0, 'alice'])
+    assert.deepEqual(
+      [answer.expiryTimestampMs, answer.maxTimestampMs],
+      [1000 + DAY_MS, 1000 + 7 * DAY_MS],
+    )
+    assert.equal(answer.hmac.length, 64)
+    const image = after(EMPTY_IMAGE, records)
+    const again = imageOfSnapshot(snapshotRecords(image), image.offset, 1)
+    assert.deepEqual([...again.tokens.entries()], [...image.tokens.entries()])
+    assert.ok(!JSON.stringify([...image.tokens.entries()]).includes('of the cluster'))
+    const other = { ownerPrincipalType: 'User', ownerPrincipalName: 'carol' }
+    const short = create({ ...other, maxLifetimeMs: HOUR_MS }).answer
+    assert.deepEqual([short.principalName, short.tokenRequesterPrincipalName], ['carol', 'alice'])
+    assert.equal(short.expiryTimestampMs, 1000 + HOUR_MS)
+    assert.equal(create({ maxLifetimeMs: 70 * DAY_MS }).answer.maxTimestampMs, 1000 + 7 * DAY_MS)
+  })
+
+  it('are renewed and ended by their owner and whom it named, and by nobody else', () => {
+    const { records, answer } = create()
+    const view = { image: after(EMPTY_IMAGE, records), settings }
+    const renew = (asker = at(2000), hmac = answer.hmac as Buffer, periodMs = 2 * DAY_MS) =>
+      decideRenewToken(view, { hmac, periodMs }, asker)
+    for (const principal of [ALICE, 'User:bob']) {
+      assert.equal(renew(at(2000, principal)).answer.expiryTimestampMs, 2000 + 2 * DAY_MS)
+    }
+    assert.equal(renew(at(2000, 'User:eve')).answer.errorCode, 63)
+    assert.equal(renew(at(2000), Buffer.alloc(64)).answer.errorCode, 62)
+    assert.equal(renew(at(2 * DAY_MS)).answer.errorCode, 66)
+    assert.equal(
+      renew(undefined, undefined, 9 * DAY_MS).answer.expiryTimestampMs,
+      1000 + 7 * DAY_MS,
+    )
+    assert.equal(renew(undefined, undefined, -1).answer.expiryTimestampMs, 2000 + DAY_MS)
+    const end = (periodMs: number, principal = ALICE) =>
+      decideExpireToken(view, { hmac: answer.hmac as Buffer, periodMs }, at(2000, principal))
+    assert.equal(end(-1, 'User:eve').answer.errorCode, 63)
+    assert.equal(after(view.image, end(500).records).tokens.size, 1)
+    assert.equal(end(500).answer.expiryTimestampMs, 2500)
+    assert.equal(after(view.image, end(-1).records).tokens.size, 0)
+  })
+
+  it('are gone when they are over', () => {
+    const image = after(EMPTY_IMAGE, create().records)
+    const shown = (nowMs: number) => describeTokens(image, settings, nowMs) as readonly unknown[]
+    assert.equal(shown(1000 + DAY_MS - 1).length, 1)
+    assert.equal(shown(1000 + DAY_MS).length, 0)
+    assert.deepEqual(expiredTokenRecords(image, DAY_MS), [])
+    assert.equal(after(image, expiredTokenRecords(image, 1000 + DAY_MS)).tokens.size, 0)
+  })
+
+  it('are refused with what Kafka says', () => {
+    const without = loadSettings({ flags: { 'node.id': '1' } })
+    const { answer } = decideCreateToken({ settings: without }, asked(), at(1), random)
+    assert.equal(answer.errorCode, 61)
+    assert.equal(describeTokens(EMPTY_IMAGE, without, 1), 61)
+    const group = [{ principalType: 'Group', principalName: 'x' }]
+    assert.equal(create({ renewers: group }).answer.errorCode, 67)
+  })
+})

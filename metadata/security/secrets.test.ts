@@ -1,0 +1,105 @@
+import assert from 'node:assert/strict'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { Vault } from '../../security/vault.ts'
+import { type MetadataImage, overridesOf, parseUserKey, RESOURCE } from '../image/image.ts'
+import { encodeRecord } from '../image/records.ts'
+import { snapshotRecords } from '../image/snapshot-records.ts'
+import { ControllerFixture } from '../testing/controller-fixture.ts'
+import { openCredential, openLoginSecret, openOverrides } from './secrets.ts'
+
+const keyOf = (byte: number) => Buffer.alloc(32, byte).toString('base64')
+const PASSWORD = 'the password of a key'
+const SETTING = 'ssl.key.password'
+
+const upsertion = (name: string) => ({
+  name,
+  mechanism: 2,
+  iterations: 4096,
+  salt: Buffer.alloc(16, 1),
+  saltedPassword: Buffer.alloc(64, 2),
+})
+
+async function change(fixture: ControllerFixture): Promise<void> {
+  const users = { deletions: [], upsertions: [upsertion('alice'), upsertion('bob')] }
+  await fixture.complete(fixture.controller.ask(alterUserScramCredentials, users))
+  const configs = [{ name: SETTING, configOperation: 0, value: PASSWORD }]
+  const resources = [{ resourceType: RESOURCE.broker, resourceName: '1', configs }]
+  const request = { resources, validateOnly: false }
+  const answer = await fixture.complete(fixture.controller.ask(incrementalAlterConfigs, request))
+  assert.equal(answer.responses[0]!.errorCode, 0)
+}
+
+/** Returns the bytes that a snapshot of the image would store. */
+const stored = (image: MetadataImage) =>
+  Buffer.concat([...snapshotRecords(image)].map((record) => encodeRecord(record)))
+
+function secretsIn(image: MetadataImage, vault?: Vault) {
+  return {
+    users: [...image.users.entries()].map(([key, kept]) => {
+      return openCredential(parseUserKey(key), kept, vault)
+    }),
+    login: openLoginSecret(image.loginSecret!, vault),
+    setting: openOverrides(overridesOf(image, RESOURCE.broker, '1'), vault).get(SETTING),
+  }
+}
+
+describe('metadata/security/secrets', () => {
+  it('are in the clear without a key file', async () => {
+    const fixture = await ControllerFixture.start()
+    await change(fixture)
+    const { users, setting } = secretsIn(fixture.image)
+    assert.equal(setting, PASSWORD)
+    assert.ok(stored(fixture.image).includes(users[0]!.storedKey))
+    assert.ok(stored(fixture.image).includes(PASSWORD))
+  })
+
+  it('are sealed with one, also those from before, and anew when the key changes', async () => {
+    let vault: Vault | undefined
+    const plain = await ControllerFixture.start()
+    await change(plain)
+    const expected = secretsIn(plain.image)
+
+    vault = new Vault(keyOf(1))
+    const fixture = await ControllerFixture.start({ vault: () => vault! })
+    await change(fixture)
+    const disk = stored(fixture.image)
+    for (const kept of expected.users) {
+      assert.ok(!disk.includes(kept!.storedKey) && !disk.includes(kept!.serverKey))
+    }
+    assert.ok(!disk.includes(PASSWORD) && !disk.includes(Buffer.from(PASSWORD).toString('base64')))
+    assert.ok(!disk.includes(secretsIn(fixture.image, vault).login!))
+    const { users, setting } = secretsIn(fixture.image, vault)
+    assert.deepEqual({ users, setting }, { users: expected.users, setting: PASSWORD })
+    assert.equal(fixture.image.features.get('odradek.version'), 2)
+    // Nothing can be decrypted without the key.
+    const none = { users: [undefined, undefined], login: undefined, setting: undefined }
+    assert.deepEqual(secretsIn(fixture.image), none)
+
+    const login = secretsIn(fixture.image, vault).login
+    vault = new Vault(`${keyOf(2)}\n${keyOf(1)}`)
+    await fixture.scheduler.runFor(2500)
+    const anew = secretsIn(fixture.image, new Vault(keyOf(2)))
+    assert.deepEqual(anew, { users: expected.users, login, setting: PASSWORD })
+    const { offset } = fixture.image
+    await fixture.scheduler.runFor(5000)
+    assert.equal(fixture.image.offset, offset, 'once')
+
+    // A cluster with plaintext secrets gets a key file.
+    const later = await ControllerFixture.start({ vault: () => vault! })
+    later.quorum.image = { ...plain.image, offset: later.image.offset, epoch: later.image.epoch }
+    await later.scheduler.runFor(2500)
+    assert.ok(!stored(later.image).includes(PASSWORD))
+    assert.deepEqual(secretsIn(later.image, vault).users, expected.users)
+  })
+
+  it('are sealed once each node can open them', async () => {
+    const vault = new Vault(keyOf(1))
+    const fixture = await ControllerFixture.start({ brokers: 2, vault: () => vault })
+    const [, two] = [...fixture.image.brokers.values()]
+    const old = { ...two!, features: [] }
+    const brokers = new Map([...fixture.image.brokers, [old.id, old]])
+    fixture.quorum.image = { ...fixture.image, brokers }
+    await assert.rejects(change(fixture), { errorCode: 35, message: /^Node 2 runs a release/ })
+  })
+})

@@ -1,0 +1,105 @@
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
+import type { AlterUsersRequest } from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { replay } from '../image/apply.ts'
+import { EMPTY_IMAGE, type MetadataImage, userKey } from '../image/image.ts'
+import { decodeRecord, encodeRecord } from '../image/records.ts'
+import { imageOfSnapshot, snapshotRecords } from '../image/snapshot-records.ts'
+import { decideAlterUsers, describeUsers, firstUserRecords, type NewUser } from './users.ts'
+
+const SHA_256 = 1
+const SHA_512 = 2
+const random = new SimRandom(1)
+
+const upsertion = (name: string, given: object = {}) => ({
+  name,
+  mechanism: SHA_512,
+  iterations: 4096,
+  salt: Buffer.alloc(16, 1),
+  saltedPassword: Buffer.alloc(64, 2),
+  ...given,
+})
+
+function alter(image: MetadataImage, request: Partial<AlterUsersRequest>) {
+  const whole = { deletions: [], upsertions: [], ...request }
+  const { records, answer } = decideAlterUsers({ image }, whole, random)
+  const stored = records.map((record) => decodeRecord(encodeRecord(record)))
+  const after = replay(image, stored, image.offset + records.length, 1).image
+  return {
+    after,
+    errors: Object.fromEntries([...answer.results].map((r) => [r.user, r.errorCode])),
+  }
+}
+
+describe('metadata/security/users', () => {
+  const { after: withAlice } = alter(EMPTY_IMAGE, { upsertions: [upsertion('alice')] })
+
+  it('keeps what logins are checked with, also in a snapshot', () => {
+    const kept = withAlice.users.get(userKey(SHA_512, 'alice'))!
+    assert.equal(kept.storedKey.length, 64)
+    assert.ok(!kept.storedKey.equals(Buffer.alloc(64, 2)), 'not the salted password')
+    assert.match(withAlice.loginSecret ?? '', /^[\w-]{43}$/)
+    const again = imageOfSnapshot(snapshotRecords(withAlice), withAlice.offset, 1)
+    assert.deepEqual(again.users.get(userKey(SHA_512, 'alice')), kept)
+    assert.equal(again.loginSecret, withAlice.loginSecret)
+  })
+
+  it('changes and deletes users, and never the secret', () => {
+    const { after } = alter(withAlice, {
+      upsertions: [upsertion('bob'), upsertion('alice', { salt: Buffer.alloc(16, 9) })],
+    })
+    assert.equal(after.loginSecret, withAlice.loginSecret)
+    assert.equal(after.users.get(userKey(SHA_512, 'alice'))!.salt[0], 9)
+    const deletions = [{ name: 'alice', mechanism: SHA_512 }]
+    const { after: without, errors } = alter(after, { deletions })
+    assert.deepEqual(errors, { alice: 0 })
+    assert.deepEqual([...without.users.keys()], [userKey(SHA_512, 'bob')])
+  })
+
+  it("refuses with Kafka's errors, and changes the others", () => {
+    const { after, errors } = alter(withAlice, {
+      deletions: [
+        { name: 'nobody', mechanism: SHA_512 },
+        { name: 'odd', mechanism: 7 },
+        { name: 'alice', mechanism: SHA_512 },
+      ],
+      upsertions: [
+        upsertion(''),
+        upsertion('few', { iterations: 4095 }),
+        upsertion('many', { iterations: 16_385 }),
+        upsertion('short', { saltedPassword: Buffer.alloc(32) }),
+        upsertion('unsalted', { salt: Buffer.alloc(0) }),
+        upsertion('alice'),
+        upsertion('good'),
+      ],
+    })
+    const wrong = { '': 93, few: 93, many: 93, short: 93, unsalted: 93 }
+    assert.deepEqual(errors, { nobody: 91, odd: 33, alice: 92, ...wrong, good: 0 })
+    assert.deepEqual([...after.users.keys()].sort(), ['2/alice', '2/good'])
+  })
+
+  it('describes all, or those that are asked for', () => {
+    const second = { mechanism: SHA_256, saltedPassword: Buffer.alloc(32), iterations: 8192 }
+    const { after } = alter(withAlice, { upsertions: [upsertion('alice', second)] })
+    const credentialInfos = [
+      { mechanism: SHA_256, iterations: 8192 },
+      { mechanism: SHA_512, iterations: 4096 },
+    ]
+    const alice = { user: 'alice', errorCode: 0, errorMessage: null, credentialInfos }
+    assert.deepEqual(describeUsers(after, { users: null }).results, [alice])
+    const asked = ['alice', 'nobody', 'twice', 'twice'].map((name) => ({ name }))
+    const { results } = describeUsers(after, { users: asked })
+    assert.deepEqual(
+      results.map(({ errorCode }) => errorCode),
+      [0, 91, 92],
+    )
+  })
+
+  it('makes the first users only while there are none', () => {
+    const credential = withAlice.users.get(userKey(SHA_512, 'alice'))!
+    const users: NewUser[] = [{ name: 'admin', mechanism: 'SCRAM-SHA-512', credential }]
+    assert.equal(firstUserRecords({ image: EMPTY_IMAGE }, users, random).length, 2)
+    assert.deepEqual(firstUserRecords({ image: withAlice }, users, random), [])
+    assert.deepEqual(firstUserRecords({ image: EMPTY_IMAGE }, [], random), [])
+  })
+})

@@ -1,0 +1,249 @@
+/** Validates and plans a new topic: its name, partition count, replica placement and settings. */
+import type { Random } from '../../base/random.ts'
+import { checkNewTopicConfigs, type Refused } from '../../config/alter.ts'
+import { type DescribedSetting, describeTopic } from '../../config/describe.ts'
+import type { Settings } from '../../config/settings.ts'
+import type { CreateTopicsRequest } from '../../kafka/api/19-create-topics.ts'
+import {
+  INVALID_PARTITIONS,
+  INVALID_REPLICA_ASSIGNMENT,
+  INVALID_REPLICATION_FACTOR,
+  INVALID_REQUEST,
+  POLICY_VIOLATION,
+  TOPIC_ALREADY_EXISTS,
+} from '../../wire/errors.ts'
+import { type BrokerImage, isActive, type MetadataImage, RESOURCE } from '../image/image.ts'
+import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
+import { directoryOn } from '../partitions/cluster-rules.ts'
+import { placeReplicas } from './placement.ts'
+import { checkCollision, checkTopicName, type LowerCaseNames } from './topic-names.ts'
+
+export type NewTopic = CreateTopicsRequest['topics'][number]
+export type Refusal = Refused
+
+/** Replicas by partition, the preferred leader first. */
+export type Assignments = readonly (readonly number[])[]
+
+export interface TopicPlan {
+  readonly assignments: Assignments
+  readonly configs: readonly MetadataRecord[]
+  readonly described: readonly DescribedSetting[]
+}
+
+/** The inputs for planning the topics of one request. */
+export interface PlanContext {
+  readonly image: MetadataImage
+  readonly settings: Settings
+  readonly random: Random
+  /** Topics created earlier in the same decision, keyed by normalized name. */
+  readonly planned: ReadonlyMap<string, string>
+  /** Undefined if the file system is case-sensitive. */
+  readonly lowerCase: LowerCaseNames | undefined
+  /** Number of partitions that this request may still create. */
+  readonly partitionsLeft: number
+  /** Caches config descriptions by overrides, since many topics in a request use the same ones. */
+  readonly described: Map<string, readonly DescribedSetting[]>
+}
+
+/** Limited as in Kafka, because a request must fit in one metadata batch. */
+export const PARTITIONS_PER_REQUEST_MAX = 10_000
+
+const TOO_MANY: Refusal = {
+  error: POLICY_VIOLATION,
+  message: `One request makes no more than ${PARTITIONS_PER_REQUEST_MAX} partitions.`,
+}
+
+export function planTopic(asked: NewTopic, context: PlanContext): TopicPlan | Refusal {
+  const { image, planned, settings, lowerCase } = context
+  const refused =
+    checkTopicName(asked.name) ??
+    checkIsNew(asked.name, image) ??
+    checkCollision(
+      asked.name,
+      (normalized) => planned.get(normalized) ?? image.normalizedNames.get(normalized),
+    ) ??
+    lowerCase?.check(asked.name)
+  if (refused !== undefined) return refused
+  const overrides = checkNewTopicConfigs([...asked.configs], settings)
+  if ('error' in overrides) return overrides
+  const assignments = asked.assignments.length > 0 ? asAsked(asked, image) : placed(asked, context)
+  if ('error' in assignments) return assignments
+  if (assignments.length > context.partitionsLeft) return TOO_MANY
+  return {
+    assignments,
+    configs: [...overrides].map(([name, value]) => ({
+      type: 'ConfigRecord' as const,
+      resourceType: RESOURCE.topic,
+      resourceName: asked.name,
+      name,
+      value,
+    })),
+    described: describedOnce(overrides, context),
+  }
+}
+
+function describedOnce(
+  overrides: ReadonlyMap<string, string>,
+  { described, settings }: PlanContext,
+): readonly DescribedSetting[] {
+  const key = JSON.stringify([...overrides])
+  let rows = described.get(key)
+  if (rows === undefined) {
+    rows = describeTopic(overrides, settings, null)
+    described.set(key, rows)
+  }
+  return rows
+}
+
+function checkIsNew(name: string, image: MetadataImage): Refusal | undefined {
+  if (!image.topics.has(name)) return undefined
+  return { error: TOPIC_ALREADY_EXISTS, message: `There is a topic '${name}' already.` }
+}
+
+/** Assigns replicas automatically. A count of -1 selects the broker's default. */
+function placed(asked: NewTopic, context: PlanContext): Assignments | Refusal {
+  const { settings, image, random } = context
+  if (asked.replicationFactor === 0 || asked.replicationFactor < -1) {
+    const message = 'A partition has at least one replica.'
+    return { error: INVALID_REPLICATION_FACTOR, message }
+  }
+  if (asked.numPartitions === 0 || asked.numPartitions < -1) {
+    const message = 'A topic has at least one partition.'
+    return { error: INVALID_PARTITIONS, message }
+  }
+  const count = asked.numPartitions === -1 ? settings.number('num.partitions') : asked.numPartitions
+  if (count > context.partitionsLeft) return TOO_MANY
+  const replicationFactor =
+    asked.replicationFactor === -1
+      ? settings.number('default.replication.factor')
+      : asked.replicationFactor
+  return placeOn({ image, settings }, count, replicationFactor, random)
+}
+
+/**
+ * Chooses brokers for `count` new partitions. A dedicated controller cannot serve clients, so it is
+ * used only if there are too few other nodes, and then as a fenced broker is: never as the leader.
+ */
+export function placeOn(
+  { image, settings }: Pick<PlanContext, 'image' | 'settings'>,
+  count: number,
+  replicationFactor: number,
+  random: Random,
+): Assignments | Refusal {
+  const controllerListeners = settings.list('controller.listener.names')
+  const isDedicated = (endpoints: BrokerImage['endpoints']) =>
+    endpoints.length > 0 && endpoints.every(({ name }) => controllerListeners.includes(name))
+  const nodes = [...image.brokers.values()].filter((broker) => !isCordoned(broker))
+  const serving = nodes.filter(({ endpoints }) => !isDedicated(endpoints))
+  const brokers = serving.length >= replicationFactor ? serving : nodes
+  const assignments = placeReplicas({
+    count,
+    replicationFactor,
+    random,
+    brokers: brokers.map(({ id, rack, endpoints, isFenced, isInControlledShutdown }) => ({
+      id,
+      rack,
+      host: endpoints[0]?.host ?? null,
+      isFenced: isFenced || isInControlledShutdown || isDedicated(endpoints),
+    })),
+  })
+  if (typeof assignments !== 'string') return assignments
+  return { error: INVALID_REPLICATION_FACTOR, message: assignments }
+}
+
+/** Returns true if all of the broker's directories are closed to new replicas (KIP-1066). */
+function isCordoned(broker: BrokerImage): boolean {
+  return (
+    broker.logDirs.length > 0 &&
+    broker.logDirs.every((directory) => broker.cordonedLogDirs.includes(directory))
+  )
+}
+
+function asAsked(asked: NewTopic, image: MetadataImage): Assignments | Refusal {
+  const specified = 'Where the replicas are given, '
+  if (asked.replicationFactor !== -1) {
+    const message = `${specified}the replication factor is -1.`
+    return { error: INVALID_REQUEST, message }
+  }
+  if (asked.numPartitions !== -1) {
+    return { error: INVALID_REQUEST, message: `${specified}the number of partitions is -1.` }
+  }
+  const assignments = new Map<number, readonly number[]>()
+  for (const { partitionIndex, brokerIds } of asked.assignments) {
+    if (assignments.has(partitionIndex)) {
+      const message = `The replicas of partition ${partitionIndex} are given twice`
+      return { error: INVALID_REPLICA_ASSIGNMENT, message }
+    }
+    assignments.set(partitionIndex, [...brokerIds])
+  }
+  const inOrder: (readonly number[])[] = []
+  for (let index = 0; index < assignments.size; index++) {
+    const replicas = assignments.get(index)
+    if (replicas === undefined) {
+      const message = 'partitions are counted from 0, and none is left out'
+      return { error: INVALID_REPLICA_ASSIGNMENT, message }
+    }
+    inOrder.push(replicas)
+  }
+  return checkAssignments(inOrder, inOrder[0]!.length, 0, image) ?? inOrder
+}
+
+/** Validates a manual assignment for the partitions starting at index `first`. */
+export function checkAssignments(
+  assignments: Assignments,
+  replicationFactor: number,
+  first: number,
+  image: MetadataImage,
+): Refusal | undefined {
+  const refused = (message: string) => ({ error: INVALID_REPLICA_ASSIGNMENT, message })
+  const includes = 'The given replicas have'
+  for (const [at, replicas] of assignments.entries()) {
+    if (replicas.length === 0) return refused(`${includes} nobody for a partition.`)
+    const seen = new Set<number>()
+    for (const id of [...replicas].sort((one, other) => one - other)) {
+      if (!image.brokers.has(id)) {
+        return refused(`${includes} broker ${id}, which is not there.`)
+      }
+      if (seen.has(id)) return refused(`${includes} broker ${id} twice.`)
+      seen.add(id)
+    }
+    if (replicas.length !== replicationFactor) {
+      return refused(
+        `${includes} ${replicas.length} brokers for one partition ` +
+          `and ${replicationFactor} for those before it.`,
+      )
+    }
+    if (!replicas.some((id) => isActive(image, id))) {
+      return refused(`No broker that is given for partition ${first + at} is there to lead it.`)
+    }
+  }
+  return undefined
+}
+
+/** Returns the records for new partitions starting at index `first`. */
+export function partitionRecords(
+  topicId: string,
+  first: number,
+  assignments: Assignments,
+  image: MetadataImage,
+): MetadataRecord[] {
+  return assignments.map((replicas, at) => {
+    const isr = replicas.filter((id) => isActive(image, id))
+    return {
+      type: 'PartitionRecord' as const,
+      partitionId: first + at,
+      topicId,
+      replicas: [...replicas],
+      isr,
+      removingReplicas: [],
+      addingReplicas: [],
+      leader: isr[0] ?? NO_LEADER,
+      leaderRecoveryState: 0,
+      leaderEpoch: 0,
+      partitionEpoch: 0,
+      directories: replicas.map((id) => directoryOn(image.brokers.get(id))),
+      eligibleLeaderReplicas: null,
+      lastKnownElr: null,
+    }
+  })
+}

@@ -1,0 +1,55 @@
+/**
+ * Authorizes clients with the ACLs in this node's metadata. The authorizer is updated lazily before
+ * each check, so a check never uses ACLs older than the image.
+ */
+import type { DescribeAclsRequest, DescribeAclsResponse } from '../../kafka/api/29-describe-acls.ts'
+import type { RightsPort } from '../../kafka/control.ts'
+import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
+import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
+import { describeAcls } from '../../metadata/security/acls.ts'
+import { Authorizer, type AuthorizerOptions, type Subject } from '../../security/authorizer.ts'
+
+export class NodeRights implements RightsPort {
+  readonly #quorum: Pick<MetadataQuorum, 'image'>
+  readonly #authorizer: Authorizer
+  #acls = EMPTY_IMAGE.acls
+  #epoch = 0
+
+  constructor(quorum: Pick<MetadataQuorum, 'image'>, options: AuthorizerOptions) {
+    this.#quorum = quorum
+    this.#authorizer = new Authorizer(options)
+  }
+
+  epoch(): number {
+    const { acls } = this.#quorum.image
+    if (acls === this.#acls) return this.#epoch
+    for (const { before, after } of acls.changesSince(this.#acls)) {
+      if (before !== undefined) this.#authorizer.remove(before)
+      if (after !== undefined) this.#authorizer.add(after)
+    }
+    this.#acls = acls
+    return ++this.#epoch
+  }
+
+  allows(subject: Subject, operation: number, resourceType: number, name: string): boolean {
+    this.epoch()
+    return this.#authorizer.allows(subject, operation, resourceType, name)
+  }
+
+  allowsAny(subject: Subject, operation: number, resourceType: number): boolean {
+    this.epoch()
+    return this.#authorizer.allowsAny(subject, operation, resourceType)
+  }
+
+  topicOf(id: string): string | undefined {
+    return this.#quorum.image.topicNames.get(id)
+  }
+
+  hasTopic(name: string): boolean {
+    return this.#quorum.image.topics.has(name)
+  }
+
+  describe(request: DescribeAclsRequest): DescribeAclsResponse {
+    return describeAcls(this.#quorum.image, request)
+  }
+}

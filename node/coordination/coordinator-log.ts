@@ -1,0 +1,141 @@
+/**
+ * A partition of an internal topic, as its coordinator uses it during one leader epoch.
+ *
+ * Invariant: nothing is appended through this object in another epoch, even if this node leads
+ * again, because its coordinator has not replayed the records written in between.
+ */
+import { assert } from '../../base/assert.ts'
+import type { AppendResult, CoordinatorLog, LogTable } from '../../coordinator/log.ts'
+import { AppendOutcome, type PartitionLog, ReadPlan } from '../../log/partition-log.ts'
+import type { AckWaiter } from '../../replication/leader/delayed-produce.ts'
+import type { Partition } from '../../replication/partition.ts'
+import {
+  errorName,
+  KAFKA_STORAGE_ERROR,
+  NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+  NOT_LEADER_OR_FOLLOWER,
+} from '../../wire/errors.ts'
+
+interface Waiting {
+  readonly lastOffset: number
+  readonly callback: (error: number) => void
+}
+
+export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
+  readonly leaderEpoch: number
+  readonly table?: LogTable
+  readonly #partition: Partition
+  readonly #outcome = new AppendOutcome()
+  /** Appends that wait for replication, keyed by slot, in append order. */
+  readonly #waiting = new Map<number, Waiting>()
+  #nextSlot = 0
+
+  constructor(partition: Partition, table?: LogTable) {
+    assert(partition.isLeader, 'a coordinator runs where its partition is led')
+    this.#partition = partition
+    this.leaderEpoch = partition.leaderEpoch
+    if (table !== undefined) this.table = table
+  }
+
+  get logStartOffset(): number {
+    return this.#partition.logStartOffset
+  }
+
+  get logEndOffset(): number {
+    return this.#partition.logEndOffset
+  }
+
+  get maxBatchBytes(): number {
+    return this.#partition.log.config.maxMessageBytes
+  }
+
+  get holdsLease(): boolean {
+    return this.#partition.leaderEpoch === this.leaderEpoch && this.#partition.holdsLease
+  }
+
+  refusal(): number {
+    if (this.#partition.leaderEpoch !== this.leaderEpoch) return NOT_LEADER_OR_FOLLOWER
+    return this.#partition.refusal(-1)
+  }
+
+  append(batch: Buffer): AppendResult {
+    if (this.#partition.leaderEpoch !== this.leaderEpoch) {
+      return { error: NOT_LEADER_OR_FOLLOWER, lastOffset: -1 }
+    }
+    this.#partition.appendAsCoordinator(batch, this.#outcome)
+    const { error, lastOffset } = this.#outcome
+    return { error, lastOffset: error === 0 ? lastOffset : -1 }
+  }
+
+  whenReplicated(lastOffset: number, callback: (error: number) => void): void {
+    const slot = this.#nextSlot
+    this.#nextSlot = (slot + 1) | 0
+    this.#waiting.set(slot, { lastOffset, callback })
+    this.#partition.awaitReplication(lastOffset, Number.POSITIVE_INFINITY, this, slot)
+  }
+
+  onAck(slot: number, error: number): void {
+    const waiting = this.#waiting.get(slot)
+    assert(waiting !== undefined, 'a wait is answered once')
+    if (error === NOT_ENOUGH_REPLICAS_AFTER_APPEND) {
+      // The records are in the log and will be committed once there are enough replicas again. A
+      // coordinator that discarded them now would contradict what it replays later.
+      this.#partition.awaitReplication(waiting.lastOffset, Number.POSITIVE_INFINITY, this, slot)
+      return
+    }
+    this.#waiting.delete(slot)
+    waiting.callback(error)
+  }
+
+  read(offset: number, limitBytes: number): Promise<Buffer> {
+    const { log } = this.#partition
+    return readBatches(log, offset, limitBytes, log.writtenOffset)
+  }
+
+  lastMarkerOffset(producerId: number): number {
+    return this.#partition.lastMarkerOffset(producerId)
+  }
+
+  isEmptyFrom(offset: number): boolean {
+    return isEmptyFrom(this.#partition.log, offset)
+  }
+}
+
+/** See `CoordinatorLog.isEmptyFrom`. */
+export function isEmptyFrom(log: PartitionLog, offset: number): boolean {
+  if (log.writtenOffset < log.logEndOffset) return false
+  const plan = new ReadPlan()
+  log.locate(offset, log.writtenOffset, plan)
+  return plan.error === 0 && plan.segment === undefined
+}
+
+const NOTHING = Buffer.alloc(0)
+
+/**
+ * Reads whole batches that end below `upTo`, for `CoordinatorLog.read`. Rejects with
+ * CoordinatorReadError, StorageError or CorruptionError.
+ */
+export async function readBatches(
+  log: PartitionLog,
+  offset: number,
+  limitBytes: number,
+  upTo: number,
+): Promise<Buffer> {
+  if (offset >= upTo) return NOTHING
+  const plan = new ReadPlan()
+  log.locate(offset, upTo, plan)
+  if (plan.error !== 0) throw new CoordinatorReadError(plan.error, offset)
+  const target = Buffer.allocUnsafe(Math.max(limitBytes, plan.firstBatchBytes))
+  const sizeBytes = await log.copyAsync(plan, upTo, target, 0, target.length)
+  return target.subarray(0, sizeBytes)
+}
+
+/** The partition's log cannot be read at the offset. `code` is a Kafka error code. */
+export class CoordinatorReadError extends Error {
+  override readonly name = 'CoordinatorReadError'
+  readonly code: number
+  constructor(code: number, offset: number) {
+    super(`the coordinator's log can't be read at offset ${offset} (${errorName(code)})`)
+    this.code = code === 0 ? KAFKA_STORAGE_ERROR : code
+  }
+}

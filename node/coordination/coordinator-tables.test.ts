@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { SILENT } from '../../base/logger.ts'
+import { SimClock } from '../../base/sim/clock.ts'
+import { SimDisk } from '../../base/sim/disk.ts'
+import { SimRandom } from '../../base/sim/random.ts'
+import { Scheduler } from '../../base/sim/scheduler.ts'
+import { loadLog } from '../../coordinator/load.ts'
+import { DEFAULT_LOG_CONFIG } from '../../log/config.ts'
+import { encodeBatch } from '../../log/format/records.ts'
+import { AppendOutcome } from '../../log/partition-log.ts'
+import { LogStore } from '../../log/store/store.ts'
+import { isEmptyFrom, readBatches } from './coordinator-log.ts'
+import { TableModel } from './testing/table-model.ts'
+
+const SEEDS = 12
+const LIVES = 10
+/** Each of these found a fault once, in the tables or in the model. */
+const ONCE_FAILED: readonly number[] = []
+/** What so many histories have to reach; else they prove little. */
+const REACHED = ['loads', 'topic', 'start', 'history', 'compacted', 'damaged', 'storage']
+
+describe('node/coordination/coordinator-tables', () => {
+  it(`loads as from the whole log in ${SEEDS} random histories`, async () => {
+    const reached = new Map<string, number>()
+    for (const seed of [...ONCE_FAILED, ...Array.from({ length: SEEDS }, (_, i) => i)]) {
+      const model = new TableModel(seed)
+      try {
+        await model.run(LIVES)
+      } catch (error) {
+        const history = model.trace.slice(-40).join('\n')
+        const message = error instanceof Error ? error.message : String(error)
+        throw new Error(`seed ${seed}: ${message}\n${history}`, { cause: error })
+      }
+      for (const [name, count] of model.reached) {
+        reached.set(name, (reached.get(name) ?? 0) + count)
+      }
+    }
+    for (const name of REACHED) assert.ok((reached.get(name) ?? 0) > 0, `${name} was reached`)
+  })
+
+  it('a load ends where compaction took records for the sake of others that were lost', async () => {
+    const scheduler = new Scheduler()
+    const clock = new SimClock(scheduler)
+    const random = new SimRandom(1)
+    const disk = new SimDisk({ random, scheduler })
+    const parts = { disk, clock, random, logger: SILENT, maybe: () => false }
+    const cleaning = { intervalMs: 50 }
+    const store = await scheduler.complete(
+      LogStore.open({ directories: ['/data'], parts, checkpointMs: 50, cleaning }),
+    )
+    const compacted = { isCompacted: true, isDeleted: false, deleteRetentionMs: 0 }
+    const config = { ...DEFAULT_LOG_CONFIG, ...compacted, segmentBytes: 300 }
+    const topicId = 'A'.repeat(22)
+    const log = await scheduler.complete(
+      store.create({ topic: 't', partition: 0, topicId, config }),
+    )
+    const append = (value: string | null) => {
+      const bytes = value === null ? null : Buffer.from(value)
+      const batch = encodeBatch([
+        { timestampMs: clock.nowMs(), key: Buffer.from('k'), value: bytes },
+      ])
+      const origin = 'coordinator' as const
+      const context = { leaderEpoch: 0, nowMs: clock.nowMs(), origin, allowsZstd: true }
+      log.append(batch, 0, batch.length, context, new AppendOutcome())
+      log.write()
+    }
+    append('a')
+    for (let i = 0; i < 3; i++) append('x'.repeat(300)) // each in a segment of its own
+    await scheduler.complete(log.sync())
+    store.startMaintenance(() => log.syncedOffset)
+    await scheduler.runUntil(() => log.compactions > 0, 10_000)
+    // An unclean election takes what had outdated the first record.
+    await scheduler.complete(log.truncateTo(1))
+    assert.equal(log.logEndOffset, 1)
+    const load = loadLog({
+      log: {
+        logStartOffset: 0,
+        logEndOffset: 1,
+        read: (offset, limitBytes) => readBatches(log, offset, limitBytes, log.writtenOffset),
+        isEmptyFrom: (offset) => isEmptyFrom(log, offset),
+      },
+      clock,
+      isWanted: () => true,
+      replay: () => assert.fail('nothing is left'),
+      forget: () => {},
+    })
+    assert.equal(await scheduler.complete(load, 1000), 0)
+    await scheduler.complete(store.close())
+  })
+})

@@ -1,0 +1,169 @@
+/**
+ * The group and transaction coordinators of this node. Each is active for the partitions of its
+ * internal topic that this node leads, and all receive the same leadership and metadata events.
+ */
+
+import type { Logger } from '../../base/logger.ts'
+import type { Turn } from '../../base/turn.ts'
+import type { World } from '../../base/world.ts'
+import type { Settings } from '../../config/settings.ts'
+import type { Coordinator, InternalTopic } from '../../coordinator/coordinator.ts'
+import { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts'
+import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
+import { partitionOf } from '../../coordinator/runtime.ts'
+import type { Tables } from '../../coordinator/snapshots/table-store.ts'
+import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
+import { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts'
+import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
+import type { Failure } from '../../kafka/api/define.ts'
+import type { Admission } from '../../kafka/control.ts'
+import type { MetadataDelta } from '../../metadata/image/apply.ts'
+import { allowsTransactions } from '../../metadata/image/features.ts'
+import type { MetadataImage } from '../../metadata/image/image.ts'
+import {
+  COORDINATOR_NOT_AVAILABLE,
+  NONE,
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+} from '../../wire/errors.ts'
+import type { NodeTopics } from '../adapters/topics.ts'
+import type { ClusterMember } from '../cluster-member.ts'
+import { groupOptions, transactionOptions } from '../options.ts'
+import type { Partitions } from '../replicas/partitions.ts'
+import { PartitionCoordinatorLog } from './coordinator-log.ts'
+import { coordinatorTables, tableLog } from './coordinator-tables.ts'
+import { PlacesOfTopic } from './internal-topics.ts'
+import type { ProducerIds } from './producer-ids.ts'
+import { TransactionCalls } from './transaction-calls.ts'
+import { TransactionMarkers } from './transaction-markers.ts'
+
+export interface CoordinatorsParts {
+  readonly world: World
+  readonly turn: Turn
+  readonly settings: Settings
+  readonly logger: Logger
+  readonly partitions: Partitions
+  readonly topics: NodeTopics
+  readonly producerIds: ProducerIds
+  readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch'>
+}
+
+/** The request context for calls that another node makes on behalf of a client. */
+const OF_NODE = { apiVersion: addPartitionsToTxn.versions[1], connectionId: -1 }
+
+/**
+ * Releases without transactions return the same code, so a client gets the same result from every
+ * node during an upgrade. It is also the only code that librdkafka does not retry forever.
+ */
+function transactionsDisabled(
+  image: MetadataImage,
+  member: CoordinatorsParts['member'],
+): Failure | undefined {
+  if (allowsTransactions(image, image.topics.has(TRANSACTIONS_TOPIC.name))) return undefined
+  if (member.brokerEpoch(image) < 0) {
+    // The metadata of a starting node may not have the current level yet.
+    return { errorCode: COORDINATOR_NOT_AVAILABLE, message: 'The node is still starting.' }
+  }
+  return {
+    errorCode: TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+    message:
+      'Transactions are disabled because the feature transaction.version is 0. Upgrade all ' +
+      'nodes, then run `odradek cluster finalize`.',
+  }
+}
+
+export class Coordinators {
+  readonly groups: GroupCoordinator
+  readonly transactions: TransactionCoordinator
+  readonly transactionCalls: TransactionCalls
+  readonly tables: Tables
+  readonly #byTopic: ReadonlyMap<string, Coordinator>
+
+  constructor(parts: CoordinatorsParts) {
+    const { world, turn, settings, logger, partitions, topics, member } = parts
+    const { random, maybe } = world
+    // Stored group and transaction state expires by cluster time.
+    const clock = member.mesh.time.asClock()
+    const expiryMs = () => member.mesh.time.expiryMs()
+    const common = { clock, expiryMs, turn, random, logger, maybe }
+    const places = ({ name }: InternalTopic) => new PlacesOfTopic(name, partitions, topics)
+    const groupPlaces = places(OFFSETS_TOPIC)
+    const markers = new TransactionMarkers(clock, logger, partitions, (name) =>
+      this.#byTopic.get(name),
+    )
+    const admit = async (admission: Admission) => {
+      const error = await this.transactionCalls.admit(admission)
+      return error === NONE ? markers.abortHanging(admission) : error
+    }
+    this.groups = new GroupCoordinator({
+      ...common,
+      options: groupOptions(settings),
+      topics: partitions,
+      places: groupPlaces,
+      admit,
+    })
+    this.transactionCalls = new TransactionCalls({
+      self: member.self,
+      clock,
+      logger,
+      partitions,
+      peer: (id) => member.mesh.peer(id),
+      addPartitions: (transaction) => this.transactions.addPartitions(OF_NODE, transaction),
+      writeMarkers: (request) => markers.write(request),
+    })
+    this.transactions = new TransactionCoordinator({
+      ...common,
+      options: transactionOptions(settings),
+      places: places(TRANSACTIONS_TOPIC),
+      markers: this.transactionCalls,
+      admit,
+      writeMarkers: (request) => markers.write(request),
+      offsetsOf: async (groupId) => {
+        if (groupPlaces.partitionCount() === 0) await groupPlaces.create()
+        const count = groupPlaces.partitionCount()
+        if (count === 0) return undefined
+        return { topic: OFFSETS_TOPIC.name, partition: partitionOf(groupId, count) }
+      },
+      producerId: () => parts.producerIds.take(),
+      disabled: () => transactionsDisabled(partitions.image, member),
+    })
+    const all: readonly Coordinator[] = [this.groups, this.transactions]
+    this.#byTopic = new Map(all.map((one) => [one.topic.name, one]))
+    const internalTopics = all.map(({ topic }) => topic)
+    this.tables = coordinatorTables({ world, settings, logger, partitions, internalTopics })
+  }
+
+  /** Returns undefined if the topic does not belong to a coordinator. */
+  topic(name: string): InternalTopic | undefined {
+    return this.#byTopic.get(name)?.topic
+  }
+
+  /** The load state of a partition's coordinator; undefined if the topic has no coordinator. */
+  phase(topic: string, partition: number) {
+    return this.#byTopic.get(topic)?.phase(partition)
+  }
+
+  /** Must be called before replicas are hosted, so that no leadership change is missed. */
+  follow(partitions: Partitions): void {
+    partitions.addLeadershipListener({
+      onLeading: (partition) => {
+        const coordinator = this.#byTopic.get(partition.topic)
+        if (coordinator === undefined) return
+        const table = this.tables.of(tableLog(partition, coordinator.topic))
+        coordinator.onLeadership(partition.index, new PartitionCoordinatorLog(partition, table))
+      },
+      onResigned: (topic, index) => this.#byTopic.get(topic)?.onResignation(index),
+    })
+  }
+
+  apply({ removedTopics }: MetadataDelta): void {
+    if (removedTopics.length === 0) return
+    const topics = removedTopics.map(({ name, id }) => ({ name, topicId: id }))
+    for (const coordinator of this.#byTopic.values()) coordinator.onTopicsDeleted?.(topics)
+  }
+
+  async close(): Promise<void> {
+    for (const coordinator of this.#byTopic.values()) coordinator.close()
+    this.transactionCalls.close()
+    await this.tables.close()
+  }
+}

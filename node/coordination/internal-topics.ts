@@ -1,0 +1,92 @@
+/** Automatic creation of internal topics and of topics that clients request by name. */
+import type { Settings } from '../../config/settings.ts'
+import type { CoordinatorPlaces, InternalTopic } from '../../coordinator/coordinator.ts'
+import type { AutoCreation, NodeTopics } from '../adapters/topics.ts'
+import type { Partitions } from '../replicas/partitions.ts'
+
+/** Returns the sizes and configs for automatically created topics. */
+export function autoCreation(
+  settings: Settings,
+  options: {
+    /** Number of registered brokers. */
+    brokerCount(): number
+    internalTopic(name: string): InternalTopic | undefined
+  },
+): AutoCreation {
+  const { brokerCount, internalTopic } = options
+  return {
+    isEnabled: settings.boolean('auto.create.topics.enable'),
+    sizeOf: (name) => {
+      const topic = internalTopic(name)
+      if (topic === undefined) return { partitions: -1, replicas: -1 }
+      const partitions = settings.number(topic.settings.partitions)
+      return { partitions, replicas: replicasOf(topic, settings, brokerCount()) }
+    },
+    configsOf: (name) => {
+      const topic = internalTopic(name)
+      return topic === undefined ? [] : configsOf(topic, settings, brokerCount())
+    },
+  }
+}
+
+/**
+ * Caps the replication factor at the cluster size, so that a single node works with the default of
+ * three. Voters that have not started yet are counted: the topic waits for them instead of being
+ * created with too few replicas.
+ */
+function replicasOf(topic: InternalTopic, settings: Settings, brokerCount: number): number {
+  const expected = Math.max(1, settings.voters.length, brokerCount)
+  return Math.min(settings.number(topic.settings.replicas), expected)
+}
+
+function configsOf(
+  topic: InternalTopic,
+  settings: Settings,
+  brokerCount: number,
+): { name: string; value: string }[] {
+  const configs = [
+    { name: 'cleanup.policy', value: 'compact' },
+    { name: 'compression.type', value: 'producer' },
+    { name: 'segment.bytes', value: String(settings.number(topic.settings.segmentBytes)) },
+    { name: 'max.message.bytes', value: String(topic.maxMessageBytes) },
+  ]
+  // Committed records survive the loss of any one node, even while another is offline.
+  const isSafe = replicasOf(topic, settings, brokerCount) >= 3
+  const minimum = topic.settings.minInsyncReplicas
+  const value = minimum === undefined ? '2' : String(settings.number(minimum))
+  return isSafe ? [...configs, { name: 'min.insync.replicas', value }] : configs
+}
+
+export class PlacesOfTopic implements CoordinatorPlaces {
+  readonly #name: string
+  readonly #partitions: Partitions
+  readonly #topics: NodeTopics
+  #creation: Promise<void> | undefined
+
+  constructor(name: string, partitions: Partitions, topics: NodeTopics) {
+    this.#name = name
+    this.#partitions = partitions
+    this.#topics = topics
+  }
+
+  partitionCount(): number {
+    return this.#partitions.topic(this.#name)?.partitionCount ?? 0
+  }
+
+  create(): Promise<void> {
+    this.#creation ??= this.#topics
+      .create(undefined, [this.#name])
+      .then(() => undefined)
+      .finally(() => {
+        this.#creation = undefined
+      })
+    return this.#creation
+  }
+
+  leader(partition: number, listener: string) {
+    const topic = this.#partitions.topic(this.#name)
+    if (topic === undefined) return undefined
+    const { leaderId } = this.#partitions.leader(topic, partition)
+    return this.#partitions.endpoint(leaderId, listener)
+  }
+}

@@ -1,0 +1,39 @@
+/** Hands out unique producer IDs from blocks that the controller allocates (KIP-98). */
+import type { AllocateProducerIdsResponse } from '../../kafka/api/67-allocate-producer-ids.ts'
+import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
+import { NONE } from '../../wire/errors.ts'
+
+export class ProducerIds {
+  readonly #allocate: () => Promise<AllocateProducerIdsResponse>
+  #next = 0
+  #end = 0
+  #allocation: Promise<void> | undefined
+
+  constructor(allocate: () => Promise<AllocateProducerIdsResponse>) {
+    this.#allocate = allocate
+  }
+
+  /** Returns undefined if the controller is unavailable. */
+  async take(): Promise<number | undefined> {
+    try {
+      while (this.#next >= this.#end) await this.#refill()
+    } catch (error) {
+      if (!(error instanceof NotLeaderError)) throw error
+      return undefined
+    }
+    return this.#next++
+  }
+
+  #refill(): Promise<void> {
+    this.#allocation ??= this.#allocate()
+      .then(({ errorCode, producerIdStart, producerIdLen }) => {
+        if (errorCode !== NONE) throw new NotLeaderError('this broker has to register again')
+        this.#next = producerIdStart
+        this.#end = producerIdStart + producerIdLen
+      })
+      .finally(() => {
+        this.#allocation = undefined
+      })
+    return this.#allocation
+  }
+}

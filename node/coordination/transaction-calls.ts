@@ -1,0 +1,414 @@
+/**
+ * Transaction calls between nodes. A partition leader asks the coordinator whether the partition
+ * belongs to a transaction, and the coordinator sends the commit or abort markers to the leaders.
+ *
+ * Invariants:
+ * - A marker is retried until it is written, its partition is deleted, or another coordinator takes
+ *   over.
+ * - A late marker is not written, since the next transaction may be open by then.
+ * - A coordinator adds only partitions that it knows, so an unknown one has been deleted.
+ */
+import { Backoff } from '../../base/backoff.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { partitionOf } from '../../coordinator/runtime.ts'
+import { Deadline, Timers } from '../../coordinator/timers.ts'
+import type { MarkerWriter, TransactionEnd } from '../../coordinator/transaction/options.ts'
+import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
+import {
+  type AddedTransaction,
+  addPartitionsToTxn,
+} from '../../kafka/api/24-add-partitions-to-txn.ts'
+import {
+  type WriteTxnMarkersRequest,
+  type WriteTxnMarkersResponse,
+  writeTxnMarkers,
+} from '../../kafka/api/27-write-txn-markers.ts'
+import type { Api } from '../../kafka/api/define.ts'
+import type { Admission } from '../../kafka/control.ts'
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+  ForwardError,
+} from '../../kafka/forward.ts'
+import { ProtocolError, transactRequest, transactResponse } from '../../proto/codecs.ts'
+import type { Hello, TransactRequest } from '../../proto/generated/messages.ts'
+import { CLUSTER_TRANSACT } from '../../proto/methods.ts'
+import {
+  CONCURRENT_TRANSACTIONS,
+  COORDINATOR_LOAD_IN_PROGRESS,
+  COORDINATOR_NOT_AVAILABLE,
+  errorName,
+  INVALID_PRODUCER_EPOCH,
+  INVALID_TOPIC_EXCEPTION,
+  INVALID_TXN_STATE,
+  LEADER_NOT_AVAILABLE,
+  NETWORK_EXCEPTION,
+  NONE,
+  NOT_COORDINATOR,
+  NOT_ENOUGH_REPLICAS,
+  NOT_LEADER_OR_FOLLOWER,
+  PRODUCER_FENCED,
+  TRANSACTION_ABORTABLE,
+} from '../../wire/errors.ts'
+import type { Infer, Struct, Written } from '../../wire/schema.ts'
+import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import type { Partitions } from '../replicas/partitions.ts'
+
+const ANSWER_WITHIN_MS = 10_000
+const RETRY_FIRST_MS = 20
+const RETRY_MAX_MS = 1000
+/** A marker that has been failing for this long is reported. Failovers take less time. */
+const STALLED_AFTER_MS = 30_000
+/** Maximum markers per call. The rest wait for the next call. */
+const MARKERS_MAX = 2000
+const NO_ORDER = { sequence: 0, leaderEpochs: [] }
+
+export interface TransactionCallsParts {
+  readonly self: SelfIdentity
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly partitions: Pick<Partitions, 'topic' | 'leader'>
+  peer(nodeId: number): RpcPeer
+  /** Calls this node's transaction coordinator. */
+  addPartitions(transaction: AddedTransaction): Promise<number>
+  /** Writes markers to this node's partitions. */
+  writeMarkers(request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>
+}
+
+interface Ending {
+  readonly end: TransactionEnd
+  readonly isWanted: () => boolean
+  readonly done: () => void
+  remaining: number
+}
+
+/** A marker that has yet to be written to one partition. */
+interface Telling {
+  readonly ending: Ending
+  readonly topic: string
+  readonly index: number
+  /** The epoch of the leader to which the marker is sent. */
+  leaderEpoch: number
+  /** Undefined until a call has failed. */
+  backoff?: Backoff
+  /** Monotonic time of the first failure. */
+  failingSinceMs?: number
+}
+
+export class TransactionCalls implements MarkerWriter {
+  failed = 0
+  readonly #parts: TransactionCallsParts
+  readonly #stalled = new Set<Telling>()
+  /** Markers waiting for the next call, by node. A node has an entry while a call is in flight. */
+  readonly #waiting = new Map<number, Telling[]>()
+  readonly #timers: Timers
+  #sequence = 0
+  /** The latest marker call received from each node. */
+  readonly #newest = new Map<
+    number,
+    { readonly incarnationId: string; readonly sequence: number }
+  >()
+
+  constructor(parts: TransactionCallsParts) {
+    this.#parts = parts
+    this.#timers = new Timers(parts.clock)
+  }
+
+  close(): void {
+    this.#timers.close()
+  }
+
+  get stalled(): number {
+    return this.#stalled.size
+  }
+
+  /** See TransactionsPort. */
+  async admit(admission: Admission): Promise<number> {
+    const { transactionalId, producerId, producerEpoch, topic, partition, adds } = admission
+    const { knowsAbortable = adds } = admission
+    const topics = [{ name: topic, partitions: [partition] }]
+    const asked = { transactionalId, producerId, producerEpoch, verifyOnly: !adds, topics }
+    const error = await this.#ask(asked)
+    switch (error) {
+      case TRANSACTION_ABORTABLE:
+        return knowsAbortable ? error : INVALID_TXN_STATE
+      // Not all clients retry these errors, but all retry NOT_ENOUGH_REPLICAS on the same node.
+      case CONCURRENT_TRANSACTIONS:
+        return adds ? error : NOT_ENOUGH_REPLICAS
+      case PRODUCER_FENCED: // not valid in a Produce response
+        return INVALID_PRODUCER_EPOCH
+      case COORDINATOR_LOAD_IN_PROGRESS:
+      case COORDINATOR_NOT_AVAILABLE:
+      case NOT_COORDINATOR:
+      case NETWORK_EXCEPTION:
+        return NOT_ENOUGH_REPLICAS
+      default:
+        return error
+    }
+  }
+
+  async #ask(transaction: AddedTransaction): Promise<number> {
+    const { partitions, self } = this.#parts
+    const topic = partitions.topic(TRANSACTIONS_TOPIC.name)
+    if (topic === undefined) return COORDINATOR_NOT_AVAILABLE
+    const index = partitionOf(transaction.transactionalId, topic.partitionCount)
+    const { leaderId } = partitions.leader(topic, index)
+    if (leaderId === self.nodeId) return this.#parts.addPartitions(transaction)
+    if (leaderId < 0) return COORDINATOR_NOT_AVAILABLE
+    const answer = await this.#call(leaderId, addPartitionsToTxn, { transactions: [transaction] })
+    const results = answer?.resultsByTransaction[0]?.topicResults[0]?.resultsByPartition
+    return results?.[0]?.partitionErrorCode ?? NETWORK_EXCEPTION
+  }
+
+  write(end: TransactionEnd, isWanted: () => boolean, done: () => void): void {
+    const ending: Ending = { end, isWanted, done, remaining: 1 }
+    for (const [topic, indexes] of end.partitions) {
+      for (const index of indexes) {
+        ending.remaining++
+        this.#tell({ ending, topic, index, leaderEpoch: -1 })
+      }
+    }
+    this.#settle(ending)
+  }
+
+  #settle(ending: Ending): void {
+    ending.remaining--
+    if (ending.remaining === 0 && ending.isWanted()) ending.done()
+  }
+
+  #tell(telling: Telling): void {
+    const { partitions } = this.#parts
+    const topic = partitions.topic(telling.topic)
+    if (topic === undefined || telling.index >= topic.partitionCount) {
+      this.#finish(telling) // the partition was deleted
+      return
+    }
+    const { leaderId, leaderEpoch } = partitions.leader(topic, telling.index)
+    if (leaderId < 0) {
+      this.#tellLater(telling, LEADER_NOT_AVAILABLE)
+      return
+    }
+    telling.leaderEpoch = leaderEpoch
+    const waiting = this.#waiting.get(leaderId)
+    if (waiting !== undefined) {
+      waiting.push(telling)
+      return
+    }
+    this.#waiting.set(leaderId, [telling])
+    void this.#serve(leaderId)
+  }
+
+  #finish(telling: Telling): void {
+    this.#stalled.delete(telling)
+    this.#settle(telling.ending)
+  }
+
+  #isWanted(telling: Telling): boolean {
+    if (telling.ending.isWanted()) return true
+    this.#stalled.delete(telling)
+    return false
+  }
+
+  /**
+   * The topic takes no transactional records, so there is nothing for a marker to end. Earlier
+   * releases let a producer add such a topic to its transaction.
+   */
+  #skip(telling: Telling, errorCode: number): void {
+    this.failed++
+    this.#parts.logger.warn('Skipping a transaction marker for a topic that cannot hold one', {
+      event: 'transaction.marker_skipped',
+      ...logFields(telling, errorCode),
+    })
+    this.#finish(telling)
+  }
+
+  /** Giving up would leave the transaction open in the partition, so the retries never end. */
+  #tellLater(telling: Telling, errorCode: number): void {
+    const { clock, logger } = this.#parts
+    telling.failingSinceMs ??= clock.monotonicMs()
+    const failingMs = clock.monotonicMs() - telling.failingSinceMs
+    if (failingMs >= STALLED_AFTER_MS && !this.#stalled.has(telling)) {
+      this.#stalled.add(telling)
+      this.failed++
+      logger.warn('Failed to write a transaction marker; still retrying', {
+        event: 'transaction.marker_stalled',
+        ...logFields(telling, errorCode),
+      })
+    }
+    telling.backoff ??= new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
+    const again = new Deadline(() => {
+      if (this.#isWanted(telling)) this.#tell(telling)
+    })
+    this.#timers.set(again, telling.backoff.next())
+  }
+
+  /** Keeps one call in flight per node, and batches the markers that arrive in the meantime. */
+  async #serve(nodeId: number): Promise<void> {
+    await Promise.resolve() // let all markers of a transaction join the first call
+    for (;;) {
+      const waiting = this.#waiting.get(nodeId)!
+      const now = waiting.splice(0, MARKERS_MAX).filter((telling) => this.#isWanted(telling))
+      if (now.length === 0 && waiting.length === 0) {
+        this.#waiting.delete(nodeId)
+        return
+      }
+      if (now.length > 0) await this.#send(nodeId, now)
+    }
+  }
+
+  async #send(nodeId: number, tellings: readonly Telling[]): Promise<void> {
+    const { self, writeMarkers } = this.#parts
+    const request = { markers: tellings.map(markerOf) }
+    const answer =
+      nodeId === self.nodeId
+        ? await writeMarkers(request)
+        : await this.#call(nodeId, writeTxnMarkers, request, {
+            sequence: ++this.#sequence,
+            leaderEpochs: tellings.map(({ leaderEpoch }) => leaderEpoch),
+          })
+    tellings.forEach((telling, i) => {
+      const errorCode = answer?.markers[i]?.topics[0]?.partitions[0]?.errorCode ?? NETWORK_EXCEPTION
+      // INVALID_PRODUCER_EPOCH: a later epoch has written there, so the transaction has ended.
+      if (errorCode === NONE || errorCode === INVALID_PRODUCER_EPOCH) this.#finish(telling)
+      else if (errorCode === INVALID_TOPIC_EXCEPTION) this.#skip(telling, errorCode)
+      else this.#tellLater(telling, errorCode)
+    })
+  }
+
+  /** Returns undefined if the node does not respond. */
+  async #call<Q extends Struct, S extends Struct>(
+    nodeId: number,
+    api: Api<Q, S>,
+    request: Written<Q>,
+    order: Pick<TransactRequest, 'sequence' | 'leaderEpochs'> = NO_ORDER,
+  ): Promise<Infer<S> | undefined> {
+    const { self, peer, logger } = this.#parts
+    try {
+      const hello = helloOf(self, nodeId)
+      const encoded = encodeRequest(api, request)
+      const bytes = transactRequest.encode({ hello, request: encoded, ...order })
+      const answer = await peer(nodeId).call(CLUSTER_TRANSACT, bytes, ANSWER_WITHIN_MS)
+      return decodeResponse(api, transactResponse.decode(answer).response as Buffer)
+    } catch (error) {
+      const isOfPeer = error instanceof ProtocolError || error instanceof ForwardError
+      if (!(error instanceof RpcError) && !isOfPeer) throw error
+      const { message } = error
+      logger.debug('A node did not answer about a transaction.', { node: nodeId, error: message })
+      return undefined
+    }
+  }
+
+  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
+  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+    const { self } = this.#parts
+    const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
+    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    if (sequence > 0 && this.#isLate(hello!, sequence)) {
+      throw new RpcError('denied', 'a later call has overtaken this one')
+    }
+    try {
+      const response = await this.#answer(request as Buffer, leaderEpochs)
+      return transactResponse.encode({ hello: helloOf(self, hello?.nodeId ?? ANY_NODE), response })
+    } catch (error) {
+      if (error instanceof ForwardError) throw new RpcError('denied', error.message)
+      throw error
+    }
+  }
+
+  #isLate({ nodeId, incarnationId }: Hello, sequence: number): boolean {
+    const newest = this.#newest.get(nodeId)
+    if (newest?.incarnationId === incarnationId && sequence <= newest.sequence) return true
+    this.#newest.set(nodeId, { incarnationId, sequence })
+    return false
+  }
+
+  async #answer(bytes: Buffer, leaderEpochs: readonly number[]): Promise<Buffer> {
+    const { api, version, request } = decodeRequest(bytes)
+    if (api.key === writeTxnMarkers.key) {
+      const response = await this.#writeMarkers(request as WriteTxnMarkersRequest, leaderEpochs)
+      return encodeResponse(writeTxnMarkers, version, response)
+    }
+    if (api.key !== addPartitionsToTxn.key) {
+      throw new ForwardError('unsupported', `${api.name} is not asked among nodes`)
+    }
+    const { transactions } = request as { transactions: readonly AddedTransaction[] }
+    const resultsByTransaction = await Promise.all(
+      transactions.map(async (one) => {
+        const partitionErrorCode = this.#isKnown(one)
+          ? await this.#parts.addPartitions(one)
+          : COORDINATOR_NOT_AVAILABLE
+        const topicResults = one.topics.map(({ name, partitions }) => {
+          const results = partitions.map((partitionIndex) => ({
+            partitionIndex,
+            partitionErrorCode,
+          }))
+          return { name, resultsByPartition: results }
+        })
+        return { transactionalId: one.transactionalId, topicResults }
+      }),
+    )
+    const response = { errorCode: NONE, resultsByTransaction }
+    return encodeResponse(addPartitionsToTxn, version, response)
+  }
+
+  /** Rejects markers for partitions whose leader epoch differs from the one they were sent for. */
+  async #writeMarkers(
+    { markers }: WriteTxnMarkersRequest,
+    leaderEpochs: readonly number[],
+  ): Promise<WriteTxnMarkersResponse> {
+    const { partitions, writeMarkers } = this.#parts
+    const isMoved = markers.map(({ topics }, i) => {
+      const [{ name, partitionIndexes } = NO_PLACE] = topics
+      const topic = partitions.topic(name)
+      if (topic === undefined || leaderEpochs[i] === undefined) return false
+      return partitions.leader(topic, partitionIndexes[0] ?? -1).leaderEpoch !== leaderEpochs[i]
+    })
+    const written = await writeMarkers({ markers: markers.filter((_, i) => !isMoved[i]) })
+    const answers = written.markers.values()
+    return {
+      markers: markers.map((one, i) => (isMoved[i] ? movedAnswer(one) : answers.next().value!)),
+    }
+  }
+
+  /** Whether all partitions exist in the local metadata, which may be older than the caller's. */
+  #isKnown({ topics }: AddedTransaction): boolean {
+    return topics.every(({ name, partitions }) => {
+      const count = this.#parts.partitions.topic(name)?.partitionCount ?? 0
+      return partitions.every((index) => index < count)
+    })
+  }
+}
+
+const NO_PLACE = { name: '', partitionIndexes: [] }
+
+function movedAnswer({ producerId, topics }: WriteTxnMarkersRequest['markers'][number]) {
+  const refused = topics.map(({ name, partitionIndexes }) => ({
+    name,
+    partitions: partitionIndexes.map((partitionIndex) => {
+      return { partitionIndex, errorCode: NOT_LEADER_OR_FOLLOWER }
+    }),
+  }))
+  return { producerId, topics: refused }
+}
+
+function logFields({ ending, topic, index }: Telling, errorCode: number) {
+  const { transactionalId, producerId } = ending.end
+  return { transactionalId, producerId, topic, partition: index, error: errorName(errorCode) }
+}
+
+function markerOf({ ending, topic, index }: Telling): WriteTxnMarkersRequest['markers'][number] {
+  const { producerId, producerEpoch, coordinatorEpoch, isCommit, version } = ending.end
+  return {
+    producerId,
+    producerEpoch,
+    coordinatorEpoch,
+    transactionResult: isCommit,
+    transactionVersion: version,
+    topics: [{ name: topic, partitionIndexes: [index] }],
+  }
+}

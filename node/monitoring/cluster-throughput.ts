@@ -1,0 +1,122 @@
+/**
+ * Throughput of the whole cluster. Each node knows the rates of the partitions that it leads, and
+ * the node that serves a request asks the others. The total covers exactly the listed partitions;
+ * nodes that did not respond in time are reported separately.
+ */
+import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import type { MetadataImage } from '../../metadata/image/image.ts'
+import { ProtocolError, throughputRequest, throughputResponse } from '../../proto/codecs.ts'
+import type { ThroughputResponse } from '../../proto/generated/messages.ts'
+import { CLUSTER_THROUGHPUT } from '../../proto/methods.ts'
+import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import type { PartitionRate, Throughput, ThroughputMeter } from './throughput.ts'
+
+/** Limits how long a stalled node can delay an HTTP response. */
+const ANSWER_WITHIN_MS = 1000
+
+export interface ClusterThroughputParts {
+  readonly self: SelfIdentity
+  readonly meter: ThroughputMeter
+  image(): MetadataImage
+  peer(nodeId: number): RpcPeer
+}
+
+export interface ThroughputOfCluster extends Throughput {
+  /** Nodes that did not respond. The partitions that they lead are missing from the result. */
+  readonly unheard: readonly number[]
+}
+
+export class ClusterThroughput {
+  readonly #parts: ClusterThroughputParts
+  #underWay: Promise<ThroughputOfCluster> | undefined
+
+  constructor(parts: ClusterThroughputParts) {
+    this.#parts = parts
+  }
+
+  /** Never rejects. Concurrent calls share one result. */
+  read(): Promise<ThroughputOfCluster> {
+    this.#underWay ??= this.#read().finally(() => {
+      this.#underWay = undefined
+    })
+    return this.#underWay
+  }
+
+  /** Returns this node's rates to a peer. Rejects nodes of another cluster with RpcError. */
+  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+    const { self, meter } = this.#parts
+    const { hello } = throughputRequest.decode(bytes)
+    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    const { partitions, history } = meter.read()
+    return throughputResponse.encode({
+      hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
+      partitions: partitions.map(({ topic, partition, recordsPerSecond, bytesPerSecond }) => {
+        return { topic, partition, recordsPerSecond, bytesPerSecond }
+      }),
+      history: history.map(({ recordsPerSecond }) => recordsPerSecond),
+    })
+  }
+
+  async #read(): Promise<ThroughputOfCluster> {
+    const { self, meter, image } = this.#parts
+    const others = [...image().brokers.values()].filter(
+      ({ id, isFenced }) => id !== self.nodeId && !isFenced,
+    )
+    const unheard: number[] = []
+    const answers = await Promise.all(
+      others.map(async ({ id }) => {
+        const response = await this.#ask(id)
+        if (response === undefined) unheard.push(id)
+        return { id, response }
+      }),
+    )
+    const own = meter.read()
+    const rates = [...own.partitions]
+    const history = own.history.map((entry) => ({ ...entry }))
+    for (const { id, response } of answers) {
+      for (const rate of response?.partitions ?? []) rates.push({ ...rate, leader: id })
+      addFromTheEnd(history, response?.history ?? [])
+    }
+    const partitions = onceEach(rates, image())
+    const total = { recordsPerSecond: 0, bytesPerSecond: 0 }
+    for (const { recordsPerSecond, bytesPerSecond } of partitions) {
+      total.recordsPerSecond += recordsPerSecond
+      total.bytesPerSecond += bytesPerSecond
+    }
+    return { total, partitions, history, unheard: unheard.sort((a, b) => a - b) }
+  }
+
+  async #ask(nodeId: number): Promise<ThroughputResponse | undefined> {
+    const { self, peer } = this.#parts
+    const request = throughputRequest.encode({ hello: helloOf(self, nodeId) })
+    try {
+      const bytes = await peer(nodeId).call(CLUSTER_THROUGHPUT, request, ANSWER_WITHIN_MS)
+      return throughputResponse.decode(bytes)
+    } catch (error) {
+      if (error instanceof RpcError || error instanceof ProtocolError) return undefined
+      throw error
+    }
+  }
+}
+
+/** Just after a leader change, two nodes may report one partition. Keeps the leader's report. */
+function onceEach(rates: readonly PartitionRate[], image: MetadataImage): PartitionRate[] {
+  const found = new Map<string, PartitionRate>()
+  for (const rate of rates) {
+    const key = `${rate.topic}/${rate.partition}`
+    const leader = image.topics.get(rate.topic)?.partitions[rate.partition]?.leader
+    if (!found.has(key) || rate.leader === leader) found.set(key, rate)
+  }
+  return [...found.values()].sort((a, b) =>
+    a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
+  )
+}
+
+function addFromTheEnd(history: { recordsPerSecond: number }[], more: readonly number[]): void {
+  const shift = history.length - more.length
+  more.forEach((recordsPerSecond, at) => {
+    const entry = history[at + shift]
+    if (entry !== undefined) entry.recordsPerSecond += recordsPerSecond
+  })
+}

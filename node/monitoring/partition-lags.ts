@@ -1,0 +1,133 @@
+/**
+ * Measures consumer lag in the partitions that this node hosts, on behalf of group coordinators.
+ *
+ * The reads of one request are limited in bytes and time. Scans are kept between requests, so an
+ * offset that does not move costs no further reads, and a long run of aborted records is crossed
+ * over several requests.
+ */
+import type { Clock } from '../../base/clock.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { SCAN_READ_BYTES, UnreadRecords } from '../../kafka/client/unread-records.ts'
+import { ReadPlan } from '../../log/partition-log.ts'
+import type { CommittedPosition, PartitionLag } from '../../proto/generated/messages.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { NONE } from '../../wire/errors.ts'
+
+const REQUEST_BYTES_MAX = 32 * 1024 * 1024
+const REQUEST_MS_MAX = 500
+/** Keeps one partition from using the whole budget of a request. */
+const SCAN_BYTES_MAX = 8 * 1024 * 1024
+/** The cache has two generations, each with at most this many scans. */
+const GENERATION_SCANS_MAX = 20_000
+
+export const UNKNOWN_LAG: PartitionLag = { isKnown: false, records: 0, oldestTimestampMs: -1 }
+
+interface Scan {
+  readonly unread: UnreadRecords
+  /** Number of requests that ran out of budget before they reached this scan. */
+  deferrals: number
+}
+
+export interface PartitionLagsDeps {
+  readonly clock: Clock
+  find(topic: string, index: number): Partition | undefined
+}
+
+export class PartitionLags {
+  readonly #deps: PartitionLagsDeps
+  #scans = new Map<string, Scan>()
+  #olderScans = new Map<string, Scan>()
+  /** Rotates the order of reads, so that all offsets get a turn when the budget is too small. */
+  #rotation = 0
+
+  constructor(deps: PartitionLagsDeps) {
+    this.#deps = deps
+  }
+
+  /** Returns one result for each position, in the same order. */
+  async measure(positions: readonly CommittedPosition[]): Promise<PartitionLag[]> {
+    const { clock, find } = this.#deps
+    const rows = positions.map(({ topic, partition: index, offset }) => {
+      const partition = find(topic, index)
+      if (partition === undefined || !isReadable(partition)) return undefined
+      const endOffset = partition.lastStableOffset
+      return { partition, endOffset, scan: this.#scanOf(partition, offset, endOffset) }
+    })
+    const pending = rows.flatMap((row) => (row?.scan.unread.needsMore(row.endOffset) ? [row] : []))
+    const first = this.#rotation % Math.max(1, pending.length)
+    const ordered = [...pending.slice(first), ...pending.slice(0, first)]
+    ordered.sort((a, b) => b.scan.deferrals - a.scan.deferrals)
+    const deadlineMs = clock.monotonicMs() + REQUEST_MS_MAX
+    let budgetBytes = REQUEST_BYTES_MAX
+    const hasBudget = () => budgetBytes > 0 && clock.monotonicMs() < deadlineMs
+    for (const { partition, endOffset, scan } of ordered) {
+      if (!hasBudget()) {
+        scan.deferrals++
+        continue
+      }
+      scan.deferrals = 0
+      this.#rotation++
+      const floorBytes = budgetBytes - SCAN_BYTES_MAX
+      while (scan.unread.needsMore(endOffset) && budgetBytes > floorBytes && hasBudget()) {
+        const readBytes = await readNext(partition, scan.unread, endOffset)
+        if (readBytes === 0) break
+        budgetBytes -= readBytes
+      }
+    }
+    return rows.map((row) => {
+      if (row === undefined) return UNKNOWN_LAG
+      const { unread } = row.scan
+      const { oldestTimestampMs } = unread
+      return { isKnown: true, records: unread.lag(row.endOffset), oldestTimestampMs }
+    })
+  }
+
+  #scanOf(partition: Partition, offset: number, endOffset: number): Scan {
+    const { topic, topicId, index, leaderEpoch, logStartOffset, log } = partition
+    const fromOffset = Math.max(offset, logStartOffset)
+    // Only truncation and compaction change the records below the last stable offset.
+    const key = [topic, topicId, index, leaderEpoch, log.compactions, fromOffset].join('/')
+    const scan = this.#scans.get(key) ??
+      this.#olderScans.get(key) ?? { unread: new UnreadRecords(fromOffset), deferrals: 0 }
+    if (fromOffset >= endOffset) return scan
+    if (this.#scans.size >= GENERATION_SCANS_MAX) {
+      this.#olderScans = this.#scans
+      this.#scans = new Map()
+    }
+    this.#scans.set(key, scan)
+    return scan
+  }
+}
+
+function isReadable({ state, log }: Partition): boolean {
+  return (state === 'leading' || state === 'following') && !log.isClosed
+}
+
+/** Advances the scan by one read. Returns the bytes read, or 0 if the scan cannot continue now. */
+async function readNext(
+  partition: Partition,
+  unread: UnreadRecords,
+  endOffset: number,
+): Promise<number> {
+  if (!isReadable(partition)) return 0
+  const { log } = partition
+  const fromOffset = unread.position
+  const plan = new ReadPlan()
+  try {
+    log.locate(fromOffset, endOffset, plan)
+    if (plan.error !== NONE) return 0
+    if (plan.firstBatchBytes === 0) {
+      unread.skipTo(Math.min(endOffset, log.writtenOffset))
+      return 0
+    }
+    const buffer = Buffer.allocUnsafe(Math.max(plan.firstBatchBytes, SCAN_READ_BYTES))
+    const bytes = await log.copyAsync(plan, endOffset, buffer, 0, buffer.length)
+    if (bytes === 0 || !isReadable(partition)) return 0
+    unread.scan(buffer.subarray(0, bytes), log.abortedTransactions(fromOffset, plan.nextOffset))
+    return bytes
+  } catch (error) {
+    // The offsets that cannot be read count as unread records.
+    if (error instanceof CorruptionError || error instanceof StorageError) return 0
+    throw error
+  }
+}

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict'
+import { ThroughputMeter } from './throughput.ts'
+
+const flowOf = (index: number, isLeader = true) => {
+  return { topic: 't', index, isLeader, recordsIn: 0, bytesIn: 0 }
+}
+
+describe('node/monitoring/throughput', () => {
+  it('gives rates a partition, and a total that is their sum', () => {
+    const meter = new ThroughputMeter(1)
+    const flows = [0, 1].map((index) => flowOf(index))
+    for (let second = 0; second < 30; second++) {
+      meter.sample(flows, second * 1000, second * 1000)
+      flows[0]!.recordsIn += 100
+      flows[1]!.recordsIn += 50
+      flows[1]!.bytesIn += 5000
+    }
+    const { total, partitions } = meter.read()
+    assert.deepEqual(
+      partitions.map((partition) => partition.recordsPerSecond),
+      [100, 50],
+    )
+    assert.equal(total.recordsPerSecond, 150)
+    assert.equal(total.bytesPerSecond, 5000)
+  })
+
+  it('shows the first records of a new topic', () => {
+    const meter = new ThroughputMeter(1)
+    meter.sample([], 0, 0)
+    const flow = { ...flowOf(0), recordsIn: 100, bytesIn: 5000 }
+    meter.sample([flow], 1000, 1000)
+    assert.deepEqual(meter.read().total, { recordsPerSecond: 100, bytesPerSecond: 5000 })
+    assert.equal(meter.read().history.at(-1)?.recordsPerSecond, 100)
+    for (let second = 2; second <= 10; second++) {
+      meter.sample([flow], second * 1000, second * 1000)
+      assert.equal(meter.read().total.recordsPerSecond, 100 / second)
+    }
+    meter.sample([flow], 11_000, 11_000)
+    assert.equal(meter.read().total.recordsPerSecond, 0)
+  })
+
+  it('counts for a leader that returns what came since, from the first second on', () => {
+    const meter = new ThroughputMeter(1)
+    const flow = { ...flowOf(0), recordsIn: 1_000_000 }
+    meter.sample([flow], 0, 0)
+    flow.isLeader = false
+    for (let second = 1; second <= 3; second++) meter.sample([flow], second * 1000, second * 1000)
+    assert.deepEqual(meter.read().partitions, [])
+    flow.isLeader = true
+    flow.recordsIn += 70
+    meter.sample([flow], 4000, 4000)
+    assert.equal(meter.read().total.recordsPerSecond, 70)
+  })
+
+  it('forgets a partition that does not lie here any more', () => {
+    const meter = new ThroughputMeter(1)
+    meter.sample([flowOf(0)], 0, 0)
+    meter.sample([], 1000, 1000)
+    assert.deepEqual(meter.read().partitions, [])
+    assert.equal(meter.read().history.length, 2)
+  })
+})

@@ -1,0 +1,117 @@
+/**
+ * Measures the inbound rate of each partition that this node leads, and their total. Rates cover
+ * the last ten seconds, or the time since this node became leader. Totals are kept for 15 minutes.
+ */
+import { assert } from '../../base/assert.ts'
+
+const WINDOW_SECONDS = 10
+const HISTORY_SECONDS = 15 * 60
+
+/** A hosted partition. Its counters start at 0 and grow while this node leads it. */
+export interface Flow {
+  readonly topic: string
+  readonly index: number
+  readonly isLeader: boolean
+  readonly recordsIn: number
+  readonly bytesIn: number
+}
+
+export interface PartitionRate {
+  readonly topic: string
+  readonly partition: number
+  readonly leader: number
+  readonly recordsPerSecond: number
+  readonly bytesPerSecond: number
+}
+
+export interface Throughput {
+  readonly total: { readonly recordsPerSecond: number; readonly bytesPerSecond: number }
+  readonly partitions: readonly PartitionRate[]
+  /** One entry per second, oldest first. */
+  readonly history: readonly { readonly atMs: number; readonly recordsPerSecond: number }[]
+}
+
+class Track {
+  // Plain arrays: typed arrays of this size are allocated off-heap, which is slow for thousands.
+  readonly records = new Array<number>(WINDOW_SECONDS + 1).fill(0)
+  readonly bytes = new Array<number>(WINDOW_SECONDS + 1).fill(0)
+  /** Number of recent samples that the rate covers; 0 while another node leads. */
+  steps = 0
+  lastSeen = 0
+}
+
+export class ThroughputMeter {
+  readonly #nodeId: number
+  readonly #tracks = new Map<Flow, Track>()
+  readonly #times = new Float64Array(WINDOW_SECONDS + 1)
+  readonly #history: { atMs: number; recordsPerSecond: number }[] = []
+  #samples = 0
+
+  constructor(nodeId: number) {
+    this.#nodeId = nodeId
+  }
+
+  /**
+   * Call once per second with all hosted partitions. Followers are sampled too, so that the first
+   * second after a leader change is measured.
+   */
+  sample(flows: Iterable<Flow>, monotonicMs: number, nowMs: number): void {
+    const slot = this.#samples % this.#times.length
+    this.#times[slot] = monotonicMs
+    this.#samples++
+    let recordsPerSecond = 0
+    let count = 0
+    for (const flow of flows) {
+      let track = this.#tracks.get(flow)
+      if (track === undefined) {
+        track = new Track()
+        this.#tracks.set(flow, track)
+      }
+      track.records[slot] = flow.recordsIn
+      track.bytes[slot] = flow.bytesIn
+      // A partition absent from the last sample had counters of 0, just like a new track.
+      track.steps = flow.isLeader ? Math.min(track.steps + 1, WINDOW_SECONDS, this.#samples - 1) : 0
+      track.lastSeen = this.#samples
+      recordsPerSecond += this.#rate(track, track.records)
+      count++
+    }
+    if (count < this.#tracks.size) this.#forgetGone()
+    if (this.#history.length === HISTORY_SECONDS) this.#history.shift()
+    this.#history.push({ atMs: nowMs, recordsPerSecond })
+  }
+
+  #forgetGone(): void {
+    for (const [flow, track] of this.#tracks) {
+      if (track.lastSeen !== this.#samples) this.#tracks.delete(flow)
+    }
+  }
+
+  read(): Throughput {
+    const partitions: PartitionRate[] = []
+    const total = { recordsPerSecond: 0, bytesPerSecond: 0 }
+    for (const [flow, track] of this.#tracks) {
+      if (!flow.isLeader) continue
+      const recordsPerSecond = this.#rate(track, track.records)
+      const bytesPerSecond = this.#rate(track, track.bytes)
+      total.recordsPerSecond += recordsPerSecond
+      total.bytesPerSecond += bytesPerSecond
+      partitions.push({
+        topic: flow.topic,
+        partition: flow.index,
+        leader: this.#nodeId,
+        recordsPerSecond,
+        bytesPerSecond,
+      })
+    }
+    return { total, partitions, history: this.#history }
+  }
+
+  #rate({ steps }: Track, counts: readonly number[]): number {
+    if (steps === 0) return 0
+    const newest = (this.#samples - 1) % this.#times.length
+    const oldest = (this.#samples - 1 - steps) % this.#times.length
+    const seconds = (this.#times[newest]! - this.#times[oldest]!) / 1000
+    assert(seconds >= 0, 'monotonic time does not go back')
+    return seconds === 0 ? 0 : (counts[newest]! - counts[oldest]!) / seconds
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Increments the generation number of this node's log directories while records are written and on
+ * a clean shutdown, and reports it to the controller. A directory restored from an older copy is
+ * detected by its lower generation (see metadata/identity/run-marks.ts).
+ *
+ * Invariant: a generation is durable in every log directory before it is reported.
+ */
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import type { RunMarks } from '../../metadata/identity/run-marks.ts'
+import { noteDiskGeneration } from '../../metadata/partitions/replica-apis.ts'
+import { NONE } from '../../wire/errors.ts'
+
+/** After a crash, a restored copy that lacks only the last interval's writes goes undetected. */
+const COUNT_ON_MS = 5000
+/** Limits the final report at shutdown: if all nodes are stopping, there may be no controller. */
+const LAST_WORD_MS = 500
+
+export interface DiskGenerationsParts {
+  readonly nodeId: number
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly marks: Pick<RunMarks, 'countOn'>
+  readonly controller: ControllerPort
+  /** This node's broker epoch, or -1 while it is not registered. */
+  brokerEpoch(): number
+  /** Total bytes written to the logs. */
+  writtenBytes(): number
+}
+
+export class DiskGenerations {
+  readonly #parts: DiskGenerationsParts
+  #timer: Timer | undefined
+  #knownBytes = 0
+  #isStopping = false
+  #isClosed = false
+  #writing: Promise<unknown> = Promise.resolve()
+
+  constructor(parts: DiskGenerationsParts) {
+    this.#parts = parts
+  }
+
+  start(): void {
+    this.#timer = this.#parts.clock.after(COUNT_ON_MS, () => {
+      void this.#countOn().then(() => {
+        if (!this.#isStopping) this.start()
+      })
+    })
+  }
+
+  /** Call after the last write to any log. Resolves when the generation is written too. */
+  async close(): Promise<void> {
+    this.#isStopping = true
+    this.#timer?.cancel()
+    await this.#writing
+    await Promise.race([this.#countOn(), this.#limit()])
+    this.#timer?.cancel()
+    this.#isClosed = true
+    await this.#writing
+  }
+
+  #limit(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#timer = this.#parts.clock.after(LAST_WORD_MS, resolve)
+    })
+  }
+
+  async #countOn(): Promise<void> {
+    const { nodeId: brokerId, marks, controller, logger } = this.#parts
+    const writtenBytes = this.#parts.writtenBytes()
+    const brokerEpoch = this.#parts.brokerEpoch()
+    if (writtenBytes === this.#knownBytes || brokerEpoch < 0) return
+    try {
+      const counted = marks.countOn()
+      this.#writing = counted.catch(() => {})
+      const diskGeneration = await counted
+      if (this.#isClosed) return
+      const said = { brokerId, brokerEpoch, diskGeneration }
+      const { errorCode } = await controller.ask(noteDiskGeneration, said)
+      if (errorCode === NONE) this.#knownBytes = writtenBytes
+    } catch (error) {
+      logger.debug('The controller does not know yet how far the disks have come.', {
+        error: error instanceof Error ? error.message : String(error),
+      })
+    }
+  }
+}

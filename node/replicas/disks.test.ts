@@ -1,0 +1,370 @@
+/** Nodes whose disks change between their processes, as operators change them. */
+import assert from 'node:assert/strict'
+import type { SimDisk } from '../../base/sim/disk.ts'
+import { SimWorld } from '../../base/sim/world.ts'
+import { simNodeSettings } from '../../config/testing/node-settings.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { electLeaders } from '../../kafka/api/43-elect-leaders.ts'
+import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
+import { Cluster } from '../../kafka/client/cluster.ts'
+import { Consumer } from '../../kafka/client/consumer.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import type { PartitionImage } from '../../metadata/image/image.ts'
+import { Node } from '../node.ts'
+
+const IDS = [1, 2, 3]
+const A = '/a'
+const B = '/b'
+const WITHIN_MS = 60_000
+
+class Bench {
+  readonly world: SimWorld
+  readonly nodes = new Map<number, Node>()
+  readonly #directories = new Map<number, string>()
+  #produced = 0
+
+  constructor(seed: number, directories: string) {
+    this.world = new SimWorld(seed)
+    for (const id of IDS) this.#directories.set(id, directories)
+  }
+
+  static async start(seed: number, directories = `${A},${B}`): Promise<Bench> {
+    const bench = new Bench(seed, directories)
+    await bench.start(...IDS)
+    return bench
+  }
+
+  disk(id: number): SimDisk {
+    return this.world.host(`n${id}`).disk
+  }
+
+  /** `log.dirs` from the next start on. */
+  setDirectories(id: number, directories: string): void {
+    this.#directories.set(id, directories)
+  }
+
+  /** Resolves when they serve. */
+  async start(...ids: number[]): Promise<void> {
+    const starts = ids.map(async (id) => {
+      const world = this.world.host(`n${id}`).boot()
+      const fatal = (error: unknown) => {
+        throw error
+      }
+      this.nodes.set(id, await Node.start(world, this.#settings(id), fatal))
+    })
+    await this.world.complete(Promise.all(starts), WITHIN_MS)
+  }
+
+  async stop(...ids: number[]): Promise<void> {
+    await this.world.complete(Promise.all(ids.map((id) => this.nodes.get(id)!.stop())), WITHIN_MS)
+    this.kill(...ids)
+  }
+
+  kill(...ids: number[]): void {
+    for (const id of ids) {
+      this.world.host(`n${id}`).kill()
+      this.nodes.delete(id)
+    }
+  }
+
+  end(): void {
+    this.kill(...this.nodes.keys())
+    this.world.host('client').kill()
+  }
+
+  /** With these replicas each; and waits until all are in sync. */
+  async create(topic: string, ...assignments: number[][]): Promise<void> {
+    const [node] = this.nodes.values()
+    const made = {
+      name: topic,
+      numPartitions: -1,
+      replicationFactor: -1,
+      assignments: assignments.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds })),
+      configs: [],
+    }
+    const request = { topics: [made], timeoutMs: 5000, validateOnly: false }
+    const answer = await this.complete(node!.member.client.ask(createTopics, request))
+    assert.equal(answer.topics[0]?.errorCode, 0)
+    await this.healthy(topic)
+  }
+
+  partition(topic: string, index = 0): PartitionImage {
+    const [node] = this.nodes.values()
+    const partition = node!.quorum.image.topics.get(topic)?.partitions[index]
+    assert.ok(partition !== undefined, 'the partition is there')
+    return partition
+  }
+
+  async healthy(topic: string, isIt = true): Promise<void> {
+    const isInSync = () => {
+      const [node] = this.nodes.values()
+      const partitions = node!.quorum.image.topics.get(topic)?.partitions ?? []
+      const areInSync = partitions.every(({ isr, replicas }) => isr.length === replicas.length)
+      return partitions.length > 0 && areInSync === isIt
+    }
+    await this.world.runUntil(isInSync, WITHIN_MS)
+  }
+
+  /** With acks=all, and as many to each partition. */
+  async produce(topic: string, count: number, partitions = 1): Promise<void> {
+    const records = Array.from({ length: count * partitions }, (_, at) => ({
+      value: Buffer.from(`${this.#produced++}`),
+      partition: at % partitions,
+    }))
+    await this.withClient((cluster) => new Producer(cluster).send(topic, records))
+  }
+
+  /** How many records a partition serves, all of them. */
+  read(topic: string, partition = 0): Promise<number> {
+    return this.withClient(async (cluster) => {
+      const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 20 })
+      await consumer.assign([{ topic, partition }])
+      const end = await consumer.offset(topic, partition, 'latest')
+      const found = new Set<string>()
+      while (consumer.positions()[0]!.offset < end) {
+        for (const { value } of await consumer.poll()) found.add(String(value))
+      }
+      return found.size
+    })
+  }
+
+  async withClient<T>(run: (cluster: Cluster) => Promise<T>): Promise<T> {
+    const host = this.world.host('client')
+    const { clock, network } = host.isRunning ? host.world : host.boot()
+    const bootstrap = [...this.nodes.keys()].map((id) => `n${id}:9092`)
+    const options = { bootstrap, clientId: 'test', timeoutMs: 10_000 }
+    const cluster = new Cluster({ clock, network }, options)
+    const result = await this.complete(run(cluster))
+    await this.complete(cluster.close())
+    return result
+  }
+
+  complete<T>(promise: Promise<T>): Promise<T> {
+    return this.world.complete(promise, WITHIN_MS)
+  }
+
+  #settings(id: number) {
+    return simNodeSettings(
+      { id, host: `n${id}` },
+      {
+        'controller.quorum.voters': IDS.map((one) => `${one}@n${one}:9093`).join(','),
+        'log.dirs': this.#directories.get(id)!,
+        'metadata.log.dir': '/metadata',
+      },
+    )
+  }
+}
+
+const ALL = [1, 2, 3]
+const RECORDS = 30
+/** Of the first segment. */
+const FILE = `${'0'.repeat(20)}.log`
+
+describe('disks that change between runs', () => {
+  let bench: Bench
+
+  afterEach(() => bench.end())
+
+  /** Each partition has RECORDS; those of node 1 are in both of its directories. */
+  async function filled(
+    seed: number,
+    assignments: number[][],
+    directories?: string,
+  ): Promise<void> {
+    bench = await Bench.start(seed, directories)
+    await bench.create('t', ...assignments)
+    await bench.produce('t', RECORDS, assignments.length)
+    await bench.world.runFor(6000) // checkpoints
+  }
+
+  const placeOf = (partition: number, id = 1) => {
+    const path = [A, B].find((one) => bench.disk(id).exists(`${one}/t-${partition}`))
+    assert.ok(path !== undefined, `node ${id} has a log of partition ${partition}`)
+    return path
+  }
+
+  const countAll = async (partitions: number) => {
+    const counts: number[] = []
+    for (let index = 0; index < partitions; index++) counts.push(await bench.read('t', index))
+    return counts
+  }
+
+  const copy = (id: number, from: string, to: string) => {
+    const disk = bench.disk(id)
+    disk.makeDirectory(to)
+    for (const { name, isDirectory } of disk.list(from)) {
+      if (isDirectory) copy(id, `${from}/${name}`, `${to}/${name}`)
+      else {
+        const bytes = disk.readFile(`${from}/${name}`)
+        const file = disk.open(`${to}/${name}`, 'write')
+        file.write(bytes, 0, bytes.length, 0)
+        file.close()
+      }
+    }
+  }
+
+  /** Two thirds are gone. */
+  const shorten = (id: number, path: string) => {
+    const disk = bench.disk(id)
+    const bytes = disk.readFile(path)
+    disk.rename(path, `${path}.whole`)
+    const file = disk.open(path, 'write')
+    file.write(bytes, 0, Math.floor(bytes.length / 3), 0)
+    file.close()
+  }
+
+  it('all nodes restart, and the folder of a partition is missing on one', async () => {
+    await filled(1, [ALL])
+    bench.kill(...ALL)
+    bench.disk(1).rename(`${placeOf(0)}/t-0`, `${placeOf(0)}/elsewhere`)
+    await bench.start(1, 2)
+    await bench.start(3)
+    await bench.healthy('t')
+    assert.deepEqual(await countAll(1), [RECORDS])
+  })
+
+  it('all nodes restart, and a log file is shorter on one', async () => {
+    for (const end of ['kill', 'stop'] as const) {
+      await filled(2, [ALL])
+      await bench.produce('t', RECORDS) // behind the recovery point
+      if (end === 'kill') bench.kill(...ALL)
+      else await bench.stop(...ALL)
+      shorten(1, `${placeOf(0)}/t-0/${FILE}`)
+      await bench.start(1, 2)
+      await bench.start(3)
+      await bench.healthy('t')
+      assert.deepEqual(await countAll(1), [2 * RECORDS])
+      bench.end()
+    }
+  })
+
+  it('all nodes restart, and one has an older copy of its disks', async () => {
+    await filled(3, [ALL])
+    await bench.stop(1)
+    for (const path of [A, B]) copy(1, path, `/backup${path}`)
+    await bench.start(1)
+    await bench.healthy('t')
+    await bench.produce('t', RECORDS)
+    await bench.stop(...ALL)
+    bench.disk(1).makeDirectory('/removed')
+    for (const path of [A, B]) {
+      bench.disk(1).rename(path, `/removed${path}`)
+      bench.disk(1).rename(`/backup${path}`, path)
+    }
+    await bench.start(1, 2)
+    await bench.start(3)
+    await bench.healthy('t')
+    assert.deepEqual(await countAll(1), [2 * RECORDS])
+  })
+
+  it('a directory is taken out for repair, and later put back in front', async () => {
+    await filled(4, [ALL, ALL, ALL, ALL])
+    await bench.stop(1)
+    bench.setDirectories(1, B)
+    await bench.start(1)
+    await bench.healthy('t')
+    await bench.produce('t', RECORDS, 4)
+    await bench.stop(...ALL)
+    bench.setDirectories(1, `${A},${B}`)
+    await bench.start(1, 2)
+    await bench.start(3)
+    await bench.healthy('t')
+    assert.deepEqual(await countAll(4), Array(4).fill(2 * RECORDS))
+    for (const index of [0, 1, 2, 3]) assert.equal(placeOf(index), B)
+  })
+
+  for (const what of ['replaced', 'not mounted'] as const) {
+    it(`one of two disks is ${what}: only what lay there is away`, async () => {
+      await filled(5, [[1], [1], [1], [1]])
+      const places = [0, 1, 2, 3].map((index) => placeOf(index))
+      assert.equal(new Set(places).size, 2)
+      await bench.stop(1)
+      bench.disk(1).rename(B, '/shelf')
+      if (what === 'replaced') bench.setDirectories(1, `${A},/new`)
+      await bench.start(1)
+      const leads = (index: number) => bench.partition('t', index).leader === 1
+      await bench.world.runUntil(() => places.every((path, i) => leads(i) === (path === A)), 5000)
+      // Another start changes nothing.
+      bench.kill(1)
+      await bench.start(1)
+      await bench.world.runFor(1000)
+      assert.deepEqual(
+        [0, 1, 2, 3].map(leads),
+        places.map((path) => path === A),
+      )
+      for (const [index, path] of places.entries()) {
+        if (path === A) assert.equal(await bench.read('t', index), RECORDS)
+      }
+      await bench.stop(1)
+      if (what === 'not mounted') bench.disk(1).rename(B, '/empty')
+      bench.disk(1).rename('/shelf', B)
+      bench.setDirectories(1, `${A},${B}`)
+      await bench.start(1)
+      await bench.world.runUntil(() => [0, 1, 2, 3].every(leads), 5000)
+      assert.deepEqual(await countAll(4), Array(4).fill(RECORDS))
+    })
+  }
+
+  it('a node with two directories is unregistered, and comes back', async () => {
+    await filled(6, [[1], [1], [1], [1]])
+    await bench.stop(1)
+    const { client } = bench.nodes.get(2)!.member
+    const { errorCode } = await bench.complete(client.ask(unregisterBroker, { brokerId: 1 }))
+    assert.equal(errorCode, 0)
+    await bench.start(1)
+    await bench.world.runUntil(
+      () => [0, 1, 2, 3].every((index) => bench.partition('t', index).leader === 1),
+      5000,
+    )
+    assert.deepEqual(await countAll(4), Array(4).fill(RECORDS))
+  })
+
+  it('the only copy of a partition is renamed: it waits for it, or for an order', async () => {
+    await filled(7, [[1], [1]])
+    await bench.stop(1)
+    const places = [0, 1].map((index) => `${placeOf(index)}/t-${index}`)
+    for (const path of places) bench.disk(1).rename(path, `${path}.bak`)
+    await bench.start(1)
+    const leaders = () => [0, 1].map((index) => bench.partition('t', index).leader)
+    await bench.world.runUntil(() => leaders().every((id) => id === -1), 5000)
+    const lines = bench.world.host('n1').logLines.map(({ message }) => message)
+    assert.ok(lines.some((line) => line.includes('odradek partition elect --unclean')))
+    const { client } = bench.nodes.get(1)!.member
+    const order = { electionType: 1, topicPartitions: [{ topic: 't', partitions: [0] }] }
+    await bench.complete(client.ask(electLeaders, { ...order, timeoutMs: 5000 }))
+    await bench.world.runUntil(() => leaders()[0] === 1, 5000)
+    await bench.produce('t', 1)
+    assert.equal(await bench.read('t', 0), 1)
+    await bench.stop(1)
+    bench.disk(1).rename(`${places[1]}.bak`, places[1]!)
+    await bench.start(1)
+    await bench.world.runUntil(() => leaders()[1] === 1, 5000)
+    assert.deepEqual(await countAll(2), [1, RECORDS])
+  })
+
+  it('two directories change places in the settings', async () => {
+    await filled(8, [ALL, ALL])
+    await bench.stop(1)
+    bench.setDirectories(1, `${B},${A}`)
+    await bench.start(1)
+    await bench.healthy('t')
+    assert.deepEqual(await countAll(2), [RECORDS, RECORDS])
+    const warnings = bench.world.host('n1').logLines.filter(({ level }) => level === 'error')
+    assert.deepEqual(warnings, [])
+  })
+
+  it('somebody removes the checkpoints of all directories', async () => {
+    await filled(9, [ALL, ALL])
+    bench.kill(...ALL)
+    for (const path of [A, B]) {
+      for (const { name } of bench.disk(1).list(path)) {
+        if (!name.includes('checkpoint')) continue
+        bench.disk(1).rename(`${path}/${name}`, `/removed-${name}`)
+      }
+    }
+    await bench.start(1, 2)
+    await bench.start(3)
+    await bench.healthy('t')
+    assert.deepEqual(await countAll(2), [RECORDS, RECORDS])
+  })
+})

@@ -1,0 +1,338 @@
+/**
+ * Handles logs that the metadata does not assign to this node: those found at startup, those of
+ * reassigned replicas, and those of deleted topics.
+ *
+ * Invariants: a reassigned log is deleted only when all new replicas are in sync and their leader
+ * has committed its records. The log of an unknown topic is deleted only if the metadata records
+ * the topic's deletion. Otherwise the metadata may be older than the log, so the log is kept.
+ */
+import { Backoff } from '../../base/backoff.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import { Slices } from '../../log/concurrency.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { ListedLog, LogStore } from '../../log/store/store.ts'
+import type { MetadataDelta } from '../../metadata/image/apply.ts'
+import { type MetadataImage, type PartitionImage, topicById } from '../../metadata/image/image.ts'
+import { endOfLog, type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
+
+/** Leaders are polled with exponential backoff, and immediately when the metadata changes. */
+const ASK_AGAIN_MS = 50
+const ASK_AGAIN_MAX_MS = 30_000
+/** A warning is logged for a log that has been kept this long. */
+const SAID_AFTER_MS = 300_000
+
+export interface DisownedLogsParts {
+  readonly nodeId: number
+  readonly store: LogStore
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Returns the latest metadata image. */
+  image(): MetadataImage
+  /** Whether a replica on this node uses the partition's log. */
+  isHosted(topicId: string, partition: number): boolean
+  isClosed(): boolean
+  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
+  ask(nodeId: number, questions: readonly LogQuestion[]): Promise<readonly LogEnd[] | undefined>
+}
+
+/** What a replica knew about its log when it was removed from this node. */
+export interface Departure {
+  /** No record at or after this offset was acknowledged. */
+  readonly endOffset: number
+  /** All records below this offset are known to be committed. */
+  readonly committedEnd: number
+  /** The epoch of the leader that took over, if it was in sync; -1 if unknown. */
+  readonly successorEpoch: number
+}
+
+/** A log that is kept until the new replicas have its records. */
+interface KeptLog extends Departure {
+  readonly topic: string
+  readonly topicId: string
+  readonly partition: number
+  /** The leader epoch of the record before `endOffset`. */
+  readonly epoch: number
+  readonly sinceMs: number
+  isSaid: boolean
+}
+
+export class DisownedLogs {
+  readonly #parts: DisownedLogsParts
+  /** The logs found at startup. Empty once stray logs have been removed. */
+  #found: ListedLog[] = []
+  /** Topic IDs of those logs by directory name, until stray logs are removed. */
+  readonly #topicIds = new Map<string, string>()
+  /** Keyed by topic ID and partition index. */
+  readonly #kept = new Map<string, KeptLog>()
+  /** Reassigned logs that could not be opened. */
+  readonly #unreadable = new Set<string>()
+  #deleted: { readonly list: readonly string[]; readonly ids: ReadonlySet<string> } = {
+    list: [],
+    ids: new Set(),
+  }
+  #timer: Timer | undefined
+  readonly #backoff = new Backoff(ASK_AGAIN_MS, ASK_AGAIN_MAX_MS)
+  #asking: Promise<void> | undefined
+
+  constructor(parts: DisownedLogsParts) {
+    this.#parts = parts
+  }
+
+  /** Number of logs that wait for the new replicas to catch up. */
+  get keptCount(): number {
+    return this.#kept.size
+  }
+
+  /** Records the logs that the store found. Must be called before any log is created. */
+  look(): void {
+    this.#found = this.#parts.store.listed()
+    for (const { topic, partition, topicId } of this.#found) {
+      if (topicId !== undefined) this.#topicIds.set(`${topic}-${partition}`, topicId)
+    }
+  }
+
+  /** Whether the log on disk belongs to another topic with the same name. */
+  isOfAnother(topic: { readonly name: string; readonly id: string }, partition: number): boolean {
+    const found = this.#topicIds.get(`${topic.name}-${partition}`)
+    return found !== undefined && found !== topic.id
+  }
+
+  /**
+   * Removes logs that the image does not assign to this node. Must wait until this process is
+   * registered: until then the image may be older than the logs and lack their topics.
+   */
+  async removeStrays(): Promise<void> {
+    const { nodeId, logger, store } = this.#parts
+    const slices = new Slices(this.#parts.clock)
+    for (const { topic, partition, topicId: found } of this.#found.splice(0)) {
+      if (slices.isOver()) await slices.rest()
+      const image = this.#parts.image()
+      const named = image.topics.get(topic)
+      // Topics are never renamed, so if the ID belongs to another topic, the file is wrong.
+      const owner = found === undefined ? undefined : topicById(image, found)
+      const topicId = owner === undefined || owner.name === topic ? found : undefined
+      const isOurs = named?.partitions[partition]?.replicas.includes(nodeId) === true
+      // Without an ID, the log cannot be told from that of an earlier topic of this name. Keep it.
+      if (isOurs && (topicId === undefined || topicId === named?.id)) continue
+      if (topicId !== undefined && this.#parts.isHosted(topicId, partition)) continue
+      if (this.#parts.isClosed()) return
+      if (topicId !== undefined && owner?.partitions[partition] !== undefined) {
+        const log = store.get(topic, partition)
+        if (log !== undefined) await this.leave(topicId, log)
+        else this.#unreadable.add(keyOf(topicId, partition)) // retried at the next start
+      } else if (topicId !== undefined && this.#isDeleted(topicId)) {
+        logger.info('The log of a topic that was deleted is removed.', { topic, partition })
+        await this.#remove(topic, partition)
+      } else await this.#setAside(topic, partition)
+    }
+    this.#topicIds.clear()
+  }
+
+  /** Whether the metadata records the topic's deletion. */
+  #isDeleted(topicId: string): boolean {
+    const { deletedTopicIds } = this.#parts.image()
+    if (this.#deleted.list !== deletedTopicIds) {
+      this.#deleted = { list: deletedTopicIds, ids: new Set(deletedTopicIds) }
+    }
+    return this.#deleted.ids.has(topicId)
+  }
+
+  /** Retires the log of a partition that was reassigned to other nodes. */
+  async leave(topicId: string, log: PartitionLog, departure?: Departure): Promise<void> {
+    const { clock, store } = this.#parts
+    const { topic, partition, logStartOffset } = log
+    const { committedEnd = 0, successorEpoch = -1 } = departure ?? {}
+    const endOffset = Math.min(departure?.endOffset ?? log.logEndOffset, log.logEndOffset)
+    if (endOffset <= logStartOffset) {
+      await this.#remove(topic, partition)
+      return
+    }
+    store.retire(topic, partition)
+    const epoch = log.epochForOffset(endOffset - 1)
+    const sinceMs = clock.monotonicMs()
+    const known = { epoch, endOffset, committedEnd, successorEpoch }
+    const kept = { topic, topicId, partition, ...known, sinceMs, isSaid: false }
+    this.#kept.set(keyOf(topicId, partition), kept)
+    this.#askSoon()
+  }
+
+  /** Reinstates the kept log, if any, of a partition that is assigned to this node again. */
+  takeBack(topicId: string, partition: number): void {
+    const key = keyOf(topicId, partition)
+    const kept = this.#kept.get(key)
+    if (kept === undefined) return
+    this.#kept.delete(key)
+    this.#parts.store.reinstate(kept.topic, partition)
+  }
+
+  isKept(topicId: string, partition: number): boolean {
+    return this.#kept.has(keyOf(topicId, partition))
+  }
+
+  /** Handles another node's log end query. */
+  endOf(topicId: string, partition: number): LogEnd {
+    const key = keyOf(topicId, partition)
+    if (this.#unreadable.has(key)) return { ...NO_LOG, state: 'UNREADABLE' }
+    const log = this.keptLog(topicId, partition)
+    return log === undefined ? NO_LOG : endOfLog(log)
+  }
+
+  keptLog(topicId: string, partition: number): PartitionLog | undefined {
+    const kept = this.#kept.get(keyOf(topicId, partition))
+    return kept && this.#parts.store.retired(kept.topic, partition)
+  }
+
+  /** Checks kept logs again when the metadata of their partitions changes. */
+  apply({ changedPartitions }: MetadataDelta): void {
+    if (this.#kept.size === 0 || changedPartitions.size === 0) return
+    const isNews = ({ topicId, partition }: KeptLog) =>
+      changedPartitions.get(topicId)?.has(partition) === true
+    if ([...this.#kept.values()].some(isNews)) this.#askSoon()
+  }
+
+  #askSoon(): void {
+    this.#backoff.reset()
+    this.#timer?.cancel()
+    this.#timer = undefined
+    if (this.#asking === undefined) this.#schedule(0)
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#kept.size === 0 || this.#parts.isClosed()) return
+    this.#timer = this.#parts.clock.after(delayMs, () => {
+      this.#timer = undefined
+      this.#asking = this.#ask().finally(() => {
+        this.#asking = undefined
+        this.#schedule(this.#backoff.next())
+      })
+    })
+  }
+
+  async #ask(): Promise<void> {
+    const byLeader = new Map<number, KeptLog[]>()
+    for (const kept of this.#kept.values()) {
+      const image = this.#imageOf(kept)
+      if (image === undefined || !isWhole(image)) continue
+      const others = byLeader.get(image.leader)
+      if (others === undefined) byLeader.set(image.leader, [kept])
+      else others.push(kept)
+    }
+    const asked = [...byLeader].map(([leaderId, logs]) => this.#askOne(leaderId, logs))
+    await Promise.all(asked)
+    for (const kept of this.#kept.values()) this.#sayMaybe(kept)
+  }
+
+  async #askOne(leaderId: number, logs: readonly KeptLog[]): Promise<void> {
+    const { logger } = this.#parts
+    const ends = await this.#parts.ask(leaderId, logs)
+    for (const [at, kept] of logs.entries()) {
+      const { topic, topicId, partition, endOffset } = kept
+      if (this.#parts.isClosed()) return
+      // In the meantime, the partition may have returned to this node or been deleted.
+      if (this.#kept.get(keyOf(topicId, partition)) !== kept) continue
+      const image = this.#imageOf(kept)
+      const end = ends?.[at]
+      if (image === undefined || end === undefined || !isWhole(image)) continue
+      const standing = compare(kept, end, image.leaderEpoch)
+      if (standing === 'unknown') continue
+      this.#kept.delete(keyOf(topicId, partition))
+      if (standing === 'covered') {
+        logger.debug('A log that other nodes have now is removed.', { topic, partition })
+        await this.#remove(topic, partition)
+        continue
+      }
+      const message =
+        'A log with records that its leader lacks is set aside (*-stray): see odradek topic restore.'
+      logger.error(message, { topic, partition, endOffset, leader: leaderId })
+      await this.#letGo(topic, partition, this.#parts.store.setAside(topic, partition))
+    }
+  }
+
+  #imageOf({ topicId, partition }: KeptLog): PartitionImage | undefined {
+    return topicById(this.#parts.image(), topicId)?.partitions[partition]
+  }
+
+  #sayMaybe(kept: KeptLog): void {
+    const { clock, logger } = this.#parts
+    if (kept.isSaid || clock.monotonicMs() - kept.sinceMs < SAID_AFTER_MS) return
+    kept.isSaid = true
+    const { topic, partition } = kept
+    const { leader, isr, replicas } = this.#imageOf(kept) ?? {}
+    const message = 'A log that was moved away is kept until all new replicas are in sync.'
+    logger.warn(message, { topic, partition, leader, isr, replicas })
+  }
+
+  /** `why` is 'deleted' if the metadata records a deletion, 'missing' if it lacks the topic. */
+  onTopicGone(
+    topic: { readonly name: string; readonly id: string },
+    partition: number,
+    why: 'deleted' | 'missing',
+  ): Promise<void> {
+    this.#kept.delete(keyOf(topic.id, partition))
+    return why === 'deleted'
+      ? this.#remove(topic.name, partition)
+      : this.#setAside(topic.name, partition)
+  }
+
+  #remove(topic: string, partition: number): Promise<void> {
+    return this.#letGo(topic, partition, this.#parts.store.delete(topic, partition))
+  }
+
+  #setAside(topic: string, partition: number): Promise<void> {
+    const { store, logger } = this.#parts
+    const log = store.get(topic, partition) ?? store.retired(topic, partition)
+    const isEmpty = log !== undefined && log.logEndOffset === log.logStartOffset
+    if (isEmpty) return this.#remove(topic, partition)
+    const message =
+      'A log whose topic is not known is set aside (*-stray): odradek topic restore has more.'
+    logger.warn(message, { topic, partition })
+    return this.#letGo(topic, partition, store.setAside(topic, partition))
+  }
+
+  /** A storage error is not fatal here: the next start removes what is left of the log. */
+  async #letGo(topic: string, partition: number, removal: Promise<void>): Promise<void> {
+    try {
+      await removal
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      this.#parts.logger.warn('A log that is here no longer could not be removed for good.', {
+        topic,
+        partition,
+        error: error.message,
+      })
+    }
+  }
+
+  /** Responses that arrive after this call are ignored. */
+  close(): void {
+    this.#timer?.cancel()
+  }
+}
+
+/** Whether the partition has a leader, no reassignment in progress, and a full ISR. */
+function isWhole({ leader, isr, replicas, addingReplicas, removingReplicas }: PartitionImage) {
+  const isSettled = addingReplicas.length === 0 && removingReplicas.length === 0
+  return leader >= 0 && isSettled && isr.length === replicas.length
+}
+
+/** Checks whether the leader has all of a kept log. Its ISR has all below the high watermark. */
+function compare(
+  kept: Pick<KeptLog, 'epoch' | keyof Departure>,
+  leader: LogEnd,
+  leaderEpoch: number,
+): 'covered' | 'lacking' | 'unknown' {
+  // Leadership has moved, or the node does not know yet that it leads.
+  if (leader.state !== 'LEADING' || leader.leaderEpoch < leaderEpoch) return 'unknown'
+  // The kept log may have the only intact copy of the leader's corrupt range.
+  if (leader.isCorrupt) return 'unknown'
+  const isSame = leader.epoch === kept.epoch && leader.endOffset >= kept.endOffset
+  // An in-sync successor has all committed records, so anything it lacks was uncommitted.
+  const isSuccessor = leader.leaderEpoch === kept.successorEpoch
+  if (!isSame && !(isSuccessor && leader.endOffset >= kept.committedEnd)) return 'lacking'
+  const wanted = Math.min(kept.endOffset, leader.endOffset)
+  return leader.highWatermark >= wanted ? 'covered' : 'unknown'
+}
+
+const keyOf = (topicId: string, partition: number) => `${topicId}/${partition}`

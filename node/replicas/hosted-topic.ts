@@ -1,0 +1,33 @@
+/** A topic known to this node, with the replicas that the node hosts. */
+import type { TopicPort } from '../../kafka/broker.ts'
+import type { LogConfig } from '../../log/config.ts'
+import type { DamagedRange } from '../../log/log-state.ts'
+import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
+import type { Partition } from '../../replication/partition.ts'
+
+export interface TopicSettings {
+  readonly log: LogConfig
+  readonly minInsyncReplicas: number
+  /** `leader.replication.throttled.replicas`: `*`, or `partition:broker`. */
+  readonly throttledReplicas?: readonly string[]
+  /** `corrupt.skip.ranges`, by partition. */
+  readonly skippedRanges?: ReadonlyMap<number, readonly DamagedRange[]>
+}
+
+export class HostedTopic implements TopicPort {
+  readonly name: string
+  readonly id: string
+  readonly isInternal: boolean
+  partitionCount = 0
+  /** The settings currently in effect. */
+  settings: TopicSettings
+  readonly partitions: (Partition | undefined)[] = []
+  isRemoved = false
+
+  constructor(name: string, id: string, settings: TopicSettings) {
+    this.name = name
+    this.id = id
+    this.settings = settings
+    this.isInternal = INTERNAL_TOPICS.has(name)
+  }
+}

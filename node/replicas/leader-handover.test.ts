@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import { SILENT } from '../../base/logger.ts'
+import { SimWorld } from '../../base/sim/world.ts'
+import { FakeController } from '../../kafka/api/testing/fake-controller.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import { type LeaderYield, yieldLeadership } from '../../metadata/partitions/replica-apis.ts'
+import { idOf } from '../../metadata/testing/records.ts'
+import { ForwardFailure } from '../peers/controller-client.ts'
+import { Yields } from './leader-handover.ts'
+import { type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
+
+const FOLLOWER = 3
+
+/** Logs of the follower, by partition, as ends of the epoch that is asked for. */
+function start(ends: readonly Partial<LogEnd>[] | undefined) {
+  const world = new SimWorld(1)
+  const { clock } = world.host('n1').world
+  const state = { answer: (): number => 0, asked: [] as LeaderYield[], questions: 0 }
+  const yields = new Yields({
+    nodeId: 1,
+    clock,
+    logger: SILENT,
+    controller: new FakeController().on(yieldLeadership, async (request) => {
+      state.asked.push(request)
+      return { errorCode: state.answer() }
+    }),
+    brokerEpoch: () => 7,
+    async askLogEnds(nodeId: number, questions: readonly LogQuestion[]) {
+      assert.equal(nodeId, FOLLOWER)
+      state.questions++
+      return questions.map(({ partition }) => ({ ...NO_LOG, state: 'STORED', ...ends![partition] }))
+    },
+  })
+  const yieldOne = (index: number, latestEpoch: number, logEndOffset: number) => {
+    const log = { latestEpoch, logEndOffset } as PartitionLog
+    const partition = { topic: 't', topicId: idOf(1), index, leaderEpoch: 9, log }
+    return yields.yieldTo(partition, FOLLOWER)
+  }
+  return { world, yields, state, yieldOne }
+}
+
+describe('node/replicas/leader-handover', () => {
+  it('names a successor only where its log holds all of the leader, and asks for all at once', async () => {
+    const { world, yields, state, yieldOne } = start([
+      { epoch: 4, endOffset: 20, highWatermark: 11 },
+      { epoch: 3, endOffset: 20 }, // of epoch 4 it has nothing
+      { epoch: 4, endOffset: 9 }, // it parted within the epoch
+      { epoch: 5, endOffset: 20 }, // this leader has nothing
+      { state: 'UNREADABLE', epoch: 4, endOffset: 20 },
+    ])
+    const answers = [
+      yieldOne(0, 4, 10),
+      yieldOne(1, 4, 10),
+      yieldOne(2, 4, 10),
+      yieldOne(3, -1, 0),
+      yieldOne(4, 4, 10),
+    ]
+    assert.deepEqual(await world.complete(Promise.all(answers)), [true, false, false, true, false])
+    assert.equal(state.questions, 1)
+    assert.deepEqual(
+      state.asked.map((one) => [one.partitionIndex, one.successorId, one.isLacking]),
+      [
+        [0, FOLLOWER, true],
+        [3, FOLLOWER, false],
+      ],
+    )
+    state.answer = () => 83
+    assert.equal(await world.complete(yieldOne(0, 4, 10)), false, 'another one is waited for')
+    yields.close()
+  })
+
+  it('waits for a successor that does not serve yet, and not for ever', async () => {
+    const { world, yields, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
+    let left = 5
+    state.answer = () => (left-- > 0 ? 107 : 0)
+    assert.equal(await world.complete(yieldOne(0, 4, 10)), true)
+    state.answer = () => 107
+    const sinceMs = world.scheduler.nowMs
+    assert.equal(await world.complete(yieldOne(0, 4, 10)), false)
+    assert.ok(world.scheduler.nowMs - sinceMs < 11_000)
+    const closing = yieldOne(0, 4, 10)
+    await world.runFor(250)
+    yields.close()
+    assert.equal(await world.complete(closing), false)
+  })
+
+  it('leads on where the controller does not know the request', async () => {
+    const { world, yields, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
+    state.answer = () => {
+      throw new ForwardFailure('a message of 0 bytes')
+    }
+    assert.equal(await world.complete(yieldOne(0, 4, 10)), false)
+    assert.equal(state.asked.length, 1)
+    yields.close()
+  })
+})

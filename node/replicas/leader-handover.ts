@@ -1,0 +1,160 @@
+/**
+ * Hands leadership to a follower that has more records (see replication/leader/handover.ts). Checks that
+ * the follower's log contains all of the leader's, then asks the controller to elect it.
+ */
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import { yieldLeadership } from '../../metadata/partitions/replica-apis.ts'
+import { ELIGIBLE_LEADERS_NOT_AVAILABLE, FENCED_LEADER_EPOCH, NONE } from '../../wire/errors.ts'
+import { ForwardFailure } from '../peers/controller-client.ts'
+import { type LogEnd, type LogQuestion, NEWEST_EPOCH } from './log-ends.ts'
+
+const AGAIN_MS = 100
+/** How long to retry: a starting node is unfenced soon after its replicas begin to fetch. */
+const WITHIN_MS = 10_000
+/** Requests sent concurrently, so that the controller can write them as one batch. */
+const AT_ONCE = 64
+
+/** The leader replica that yields. */
+export interface Yielded {
+  readonly topic: string
+  readonly topicId: string
+  readonly index: number
+  readonly leaderEpoch: number
+  readonly log: PartitionLog
+}
+
+interface Waiting {
+  isLacking: boolean
+  readonly partition: Yielded
+  readonly leaderEpoch: number
+  readonly resolve: (isDone: boolean) => void
+}
+
+export interface YieldsParts {
+  readonly nodeId: number
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly controller: ControllerPort
+  brokerEpoch(): number
+  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
+  askLogEnds(
+    nodeId: number,
+    questions: readonly LogQuestion[],
+  ): Promise<readonly LogEnd[] | undefined>
+}
+
+export class Yields {
+  readonly #parts: YieldsParts
+  /** Requests of the current event loop turn, by follower ID. */
+  #waiting = new Map<number, Waiting[]>()
+  /** Maps each retry timer to the function that resumes the attempt. */
+  readonly #pauses = new Map<Timer, () => void>()
+  #isClosed = false
+
+  constructor(parts: YieldsParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Resolves to true if the leader epoch has ended, or false if this replica remains the leader.
+   */
+  yieldTo(partition: Yielded, followerId: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      if (this.#waiting.size === 0) this.#parts.clock.soon(() => this.#ask())
+      const waiting = this.#waiting.get(followerId) ?? []
+      this.#waiting.set(followerId, waiting)
+      waiting.push({ partition, leaderEpoch: partition.leaderEpoch, isLacking: false, resolve })
+    })
+  }
+
+  #ask(): void {
+    const waiting = this.#waiting
+    this.#waiting = new Map()
+    for (const [followerId, ofOne] of waiting) void this.#askOne(followerId, ofOne)
+  }
+
+  async #askOne(followerId: number, waiting: readonly Waiting[]): Promise<void> {
+    const questions = waiting.map(({ partition: { topicId, index, log } }) => {
+      return {
+        topicId,
+        partition: index,
+        epoch: log.latestEpoch < 0 ? NEWEST_EPOCH : log.latestEpoch,
+      }
+    })
+    const ends = await this.#parts.askLogEnds(followerId, questions)
+    const holding = waiting.filter((one, i) => {
+      const { log } = one.partition
+      const end = ends?.[i]
+      one.isLacking = end !== undefined && end.highWatermark > log.logEndOffset
+      const holdsAll = end !== undefined && holdsAllOf(log, end)
+      if (!holdsAll) one.resolve(false)
+      return holdsAll
+    })
+    holding.reverse()
+    const untilMs = this.#parts.clock.monotonicMs() + WITHIN_MS
+    const worker = async () => {
+      for (let next = holding.pop(); next !== undefined; next = holding.pop()) {
+        next.resolve(await this.#handOver(next, followerId, untilMs))
+      }
+    }
+    await Promise.all(Array.from({ length: AT_ONCE }, worker))
+  }
+
+  async #handOver(
+    { partition, leaderEpoch, isLacking }: Waiting,
+    successorId: number,
+    untilMs: number,
+  ): Promise<boolean> {
+    const { nodeId: brokerId, clock, controller, logger } = this.#parts
+    const { topicId, index: partitionIndex } = partition
+    while (!this.#isClosed && clock.monotonicMs() < untilMs) {
+      try {
+        const brokerEpoch = this.#parts.brokerEpoch()
+        const where = { brokerId, brokerEpoch, topicId, partitionIndex, leaderEpoch }
+        const request = { ...where, successorId, isLacking }
+        const { errorCode } = await controller.ask(yieldLeadership, request)
+        if (errorCode === NONE || errorCode === FENCED_LEADER_EPOCH) {
+          const { topic } = partition
+          const message = 'A leader that has just started gives way to a replica that has more.'
+          logger.info(message, { topic, partition: partitionIndex, leader: successorId })
+          return true
+        }
+        if (errorCode === ELIGIBLE_LEADERS_NOT_AVAILABLE) return false
+      } catch (error) {
+        // A controller of an earlier release does not know the request.
+        if (error instanceof ForwardFailure) return false
+      }
+      await this.#pause()
+    }
+    return false
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#parts.clock.after(AGAIN_MS, () => {
+        this.#pauses.delete(timer)
+        resolve()
+      })
+      this.#pauses.set(timer, resolve)
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const [timer, resolve] of this.#pauses) {
+      timer.cancel()
+      resolve()
+    }
+    this.#pauses.clear()
+  }
+}
+
+/** If both logs contain the epoch of the local last record, they agree up to that record. */
+function holdsAllOf({ latestEpoch, logEndOffset }: PartitionLog, other: LogEnd): boolean {
+  if (other.state === 'NONE' || other.state === 'UNREADABLE') return false
+  const isSameEpoch = latestEpoch < 0 || other.epoch === latestEpoch
+  return isSameEpoch && other.endOffset >= logEndOffset
+}

@@ -1,0 +1,99 @@
+/**
+ * The call with which nodes ask each other where a log ends and whether the node leads it. A node
+ * that keeps a reassigned log asks the new leader; after a recovery, the controller asks all nodes.
+ */
+import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import { logEndsRequest, logEndsResponse, ProtocolError } from '../../proto/codecs.ts'
+import type { LogEnd, LogQuestion } from '../../proto/generated/messages.ts'
+import { CLUSTER_ENDS } from '../../proto/methods.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+
+export type { LogEnd, LogQuestion } from '../../proto/generated/messages.ts'
+
+const ANSWER_WITHIN_MS = 2000
+/** Maximum number of logs per call. */
+const QUESTIONS_MAX = 5000
+/** Asks for the log end offset, regardless of the epoch. */
+export const NEWEST_EPOCH = -1
+
+export interface LogEndsParts {
+  readonly self: SelfIdentity
+  peer(nodeId: number): RpcPeer
+  /** Looks up a log on this node. */
+  answer(question: LogQuestion): LogEnd
+}
+
+export class LogEnds {
+  readonly #parts: LogEndsParts
+
+  constructor(parts: LogEndsParts) {
+    this.#parts = parts
+  }
+
+  /** Returns results in request order; undefined if the node does not respond or lacks the call. */
+  async ask(
+    nodeId: number,
+    questions: readonly LogQuestion[],
+  ): Promise<readonly LogEnd[] | undefined> {
+    const { self, peer } = this.#parts
+    if (nodeId === self.nodeId) return questions.map((question) => this.#parts.answer(question))
+    const ends: LogEnd[] = []
+    for (let at = 0; at < questions.length; at += QUESTIONS_MAX) {
+      const logs = questions.slice(at, at + QUESTIONS_MAX)
+      const request = logEndsRequest.encode({ hello: helloOf(self, nodeId), logs })
+      try {
+        const response = await peer(nodeId).call(CLUSTER_ENDS, request, ANSWER_WITHIN_MS)
+        const answered = logEndsResponse.decode(response).logs
+        if (answered.length !== logs.length) return undefined
+        for (const end of answered) ends.push(end)
+      } catch (error) {
+        if (error instanceof RpcError || error instanceof ProtocolError) return undefined
+        throw error
+      }
+    }
+    return ends
+  }
+
+  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
+  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+    const { self } = this.#parts
+    const { hello, logs } = logEndsRequest.decode(bytes)
+    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    if (logs.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many questions')
+    return logEndsResponse.encode({
+      hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
+      logs: logs.map((question) => this.#parts.answer(question)),
+    })
+  }
+}
+
+export const NO_LOG: LogEnd = {
+  state: 'NONE',
+  epoch: -1,
+  endOffset: 0,
+  leaderEpoch: -1,
+  highWatermark: 0,
+  isCorrupt: false,
+}
+
+/** Returns the log end of a hosted replica. */
+export function endOfReplica(partition: Partition, epoch: number): LogEnd {
+  const { log, leaderEpoch, highWatermark } = partition
+  const isKnown = partition.state === 'leading' || partition.state === 'following'
+  if (!isKnown) return { ...NO_LOG, state: 'UNREADABLE' }
+  const state = partition.isLeader ? 'LEADING' : 'STORED'
+  if (epoch === NEWEST_EPOCH) return { ...endOfLog(log), state, leaderEpoch, highWatermark }
+  const isCorrupt = log.needsRepair
+  return { state, ...partition.endOffsetForEpoch(epoch), leaderEpoch, highWatermark, isCorrupt }
+}
+
+/** Returns the end of the log's intact prefix. */
+export function endOfLog(log: PartitionLog): LogEnd {
+  const endOffset = Math.min(log.damage[0]?.fromOffset ?? log.logEndOffset, log.logEndOffset)
+  const isEmpty = endOffset <= log.logStartOffset
+  const epoch = isEmpty ? -1 : log.epochForOffset(endOffset - 1)
+  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt: log.needsRepair }
+}

@@ -1,0 +1,606 @@
+import assert from 'node:assert/strict'
+import { StorageError } from '../../base/errors.ts'
+import { SILENT } from '../../base/logger.ts'
+import { SimWorld } from '../../base/sim/world.ts'
+import { Turn } from '../../base/turn.ts'
+import { FakeController } from '../../kafka/api/testing/fake-controller.ts'
+import { DEFAULT_LOG_CONFIG } from '../../log/config.ts'
+import { encodeBatch } from '../../log/format/records.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import { noCopy } from '../../log/repair/range-copy.ts'
+import { LogStore } from '../../log/store/store.ts'
+import { replay } from '../../metadata/image/apply.ts'
+import { EMPTY_IMAGE, type MetadataImage } from '../../metadata/image/image.ts'
+import { deltaBetween } from '../../metadata/image/image-delta.ts'
+import {
+  type MetadataRecord,
+  noOpRecord,
+  partitionChangeRecord,
+} from '../../metadata/image/records.ts'
+import {
+  type FailedReplica,
+  type ReplicaGroup,
+  reportFailedReplica,
+  reportReplicas,
+} from '../../metadata/partitions/replica-apis.ts'
+import { brokerRecord, idOf, partitionRecord, topicRecord } from '../../metadata/testing/records.ts'
+import { ReplicationProbe } from '../../replication/probe.ts'
+import { type LogEnd, NO_LOG } from './log-ends.ts'
+import { Partitions } from './partitions.ts'
+
+const NODE = 1
+const T = idOf(1)
+const directories = [idOf(101), idOf(102), idOf(103)]
+const three = { replicas: [1, 2, 3], isr: [1, 2, 3], directories }
+
+/** One node's partitions, and an image that changes by records. */
+class Fixture {
+  readonly world: SimWorld
+  image: MetadataImage = EMPTY_IMAGE
+  #partitions: Partitions | undefined
+  store!: LogStore
+  readonly roles: string[] = []
+  readonly reports: FailedReplica[] = []
+  readonly told: ReplicaGroup[] = []
+  readonly directories = {
+    ids: new Map([['data', idOf(101)]]),
+    isOld: () => false,
+    wasAway: () => false,
+    goneIds: new Set<string>(),
+    suspectIds: new Set<string>(),
+  }
+  readonly opened: number[] = []
+  throttledReplicas: readonly string[] = []
+  /** What other nodes say of any log. */
+  readonly ends = new Map<number, LogEnd>()
+  readonly asked: string[] = []
+  #before = -1
+
+  constructor(seed: number) {
+    this.world = new SimWorld(seed)
+  }
+
+  get partitions(): Partitions {
+    assert.ok(this.#partitions !== undefined, 'a process runs')
+    return this.#partitions
+  }
+
+  /** A new process, which knows the image and is not registered yet. */
+  async start(): Promise<void> {
+    const { clock, disk, random } = this.world.host('n1').world
+    const logger = SILENT
+    this.store = await this.#complete(
+      LogStore.open({
+        directories: ['data'],
+        parts: { disk, clock, random, logger, maybe: () => false },
+      }),
+    )
+    await this.#complete(this.store.openLogs(() => DEFAULT_LOG_CONFIG))
+    this.#before = this.image.brokers.get(NODE)?.epoch ?? -1
+    this.#partitions = new Partitions(
+      {
+        nodeId: NODE,
+        store: this.store,
+        clock,
+        turn: new Turn(clock),
+        logger,
+        probe: new ReplicationProbe(),
+        settingsOf: () => ({
+          log: DEFAULT_LOG_CONFIG,
+          minInsyncReplicas: 1,
+          throttledReplicas: this.throttledReplicas,
+        }),
+        readRange: async () => noCopy('UNAVAILABLE'),
+        peers: {
+          open: (leaderId) => {
+            this.opened.push(leaderId)
+            return undefined
+          },
+        },
+        controller: new FakeController()
+          .on(reportFailedReplica, async (report) => {
+            this.reports.push(report)
+            return { errorCode: 0 }
+          })
+          .on(reportReplicas, async ({ groups }) => {
+            this.told.push(...groups)
+            return { errorCode: 0 }
+          }),
+        directories: this.directories,
+        askLogEnds: async (nodeId, questions) => {
+          this.asked.push(...questions.map(({ epoch }) => `${nodeId} where ${epoch} ends`))
+          return questions.map(() => this.ends.get(nodeId) ?? NO_LOG)
+        },
+        lagMaxMs: () => 1000,
+        leaseMs: () => 1200,
+        brokerEpoch: (image) => {
+          const epoch = image.brokers.get(NODE)?.epoch ?? -1
+          return epoch > this.#before ? epoch : -1
+        },
+      },
+      this.image,
+    )
+    this.partitions.addLeadershipListener({
+      onLeading: ({ topic, index, leaderEpoch }) => {
+        this.roles.push(`leads ${topic}-${index} in ${leaderEpoch}`)
+      },
+      onResigned: (topic, index) => this.roles.push(`resigns ${topic}-${index}`),
+    })
+    await this.#complete(this.partitions.start())
+  }
+
+  /** Of the process that runs, if any. */
+  async apply(...records: MetadataRecord[]): Promise<void> {
+    const { image, delta } = replay(this.image, records, this.image.offset + records.length, 1)
+    this.image = image
+    this.#partitions?.apply(image, delta)
+    if (this.#partitions !== undefined) await this.#complete(this.partitions.settled())
+  }
+
+  register(epoch: number): Promise<void> {
+    return this.apply(brokerRecord(NODE, epoch))
+  }
+
+  async stop(): Promise<void> {
+    await this.#complete(this.partitions.close())
+    await this.#complete(this.store.close())
+    this.#partitions = undefined
+    this.world.host('n1').kill()
+  }
+
+  #complete<T>(work: Promise<T>): Promise<T> {
+    return this.world.complete(work)
+  }
+
+  /** Log directories. */
+  get logs(): string[] {
+    const { disk } = this.world.host('n1').world
+    return disk
+      .list('data')
+      .filter(({ name, isDirectory }) => isDirectory && !/-(delete|stray)$/.test(name))
+      .map(({ name }) => name)
+  }
+
+  /** Logs that were set aside, by the names that they had. */
+  get strays(): string[] {
+    const { disk } = this.world.host('n1').world
+    const names = disk.list('data').map(({ name }) => name)
+    return names.filter((name) => name.endsWith('-stray')).map((name) => name.split('.')[0]!)
+  }
+}
+
+/** Records of leader epoch 0. */
+function fill(log: PartitionLog, count: number): void {
+  for (let baseOffset = 0; baseOffset < count; baseOffset++) {
+    const record = { timestampMs: 1_700_000_000_000, key: null, value: Buffer.from('kept') }
+    const batch = encodeBatch([record], { baseOffset, leaderEpoch: 0 })
+    log.appendAsFollower(batch, 0, batch.length)
+  }
+}
+
+describe('node/replicas/partitions', () => {
+  it('leads and follows as the image says, once it is registered', async () => {
+    const fixture = new Fixture(1)
+    await fixture.apply(
+      topicRecord('t', T),
+      partitionRecord(T, 0, three),
+      partitionRecord(T, 1, { ...three, leader: 2 }),
+      partitionRecord(T, 2, { replicas: [2], isr: [2], leader: 2, directories: [idOf(102)] }),
+    )
+    await fixture.start()
+    assert.deepEqual(fixture.logs, ['t-0', 't-1'])
+    assert.deepEqual(fixture.roles, [])
+    assert.equal(fixture.partitions.find('t', 0)!.isLeader, false)
+    await fixture.register(5)
+    // What an earlier process led is not led in the same epoch again.
+    assert.deepEqual(fixture.roles, [])
+    await fixture.apply(partitionChangeRecord(T, 0, { leader: 1 }))
+    assert.deepEqual(fixture.roles, ['leads t-0 in 1'])
+    assert.ok(fixture.opened.includes(2))
+    await fixture.apply(partitionChangeRecord(T, 0, { leader: 3 }))
+    assert.deepEqual(fixture.roles, ['leads t-0 in 1', 'resigns t-0'])
+    await fixture.world.runFor(100)
+    assert.ok(fixture.opened.includes(3))
+    await fixture.stop()
+  })
+
+  it('leads the one replica of a partition in the epoch that it had', async () => {
+    const fixture = new Fixture(2)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0))
+    await fixture.start()
+    assert.deepEqual(fixture.roles, [])
+    await fixture.register(5)
+    assert.deepEqual(fixture.roles, ['leads t-0 in 0'])
+    await fixture.stop()
+  })
+
+  it('has followers when its one replica is moved, though it was started again before', async () => {
+    const fixture = new Fixture(2)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0))
+    await fixture.start()
+    await fixture.register(5)
+    const moving = { replicas: [2, 1], addingReplicas: [2], removingReplicas: [1] }
+    const two = [idOf(102), idOf(101)]
+    await fixture.apply(partitionChangeRecord(T, 0, { ...moving, directories: two }))
+    assert.deepEqual(fixture.partitions.find('t', 0)!.replicas, [2, 1])
+    await fixture.stop()
+  })
+
+  it('leads at once what is made after it was registered', async () => {
+    const fixture = new Fixture(3)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, three))
+    assert.deepEqual(fixture.roles, ['leads t-0 in 0'])
+    await fixture.stop()
+  })
+
+  it('waits for nobody whom it does not know when leaders went by before it was registered', async () => {
+    const fixture = new Fixture(16)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
+    await fixture.start()
+    const lead = (leader: number) => partitionChangeRecord(T, 0, { leader })
+    await fixture.apply(lead(3), lead(-1), brokerRecord(NODE, 5), lead(1))
+    assert.deepEqual(fixture.roles, ['leads t-0 in 3'])
+    assert.equal(fixture.partitions.find('t', 0)!.hold.isOn, false)
+    await fixture.stop()
+  })
+
+  it('throttles the replicas that the topic names for this broker, or all (KIP-73)', async () => {
+    const fixture = new Fixture(4)
+    await fixture.start()
+    await fixture.register(5)
+    const cases: readonly [readonly string[], boolean][] = [
+      [[], false],
+      [['*'], true],
+      [['0:2', `0:${NODE}`], true],
+      [['0:2', `1:${NODE}`], false],
+    ]
+    for (const [at, [throttledReplicas, isThrottled]] of cases.entries()) {
+      fixture.throttledReplicas = throttledReplicas
+      const topicId = idOf(10 + at)
+      await fixture.apply(topicRecord(`t${at}`, topicId), partitionRecord(topicId, 0, three))
+      const { service } = fixture.partitions
+      const partition = fixture.partitions.find(`t${at}`, 0)!
+      assert.equal(service.parts.isThrottled?.(partition), isThrottled, `${throttledReplicas}`)
+    }
+    await fixture.stop()
+  })
+
+  it('removes a replica that others have now, and makes it again when it comes back', async () => {
+    const fixture = new Fixture(4)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
+    assert.deepEqual(fixture.logs, ['t-0'])
+    const away = { replicas: [2, 3], isr: [2, 3], directories: directories.slice(1) }
+    await fixture.apply(partitionChangeRecord(T, 0, away))
+    assert.deepEqual(fixture.logs, [])
+    assert.equal(fixture.partitions.find('t', 0), undefined)
+    await fixture.apply(partitionChangeRecord(T, 0, { replicas: [1, 2, 3], directories }))
+    assert.deepEqual(fixture.logs, ['t-0'])
+    // There and back before a log can be made or removed.
+    const { partitions } = fixture
+    const first = replay(fixture.image, [partitionChangeRecord(T, 0, away)], 90, 1)
+    const back = { replicas: [1, 2, 3], directories }
+    const second = replay(first.image, [partitionChangeRecord(T, 0, back)], 91, 1)
+    partitions.apply(first.image, first.delta)
+    partitions.apply(second.image, second.delta)
+    fixture.image = second.image
+    await fixture.world.complete(partitions.settled())
+    assert.deepEqual(fixture.logs, ['t-0'])
+    assert.equal(partitions.find('t', 0)!.state, 'following')
+    await fixture.stop()
+  })
+
+  describe('a replica with records that was moved away', () => {
+    const away = { replicas: [2, 3], isr: [2, 3], directories: directories.slice(1) }
+    const leading = (endOffset: number, highWatermark: number): LogEnd => {
+      return { ...NO_LOG, state: 'LEADING', epoch: 0, endOffset, leaderEpoch: 9, highWatermark }
+    }
+
+    async function moved(seed: number, change: Parameters<typeof partitionChangeRecord>[2] = away) {
+      const fixture = new Fixture(seed)
+      await fixture.start()
+      await fixture.register(5)
+      await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
+      fill(fixture.partitions.find('t', 0)!.log, 5)
+      await fixture.apply(partitionChangeRecord(T, 0, change))
+      assert.equal(fixture.partitions.find('t', 0), undefined)
+      return fixture
+    }
+
+    it('stays until its leader has committed what it has', async () => {
+      const fixture = await moved(20)
+      fixture.ends.set(2, leading(5, 4))
+      await fixture.world.runFor(1000)
+      assert.deepEqual([fixture.logs, fixture.partitions.movedAway], [['t-0'], 1])
+      assert.equal(fixture.asked[0], '2 where 0 ends')
+      fixture.ends.set(2, leading(5, 5))
+      await fixture.world.runFor(2000)
+      assert.deepEqual([fixture.logs, fixture.strays, fixture.partitions.movedAway], [[], [], 0])
+      await fixture.stop()
+    })
+
+    it('stays until all others are in sync, also over a restart', async () => {
+      const fixture = await moved(21, { ...away, isr: [2] })
+      fixture.ends.set(2, leading(5, 5))
+      await fixture.world.runFor(1000)
+      assert.deepEqual([fixture.logs, fixture.asked], [['t-0'], []])
+      await fixture.stop()
+      await fixture.start()
+      await fixture.register(9)
+      await fixture.world.runFor(1000)
+      assert.deepEqual([fixture.logs, fixture.asked], [['t-0'], []])
+      await fixture.apply(partitionChangeRecord(T, 0, { isr: [2, 3] }))
+      await fixture.world.runFor(50)
+      assert.deepEqual([fixture.logs, fixture.strays], [[], []])
+      await fixture.stop()
+    })
+
+    it('goes without records that were never committed, when who was in sync leads', async () => {
+      const fixture = await moved(26, { ...away, leader: 3 })
+      fixture.ends.set(3, { ...leading(3, 3), leaderEpoch: 1 })
+      await fixture.world.runFor(1000)
+      assert.deepEqual([fixture.logs, fixture.strays], [[], []])
+      await fixture.stop()
+    })
+
+    it('is set aside when its leader lacks records of it', async () => {
+      const fixture = await moved(22)
+      fixture.ends.set(2, leading(3, 3))
+      await fixture.world.runFor(1000)
+      assert.deepEqual([fixture.logs, fixture.strays], [[], ['t-0']])
+      await fixture.stop()
+    })
+
+    it('goes on where it was when it comes back', async () => {
+      const fixture = await moved(23)
+      await fixture.world.runFor(1000)
+      await fixture.apply(partitionChangeRecord(T, 0, { replicas: [1, 2, 3], directories }))
+      assert.equal(fixture.partitions.find('t', 0)!.logEndOffset, 5)
+      assert.equal(fixture.partitions.movedAway, 0)
+      await fixture.stop()
+    })
+
+    it('goes at once with its topic', async () => {
+      const fixture = await moved(24)
+      await fixture.apply({ type: 'RemoveTopicRecord', topicId: T })
+      assert.deepEqual([fixture.logs, fixture.strays, fixture.partitions.movedAway], [[], [], 0])
+      await fixture.stop()
+    })
+  })
+
+  it('sets a partition aside that the metadata do not know, though they know its topic', async () => {
+    const fixture = new Fixture(25)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(
+      ...[topicRecord('t', T), partitionRecord(T, 0, three), partitionRecord(T, 1, three)],
+    )
+    fill(fixture.partitions.find('t', 1)!.log, 1)
+    await fixture.stop()
+    fixture.image = EMPTY_IMAGE
+    await fixture.apply(brokerRecord(NODE, 5), topicRecord('t', T), partitionRecord(T, 0, three))
+    await fixture.start()
+    await fixture.register(9)
+    await fixture.world.complete(fixture.partitions.settled())
+    assert.deepEqual([fixture.logs, fixture.strays], [['t-0'], ['t-1']])
+    await fixture.stop()
+  })
+
+  for (const end of ['moved', 'deleted'] as const) {
+    it(`goes on when the disk refuses while a replica is ${end}, and may have it again`, async () => {
+      const fixture = new Fixture(9)
+      await fixture.start()
+      await fixture.register(5)
+      await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
+      const { disk } = fixture.world.host('n1')
+      disk.fault = (operation, path) => {
+        return operation === 'syncDirectory' && path === 'data' ? 'EIO' : undefined
+      }
+      const away = { replicas: [2, 3], isr: [2, 3], directories: directories.slice(1) }
+      await fixture.apply(
+        end === 'moved'
+          ? partitionChangeRecord(T, 0, away)
+          : { type: 'RemoveTopicRecord', topicId: T },
+      )
+      assert.equal(fixture.partitions.find('t', 0), undefined)
+      disk.fault = () => undefined
+      const back = { replicas: [1, 2, 3], directories }
+      if (end === 'moved') await fixture.apply(partitionChangeRecord(T, 0, back))
+      else {
+        const id = idOf(9)
+        await fixture.apply(topicRecord('t', id), partitionRecord(id, 0, { ...three, leader: 2 }))
+      }
+      assert.equal(fixture.partitions.find('t', 0)!.state, 'following')
+      assert.deepEqual(fixture.logs, ['t-0'])
+      await fixture.stop()
+    })
+  }
+
+  it('removes strays only when it is registered, and never what the next image has', async () => {
+    const fixture = new Fixture(5)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(
+      topicRecord('t', T),
+      partitionRecord(T, 0, three),
+      topicRecord('u', idOf(2)),
+      partitionRecord(idOf(2), 0, three),
+    )
+    await fixture.stop()
+    // The metadata of this node lost its unsynced end: it does not have the topics yet.
+    fixture.image = EMPTY_IMAGE
+    await fixture.apply(brokerRecord(NODE, 5))
+    await fixture.start()
+    assert.deepEqual(fixture.logs, ['t-0', 'u-0'])
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
+    await fixture.register(9)
+    await fixture.world.complete(fixture.partitions.settled())
+    assert.deepEqual(fixture.logs, ['t-0'])
+    await fixture.stop()
+  })
+
+  it('deletes the logs of a topic that was deleted while the node was away, and no others', async () => {
+    const fixture = new Fixture(10)
+    await fixture.start()
+    await fixture.register(5)
+    const u = idOf(2)
+    await fixture.apply(
+      ...[topicRecord('t', T), partitionRecord(T, 0, three)],
+      ...[topicRecord('u', u), partitionRecord(u, 0, three)],
+    )
+    for (const name of ['t', 'u']) fill(fixture.partitions.find(name, 0)!.log, 1)
+    await fixture.stop()
+    // Other metadata than those that had u: they say that t was deleted, and never heard of u.
+    fixture.image = EMPTY_IMAGE
+    await fixture.apply(
+      ...[brokerRecord(NODE, 5), topicRecord('t', T), partitionRecord(T, 0, three)],
+      { type: 'RemoveTopicRecord', topicId: T },
+    )
+    await fixture.start()
+    await fixture.register(9)
+    await fixture.world.complete(fixture.partitions.settled())
+    assert.deepEqual(fixture.logs, [])
+    assert.deepEqual(fixture.strays, ['u-0'])
+    await fixture.stop()
+  })
+
+  it('sets logs aside when a snapshot of other metadata lacks their topic', async () => {
+    const fixture = new Fixture(11)
+    await fixture.start()
+    await fixture.register(5)
+    const u = idOf(2)
+    await fixture.apply(
+      ...[topicRecord('t', T), partitionRecord(T, 0, three)],
+      ...[topicRecord('u', u), partitionRecord(u, 0, three)],
+    )
+    for (const name of ['t', 'u']) fill(fixture.partitions.find(name, 0)!.log, 1)
+    const { partitions, image } = fixture
+    const records = [brokerRecord(NODE, 5), noOpRecord({ deletedTopicIds: [T] })]
+    const after = replay(EMPTY_IMAGE, records, 90, 2).image
+    partitions.apply(after, deltaBetween(image, after))
+    await fixture.world.complete(partitions.settled())
+    assert.deepEqual([fixture.logs, fixture.strays], [[], ['u-0']])
+    await fixture.stop()
+  })
+
+  it('does not take the log of an earlier topic of the same name', async () => {
+    const fixture = new Fixture(6)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, three))
+    await fixture.stop()
+    fixture.image = EMPTY_IMAGE
+    await fixture.apply(
+      brokerRecord(NODE, 5),
+      topicRecord('t', idOf(9)),
+      partitionRecord(idOf(9), 0, { ...three, leader: 2 }),
+    )
+    await fixture.start()
+    assert.equal(fixture.partitions.find('t', 0), undefined)
+    await fixture.register(9)
+    await fixture.world.complete(fixture.partitions.settled())
+    assert.equal(fixture.partitions.find('t', 0)!.topicId, idOf(9))
+    assert.deepEqual(
+      fixture.store.listed().map(({ topicId }) => topicId),
+      [idOf(9)],
+    )
+    await fixture.stop()
+  })
+
+  it('keeps a log whose id a device has overwritten with that of another topic', async () => {
+    const fixture = new Fixture(7)
+    await fixture.start()
+    await fixture.register(5)
+    const u = idOf(2)
+    await fixture.apply(
+      ...[topicRecord('t', T), partitionRecord(T, 0, three), partitionRecord(T, 1, three)],
+      ...[topicRecord('u', u), partitionRecord(u, 0, three)],
+    )
+    fill(fixture.partitions.find('t', 1)!.log, 1)
+    await fixture.stop()
+    const { disk } = fixture.world.host('n1')
+    disk.corrupt('data/t-1/partition.metadata', 0, disk.readFile('data/u-0/partition.metadata'))
+    await fixture.start()
+    await fixture.register(9)
+    await fixture.world.complete(fixture.partitions.settled())
+    const { topicId, logEndOffset } = fixture.partitions.find('t', 1)!
+    assert.deepEqual([topicId, logEndOffset], [T, 1])
+    await fixture.stop()
+  })
+
+  for (const end of ['opened', 'deleted'] as const) {
+    it(`hosts a partition whose log could not be opened at the start, until it is ${end}`, async () => {
+      const fixture = new Fixture(8)
+      await fixture.start()
+      await fixture.register(5)
+      await fixture.apply(topicRecord('t', T), partitionRecord(T, 0), partitionRecord(T, 1, three))
+      await fixture.stop()
+      const { disk } = fixture.world.host('n1')
+      disk.fault = (operation, path) => {
+        return operation === 'list' && path.startsWith('data/t-') ? 'EMFILE' : undefined
+      }
+      await fixture.start()
+      await fixture.register(9)
+      await fixture.world.complete(fixture.partitions.settled())
+      assert.equal(fixture.partitions.find('t', 0), undefined)
+      // Another replica is to lead, where there is one.
+      await fixture.world.runFor(50)
+      const reports = fixture.reports.map(
+        ({ partitionIndex, isDamaged }) => `${partitionIndex} ${isDamaged}`,
+      )
+      assert.deepEqual(new Set(reports), new Set(['1 false']))
+      disk.fault = () => undefined
+      if (end === 'deleted') {
+        await fixture.apply({ type: 'RemoveTopicRecord', topicId: T })
+        assert.deepEqual(fixture.logs, [])
+        assert.deepEqual(fixture.store.failedLogs(), [])
+      } else {
+        fixture.roles.length = 0
+        fixture.store.startMaintenance(() => 0)
+        await fixture.world.runFor(6000)
+        assert.equal(fixture.partitions.find('t', 1)?.state, 'following')
+        assert.deepEqual(fixture.roles, ['leads t-0 in 0'])
+      }
+      await fixture.stop()
+    })
+  }
+
+  it('goes on when it is registered anew while the disk takes no checkpoint', async () => {
+    const fixture = new Fixture(12)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
+    await fixture.world.complete(fixture.partitions.reportReplicas())
+    const { disk } = fixture.world.host('n1')
+    disk.fault = (_operation, path) => (path.includes('checkpoint') ? 'EIO' : undefined)
+    await assert.rejects(fixture.world.complete(fixture.store.makeRecoveryPoints()), StorageError)
+    await fixture.apply({ type: 'UnregisterBrokerRecord', brokerId: NODE, brokerEpoch: 5 })
+    await fixture.register(9)
+    await fixture.world.runFor(1000)
+    disk.fault = () => undefined
+    await fixture.stop()
+  })
+
+  it('tells the controller of a replica that fails', async () => {
+    const fixture = new Fixture(7)
+    await fixture.start()
+    await fixture.register(5)
+    await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, three))
+    const partition = fixture.partitions.find('t', 0)!
+    partition.handOver()
+    await fixture.world.runFor(50)
+    assert.deepEqual(
+      fixture.reports.map(({ topicId, partitionIndex, isDamaged, brokerEpoch }) => [
+        topicId,
+        partitionIndex,
+        isDamaged,
+        brokerEpoch,
+      ]),
+      [[T, 0, true, 5]],
+    )
+    await fixture.stop()
+  })
+})

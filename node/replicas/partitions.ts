@@ -1,0 +1,710 @@
+/**
+ * The partitions that this node hosts. Follows the metadata image, creates and deletes logs, and
+ * tells each replica who its leader is. Request handlers look up partitions here.
+ *
+ * The image changes immediately, but logs are created asynchronously. A partition is undefined in
+ * its topic's list until its log exists; `settled` resolves when all logs do.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { isShortage, StorageError, shortageOf } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Turn } from '../../base/turn.ts'
+import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../../kafka/broker.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import { Slices, Starts } from '../../log/concurrency.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import { copyRange, noCopy, type RangeCopy } from '../../log/repair/range-copy.ts'
+import type { LogStore } from '../../log/store/store.ts'
+import type { MetadataDelta } from '../../metadata/image/apply.ts'
+import {
+  endpointOf,
+  type MetadataImage,
+  type PartitionImage,
+  RESOURCE,
+  type TopicImage,
+  topicById,
+} from '../../metadata/image/image.ts'
+import { RECOVERED } from '../../metadata/partitions/partition-change.ts'
+import { Fetchers } from '../../replication/follower/fetcher-manager.ts'
+import { ReplicaService } from '../../replication/leader/service.ts'
+import { TailMemory } from '../../replication/leader/tail.ts'
+import { Partition } from '../../replication/partition.ts'
+import type { ReplicationProbe } from '../../replication/probe.ts'
+import type { RangeRequest } from '../../replication/repair.ts'
+import type { PartitionParts } from '../../replication/role.ts'
+import type { ReplicaTransport } from '../../replication/stream/transport.ts'
+import { type Departure, DisownedLogs } from './disowned-logs.ts'
+import { FollowerThrottles } from './follower-throttles.ts'
+import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
+import { Yields } from './leader-handover.ts'
+import { endOfReplica, type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
+import { Objections } from './objections.ts'
+import { PeriodicChecks } from './periodic-checks.ts'
+import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
+import { ReplicaFailures } from './replica-failures.ts'
+import { ControllerIsr } from './replica-isr.ts'
+
+/** The interface to node/peers: replication streams between authenticated nodes. */
+export type ReplicaPeers = ReplicaTransport
+
+/** How often delayed produce requests (Kafka's purgatory) are checked for timeouts. */
+const SWEEP_MS = 25
+/** How often partitions are checked for ISR changes. */
+const WATCH_MS = 250
+/** How often logs are created again after a shortage of disk space or file descriptors. */
+const CREATE_RETRY_MS = 1000
+
+/** Notified when this node gains or loses leadership of a partition. */
+export interface LeadershipListener {
+  onLeading(partition: Partition): void
+  onResigned(topic: string, index: number): void
+}
+
+export interface PartitionsParts {
+  readonly nodeId: number
+  readonly store: LogStore
+  readonly clock: Clock
+  readonly turn: Turn
+  readonly logger: Logger
+  readonly probe: ReplicationProbe
+  settingsOf(topic: string): TopicSettings
+  /** Opens streams to the leaders of the partitions that this node follows. */
+  readonly peers: ReplicaPeers
+  readonly controller: ControllerPort
+  readonly directories: DirectoryFacts
+  /** The current value of `replica.lag.time.max.ms`. */
+  lagMaxMs(): number
+  /** Queries another node's log ends. Resolves to undefined if it does not respond. */
+  askLogEnds(
+    nodeId: number,
+    questions: readonly LogQuestion[],
+  ): Promise<readonly LogEnd[] | undefined>
+  readonly readRange: PartitionParts['readRange']
+  /** The current value of `leader.replication.throttled.rate`; undefined means no limit. */
+  throttleRate?(): number | undefined
+  /** Whether consumers are directed to a replica in their own rack (KIP-392). */
+  isRackAware?(): boolean
+  /** When this node's leadership lease expires; see `PartitionParts`. */
+  leaseUntilMs?(): number
+  /** `broker.session.timeout.ms`, the upper bound on any other node's lease. */
+  leaseMs?(): number
+  /**
+   * The broker epoch of this process, or -1 until the image contains its registration. Earlier
+   * images describe a previous process whose records may be lost, so its leader epochs are not
+   * reused.
+   */
+  brokerEpoch(image: MetadataImage): number
+}
+
+export class Partitions implements DataPort {
+  readonly #parts: PartitionsParts
+  readonly #partitionParts: PartitionParts
+  readonly #byName = new Map<string, HostedTopic>()
+  readonly #byId = new Map<string, HostedTopic>()
+  readonly #waiting: PeriodicChecks<Partition>
+  readonly #watched: PeriodicChecks<Partition>
+  readonly #fetchers: Fetchers
+  readonly #failures: ReplicaFailures
+  readonly #objections: Objections
+  readonly #yields: Yields
+  /** Accepts replication streams from this node's followers. */
+  readonly service: ReplicaService
+  readonly #work = new Set<Promise<void>>()
+  readonly #listeners: LeadershipListener[] = []
+  #image: MetadataImage
+  #brokerEpoch = -1
+  /** Pending log operations by directory name, which successive topics of one name share. */
+  readonly #busy = new Map<string, Promise<void>>()
+  /** Paces log creation and deletion, since one metadata change may affect thousands of logs. */
+  readonly #starts: Starts
+  readonly #disowned: DisownedLogs
+  readonly #evidence: ReplicaEvidence
+  /** The last image without the registration of this process. */
+  #before: MetadataImage | undefined
+  /** Logs that a shortage kept from being created, with the leader epoch that was reported. */
+  readonly #uncreated = new Map<string, { hosted: HostedTopic; index: number; epoch: number }>()
+  #createRetry: Timer | undefined
+  #hasStarted = false
+  /** Whether the replicas found at startup have been reported to the controller. */
+  #isReported = false
+  #isClosed = false
+
+  constructor(parts: PartitionsParts, image: MetadataImage) {
+    this.#parts = parts
+    this.#image = image
+    const { nodeId, clock, turn, logger, probe, controller } = parts
+    const brokerEpoch = () => this.#brokerEpoch
+    this.#starts = new Starts(clock)
+    this.#waiting = new PeriodicChecks({
+      clock,
+      everyMs: SWEEP_MS,
+      look: (partition, nowMs) => partition.expire(nowMs),
+    })
+    this.#watched = new PeriodicChecks({
+      clock,
+      everyMs: WATCH_MS,
+      look: (partition, nowMs) => partition.watch(nowMs),
+    })
+    this.#disowned = new DisownedLogs({
+      nodeId,
+      store: parts.store,
+      clock,
+      logger,
+      image: () => this.#image,
+      isHosted: (topicId, index) => this.#byId.get(topicId)?.partitions[index] !== undefined,
+      isClosed: () => this.#isClosed,
+      ask: (id, questions) => parts.askLogEnds(id, questions),
+    })
+    this.#evidence = this.#makeEvidence()
+    this.#failures = new ReplicaFailures({ nodeId, clock, logger, controller, brokerEpoch })
+    this.#objections = new Objections({ nodeId, clock, logger, controller, brokerEpoch })
+    const askLogEnds = parts.askLogEnds.bind(parts)
+    this.#yields = new Yields({ nodeId, clock, logger, controller, brokerEpoch, askLogEnds })
+    this.#partitionParts = {
+      clock: parts.clock,
+      turn: parts.turn,
+      logger: parts.logger,
+      probe: parts.probe,
+      isr: new ControllerIsr({ nodeId, clock, logger, controller, brokerEpoch }),
+      tails: new TailMemory(),
+      hasCrashed: parts.store.lastEnd === 'crashed',
+      lagMaxMs: () => parts.lagMaxMs(),
+      ...(parts.leaseUntilMs && { leaseUntilMs: () => parts.leaseUntilMs!() }),
+      ...(parts.leaseMs && { leaseMs: () => parts.leaseMs!() }),
+      isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
+      rackOf: (nodeId) => this.#rackOf(nodeId),
+      isEligible: (nodeId) => isEligible(this.#image, nodeId),
+      onFailure: (partition) => this.#onFailure(partition),
+      onImpairment: (partition, reason) => this.#onImpairment(partition, reason),
+      onLeaderLacks: (partition) => this.#objections.object(partition),
+      onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
+      readRange: parts.readRange,
+      brokerIds: () => servingIds(this.#image),
+      onWaiting: (partition) => this.#waiting.add(partition),
+      onWatch: (partition) => this.#watched.add(partition),
+      onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
+    }
+    const shared = { clock, turn, logger, probe }
+    this.#fetchers = new Fetchers({ ...shared, nodeId, transport: parts.peers, brokerEpoch })
+    this.service = new ReplicaService({
+      ...shared,
+      find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
+      throttleRate: () => parts.throttleRate?.(),
+      isThrottled: ({ topicId, index }) => {
+        const throttled = this.#byId.get(topicId)?.settings.throttledReplicas ?? []
+        return throttled[0] === '*' || throttled.includes(`${index}:${nodeId}`)
+      },
+      followerThrottles: new FollowerThrottles(() => this.#image),
+    })
+  }
+
+  #rackOf(nodeId: number): string | undefined {
+    if (this.#parts.isRackAware?.() !== true) return undefined
+    return this.#image.brokers.get(nodeId)?.rack ?? undefined
+  }
+
+  #makeEvidence(): ReplicaEvidence {
+    const { nodeId, clock, logger, store, directories, controller } = this.#parts
+    return new ReplicaEvidence({
+      ...{ nodeId, clock, logger, store, directories, controller },
+      image: () => this.#image,
+      brokerEpoch: () => this.#brokerEpoch,
+      find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
+    })
+  }
+
+  get image(): MetadataImage {
+    return this.#image
+  }
+
+  addLeadershipListener(listener: LeadershipListener): void {
+    this.#listeners.push(listener)
+  }
+
+  /** Hosts the image's replicas, using the logs that the store has opened. Removes stray logs. */
+  async start(): Promise<void> {
+    this.#parts.store.onOpened((log) => this.#onLogOpened(log))
+    this.#disowned.look()
+    this.#register()
+    const slices = new Slices(this.#parts.clock)
+    for (const topic of this.#image.topics.values()) {
+      this.#host(topic)
+      if (slices.isOver()) await slices.rest()
+    }
+    await this.settled()
+    this.#hasStarted = true
+    if (this.#brokerEpoch >= 0) this.#track(this.#removeStrays())
+  }
+
+  /** Applies the next image. Called in the order of the metadata log. */
+  apply(image: MetadataImage, delta: MetadataDelta): void {
+    if (this.#isClosed) return
+    this.#image = image
+    for (const [id, passed] of delta.passedPartitions) {
+      for (const { index, leader, leaderEpoch } of passed) {
+        const partition = this.#byId.get(id)?.partitions[index]
+        partition?.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
+      }
+    }
+    this.#register()
+    for (const topic of delta.removedTopics) {
+      this.#remove(topic, delta.missingTopicIds.has(topic.id) ? 'missing' : 'deleted')
+    }
+    for (const topic of delta.createdTopics) this.#host(topic)
+    for (const [id, indexes] of delta.changedPartitions) {
+      const name = image.topicNames.get(id)
+      const topic = name === undefined ? undefined : image.topics.get(name)
+      if (topic === undefined) continue
+      const hosted = this.#byId.get(id)
+      assert(hosted !== undefined, 'a topic that changes is known')
+      hosted.partitionCount = topic.partitions.length
+      for (const index of indexes) this.#update(hosted, topic.partitions[index]!)
+    }
+    this.#applyConfigs(delta)
+    this.#disowned.apply(delta)
+    for (const nodeId of delta.changedBrokers) this.#fetchers.reconnect(nodeId)
+  }
+
+  /** Once this process is registered it may lead, so all deferred work is resumed. */
+  #register(): void {
+    const before = this.#brokerEpoch
+    this.#brokerEpoch = this.#parts.brokerEpoch(this.#image)
+    if (this.#brokerEpoch < 0) this.#before = this.#image
+    if (before >= 0 || this.#brokerEpoch < 0) return
+    this.#fetchers.reconnectAll()
+    this.#failures.tell()
+    if (this.#hasStarted) this.#track(this.#removeStrays())
+    if (this.#isReported) void this.#reportAgain()
+    this.#track(this.#updateAll())
+  }
+
+  /** Yields to the event loop between slices, so the image may change during the update. */
+  async #updateAll(): Promise<void> {
+    const slices = new Slices(this.#parts.clock)
+    for (const [id, hosted] of this.#byId) {
+      for (let index = 0; index < hosted.partitionCount; index++) {
+        const partition = topicById(this.#image, id)?.partitions[index]
+        if (partition !== undefined && !hosted.isRemoved) this.#update(hosted, partition)
+        if (slices.isOver()) await slices.rest()
+        if (this.#isClosed) return
+      }
+    }
+  }
+
+  /** Removes stray logs, then creates the logs that were waiting for their directory names. */
+  async #removeStrays(): Promise<void> {
+    await this.#disowned.removeStrays()
+    if (!this.#isClosed) await this.#updateAll()
+  }
+
+  /** Resolves when every log in the image has been opened or has failed to open. */
+  async settled(): Promise<void> {
+    while (this.#work.size > 0) await Promise.all(this.#work)
+  }
+
+  topic(name: string): TopicPort | undefined {
+    return this.#byName.get(name)
+  }
+
+  topicById(id: string): TopicPort | undefined {
+    return this.#byId.get(id)
+  }
+
+  leader(topic: TopicPort, index: number): LeaderHint {
+    const partition = this.#image.topics.get(topic.name)?.partitions[index]
+    if (partition === undefined) return NO_LEADER
+    return { leaderId: partition.leader, leaderEpoch: partition.leaderEpoch }
+  }
+
+  endpoint(nodeId: number, listener: string): NodeEndpoint | undefined {
+    const endpoint = endpointOf(this.#image, nodeId, listener)
+    if (endpoint === undefined) return undefined
+    const rack = this.#image.brokers.get(nodeId)?.rack ?? null
+    return { nodeId, host: endpoint.host, port: endpoint.port, rack }
+  }
+
+  *all(): Generator<Partition> {
+    for (const topic of this.#byName.values()) {
+      for (const partition of topic.partitions) if (partition !== undefined) yield partition
+    }
+  }
+
+  /** For another node's repair. A log that was reassigned away serves while it is kept. */
+  async copyRange(range: RangeRequest): Promise<RangeCopy> {
+    const { topicId, partition: index, fromOffset, toOffset } = range
+    const partition = this.#byId.get(topicId)?.partitions[index]
+    if (partition !== undefined) return partition.copyRange(range)
+    const kept = this.#disowned.keptLog(topicId, index)
+    if (kept === undefined || range.isVerifyOnly) return noCopy('UNAVAILABLE')
+    return copyRange(kept, fromOffset, toOffset)
+  }
+
+  find(topic: string, index: number): Partition | undefined {
+    return this.#byName.get(topic)?.partitions[index]
+  }
+
+  /**
+   * Reports to the controller, while this broker is still fenced, which replicas have lost records
+   * and which directory holds each replica. Resolves when the resulting logs exist, to false if the
+   * controller did not receive the report.
+   */
+  async reportReplicas(): Promise<boolean> {
+    const isHeard = await this.#evidence.tell()
+    await this.settled()
+    if (this.#isClosed) return false
+    this.#isReported = true
+    const awaited = new Set<string>()
+    for (const topic of this.#image.topics.values()) {
+      for (const image of topic.partitions) {
+        if (this.#evidence.isAwaited(topic, image)) awaited.add(`${topic.name}-${image.index}`)
+      }
+    }
+    await this.#parts.store.keepMissing(awaited)
+    return isHeard
+  }
+
+  /** Reports again after the broker was unregistered, since the metadata treats it as new. */
+  async #reportAgain(): Promise<void> {
+    try {
+      await this.reportReplicas()
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      const message = 'The checkpoint that names missing logs can not be written.'
+      this.#parts.logger.error(message, { error: error.message })
+    }
+  }
+
+  /** Returns the end of this node's log of a partition, even if it is not assigned here. */
+  endOfLog({ topicId, partition: index, epoch }: LogQuestion): LogEnd {
+    const hosted = this.#byId.get(topicId)
+    const partition = hosted?.partitions[index]
+    if (partition !== undefined) return endOfReplica(partition, epoch)
+    const isOurs = hosted !== undefined && this.#imageOf(hosted, index) !== undefined
+    if (!isOurs) return this.#disowned.endOf(topicId, index)
+    const isMissing = this.#parts.store.isMissing(hosted.name, index)
+    return { ...NO_LOG, state: isMissing ? 'MISSING' : 'UNREADABLE' }
+  }
+
+  /** Number of reassigned logs that are kept until the new replicas catch up. */
+  get movedAway(): number {
+    return this.#disowned.keptCount
+  }
+
+  /** Completes waiting requests. The store closes the logs. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#createRetry?.cancel()
+    this.#waiting.close()
+    this.#watched.close()
+    await this.settled()
+    this.#disowned.close()
+    const slices = new Slices(this.#parts.clock)
+    this.#fetchers.close()
+    this.#failures.close()
+    this.#objections.close()
+    this.#yields.close()
+    this.#evidence.close()
+    if (slices.isOver()) await slices.rest()
+    this.service.close()
+    for (const partition of this.all()) {
+      if (slices.isOver()) await slices.rest()
+      partition.close()
+    }
+  }
+
+  #host(topic: TopicImage): void {
+    const hosted = new HostedTopic(topic.name, topic.id, this.#parts.settingsOf(topic.name))
+    hosted.partitionCount = topic.partitions.length
+    this.#byName.set(topic.name, hosted)
+    this.#byId.set(topic.id, hosted)
+    for (const partition of topic.partitions) this.#update(hosted, partition)
+  }
+
+  #update(hosted: HostedTopic, image: PartitionImage): void {
+    const partition = hosted.partitions[image.index]
+    if (!image.replicas.includes(this.#parts.nodeId)) {
+      if (partition !== undefined) this.#drop(hosted, partition)
+      return
+    }
+    if (partition !== undefined) this.#lead(partition, image)
+    else this.#queue(hosted, image.index, () => this.#open(hosted, image.index))
+  }
+
+  #track(work: Promise<void>): void {
+    const tracked = work.finally(() => this.#work.delete(tracked))
+    this.#work.add(tracked)
+  }
+
+  /** Serializes operations on one log, since a partition may be moved away and back. */
+  #queue(hosted: HostedTopic, index: number, run: () => Promise<void>): void {
+    const name = `${hosted.name}-${index}`
+    const before = this.#busy.get(name)
+    const work = before === undefined ? run() : before.then(run)
+    const queued = work.finally(() => {
+      if (this.#busy.get(name) === queued) this.#busy.delete(name)
+    })
+    this.#busy.set(name, queued)
+    this.#track(queued)
+  }
+
+  /** Returns undefined if the latest image assigns no replica of the partition to this node. */
+  #imageOf(hosted: HostedTopic, index: number): PartitionImage | undefined {
+    if (hosted.isRemoved || this.#isClosed) return undefined
+    const image = this.#image.topics.get(hosted.name)?.partitions[index]
+    return image?.replicas.includes(this.#parts.nodeId) === true ? image : undefined
+  }
+
+  async #open(hosted: HostedTopic, index: number): Promise<void> {
+    await this.#starts.wait()
+    const { store, nodeId } = this.#parts
+    if (hosted.partitions[index] !== undefined) return
+    if (this.#imageOf(hosted, index) === undefined) return
+    // A later image will show which of the two topics was deleted.
+    if (this.#disowned.isOfAnother(hosted, index)) return
+    this.#disowned.takeBack(hosted.id, index)
+    if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return
+    const log = await this.#logOf(hosted, index)
+    if (log === undefined) return
+    const image = this.#imageOf(hosted, index)
+    if (image === undefined) {
+      // If the topic was deleted, the log's removal is already queued.
+      if (!this.#isClosed && !hosted.isRemoved) await this.#disowned.leave(hosted.id, log)
+      return
+    }
+    const partition = new Partition({
+      topic: hosted.name,
+      topicId: hosted.id,
+      index,
+      nodeId,
+      log,
+      highWatermark: store.checkpointedWatermark(hosted.name, index),
+      minInsyncReplicas: hosted.settings.minInsyncReplicas,
+      parts: this.#partitionParts,
+    })
+    hosted.partitions[index] = partition
+    partition.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
+    if (this.#isReported) this.#evidence.place(partition, image)
+    this.#lead(partition, image)
+  }
+
+  async #logOf(hosted: HostedTopic, index: number): Promise<PartitionLog | undefined> {
+    const { store, logger } = this.#parts
+    const topic = hosted.name
+    const found = store.get(topic, index)
+    if (found !== undefined) return found
+    try {
+      const { id: topicId, settings } = hosted
+      return await store.create({ topic, partition: index, topicId, config: settings.log })
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      if (isShortage(error)) {
+        this.#createLater(hosted, index, error)
+        return undefined
+      }
+      logger.error('A log can not be opened: its partition is out of service here.', {
+        topic,
+        partition: index,
+        error: error.message,
+      })
+      const image = this.#imageOf(hosted, index)
+      // No other replica could lead, so this node keeps the partition until its log opens.
+      if (store.isAwaited(topic, index) && image?.isr.length === 1) return undefined
+      const leaderEpoch = image?.leaderEpoch ?? -1
+      const reason = store.isAwaited(topic, index) ? 'full' : 'storage'
+      void this.#failures.report({ topicId: hosted.id, partitionIndex: index, leaderEpoch, reason })
+      return undefined
+    }
+  }
+
+  /** Lets another replica lead in the meantime, if there is one. */
+  #createLater(hosted: HostedTopic, index: number, error: StorageError): void {
+    const epoch = this.#imageOf(hosted, index)?.leaderEpoch
+    if (epoch === undefined) return
+    const key = `${hosted.id}/${index}`
+    const before = this.#uncreated.get(key)
+    this.#uncreated.set(key, { hosted, index, epoch })
+    if (before === undefined) {
+      this.#parts.logger.warn(`Log creation is waiting for ${shortageOf(error)}`, {
+        event: 'replica.creation_delayed',
+        topic: hosted.name,
+        partition: index,
+        error: error.message,
+      })
+    }
+    if (before?.epoch !== epoch) {
+      const where = { topicId: hosted.id, partitionIndex: index, leaderEpoch: epoch }
+      void this.#failures.report({ ...where, reason: 'full' })
+    }
+    this.#createRetry ??= this.#parts.clock.after(CREATE_RETRY_MS, () => this.#createAgain())
+  }
+
+  #createAgain(): void {
+    this.#createRetry = undefined
+    for (const [key, waiting] of this.#uncreated) {
+      const { hosted, index } = waiting
+      this.#queue(hosted, index, async () => {
+        await this.#open(hosted, index)
+        // Another failure has replaced the entry.
+        if (this.#uncreated.get(key) === waiting) this.#uncreated.delete(key)
+      })
+    }
+  }
+
+  /** Called when a log that could not be opened at startup has been opened. */
+  #onLogOpened({ topic, partition: index }: PartitionLog): void {
+    const hosted = this.#byName.get(topic)
+    if (hosted === undefined || this.#isClosed) return
+    this.#queue(hosted, index, () => this.#open(hosted, index))
+  }
+
+  /** Stops hosting a replica that was reassigned to another node. */
+  #drop(hosted: HostedTopic, partition: Partition): void {
+    const { index, log } = partition
+    const departure = this.#departureOf(hosted, partition)
+    hosted.partitions[index] = undefined
+    this.#retire(partition)
+    this.#queue(hosted, index, () => this.#disowned.leave(hosted.id, log, departure))
+  }
+
+  #departureOf(hosted: HostedTopic, partition: Partition): Departure {
+    const { log, leader, highWatermark, watermark, partitionEpoch } = partition
+    const next = this.#image.topics.get(hosted.name)?.partitions[partition.index]
+    // Clean only if this was a single change, in which an unclean election would be visible.
+    const isClean =
+      next?.partitionEpoch === partitionEpoch + 1 && next.leaderRecoveryState === RECOVERED
+    const successorEpoch = isClean ? next.leaderEpoch : -1
+    const committedEnd = watermark.sure
+    if (leader === undefined) {
+      return { endOffset: log.logEndOffset, committedEnd, successorEpoch }
+    }
+    // A leader acknowledges nothing above its high watermark, but earlier leaders may have.
+    const endOffset = Math.max(highWatermark, leader.startOffset)
+    return { endOffset, committedEnd, successorEpoch }
+  }
+
+  #retire(partition: Partition): void {
+    const { topic, index } = partition
+    if (partition.isLeader) {
+      for (const listener of this.#listeners) listener.onResigned(topic, index)
+    }
+    this.#fetchers.remove(partition)
+    partition.close()
+    this.#waiting.delete(partition)
+    this.#watched.delete(partition)
+  }
+
+  #lead(partition: Partition, image: PartitionImage): void {
+    const {
+      leader,
+      leaderEpoch,
+      partitionEpoch,
+      replicas,
+      isr,
+      eligibleLeaderReplicas: eligible,
+    } = image
+    if (leader === this.#parts.nodeId && !this.#mayLead(partition, image)) {
+      partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
+      return
+    }
+    partition.lead({ leaderId: leader, leaderEpoch, partitionEpoch, replicas, isr, eligible })
+  }
+
+  /**
+   * A previous process of this node may have lost the unsynced tail of a log that followers have
+   * partly copied. Leading again in the same epoch would produce two different logs for one epoch.
+   * A partition that had a single replica then had no followers; any that a reassignment has added
+   * since follow this process.
+   */
+  #mayLead({ topicId, index }: Partition, image: PartitionImage): boolean {
+    if (this.#brokerEpoch < 0) return false
+    if (image.replicas.length === 1 || this.#before === undefined) return true
+    const known = topicById(this.#before, topicId)?.partitions[index]
+    const isNew = known === undefined || known.leaderEpoch < image.leaderEpoch
+    return isNew || known.replicas.length === 1
+  }
+
+  /** `ledEpoch` is the epoch in which this node led until now, or -1 if it was not the leader. */
+  #onRole(partition: Partition, ledEpoch: number): void {
+    const { topic, index } = partition
+    const isSame = partition.isLeader && partition.leaderEpoch === ledEpoch
+    if (ledEpoch >= 0 && !isSame) {
+      for (const listener of this.#listeners) listener.onResigned(topic, index)
+    }
+    this.#fetchers.update(partition)
+    this.service.reconsider(partition)
+    if (!partition.isLeader || isSame) return
+    for (const listener of this.#listeners) listener.onLeading(partition)
+  }
+
+  #onImpairment(
+    { topicId, index, leaderEpoch }: Partition,
+    reason: 'damaged' | 'dropping' | 'full',
+  ): Promise<boolean> {
+    return this.#failures.report({ topicId, partitionIndex: index, leaderEpoch, reason })
+  }
+
+  #onFailure(partition: Partition): void {
+    this.#fetchers.update(partition)
+    const { topicId, index, leaderEpoch } = partition
+    const failure = { topicId, partitionIndex: index, leaderEpoch, reason: 'storage' as const }
+    void this.#failures.report(failure)
+  }
+
+  #remove(topic: TopicImage, why: 'deleted' | 'missing'): void {
+    const hosted = this.#byId.get(topic.id)
+    if (hosted === undefined) return
+    hosted.isRemoved = true
+    this.#byId.delete(topic.id)
+    if (this.#byName.get(topic.name) === hosted) this.#byName.delete(topic.name)
+    for (const { index, replicas } of topic.partitions) {
+      const partition = hosted.partitions[index]
+      if (partition !== undefined) this.#retire(partition)
+      // A log that could not be opened still has a directory to remove.
+      else if (!replicas.includes(this.#parts.nodeId) && !this.#hasLog(hosted, index)) continue
+      else if (this.#disowned.isOfAnother(hosted, index)) continue
+      this.#queue(hosted, index, async () => {
+        await this.#starts.wait()
+        await this.#disowned.onTopicGone(hosted, index, why)
+      })
+    }
+  }
+
+  /** Whether the log of a partition that is not assigned here is kept, or is about to be. */
+  #hasLog({ id, name }: HostedTopic, index: number): boolean {
+    return this.#disowned.isKept(id, index) || this.#busy.has(`${name}-${index}`)
+  }
+
+  #applyConfigs(delta: MetadataDelta): void {
+    for (const { type, name } of delta.changedConfigs) {
+      if (type === RESOURCE.topic) this.#configure(name)
+      else if (type === RESOURCE.broker)
+        for (const topic of this.#byName.keys()) this.#configure(topic)
+    }
+  }
+
+  #configure(name: string): void {
+    const hosted = this.#byName.get(name)
+    if (hosted === undefined) return
+    const settings = this.#parts.settingsOf(name)
+    hosted.settings = settings
+    for (const partition of hosted.partitions) {
+      if (partition === undefined) continue
+      partition.log.updateConfig(settings.log)
+      partition.minInsyncReplicas = settings.minInsyncReplicas
+      partition.allowSkipping(settings.skippedRanges?.get(partition.index) ?? [])
+    }
+  }
+}
+
+const NO_LEADER: LeaderHint = { leaderId: -1, leaderEpoch: -1 }
+
+/** Whether the controller would accept this broker into an ISR. */
+function isEligible(image: MetadataImage, nodeId: number): boolean {
+  const broker = image.brokers.get(nodeId)
+  return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown
+}
+
+function servingIds({ brokers }: MetadataImage): number[] {
+  return [...brokers.values()].filter(({ isFenced }) => !isFenced).map(({ id }) => id)
+}

@@ -1,0 +1,55 @@
+/** The call with which a replica obtains a range of offsets from another one, to repair its log. */
+import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { noCopy, type RangeCopy } from '../../log/repair/range-copy.ts'
+import { ProtocolError, readRangeRequest, readRangeResponse } from '../../proto/codecs.ts'
+import { CLUSTER_RANGE } from '../../proto/methods.ts'
+import type { RangeRequest } from '../../replication/repair.ts'
+import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+
+const TIMEOUT_MS = 3000
+
+export interface RangeReadsDeps {
+  readonly self: SelfIdentity
+  peer(nodeId: number): RpcPeer
+  /** Reads from this node's log. Undefined while the node is still starting. */
+  copy(range: RangeRequest): Promise<RangeCopy> | undefined
+}
+
+export class RangeReads {
+  readonly #deps: RangeReadsDeps
+
+  constructor(deps: RangeReadsDeps) {
+    this.#deps = deps
+  }
+
+  async read(nodeId: number, range: RangeRequest): Promise<RangeCopy> {
+    const { self, peer } = this.#deps
+    const request = readRangeRequest.encode({ hello: helloOf(self, nodeId), ...range })
+    try {
+      const response = readRangeResponse.decode(
+        await peer(nodeId).call(CLUSTER_RANGE, request, TIMEOUT_MS),
+      )
+      return { ...response, records: Buffer.from(response.records) }
+    } catch (error) {
+      if (error instanceof ProtocolError) return noCopy('UNAVAILABLE')
+      if (!(error instanceof RpcError)) throw error
+      // A batch that exceeds the size of a call can still be fetched over the replication stream.
+      const isUnsupported = error.code === 'denied' || error.code === 'too-large'
+      return noCopy(isUnsupported ? 'UNSUPPORTED' : 'UNAVAILABLE')
+    }
+  }
+
+  /** For PeerServer. Rejects nodes of another cluster with RpcError. */
+  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+    const { self } = this.#deps
+    const { hello, ...range } = readRangeRequest.decode(bytes)
+    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    // Not 'denied', which the caller takes for a release without this call.
+    if (refusal !== undefined) throw new RpcError('unavailable', refusal)
+    const copy = await this.#deps.copy(range)
+    return readRangeResponse.encode({
+      hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
+      ...(copy ?? noCopy('UNAVAILABLE')),
+    })
+  }
+}

@@ -1,0 +1,347 @@
+/**
+ * Reports the state of this node's replicas to the controller: which have lost records (before the
+ * broker is unfenced), and which log directory holds each one.
+ *
+ * Invariant: a missing log is not recreated while the metadata relies on its records. Either
+ * another replica has them, or the partition waits until an operator forces it to start empty.
+ */
+import { type Clock, delay, type Timer } from '../../base/clock.ts'
+import { parentOf } from '../../base/directories.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import type { LogStore } from '../../log/store/store.ts'
+import {
+  type MetadataImage,
+  type PartitionImage,
+  type TopicImage,
+  topicById,
+} from '../../metadata/image/image.ts'
+import { isCounted, isLeaderUnknown } from '../../metadata/partitions/partition-change.ts'
+import {
+  type ReplicaGroup,
+  type ReplicaState,
+  reportFailedReplica,
+  reportReplicas,
+} from '../../metadata/partitions/replica-apis.ts'
+import {
+  isLogGone,
+  knownDirectory,
+  type NodeFacts,
+  stateOfLog,
+} from '../../metadata/partitions/replica-facts.ts'
+import { REPORT_REPLICAS_MAX } from '../../metadata/partitions/replica-reports.ts'
+import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { errorName, NONE } from '../../wire/errors.ts'
+import { ForwardFailure } from '../peers/controller-client.ts'
+import { type Failure, failureReport } from './replica-failures.ts'
+
+/** The log directories of this process; see RunMarks. */
+export interface DirectoryFacts {
+  /** Directory IDs by path. */
+  readonly ids: ReadonlyMap<string, string>
+  /** Whether the directory is stale: this node had newer logs there, or has run without it. */
+  isOld(path: string): boolean
+  wasAway(path: string): boolean
+  /** IDs of directories that the node used to have. */
+  readonly goneIds: ReadonlySet<string>
+  /** The IDs in `goneIds`, plus those of stale directories. */
+  readonly suspectIds: ReadonlySet<string>
+}
+
+export interface ReplicaEvidenceParts {
+  readonly nodeId: number
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly store: LogStore
+  readonly directories: DirectoryFacts
+  readonly controller: ControllerPort
+  /** Returns the latest metadata image. */
+  image(): MetadataImage
+  /** This process's broker epoch, or -1 while it is not registered. */
+  brokerEpoch(): number
+  find(topicId: string, index: number): Partition | undefined
+}
+
+interface Finding {
+  readonly topic: TopicImage
+  readonly image: PartitionImage
+  /** Undefined if the log is missing. */
+  readonly replica: Partition | undefined
+  readonly state: ReplicaState
+  /** The directory that holds or held the log; '' if unknown. */
+  readonly directoryId: string
+}
+
+/** Delay for batching the reports of new logs. */
+const PLACES_AFTER_MS = 300
+const TELL_AGAIN_MS = 200
+/** After this many failed attempts, the broker starts serving anyway. */
+const TRIES_MAX = 30
+/** Concurrent requests to an older controller, which takes one replica per request. */
+const AT_ONCE = 64
+/** Maximum number of partitions named in one log line. */
+const NAMED_MAX = 20
+
+export class ReplicaEvidence {
+  readonly #parts: ReplicaEvidenceParts
+  readonly #directoryIds: ReadonlySet<string>
+  /** Maps each missing replica that has been reported to its leader epoch at that time. */
+  readonly #told = new Map<string, number>()
+  /** Replicas whose directory is not recorded in the metadata yet. */
+  readonly #unplaced = new Set<Partition>()
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(parts: ReplicaEvidenceParts) {
+    this.#parts = parts
+    this.#directoryIds = new Set(parts.directories.ids.values())
+  }
+
+  get #facts(): NodeFacts {
+    const { nodeId, directories } = this.#parts
+    return { nodeId, directoryIds: this.#directoryIds, suspectIds: directories.suspectIds }
+  }
+
+  /** Whether the log is missing while the metadata relies on its records. */
+  isAwaited(topic: { readonly id: string; readonly name: string }, image: PartitionImage): boolean {
+    const { nodeId, store } = this.#parts
+    if (store.get(topic.name, image.index) !== undefined) return false
+    const toldIn = this.#told.get(`${topic.id}/${image.index}`)
+    const isRemembered = toldIn !== undefined || store.isMissing(topic.name, image.index)
+    if (!isLogGone(image, this.#facts, isRemembered)) return false
+    // The replica is offline, so only an operator's election can have made it the leader.
+    const isOrdered = toldIn !== undefined && image.leader === nodeId && image.leaderEpoch > toldIn
+    return !isOrdered
+  }
+
+  /**
+   * Reports the findings, if any, to the controller while the broker is registered but still
+   * fenced. Returns false if the controller did not accept the report in time.
+   */
+  async tell(): Promise<boolean> {
+    const { clock, logger } = this.#parts
+    const findings = this.#findings()
+    if (findings.length === 0) return true
+    for (let tries = 1; ; tries++) {
+      const reason = await this.#tryTelling(findings)
+      if (this.#isClosed) return false
+      if (reason === undefined) break
+      if (tries === TRIES_MAX) {
+        const message = 'The controller did not hear which replicas lack records.'
+        logger.error(message, { count: findings.length, reason })
+        return false
+      }
+      await delay(clock, TELL_AGAIN_MS)
+    }
+    await this.#onHeard(findings)
+    return true
+  }
+
+  /** Whether the metadata places this node's replica in the directory. */
+  #isIn(image: PartitionImage, directoryId: string): boolean {
+    return knownDirectory(image, this.#parts.nodeId) === directoryId
+  }
+
+  #findings(): Finding[] {
+    const { nodeId, find } = this.#parts
+    const findings: Finding[] = []
+    for (const topic of this.#parts.image().topics.values()) {
+      for (const image of topic.partitions) {
+        if (!image.replicas.includes(nodeId)) continue
+        const replica = find(topic.id, image.index)
+        const finding =
+          replica === undefined ? this.#absence(topic, image) : this.#flawOf(topic, image, replica)
+        if (finding !== undefined) findings.push(finding)
+      }
+    }
+    return findings
+  }
+
+  /** A log that could not be opened is not missing; that failure is reported where it occurs. */
+  #absence(topic: TopicImage, image: PartitionImage): Finding | undefined {
+    if (!this.isAwaited(topic, image)) return undefined
+    const [gone = ''] = this.#parts.directories.goneIds
+    const directoryId = this.#parts.store.isMissing(topic.name, image.index) ? '' : gone
+    return { topic, image, replica: undefined, state: 'missing', directoryId }
+  }
+
+  #flawOf(topic: TopicImage, image: PartitionImage, replica: Partition): Finding | undefined {
+    const path = parentOf(replica.log.directory)
+    const directoryId = this.#parts.directories.ids.get(path) ?? ''
+    const isPlaced = directoryId === '' || this.#isIn(image, directoryId)
+    const state = this.#stateOf(image, replica)
+    if (state === 'whole' && isPlaced && replica.log.cutBytes === 0) return undefined
+    return { topic, image, replica, state, directoryId }
+  }
+
+  #stateOf(image: PartitionImage, { topic, index, log }: Partition): ReplicaState {
+    const { store, directories } = this.#parts
+    const path = parentOf(log.directory)
+    return stateOfLog(image, this.#facts, {
+      directoryId: directories.ids.get(path) ?? '',
+      isOld: directories.isOld(path),
+      wasAway: directories.wasAway(path),
+      isShort: store.isShort(topic, index),
+      isCut: log.cutBytes > 0 || log.damage.length > 0,
+    })
+  }
+
+  /** Returns the reason for a retry, or undefined if the controller accepted the report. */
+  async #tryTelling(findings: readonly Finding[]): Promise<string | undefined> {
+    const { controller, nodeId: brokerId } = this.#parts
+    const brokerEpoch = this.#parts.brokerEpoch()
+    try {
+      for (const groups of inReports(findings)) {
+        const report = { brokerId, brokerEpoch, groups }
+        const { errorCode } = await controller.ask(reportReplicas, report)
+        if (errorCode !== NONE) return errorName(errorCode)
+      }
+      return undefined
+    } catch (error) {
+      if (error instanceof ForwardFailure) return this.#tellOneByOne(findings)
+      if (error instanceof NotLeaderError || error instanceof StorageError) return error.message
+      throw error
+    }
+  }
+
+  /** Fallback for a controller of an earlier release. */
+  async #tellOneByOne(findings: readonly Finding[]): Promise<string | undefined> {
+    const waiting = findings.filter(({ state }) => state !== 'whole')
+    const worker = async () => {
+      for (let one = waiting.pop(); one !== undefined; one = waiting.pop()) {
+        await this.#tellOne(one, one.state === 'cut' ? 'damaged' : 'dropping')
+        // No other replica has all the records, so none may lead.
+        if (one.state === 'missing' && this.#isStillCounted(one))
+          await this.#tellOne(one, 'storage')
+      }
+    }
+    try {
+      await Promise.all(Array.from({ length: AT_ONCE }, worker))
+      return undefined
+    } catch (error) {
+      if (error instanceof Error) return error.message
+      throw error
+    }
+  }
+
+  async #tellOne({ topic, image }: Finding, reason: Failure['reason']): Promise<void> {
+    const { controller, nodeId: brokerId } = this.#parts
+    const failure = { topicId: topic.id, partitionIndex: image.index, leaderEpoch: -1, reason }
+    const brokerEpoch = this.#parts.brokerEpoch()
+    await controller.ask(reportFailedReplica, failureReport(failure, brokerId, brokerEpoch))
+  }
+
+  #latest({ topic, image }: Finding): PartitionImage | undefined {
+    return topicById(this.#parts.image(), topic.id)?.partitions[image.index]
+  }
+
+  #isStillCounted(finding: Finding): boolean {
+    const latest = this.#latest(finding)
+    return latest !== undefined && isCounted(latest, this.#parts.nodeId)
+  }
+
+  async #onHeard(findings: readonly Finding[]): Promise<void> {
+    for (const finding of findings) {
+      const { topic, image, replica } = finding
+      if (replica !== undefined) await replica.end.onUncertaintyReported()
+      else this.#told.set(`${topic.id}/${image.index}`, this.#latest(finding)?.leaderEpoch ?? -1)
+    }
+    const lacking = findings.filter(({ state }) => state === 'short' || state === 'missing')
+    const last = lacking.filter((finding) => this.#isStillCounted(finding))
+    const compared = lacking.filter((finding) => {
+      return isLeaderUnknown(this.#latest(finding)?.leaderRecoveryState ?? 0)
+    })
+    this.#say('error', COMPARED, compared)
+    this.#say(
+      'warn',
+      FETCHED,
+      lacking.filter((one) => !last.includes(one) && !compared.includes(one)),
+    )
+    this.#say(
+      'error',
+      WAITS,
+      last.filter(({ state }) => state === 'missing'),
+    )
+    this.#say(
+      'error',
+      SHORTER,
+      last.filter(({ state }) => state === 'short'),
+    )
+  }
+
+  #say(level: 'warn' | 'error', message: string, findings: readonly Finding[]): void {
+    if (findings.length === 0) return
+    const names = findings
+      .slice(0, NAMED_MAX)
+      .map(({ topic, image }) => `${topic.name}:${image.index}`)
+    this.#parts.logger[level](message, { count: findings.length, partitions: names.join(',') })
+  }
+
+  /** Schedules a directory report for a log that was created or found after the first report. */
+  place(replica: Partition, image: PartitionImage): void {
+    const id = this.#parts.directories.ids.get(parentOf(replica.log.directory))
+    if (id === undefined || this.#isIn(image, id)) return
+    this.#unplaced.add(replica)
+    this.#tellPlacesLater()
+  }
+
+  #tellPlacesLater(): void {
+    if (this.#isClosed) return
+    this.#timer ??= this.#parts.clock.after(PLACES_AFTER_MS, () => {
+      void this.#tellPlaces().finally(() => {
+        this.#timer = undefined
+        if (this.#unplaced.size > 0) this.#tellPlacesLater()
+      })
+    })
+  }
+
+  /** If this report fails, it is repeated at the next start. */
+  async #tellPlaces(): Promise<void> {
+    const replicas = [...this.#unplaced].filter(({ state }) => state !== 'closed')
+    this.#unplaced.clear()
+    const findings = replicas.flatMap((replica): Finding[] => {
+      const topic = topicById(this.#parts.image(), replica.topicId)
+      const image = topic?.partitions[replica.index]
+      const directoryId = this.#parts.directories.ids.get(parentOf(replica.log.directory))
+      if (topic === undefined || image === undefined || directoryId === undefined) return []
+      return [{ topic, image, replica, state: 'whole', directoryId }]
+    })
+    const reason = await this.#tryTelling(findings)
+    if (reason === undefined || this.#isClosed) return
+    this.#parts.logger.info('The controller did not hear where new logs lie.', { reason })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+}
+
+const FETCHED = 'Replicas lack records that they had: others lead, and they are fetched from there.'
+const COMPARED =
+  'Replicas lack records that they had, and nobody is known to have them: the longest log will lead.'
+const SHORTER = 'Replicas go on with fewer records than they had, since nobody else has more.'
+const WAITS =
+  'Replicas are out of service: their logs are gone, and nobody else has all that was in them. ' +
+  'Put the directory back and restart this node; or give the records up: ' +
+  'odradek partition elect --unclean TOPIC:PARTITION'
+
+/** Groups findings by topic, state and directory, and splits them into reports of limited size. */
+function* inReports(findings: readonly Finding[]): Generator<ReplicaGroup[]> {
+  for (let at = 0; at < findings.length; at += REPORT_REPLICAS_MAX) {
+    const groups = new Map<string, ReplicaGroup & { partitionIndexes: number[] }>()
+    for (const { topic, image, state, directoryId } of findings.slice(
+      at,
+      at + REPORT_REPLICAS_MAX,
+    )) {
+      const key = `${topic.id}/${state}/${directoryId}`
+      const group = groups.get(key)
+      if (group !== undefined) group.partitionIndexes.push(image.index)
+      else
+        groups.set(key, { topicId: topic.id, state, directoryId, partitionIndexes: [image.index] })
+    }
+    yield [...groups.values()]
+  }
+}

@@ -1,0 +1,65 @@
+/** The fetchers of a node: one for each leader from which it replicates partitions. */
+import { assert } from '../../base/assert.ts'
+import type { Partition } from '../partition.ts'
+import { Fetcher, type FetcherParts } from './fetcher.ts'
+
+export class Fetchers {
+  readonly #parts: FetcherParts
+  /** Keyed by the leader's node ID. */
+  readonly #fetchers = new Map<number, Fetcher>()
+  readonly #of = new Map<Partition, Fetcher>()
+
+  constructor(parts: FetcherParts) {
+    this.#parts = parts
+  }
+
+  /** Follows the present leader of the partition, if that is another node. */
+  update(partition: Partition): void {
+    const { leaderId, state } = partition
+    const isFollower =
+      leaderId >= 0 &&
+      leaderId !== this.#parts.nodeId &&
+      partition.replicas.includes(this.#parts.nodeId) &&
+      state !== 'failed' &&
+      state !== 'closed'
+    const before = this.#of.get(partition)
+    if (before !== undefined && (!isFollower || before.leaderId !== leaderId)) {
+      before.remove(partition)
+      this.#of.delete(partition)
+    }
+    if (!isFollower) return
+    let fetcher = this.#fetchers.get(leaderId)
+    if (fetcher === undefined) {
+      fetcher = new Fetcher(leaderId, this.#parts)
+      this.#fetchers.set(leaderId, fetcher)
+    }
+    assert(fetcher.leaderId === partition.leaderId, 'a partition follows its leader')
+    this.#of.set(partition, fetcher)
+    fetcher.add(partition)
+  }
+
+  remove(partition: Partition): void {
+    this.#of.get(partition)?.remove(partition)
+    this.#of.delete(partition)
+  }
+
+  /** Reconnects to a leader that has registered again or become reachable. */
+  reconnect(leaderId: number): void {
+    this.#fetchers.get(leaderId)?.reconnectNow()
+  }
+
+  /** Reconnects to all leaders once this node is registered. */
+  reconnectAll(): void {
+    for (const fetcher of this.#fetchers.values()) fetcher.reconnectNow()
+  }
+
+  fetcherOf(partition: Partition): Fetcher | undefined {
+    return this.#of.get(partition)
+  }
+
+  close(): void {
+    for (const fetcher of this.#fetchers.values()) fetcher.close()
+    this.#fetchers.clear()
+    this.#of.clear()
+  }
+}

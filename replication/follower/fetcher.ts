@@ -1,0 +1,403 @@
+/**
+ * The follower's side of the replication stream to one leader. Subscribes to the partitions that
+ * this node follows there, appends the records it receives, and reports each replica's position.
+ *
+ * Invariants: records are appended only under a subscription in the partition's current epoch, to a
+ * log that the leader has checked for divergence. A position is reported only once it is as durable
+ * as the topic requires. Messages for an earlier subscription are dropped.
+ */
+import { assert } from '../../base/assert.ts'
+import { Backoff } from '../../base/backoff.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { RpcError, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
+import type { Flushable, Turn } from '../../base/turn.ts'
+import { OFFSET_OUT_OF_RANGE } from '../../wire/errors.ts'
+import type { Partition } from '../partition.ts'
+import type { ReplicationProbe } from '../probe.ts'
+import { type LeaderSink, MessageWriter, readLeaderMessage } from '../stream/messages.ts'
+import type { ReplicaTransport } from '../stream/transport.ts'
+import { Followed } from './follower.ts'
+
+/** Backpressure: after this many bytes, send a credit even if there is nothing else to send. */
+const CREDIT_BYTES = 256 * 1024
+const RECONNECT_MS = 20
+const RECONNECT_MAX_MS = 500
+/** Delay before retrying a subscription if no metadata update resolves its error first. */
+const RETRY_MS = 500
+
+/** Limits the work per message, because the leader handles each message synchronously. */
+const SUBSCRIPTIONS_PER_MESSAGE = 250
+
+export interface FetcherParts {
+  readonly nodeId: number
+  readonly clock: Clock
+  readonly turn: Turn
+  readonly logger: Logger
+  readonly probe: ReplicationProbe
+  readonly transport: ReplicaTransport
+  /** This node's broker epoch, or -1 while it is not registered. */
+  brokerEpoch(): number
+}
+
+/** Each stream has its own handler, so that messages from an earlier stream can be ignored. */
+class FetchStream implements RpcStreamHandler {
+  readonly #fetcher: Fetcher
+  stream: RpcStream | undefined
+
+  constructor(fetcher: Fetcher) {
+    this.#fetcher = fetcher
+  }
+
+  onMessage(message: Buffer): void {
+    this.#fetcher.onStreamMessage(this, message)
+  }
+
+  /** A follower sends few, small messages, so it never waits for the stream to drain. */
+  onDrain(): void {}
+
+  onClose(error: RpcError | undefined): void {
+    this.#fetcher.onStreamClose(this, error)
+  }
+}
+
+export class Fetcher implements LeaderSink, Flushable {
+  queued = false
+  readonly leaderId: number
+  readonly #parts: FetcherParts
+  readonly #followed = new Map<Partition, Followed>()
+  readonly #byHandle = new Map<number, Followed>()
+  readonly #writer = new MessageWriter()
+  /** The partitions with something to send at the end of the turn. */
+  #listed: Followed[] = []
+  #stream: FetchStream | undefined
+  #streamCount = 0
+  #nextHandle = 1
+  #dealtWithBytes = 0
+  #toldBytes = 0
+  #toldBrokerEpoch = -1
+  readonly #backoff = new Backoff(RECONNECT_MS, RECONNECT_MAX_MS)
+  #timer: Timer | undefined
+  readonly #retries = new Set<Followed>()
+  #retryTimer: Timer | undefined
+  #isClosed = false
+
+  constructor(leaderId: number, parts: FetcherParts) {
+    assert(leaderId >= 0 && leaderId !== parts.nodeId, 'a node follows others')
+    this.leaderId = leaderId
+    this.#parts = parts
+  }
+
+  get size(): number {
+    return this.#followed.size
+  }
+
+  get isConnected(): boolean {
+    return this.#stream !== undefined
+  }
+
+  /** Whether the partition has a subscription that the leader has not rejected so far. */
+  isSubscribed(partition: Partition): boolean {
+    return this.#followed.get(partition)?.handle !== 0
+  }
+
+  /** Starts following this leader for the partition's current epoch. */
+  add(partition: Partition): void {
+    assert(partition.leaderId === this.leaderId, 'a partition follows its leader')
+    const before = this.#followed.get(partition)
+    if (before?.epoch === partition.leaderEpoch) return
+    if (before !== undefined) this.remove(partition)
+    const followed = new Followed(partition, this)
+    this.#followed.set(partition, followed)
+    partition.follow(followed)
+    this.list(followed)
+    if (this.#stream === undefined) this.#connect()
+  }
+
+  remove(partition: Partition): void {
+    const followed = this.#followed.get(partition)
+    if (followed === undefined) return
+    this.#followed.delete(partition)
+    followed.isOver = true
+    this.#retries.delete(followed)
+    partition.unfollow(followed)
+    this.unsubscribe(followed, partition.state === 'failed')
+    if (this.#followed.size === 0) this.#disconnect()
+  }
+
+  unsubscribe(followed: Followed, isFailed: boolean): void {
+    if (followed.handle === 0) return
+    this.#byHandle.delete(followed.handle)
+    if (this.#stream !== undefined) {
+      this.#writer.unsubscribe(followed.handle, isFailed)
+      this.#wake()
+    }
+    followed.handle = 0
+    followed.isLeaving = false
+  }
+
+  /** Queues the partition to send a message at the end of the turn. */
+  list(followed: Followed): void {
+    if (followed.isListed) return
+    followed.isListed = true
+    this.#listed.push(followed)
+    this.#wake()
+  }
+
+  /** Resubscribes after a delay, following a transient error. */
+  retryLater(followed: Followed): void {
+    this.#retries.add(followed)
+    if (this.#retryTimer !== undefined || this.#isClosed) return
+    this.#retryTimer = this.#parts.clock.after(RETRY_MS, () => {
+      this.#retryTimer = undefined
+      const due = [...this.#retries]
+      this.#retries.clear()
+      for (const one of due) if (!one.isOver && one.handle === 0) this.list(one)
+    })
+  }
+
+  /** Skips the reconnect backoff, because the leader is known to be available. */
+  reconnectNow(): void {
+    this.#backoff.reset()
+    if (this.#timer === undefined || this.#stream !== undefined) return
+    this.#timer.cancel()
+    this.#timer = undefined
+    this.#connect()
+  }
+
+  #wake(): void {
+    if (!this.queued && !this.#isClosed) this.#parts.turn.connections(this)
+  }
+
+  #connect(): void {
+    if (this.#isClosed || this.#timer !== undefined || this.#stream !== undefined) return
+    if (this.#followed.size === 0) return
+    this.#dealtWithBytes = 0
+    this.#toldBytes = 0
+    // Without a broker epoch, the leader could not tell this process from its predecessor.
+    const isKnown = this.#parts.brokerEpoch() >= 0
+    const handler = new FetchStream(this)
+    handler.stream = isKnown ? this.#parts.transport.open(this.leaderId, handler) : undefined
+    if (handler.stream === undefined) {
+      this.#connectLater()
+      return
+    }
+    assert(this.#byHandle.size === 0, 'handles are of one stream')
+    this.#stream = handler
+    this.#streamCount++
+    this.#sayHello()
+    for (const followed of this.#followed.values()) this.list(followed)
+    this.#wake()
+  }
+
+  #sayHello(): void {
+    const brokerEpoch = this.#parts.brokerEpoch()
+    this.#toldBrokerEpoch = brokerEpoch
+    this.#writer.hello(this.#parts.nodeId, brokerEpoch, this.#streamCount)
+  }
+
+  #connectLater(): void {
+    if (this.#isClosed || this.#timer !== undefined) return
+    this.#timer = this.#parts.clock.after(this.#backoff.next(), () => {
+      this.#timer = undefined
+      this.#connect()
+    })
+  }
+
+  #disconnect(): void {
+    const before = this.#stream
+    this.#stream = undefined
+    this.#forgetHandles()
+    this.#writer.clear()
+    this.#timer?.cancel()
+    this.#timer = undefined
+    before?.stream?.end()
+  }
+
+  #forgetHandles(): void {
+    for (const followed of this.#byHandle.values()) {
+      followed.handle = 0
+      followed.isLeaving = false
+    }
+    this.#byHandle.clear()
+  }
+
+  onStreamClose(stream: FetchStream, error: RpcError | undefined): void {
+    if (this.#stream !== stream) return // this end has ended it
+    this.#stream = undefined
+    this.#parts.logger.debug('The stream to a leader has ended.', {
+      leader: this.leaderId,
+      error: error?.message,
+    })
+    this.#forgetHandles()
+    this.#writer.clear()
+    this.#connectLater()
+  }
+
+  onStreamMessage(stream: FetchStream, message: Buffer): void {
+    if (this.#stream !== stream) return
+    const { probe, logger } = this.#parts
+    probe.received(this.leaderId, message.length)
+    this.#backoff.reset()
+    try {
+      readLeaderMessage(message, this)
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error
+      logger.warn('A leader sent bytes that are no message of ours.', {
+        leader: this.leaderId,
+        error: error.message,
+      })
+      stream.stream?.cancel()
+      return
+    }
+    this.#dealtWithBytes += message.length
+    if (this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES) this.#wake()
+  }
+
+  onData(
+    handle: number,
+    highWatermark: number,
+    logStartOffset: number,
+    source: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    const followed = this.#byHandle.get(handle)
+    if (followed === undefined) return
+    const { partition } = followed
+    assert(start <= end && end <= source.length, 'records are in their message')
+    assert(partition.leaderEpoch === followed.epoch, 'a subscription ends with its epoch')
+    try {
+      if (partition.isToBeMended) {
+        // The leader has what is to be dropped here.
+        followed.heardHandle = handle
+        this.unsubscribe(followed, true)
+        this.list(followed)
+        return
+      }
+      if (end > start) {
+        if (followed.mustBeginBefore(source, start, end)) return
+        partition.appendFetched(source, start, end)
+      }
+      partition.onLeaderState(highWatermark, logStartOffset)
+      followed.heardHandle = handle
+    } catch (error) {
+      this.#onAppendError(followed, error)
+    }
+  }
+
+  #onAppendError(followed: Followed, error: unknown): void {
+    if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
+    const { topic, index, state } = followed.partition
+    this.#parts.probe.fetchErrors++
+    if (state === 'failed') return // reported, and removed from here
+    this.#parts.logger.warn('Records of a leader were not taken; they are fetched again.', {
+      topic,
+      partition: index,
+      leader: this.leaderId,
+      error: error.message,
+    })
+    this.unsubscribe(followed, true)
+    this.retryLater(followed)
+  }
+
+  onEnded(handle: number, error: number, logStartOffset: number, logEndOffset: number): void {
+    const followed = this.#taken(handle)
+    if (followed === undefined) return
+    if (followed.isLeaving) {
+      followed.onLeft(error)
+      return
+    }
+    if (error === OFFSET_OUT_OF_RANGE) {
+      followed.onOutOfRange(logStartOffset, logEndOffset)
+      return
+    }
+    this.#parts.probe.fetchErrors++
+    this.retryLater(followed)
+  }
+
+  onDiverged(handle: number, epoch: number, endOffset: number): void {
+    this.#taken(handle)?.onDiverged(epoch, endOffset)
+  }
+
+  onTombstones(handle: number, from: number): void {
+    this.#byHandle.get(handle)?.onTombstones(from)
+  }
+
+  /** Removes and returns a subscription that the leader has ended. */
+  #taken(handle: number): Followed | undefined {
+    const followed = this.#byHandle.get(handle)
+    if (followed === undefined) return undefined
+    this.#byHandle.delete(handle)
+    followed.handle = 0
+    return followed
+  }
+
+  /** Sends this turn's updates in one message. Excess subscriptions wait for a later turn. */
+  flush(): void {
+    const listed = this.#listed
+    this.#listed = []
+    for (const followed of listed) followed.isListed = false
+    const stream = this.#stream?.stream
+    if (stream === undefined || this.#isClosed) return
+    // There is no broker epoch while an unregistered broker is registering again.
+    const brokerEpoch = this.#parts.brokerEpoch()
+    if (brokerEpoch >= 0 && brokerEpoch !== this.#toldBrokerEpoch) this.#sayHello()
+    let subscriptionsLeft = SUBSCRIPTIONS_PER_MESSAGE
+    for (const followed of listed) {
+      const { partition } = followed
+      if (followed.isOver || partition.state !== 'following') continue
+      if (followed.handle === 0 && --subscriptionsLeft < 0) {
+        followed.isListed = true
+        this.#listed.push(followed)
+        continue
+      }
+      const { isToBeMended } = partition
+      if (isToBeMended && followed.isCompared) this.#leave(followed)
+      else if (followed.handle === 0) this.#subscribe(followed)
+      else if (!isToBeMended) {
+        const { position, log } = partition
+        this.#parts.probe.acknowledgements++
+        this.#writer.position(followed.handle, position, log.savedLogStart)
+      }
+    }
+    // Send the rest later, so that the event loops of both nodes get a turn in between.
+    if (this.#listed.length > 0) this.#parts.clock.soon(() => this.#wake())
+    const isDue = this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES
+    if (this.#writer.isEmpty && !isDue) return
+    assert(this.#dealtWithBytes >= this.#toldBytes, 'no more is told than was dealt with')
+    if (this.#dealtWithBytes > this.#toldBytes) {
+      this.#toldBytes = this.#dealtWithBytes
+      this.#writer.credit(this.#toldBytes)
+    }
+    stream.send(this.#writer.take())
+  }
+
+  #subscribe(followed: Followed): void {
+    this.#writer.subscribe(followed.subscription(this.#handleFor(followed)))
+  }
+
+  /** Asks to leave the ISR, which a replica must do before it drops records. */
+  #leave(followed: Followed): void {
+    if (followed.handle !== 0) return
+    const { topicId, index } = followed.partition
+    followed.isLeaving = true
+    this.#writer.leave(this.#handleFor(followed), topicId, index, followed.epoch)
+  }
+
+  #handleFor(followed: Followed): number {
+    assert(followed.handle === 0 && !followed.isOver, 'one handle at a time')
+    const handle = this.#nextHandle++
+    followed.handle = handle
+    this.#byHandle.set(handle, followed)
+    return handle
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#retryTimer?.cancel()
+    this.#disconnect()
+    for (const partition of [...this.#followed.keys()]) this.remove(partition)
+  }
+}

@@ -1,0 +1,235 @@
+/**
+ * The follower side of a replica. `Followed` is its subscription to the leader of one epoch, and
+ * truncates the log where it diverges. `FollowerRole` holds what the replica knows about its
+ * leader.
+ *
+ * Invariants: leader epochs decide where to truncate (KIP-101, KIP-279), never the high watermark.
+ * A leader's high watermark is valid only in its epoch. Unchanged progress is not reported twice.
+ */
+import { assert } from '../../base/assert.ts'
+import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../log/format/batch-layout.ts'
+import type { Partition } from '../partition.ts'
+import type { FollowLink } from '../role.ts'
+import type { Subscribe } from '../stream/messages.ts'
+
+/** The Fetcher, as a Followed sees it. */
+export interface FollowerStream {
+  list(followed: Followed): void
+  unsubscribe(followed: Followed, isFailed: boolean): void
+  retryLater(followed: Followed): void
+  remove(partition: Partition): void
+}
+
+export class Followed implements FollowLink {
+  readonly partition: Partition
+  readonly epoch: number
+  /** The subscription handle, or 0 while there is no subscription. */
+  handle = 0
+  /** The last handle for which the leader has sent something. */
+  heardHandle = 0
+  /**
+   * The handle belongs to a request to leave the ISR, which the leader answers once that is done.
+   */
+  isLeaving = false
+  /** Queued to send something at the end of the turn. */
+  isListed = false
+  /** The replica no longer follows this leader. */
+  isOver = false
+  readonly #stream: FollowerStream
+
+  constructor(partition: Partition, stream: FollowerStream) {
+    assert(!partition.isLeader, 'a leader follows nobody')
+    this.partition = partition
+    this.epoch = partition.leaderEpoch
+    this.#stream = stream
+  }
+
+  subscription(handle: number): Subscribe {
+    const { topicId, index, log, isToBeMended } = this.partition
+    // Records that will be refetched must not count as replicated.
+    const position = isToBeMended ? 0 : this.partition.position
+    assert(position <= log.logEndOffset, 'a position is within the log')
+    return {
+      handle,
+      topicId,
+      index,
+      leaderEpoch: this.epoch,
+      fetchOffset: log.logEndOffset,
+      lastEpoch: log.latestEpoch,
+      position,
+      logStartOffset: log.savedLogStart,
+    }
+  }
+
+  get isHeard(): boolean {
+    return this.handle !== 0 && this.heardHandle === this.handle
+  }
+
+  /** The leader has compared this log with its own and found no divergence. */
+  get isCompared(): boolean {
+    return this.heardHandle !== 0
+  }
+
+  onProgress(): void {
+    if (this.handle !== 0) this.#stream.list(this)
+  }
+
+  onSetBack(): void {
+    this.#stream.unsubscribe(this, true)
+    this.#stream.retryLater(this)
+  }
+
+  /** Leaves the ISR because of corruption. The replica rejoins after the repair. */
+  onDamage(): void {
+    if (this.isLeaving) return
+    this.#stream.unsubscribe(this, true)
+    this.#stream.list(this)
+  }
+
+  /** Handles the response to a request to leave the ISR. */
+  onLeft(error: number): void {
+    this.isLeaving = false
+    if (error !== 0) {
+      this.#stream.retryLater(this)
+      return
+    }
+    this.#retryUnless(this.partition.end.mend(this.epoch))
+  }
+
+  onFailed(): void {
+    this.#stream.remove(this.partition)
+  }
+
+  /**
+   * Truncates after a divergence. `epoch` is the leader's largest epoch not above this log's
+   * latest, and `endOffset` is where it ends in the leader's log.
+   */
+  onDiverged(epoch: number, endOffset: number): void {
+    const { log } = this.partition
+    const own = log.endOffsetForEpoch(epoch)
+    const target = own.epoch < 0 ? log.logStartOffset : Math.min(own.endOffset, endOffset)
+    this.#cut(() => this.partition.end.cut(target))
+  }
+
+  /**
+   * The leader has removed tombstones below `from`. A log that ends before that offset may still
+   * hold the deleted records and must start over, unless its own `tombstonesFrom` is as high.
+   */
+  onTombstones(from: number): void {
+    const { log, end } = this.partition
+    if (log.logStartOffset === log.logEndOffset) {
+      log.adoptTombstonesFrom(from)
+      return
+    }
+    if (log.logEndOffset >= from || log.tombstonesFrom >= from) return
+    this.#stream.unsubscribe(this, true)
+    this.#cut(() => end.beginAnew())
+  }
+
+  /** Handles a fetch offset that is outside the leader's log. */
+  onOutOfRange(logStartOffset: number, logEndOffset: number): void {
+    const { partition } = this
+    if (partition.logEndOffset < logStartOffset) {
+      this.#cut(() => partition.end.restartAt(logStartOffset))
+    } else if (logEndOffset < partition.logStartOffset) {
+      this.#cut(() => partition.end.startOver(logStartOffset, logEndOffset))
+    } else if (partition.logEndOffset > logEndOffset) {
+      this.#cut(() => partition.end.cut(logEndOffset))
+    } else this.#stream.retryLater(this)
+  }
+
+  /**
+   * Returns true, and truncates to the batch's base offset, if this log ends inside the leader's
+   * next batch. Either the log is empty and DeleteRecords moved the leader's start offset into that
+   * batch, or the log ends with a misdirected write instead of one of the leader's batches.
+   */
+  mustBeginBefore(source: Buffer, start: number, end: number): boolean {
+    const { partition } = this
+    const { log, logEndOffset } = partition
+    if (end - start < RECORDS_AT) return false
+    const baseOffset = baseOffsetAt(source, start)
+    const isWithin = baseOffset >= 0 && baseOffset < logEndOffset
+    if (!isWithin || baseOffset + lastOffsetDeltaAt(source, start) < logEndOffset) return false
+    const isEmpty = log.logStartOffset === logEndOffset
+    this.#stream.unsubscribe(this, true)
+    this.#cut(() => {
+      if (isEmpty || baseOffset < log.logStartOffset) return partition.end.restartAt(baseOffset)
+      return partition.end.dropFrom(baseOffset)
+    })
+    return true
+  }
+
+  /** Resubscribes after a truncation, which an earlier leader may have requested. */
+  onCut(): void {
+    if (this.handle === 0) this.#stream.list(this)
+  }
+
+  /** Runs a truncation. `change` resolves with false if it has to be retried later. */
+  #cut(change: () => Promise<boolean>): void {
+    assert(this.handle === 0, 'no subscription while the log is cut')
+    this.#retryUnless(change())
+  }
+
+  #retryUnless(isDone: Promise<boolean>): void {
+    isDone.then(
+      (isOk) => {
+        if (!isOk && !this.isOver) this.#stream.retryLater(this)
+      },
+      (error: unknown) => {
+        // A storage failure has already been reported by the replica.
+        if (this.partition.failure === undefined) throw error
+      },
+    )
+  }
+}
+
+export class FollowerRole {
+  #link: FollowLink | undefined
+  #toldPosition = -1
+  #toldLogStart = -1
+  #leaderWatermark = 0
+
+  /** The subscription that delivers records and receives progress reports. */
+  get link(): FollowLink | undefined {
+    return this.#link
+  }
+
+  begin(link: FollowLink, position: number, logStartOffset: number): void {
+    assert(position >= 0 && logStartOffset >= 0, 'a log has a beginning')
+    this.#link = link
+    this.#toldPosition = position
+    this.#toldLogStart = logStartOffset
+  }
+
+  end(link: FollowLink | undefined): void {
+    if (this.#link === link) this.#link = undefined
+  }
+
+  /** Forgets the old leader's high watermark, since its successor may lack some of its records. */
+  forgetWatermark(): void {
+    this.#leaderWatermark = 0
+  }
+
+  onLeaderWatermark(highWatermark: number): void {
+    if (highWatermark > this.#leaderWatermark) this.#leaderWatermark = highWatermark
+  }
+
+  /** The leader's high watermark is past this log's end, so this replica is not in sync. */
+  isBehind(writtenOffset: number): boolean {
+    return this.#link !== undefined && writtenOffset < this.#leaderWatermark
+  }
+
+  /** The follower's high watermark: the leader's, limited to what is written here. */
+  watermark(writtenOffset: number): number {
+    return Math.min(this.#leaderWatermark, writtenOffset)
+  }
+
+  /** Reports any progress to the leader. Called at the end of a turn. */
+  tell(position: number, logStartOffset: number): void {
+    if (this.#link === undefined) return
+    if (position === this.#toldPosition && logStartOffset === this.#toldLogStart) return
+    this.#toldPosition = position
+    this.#toldLogStart = logStartOffset
+    this.#link.onProgress()
+  }
+}

@@ -1,0 +1,249 @@
+/**
+ * Truncates a follower's log: where it diverges from the leader's, to restart at the leader's log
+ * start offset, or to remove a corrupt tail.
+ *
+ * Invariants: leader epochs, not this module, determine the point of divergence. Committed records
+ * that the leader lacks are truncated only if objection.ts allows it. Records are dropped for
+ * refetching only once the replica is out of the ISR and the controller will not elect it.
+ */
+import { assert } from '../../base/assert.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { Impairment } from '../impairment.ts'
+import type { PartitionParts, ReplicaState } from '../role.ts'
+import type { Watermark } from '../watermark.ts'
+import { Objection } from './objection.ts'
+
+/** No part of the log can be kept. */
+const NOTHING = -1
+
+/** The replica, as LogEnd sees it. */
+export interface EndOwner {
+  readonly topic: string
+  readonly index: number
+  readonly log: PartitionLog
+  readonly leaderId: number
+  readonly leaderEpoch: number
+  readonly watermark: Watermark
+  readonly state: ReplicaState
+  /** Tells the controller that records will be dropped. True if it confirms in this epoch. */
+  reportDropping(): Promise<boolean>
+  /**
+   * Tells the controller that the leader lacks committed records, waiting until one is available.
+   * Resolves with true if the leader stays in this epoch, and false if the epoch has ended.
+   */
+  objectToLeader(): Promise<boolean>
+  /** Has the leader verify its copy of this log from `fromOffset` on. */
+  checkLeader(fromOffset: number): Promise<'intact' | 'corrupt' | 'unknown'>
+  /** Called after the last pending truncation, so that a deferred role change can proceed. */
+  onEndChanged(): void
+  onStorageFailed(error: unknown): void
+}
+
+export class LogEnd {
+  readonly #owner: EndOwner
+  readonly #impairment: Impairment
+  readonly #parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>
+  readonly #objection: Objection
+  /** Number of truncations in progress. */
+  #changes = 0
+  #isUncertaintyReported = false
+
+  constructor(
+    owner: EndOwner,
+    impairment: Impairment,
+    parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>,
+  ) {
+    this.#owner = owner
+    this.#impairment = impairment
+    this.#parts = parts
+    this.#objection = new Objection(owner, parts)
+  }
+
+  /** Truncation is blocked, because there is no disk space to quarantine committed records. */
+  get isWithoutRoom(): boolean {
+    return this.#objection.isWithoutRoom
+  }
+
+  /** A truncation is in progress, so the log end offset is not reliable. */
+  get isChanging(): boolean {
+    return this.#changes > 0
+  }
+
+  /**
+   * Truncates a follower's log where it diverges from the leader's: at `offset`, or at the start of
+   * the batch that contains it. Returns false if it must wait because the leader lacks committed
+   * records.
+   */
+  async cut(offset: number): Promise<boolean> {
+    assert(offset >= 0, 'an offset of the log')
+    const { log, watermark } = this.#owner
+    const isCommitted = offset < watermark.sure
+    // Compaction may have removed records that the truncated ones superseded, so refetch all.
+    const isAllOutdated = isCommitted && log.config.isCompacted
+    const from = isAllOutdated ? log.logStartOffset : offset
+    if (isCommitted && !(await this.#objection.allowsCut(from))) return false
+    if (isAllOutdated) return this.restartAt(from)
+    if (offset < log.logEndOffset) {
+      this.#say('The end of a log is cut: its leader has another history.', offset)
+    }
+    await this.#cutAt(offset)
+    return true
+  }
+
+  /** Empties the log because the leader's log ends before this one starts. Returns like `cut`. */
+  async startOver(leaderStartOffset: number, leaderEndOffset: number): Promise<boolean> {
+    assert(leaderEndOffset < this.#owner.log.logStartOffset, 'the logs have nothing in common')
+    // Only committed records are deleted, so everything below the log start offset was committed.
+    if (!(await this.#objection.allowsCut(leaderEndOffset))) return false
+    return this.restartAt(leaderStartOffset)
+  }
+
+  /**
+   * Truncates at `offset` to refetch records of which the leader has a different, intact version.
+   */
+  async dropFrom(offset: number): Promise<boolean> {
+    assert(offset >= 0, 'an offset of the log')
+    await this.#cutAt(offset)
+    return true
+  }
+
+  /** Empties the log, because the replica may have missed tombstones while it was offline. */
+  beginAnew(): Promise<boolean> {
+    const { topic, index: partition, log } = this.#owner
+    const message =
+      'A replica begins anew: it was away for longer than deletions are kept, and may have ' +
+      'records that are deleted.'
+    this.#parts.logger.info(message, { topic, partition, endOffset: log.logEndOffset })
+    return this.restartAt(log.logStartOffset)
+  }
+
+  /** Empties the log and restarts it at `offset`. */
+  async restartAt(offset: number): Promise<boolean> {
+    assert(offset >= 0, 'an offset of the leader')
+    this.#parts.probe.truncations++
+    this.#say('A log begins anew where that of its leader starts.', offset)
+    this.#owner.watermark.cut(offset)
+    await this.#change(() => this.#owner.log.truncateFullyAndStartAt(offset))
+    return true
+  }
+
+  #cutAt(offset: number): Promise<void> {
+    const { log, watermark } = this.#owner
+    this.#parts.probe.truncations++
+    watermark.cut(offset)
+    return this.#change(() => log.truncateTo(Math.max(offset, log.logStartOffset)))
+  }
+
+  #say(message: string, offset: number): void {
+    const { topic, index: partition, leaderEpoch, log } = this.#owner
+    const { logEndOffset: endOffset } = log
+    this.#parts.logger.info(message, { topic, partition, endOffset, offset, leaderEpoch })
+  }
+
+  async #change(change: () => Promise<void>): Promise<void> {
+    const owner = this.#owner
+    assert(owner.state !== 'leading', 'a leader does not cut its log')
+    this.#changes++
+    try {
+      await change()
+    } catch (error) {
+      owner.onStorageFailed(error)
+      throw error
+    } finally {
+      this.#changes--
+    }
+    if (owner.state !== 'closed' && this.#changes === 0) owner.onEndChanged()
+  }
+
+  /** Called once the controller knows that recovery truncated the log. */
+  async onUncertaintyReported(): Promise<void> {
+    this.#isUncertaintyReported = true
+    if (!this.#impairment.isEndUncertain) await this.#owner.log.forgetCut()
+  }
+
+  /** Accepts the log as it is on becoming the leader, since followers will now match it. */
+  trust(): void {
+    if (this.#impairment.isFrontLost) {
+      this.#impairment.isFrontLost = false
+      this.#owner.log.acceptStart()
+    }
+    if (!this.#impairment.isEndUncertain) return
+    this.#impairment.isEndUncertain = false
+    if (this.#isUncertaintyReported) void this.#owner.log.forgetCut()
+  }
+
+  /**
+   * Truncates the part of the log that is doubtful and cannot be repaired in place, in order to
+   * fetch it again. The leader has taken this replica out of the ISR. It must also have verified
+   * its own copy, and the controller must know not to elect this replica. False: not yet.
+   */
+  async mend(epoch: number): Promise<boolean> {
+    assert(epoch >= 0, 'a follower knows an epoch')
+    const owner = this.#owner
+    const impairment = this.#impairment
+    const isStill = () => {
+      return epoch === owner.leaderEpoch && owner.state === 'following' && !impairment.isNone
+    }
+    const keptTo = isStill() ? this.#keptTo() : undefined
+    if (keptTo === undefined) return false
+    const leaderCopy = await owner.checkLeader(Math.max(keptTo, owner.log.logStartOffset))
+    if (leaderCopy === 'unknown' || !isStill()) return false
+    if (leaderCopy === 'corrupt') {
+      // A doubtful end is better than none, and the leader may need it for its own repair.
+      if (impairment.damagedFrom !== undefined || impairment.isFrontLost) return false
+      impairment.isEndUncertain = false
+      await owner.log.forgetCut()
+      return false
+    }
+    if (!(await owner.reportDropping()) || !isStill()) return false
+    await this.#change(() => (keptTo === NOTHING ? this.#fetchAll() : this.#dropFrom(keptTo)))
+    return true
+  }
+
+  /** Where the log has to be truncated. Undefined if it cannot be read at the moment. */
+  #keptTo(): number | undefined {
+    const { log } = this.#owner
+    const { damagedFrom = log.logEndOffset, isFrontLost } = this.#impairment
+    if (isFrontLost || damagedFrom < log.logStartOffset) return NOTHING
+    try {
+      const offset = log.trustedEnd(Math.min(damagedFrom, log.logEndOffset))
+      // The leader may have dropped the tombstones and markers that follow the kept records.
+      return offset < Math.min(log.tombstonesFrom, log.logEndOffset) ? NOTHING : offset
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return undefined
+    }
+  }
+
+  async #dropFrom(offset: number): Promise<void> {
+    const impairment = this.#impairment
+    const { log, watermark } = this.#owner
+    if (impairment.damagedFrom !== undefined) this.#sayMended(impairment.damagedFrom)
+    await log.truncateTo(Math.max(offset, log.logStartOffset))
+    watermark.cut(log.logEndOffset)
+    impairment.damagedFrom = undefined
+    impairment.isEndUncertain = false
+    await log.forgetCut()
+  }
+
+  /** Refetches the whole log from the leader, because no part of it can be kept. */
+  async #fetchAll(): Promise<void> {
+    const { log, watermark } = this.#owner
+    this.#sayMended(0)
+    await log.truncateFullyAndStartAt(0)
+    log.acceptStart()
+    watermark.cut(0)
+    const impairment = this.#impairment
+    impairment.isFrontLost = impairment.isEndUncertain = false
+    impairment.damagedFrom = undefined
+    await log.forgetCut()
+  }
+
+  #sayMended(offset: number): void {
+    const { topic, index: partition, leaderId: leader } = this.#owner
+    const message = 'Truncating a corrupt log to fetch it from the leader again'
+    this.#parts.logger.warn(message, { event: 'replica.refetch', topic, partition, leader, offset })
+    this.#parts.probe.repairs++
+  }
+}

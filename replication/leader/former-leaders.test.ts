@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { SimWorld } from '../../base/sim/world.ts'
+import { FormerLeaders, Hold, UNKNOWN_LEADER } from './former-leaders.ts'
+
+describe('replication/leader/former-leaders', () => {
+  const everybody = () => true
+
+  it('may answer until the latest of their leases is over', () => {
+    const predecessors = new FormerLeaders()
+    predecessors.add(1, 100)
+    predecessors.add(2, 200)
+    predecessors.add(1, 150)
+    assert.equal(predecessors.mayAnswer(199, everybody), true)
+    assert.equal(predecessors.mayAnswer(200, everybody), false)
+  })
+
+  it('may not once all know of the new epoch, or are fenced; fenced once is enough', () => {
+    const predecessors = new FormerLeaders()
+    predecessors.add(1, 100)
+    predecessors.add(2, 100)
+    predecessors.remove(1)
+    assert.equal(predecessors.mayAnswer(50, everybody), true)
+    assert.equal(
+      predecessors.mayAnswer(51, (id) => id !== 2),
+      false,
+    )
+    assert.equal(predecessors.mayAnswer(52, everybody), false)
+  })
+
+  it('waits out one that is not known: nobody can tell that it is fenced', () => {
+    const predecessors = new FormerLeaders()
+    predecessors.add(UNKNOWN_LEADER, 100)
+    assert.equal(
+      predecessors.mayAnswer(99, () => false),
+      true,
+    )
+    assert.equal(predecessors.mayAnswer(100, everybody), false)
+  })
+
+  it('is not one that is not known when it is told who was to lead in the epochs between', () => {
+    const { clock } = new SimWorld(1).host('n1').world
+    const holdAfter = (...passedOver: number[]) => {
+      const hold = new Hold(1, { clock, leaseMs: () => 1200, isServing: everybody })
+      for (const epoch of passedOver) hold.passOver(1, epoch, 4)
+      hold.note(2, 4, 7)
+      hold.forget(2)
+      return hold.check()
+    }
+    assert.equal(holdAfter(), true)
+    assert.equal(holdAfter(5), true, 'who led in 6?')
+    assert.equal(holdAfter(6), true, 'who led in 5?')
+    assert.equal(holdAfter(5, 6), false)
+  })
+
+  it('is waited for when its epoch has gone by unseen, until it follows', () => {
+    const { clock } = new SimWorld(1).host('n1').world
+    const hold = new Hold(1, { clock, leaseMs: () => 1200, isServing: everybody })
+    hold.passOver(3, 5, 4)
+    hold.note(1, 4, 6)
+    assert.equal(hold.check(), true)
+    hold.forget(3)
+    assert.equal(hold.check(), false)
+  })
+})

@@ -1,0 +1,148 @@
+/**
+ * Tracks unfenced former leaders that may not know of their successor yet. Until they learn of it
+ * or their lease expires, they serve consumers with the high watermark they know. To keep those
+ * responses from being stale, the new leader holds back its own high watermark, which also delays
+ * acks=all and reads.
+ *
+ * The wait is long enough because it starts when the successor learns of the election, whereas a
+ * lease starts from a heartbeat that the controller answered before the election.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Leadership } from '../role.ts'
+
+/** The leader of an epoch that this node has missed. */
+export const UNKNOWN_LEADER = -1
+
+/**
+ * How long a leader keeps serving reads and writes after its lease expires. Heartbeats go
+ * unanswered during a controller failover, which does not mean that another node leads.
+ */
+export const FORGOTTEN_AFTER_MS = 3000
+/** FORGOTTEN_AFTER_MS with a 5% allowance for clock drift between nodes. */
+const SURELY_FORGOTTEN_MS = 1.05 * FORGOTTEN_AFTER_MS
+
+export class FormerLeaders {
+  /** Maps each node ID to the monotonic time at which its lease expires. */
+  readonly #untilMs = new Map<number, number>()
+
+  /** `nodeId` no longer leads. */
+  add(nodeId: number, untilMs: number): void {
+    assert(nodeId >= UNKNOWN_LEADER, 'a node, or one that is not known')
+    this.#untilMs.set(nodeId, Math.max(untilMs, this.#untilMs.get(nodeId) ?? untilMs))
+  }
+
+  /** Removes a node that has learned of the current epoch. Returns false if it was not tracked. */
+  remove(nodeId: number): boolean {
+    return this.#untilMs.delete(nodeId)
+  }
+
+  /** Whether any former leader may still serve requests. A fenced one's lease has expired. */
+  mayAnswer(nowMs: number, isServing: (nodeId: number) => boolean): boolean {
+    for (const [nodeId, untilMs] of this.#untilMs) {
+      const isGone = nodeId !== UNKNOWN_LEADER && !isServing(nodeId)
+      if (isGone || untilMs <= nowMs) this.#untilMs.delete(nodeId)
+    }
+    return this.#untilMs.size > 0
+  }
+}
+
+/** The dependencies of a Hold. */
+export interface HoldParts {
+  readonly clock: Clock
+  /** How long a former leader may keep serving after this node has learned of its successor. */
+  leaseMs?(): number
+  /** Whether the node is an unfenced broker. */
+  isServing?(nodeId: number): boolean
+}
+
+/**
+ * Decides whether a leader must hold back its high watermark, and whether deleted records may still
+ * be readable on a former leader. Allocates nothing if no other node has led.
+ */
+export class Hold {
+  readonly #nodeId: number
+  readonly #parts: HoldParts
+  #predecessors: FormerLeaders | undefined
+  /** Former leaders that may still serve deleted records, and until when. */
+  #sources: FormerLeaders | undefined
+  /** The same deadline, in monotonic time, for leaders from before this process started. */
+  #strangersUntilMs = Number.NEGATIVE_INFINITY
+  /** The last epoch whose leader this replica knows but in which it had no role. */
+  #passedOver = -1
+
+  constructor(nodeId: number, parts: HoldParts) {
+    this.#nodeId = nodeId
+    this.#parts = parts
+  }
+
+  /** The result of the last `check`. */
+  get isOn(): boolean {
+    return this.#predecessors !== undefined
+  }
+
+  /**
+   * Records the leader of an epoch in which this replica had no role, because the epoch has already
+   * ended or was meant for an earlier process of this node.
+   */
+  passOver(leaderId: number, epoch: number, knownEpoch: number): void {
+    assert(epoch >= 0, 'an epoch of the image')
+    if (epoch <= knownEpoch) return
+    if (leaderId >= 0 && leaderId !== this.#nodeId) this.#add(leaderId)
+    if (epoch === Math.max(knownEpoch, this.#passedOver) + 1) this.#passedOver = epoch
+  }
+
+  /** Records the outgoing leader when `newEpoch` begins. Epochs in between may have been missed. */
+  note(leaderId: number, leaderEpoch: number, newEpoch: number): void {
+    assert(newEpoch > leaderEpoch, 'epochs rise')
+    const wasOther = leaderId >= 0 && leaderId !== this.#nodeId
+    const isSkipped = newEpoch > Math.max(leaderEpoch, this.#passedOver) + 1
+    if (wasOther) this.#add(leaderId)
+    if (isSkipped) this.#add(UNKNOWN_LEADER)
+  }
+
+  #add(nodeId: number): void {
+    const { leaseMs, clock } = this.#parts
+    if (leaseMs === undefined) return
+    const untilMs = clock.monotonicMs() + leaseMs()
+    this.#predecessors ??= new FormerLeaders()
+    this.#predecessors.add(nodeId, untilMs)
+    this.#sources ??= new FormerLeaders()
+    this.#sources.add(nodeId, untilMs + SURELY_FORGOTTEN_MS)
+  }
+
+  /** Called when this process first learns of the partition. */
+  begin({ leaderEpoch, replicas }: Pick<Leadership, 'leaderEpoch' | 'replicas'>): void {
+    const { leaseMs, clock } = this.#parts
+    if (leaseMs === undefined || leaderEpoch === 0 || replicas.length === 1) return
+    this.#strangersUntilMs = clock.monotonicMs() + leaseMs() + SURELY_FORGOTTEN_MS
+  }
+
+  /** Forgets a node that now follows in the current epoch. Returns true if it was awaited. */
+  forget(nodeId: number): boolean {
+    const wasAwaited = this.#predecessors?.remove(nodeId) === true
+    return this.#sources?.remove(nodeId) === true || wasAwaited
+  }
+
+  /**
+   * Whether a former leader may still serve records that were deleted here. A partitioned leader
+   * keeps doing so for a while after its lease expires, even if it is fenced.
+   */
+  get mayBeRead(): boolean {
+    const nowMs = this.#parts.clock.monotonicMs()
+    if (nowMs < this.#strangersUntilMs) return true
+    if (this.#sources?.mayAnswer(nowMs, () => true) === true) return true
+    this.#sources = undefined
+    return false
+  }
+
+  /** Returns true while a former leader may still serve requests. */
+  check(): boolean {
+    const predecessors = this.#predecessors
+    if (predecessors === undefined) return false
+    const isServing = (id: number) => id !== this.#nodeId && this.#parts.isServing?.(id) === true
+    if (predecessors.mayAnswer(this.#parts.clock.monotonicMs(), isServing)) return true
+    this.#predecessors = undefined
+    return false
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * After a full cluster outage no node knows what was last committed, and the first leader's disk
+ * may have lost some of it. A leader that has not been a follower since it started therefore yields
+ * to a follower that has all of its records and more. After a crash it first gives the other
+ * replicas time to return.
+ *
+ * Invariant: the leader accepts no writes until this is decided, so the other replica lacks none.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { Leadership } from '../role.ts'
+import type { Subscribe } from '../stream/messages.ts'
+
+const SHOWN_WITHIN_MS = 5000
+
+/** The replica, as Yielding sees it. */
+export interface Yielder {
+  readonly log: PartitionLog
+  readonly leaderEpoch: number
+  /** Transfers leadership if the node's log contains all of this one. Returns false otherwise. */
+  yieldTo(nodeId: number): Promise<boolean>
+  /** This replica remains the leader, so the parked subscriptions can proceed. */
+  onYieldRefused(): void
+}
+
+/** The replicas that have not reported their log end since a crash, and their deadline. */
+interface Awaited {
+  readonly ids: Set<number>
+  /** Each of them has all acknowledged records, so one report is enough. */
+  readonly isOneEnough: boolean
+  readonly untilMs: number
+}
+
+export class Yielding {
+  readonly #owner: Yielder
+  #hasFollowed = false
+  /** The epoch in which the nodes in `#asked` were offered the leadership. */
+  #epoch = -1
+  readonly #asked = new Set<number>()
+  #isUnderWay = false
+  /** The epoch in which a consumer first asked for an offset past the log end. */
+  #questionedEpoch = -1
+  #questionedMs = 0
+  #hasLed = false
+  #awaited: Awaited | undefined
+
+  constructor(owner: Yielder) {
+    this.#owner = owner
+  }
+
+  get isUnderWay(): boolean {
+    return this.#isUnderWay && this.#epoch === this.#owner.leaderEpoch
+  }
+
+  /**
+   * Whether it is settled that no replica with a longer log will take over. Called when a consumer
+   * is past the log end; the first call starts the time that followers have to report.
+   */
+  isOver(clock: Clock): boolean {
+    const { leaderEpoch, log } = this.#owner
+    if (this.#hasFollowed || log.latestEpoch === leaderEpoch) return true
+    const nowMs = clock.monotonicMs()
+    if (this.#questionedEpoch !== leaderEpoch) {
+      this.#questionedEpoch = leaderEpoch
+      this.#questionedMs = nowMs
+    }
+    return !this.isUnderWay && nowMs - this.#questionedMs >= SHOWN_WITHIN_MS
+  }
+
+  /** Starts waiting for other replicas, since a crash may have lost the latest records here. */
+  onLeadingAfterCrash(leadership: Leadership, minIsr: number, clock: Clock): void {
+    const { leaderId, leaderEpoch, replicas, isr, eligible = [] } = leadership
+    const isFirst = !this.#hasLed && !this.#hasFollowed
+    this.#hasLed = true
+    if (!isFirst || leaderEpoch === 0 || isr.length > 1) return
+    // With min.insync.replicas=1, the metadata does not record which replicas have everything.
+    const isOneEnough = minIsr > 1
+    const ids = new Set(isOneEnough ? eligible : replicas.filter((id) => id !== leaderId))
+    this.#awaited = { ids, isOneEnough, untilMs: clock.monotonicMs() + SHOWN_WITHIN_MS }
+  }
+
+  /** Called on the leader when a follower reports its log end offset. */
+  onShown(followerId: number): void {
+    const awaited = this.#awaited
+    if (awaited?.ids.delete(followerId) === true && awaited.isOneEnough) this.#awaited = undefined
+  }
+
+  /** Whether writes must be rejected, because they could reuse offsets that another replica has. */
+  holdsWrites(clock: Clock): boolean {
+    const awaited = this.#awaited
+    if (awaited !== undefined) {
+      if (awaited.ids.size > 0 && clock.monotonicMs() < awaited.untilMs) return true
+      this.#awaited = undefined
+    }
+    return this.isUnderWay
+  }
+
+  /** Called once this replica's log has been checked against a leader's. */
+  onFollowed(): void {
+    this.#hasFollowed = true
+    this.#awaited = undefined
+  }
+
+  /** Returns true if the follower has to wait because it may become the leader. */
+  mustWait(followerId: number, { leaderEpoch, position, fetchOffset }: Subscribe): boolean {
+    assert(leaderEpoch === this.#owner.leaderEpoch, 'a follower of this leader')
+    if (this.isUnderWay) return true
+    const { log } = this.#owner
+    // A follower whose start truncated its log reports position 0, but may still have the most.
+    const endOffset = position === 0 ? fetchOffset : position
+    if (this.#hasFollowed || endOffset <= log.logEndOffset) return false
+    // This leader has already written in its epoch, and no other replica has those records.
+    if (log.latestEpoch === leaderEpoch) return false
+    if (this.#epoch !== leaderEpoch) this.#asked.clear()
+    this.#epoch = leaderEpoch
+    if (this.#asked.has(followerId)) return false
+    this.#asked.add(followerId)
+    this.#isUnderWay = true
+    void this.#owner.yieldTo(followerId).then((isDone) => {
+      if (isDone || this.#epoch !== leaderEpoch) return
+      this.#isUnderWay = false
+      if (this.#owner.leaderEpoch === leaderEpoch) this.#owner.onYieldRefused()
+    })
+    return true
+  }
+}

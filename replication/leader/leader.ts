@@ -1,0 +1,400 @@
+/**
+ * A replica's state as the leader of one epoch: its followers, the ISR and the high watermark.
+ *
+ * Invariants: the high watermark is at most the position of every member of the maximal ISR, and a
+ * position counts only after that follower's log was checked for divergence in this epoch. The high
+ * watermark does not advance while the ISR is below min.insync.replicas (KIP-966), so that eligible
+ * former members have all committed records.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { ReplicationProbe } from '../probe.ts'
+import type { Subscribe } from '../stream/messages.ts'
+import { Isr, type IsrMember, type IsrPort, type IsrVerdict } from './isr.ts'
+import { type Feed, RemoteReplica } from './remote-replica.ts'
+
+/** Delay before the next ISR proposal after one was rejected or lost. */
+const PROPOSE_AGAIN_MS = 200
+
+/**
+ * How long a follower may stay disconnected before it is removed from the ISR. This handles a
+ * broken link to a follower whose controller session is still alive. It is longer than a reconnect
+ * takes, and much shorter than replica.lag.time.max.ms.
+ */
+const AWAY_MAX_MS = 1500
+/** Minimum ISR after removing disconnected followers: the leader and one more copy. */
+const TWO = 2
+
+export interface LeaderParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly probe: ReplicationProbe
+  readonly isr: IsrPort
+  readonly lagMaxMs: () => number
+  /** Whether the node may join an ISR: it is registered, not fenced and not shutting down. */
+  isEligible(nodeId: number): boolean
+}
+
+/** The partition, as its Leader sees it. */
+export interface Led {
+  readonly topic: string
+  readonly topicId: string
+  readonly index: number
+  readonly highWatermark: number
+  readonly logStartOffset: number
+  readonly logEndOffset: number
+  /** The number of in-sync replicas that acks=all requires. */
+  readonly minIsr: number
+  /** A position or the ISR changed, so the high watermark may advance at the end of this turn. */
+  onIsrOrPosition(): void
+  /** Requests periodic calls to `Leader.watch`. */
+  onWatch(): void
+}
+
+export interface LeaderTerm {
+  readonly nodeId: number
+  readonly epoch: number
+  /** The log end offset when the epoch began. */
+  readonly startOffset: number
+  readonly replicas: readonly number[]
+  readonly isr: readonly number[]
+  readonly partitionEpoch: number
+  /** The log has records with epochs later than this one, so their headers are corrupt. */
+  readonly isUnfit: boolean
+}
+
+export class Leader {
+  readonly epoch: number
+  readonly startOffset: number
+  readonly isr: Isr
+  readonly isUnfit: boolean
+  /** The ISR was below the minimum at the end of the last turn. */
+  isUnderMin = false
+  readonly #nodeId: number
+  readonly #led: Led
+  readonly #parts: LeaderParts
+  #remotes: readonly RemoteReplica[]
+  #isOver = false
+  /** The earliest monotonic time for the next proposal or retry. */
+  #proposeAtMs = 0
+  /** An AlterPartition request is in flight. */
+  #isAsking = false
+  #isWatched = false
+  #leavers: { readonly nodeId: number; readonly tell: () => void }[] = []
+
+  constructor(term: LeaderTerm, led: Led, parts: LeaderParts) {
+    assert(term.isr.includes(term.nodeId), 'a leader is in its ISR')
+    assert(term.replicas.includes(term.nodeId), 'a leader is a replica')
+    assert(term.epoch >= 0 && term.startOffset >= 0, 'a term has an epoch and a start')
+    this.epoch = term.epoch
+    this.startOffset = term.startOffset
+    this.isUnfit = term.isUnfit
+    this.isr = new Isr(term.isr, term.partitionEpoch)
+    this.#nodeId = term.nodeId
+    this.#led = led
+    this.#parts = parts
+    this.#remotes = this.#remotesOf(term.replicas, [])
+    this.#watchIfNeeded()
+  }
+
+  get remotes(): readonly RemoteReplica[] {
+    return this.#remotes
+  }
+
+  remote(nodeId: number): RemoteReplica | undefined {
+    for (const remote of this.#remotes) if (remote.nodeId === nodeId) return remote
+    return undefined
+  }
+
+  /** Whether any follower in the maximal ISR is connected. */
+  get isFollowed(): boolean {
+    return this.#remotes.some(({ nodeId, feed }) => feed !== undefined && this.isr.counts(nodeId))
+  }
+
+  /** Applies new replicas or a new ISR from the metadata image, within the same leader epoch. */
+  update(
+    replicas: readonly number[],
+    isr: readonly number[],
+    partitionEpoch: number,
+    endError: number,
+  ): void {
+    assert(!this.#isOver, 'a term that is over hears no more')
+    const before = this.#remotes
+    this.#remotes = this.#remotesOf(replicas, before)
+    for (const remote of before) {
+      if (!this.#remotes.includes(remote)) remote.feed?.end(endError)
+    }
+    if (this.isr.decided(isr, partitionEpoch)) this.#proposeAtMs = 0
+    this.#tellLeavers()
+    this.#watchIfNeeded()
+    this.#led.onIsrOrPosition()
+  }
+
+  #remotesOf(
+    replicas: readonly number[],
+    known: readonly RemoteReplica[],
+  ): readonly RemoteReplica[] {
+    const nowMs = this.#parts.clock.monotonicMs()
+    return replicas
+      .filter((nodeId) => nodeId !== this.#nodeId)
+      .map(
+        (nodeId) =>
+          known.find((remote) => remote.nodeId === nodeId) ?? new RemoteReplica(nodeId, nowMs),
+      )
+  }
+
+  /** Computes the high watermark. `ownPosition` is the leader's own position. */
+  watermark(ownPosition: number, minIsr: number, current: number): number {
+    assert(minIsr >= 1, 'a leader counts itself')
+    if (this.isr.committed.length < minIsr) return current
+    let lowest = ownPosition
+    for (const remote of this.#remotes) {
+      if (remote.position < lowest && this.isr.counts(remote.nodeId)) lowest = remote.position
+    }
+    return Math.max(current, lowest)
+  }
+
+  /** Called at the end of a turn in which the log may have grown. */
+  onWritten(): void {
+    const endOffset = this.#led.logEndOffset
+    for (const remote of this.#remotes) {
+      if (remote.isAtEnd && remote.position < endOffset) {
+        remote.fallBehind(endOffset, this.#parts.clock.monotonicMs())
+        this.#watchIfNeeded()
+      }
+      remote.feed?.onWritten()
+    }
+  }
+
+  onWatermark(): void {
+    for (const remote of this.#remotes) remote.feed?.onWatermark()
+  }
+
+  /** Attaches a follower whose log has passed the divergence check. */
+  attach(remote: RemoteReplica, feed: Feed, subscribe: Subscribe, brokerEpoch: number): void {
+    assert(subscribe.leaderEpoch === this.epoch, 'a subscription is for this epoch')
+    remote.feed?.end(0)
+    remote.attach(feed, brokerEpoch)
+    this.onPosition(
+      remote,
+      Math.min(subscribe.position, subscribe.fetchOffset),
+      subscribe.logStartOffset,
+    )
+  }
+
+  detach(remote: RemoteReplica, feed: Feed, isFailed: boolean): void {
+    if (remote.feed !== feed) return
+    remote.detach(this.#parts.clock.monotonicMs())
+    remote.isFailed = isFailed
+    if (this.#isOver) return
+    if (isFailed) this.#propose(this.#parts.clock.monotonicMs())
+    this.#watchIfNeeded()
+  }
+
+  /**
+   * Removes a follower that is about to drop records from the ISR, and calls `tell` once it is in
+   * neither the committed nor a proposed ISR. It cannot rejoin until it subscribes again.
+   */
+  leave(nodeId: number, tell: () => void): void {
+    const remote = this.remote(nodeId)
+    if (remote !== undefined) {
+      remote.feed?.end(0)
+      remote.isFailed = true
+      this.#propose(this.#parts.clock.monotonicMs())
+      this.#watchIfNeeded()
+    }
+    this.#leavers.push({ nodeId, tell })
+    this.#tellLeavers()
+  }
+
+  #tellLeavers(): void {
+    if (this.#leavers.length === 0) return
+    const gone = this.#leavers.filter(({ nodeId }) => !this.isr.counts(nodeId))
+    this.#leavers = this.#leavers.filter((one) => !gone.includes(one))
+    for (const { tell } of gone) tell()
+  }
+
+  onPosition(remote: RemoteReplica, position: number, logStartOffset: number): void {
+    assert(this.#remotes.includes(remote), 'a replica of now')
+    const nowMs = this.#parts.clock.monotonicMs()
+    remote.onPosition(position, logStartOffset, this.#led.logEndOffset, nowMs)
+    this.#led.onIsrOrPosition()
+    if (!this.isr.counts(remote.nodeId)) {
+      if (this.#mayJoin(remote)) this.#propose(nowMs)
+      this.#watchIfNeeded()
+    }
+  }
+
+  /** The most advanced nearby in-sync follower that has `fetchOffset`, or -1 if there is none. */
+  furthestOf(isNear: (nodeId: number) => boolean, fetchOffset: number): number {
+    let best: RemoteReplica | undefined
+    for (const remote of this.#remotes) {
+      const { nodeId, position, logStartOffset } = remote
+      if (remote.feed === undefined || !isNear(nodeId)) continue
+      if (!this.isr.committed.includes(nodeId)) continue
+      if (position < fetchOffset || logStartOffset > fetchOffset) continue
+      if (best === undefined || position > best.position) best = remote
+    }
+    return best?.nodeId ?? -1
+  }
+
+  /** The lowest log start offset in the maximal ISR, which DeleteRecords waits for (KIP-107). */
+  lowWatermark(ownLogStart: number): number {
+    let lowest = ownLogStart
+    for (const remote of this.#remotes) {
+      if (this.isr.counts(remote.nodeId)) lowest = Math.min(lowest, remote.logStartOffset)
+    }
+    return lowest
+  }
+
+  #mayJoin(remote: RemoteReplica): boolean {
+    return (
+      remote.feed !== undefined &&
+      !remote.isFailed &&
+      remote.brokerEpoch >= 0 &&
+      remote.position >= this.startOffset &&
+      remote.position >= this.#led.highWatermark &&
+      // Deleted records must not reappear if this replica becomes the leader.
+      remote.logStartOffset >= this.#led.logStartOffset &&
+      this.#parts.isEligible(remote.nodeId)
+    )
+  }
+
+  #watchIfNeeded(): void {
+    if (this.#isWatched || this.#remotes.length === 0 || this.#isOver) return
+    if (!this.#needsWatch()) return
+    this.#isWatched = true
+    this.#led.onWatch()
+  }
+
+  #needsWatch(): boolean {
+    if (!this.isr.canPropose) return true
+    for (const remote of this.#remotes) {
+      const isMember = this.isr.counts(remote.nodeId)
+      if (isMember ? !remote.isAtEnd : remote.feed !== undefined) return true
+    }
+    return false
+  }
+
+  /** Shrinks or expands the ISR as needed. Called periodically for as long as it returns true. */
+  watch(nowMs: number): boolean {
+    if (this.#isOver) return false
+    this.#tellStart()
+    this.#propose(nowMs)
+    this.#isWatched = this.#needsWatch()
+    return this.#isWatched
+  }
+
+  /** Resends the log start offset to lagging non-members, which need it to join the ISR. */
+  #tellStart(): void {
+    for (const remote of this.#remotes) {
+      if (this.isr.counts(remote.nodeId)) continue
+      if (remote.logStartOffset < this.#led.logStartOffset) remote.feed?.onWatermark()
+    }
+  }
+
+  #propose(nowMs: number): void {
+    if (this.#isOver || this.#isAsking || nowMs < this.#proposeAtMs) return
+    if (this.isr.canPropose) {
+      const wanted = this.#wanted(nowMs)
+      if (wanted === undefined) return
+      this.isr.propose(wanted)
+    }
+    this.#ask(this.isr.proposed!)
+  }
+
+  /** The ISR to propose, or undefined if no change is needed. */
+  #wanted(nowMs: number): readonly number[] | undefined {
+    const lagMaxMs = this.#parts.lagMaxMs()
+    const { committed } = this.isr
+    const inSync = committed.filter((nodeId) => {
+      const remote = this.remote(nodeId)
+      return nodeId === this.#nodeId || (remote?.isOutOfSync(nowMs, lagMaxMs) ?? true) === false
+    })
+    const kept = this.#withoutAway(inSync, nowMs)
+    const joining = this.#remotes
+      .filter((remote) => !committed.includes(remote.nodeId) && this.#mayJoin(remote))
+      .map(({ nodeId }) => nodeId)
+    assert(kept.includes(this.#nodeId), 'a leader stays in its ISR')
+    if (kept.length === committed.length && joining.length === 0) return undefined
+    const { logger, probe } = this.#parts
+    if (kept.length < committed.length) probe.isrShrinks++
+    if (joining.length > 0) probe.isrExpansions++
+    const wanted = [...kept, ...joining]
+    logger.debug('A leader asks for another ISR.', {
+      topic: this.#led.topic,
+      partition: this.#led.index,
+      leaderEpoch: this.epoch,
+      isr: committed,
+      wanted,
+      highWatermark: this.#led.highWatermark,
+      endOffset: this.#led.logEndOffset,
+    })
+    return wanted
+  }
+
+  /** Removes disconnected members if writes are waiting for them and enough others remain. */
+  #withoutAway(inSync: readonly number[], nowMs: number): readonly number[] {
+    const { highWatermark, logEndOffset, minIsr } = this.#led
+    if (highWatermark === logEndOffset) return inSync
+    const present = inSync.filter((nodeId) => {
+      return this.remote(nodeId)?.isAway(nowMs, AWAY_MAX_MS) !== true
+    })
+    return present.length >= Math.max(TWO, minIsr) ? present : inSync
+  }
+
+  #ask(isr: readonly number[]): void {
+    assert(!this.#isAsking, 'one question at a time')
+    assert(isr.includes(this.#nodeId), 'a leader asks for an ISR with itself')
+    this.#isAsking = true
+    const { partitionEpoch, committed } = this.isr
+    const asked = this.#parts.isr.alterPartition({
+      topicId: this.#led.topicId,
+      index: this.#led.index,
+      leaderEpoch: this.epoch,
+      partitionEpoch,
+      isr: isr.map((nodeId) => this.#memberOf(nodeId)),
+      leaving: committed.filter((nodeId) => !isr.includes(nodeId)),
+    })
+    // `alterPartition` never rejects.
+    void asked.then((verdict) => {
+      this.#isAsking = false
+      if (!this.#isOver) this.#onVerdict(verdict, partitionEpoch)
+    })
+  }
+
+  #memberOf(nodeId: number): IsrMember {
+    return { nodeId, brokerEpoch: this.remote(nodeId)?.brokerEpoch ?? -1 }
+  }
+
+  #onVerdict(verdict: IsrVerdict, askedAt: number): void {
+    const { error } = verdict
+    if (error === 0) {
+      assert(verdict.leaderEpoch <= this.epoch || verdict.partitionEpoch > askedAt, 'epochs rise')
+      // Ignore a result for a later leader epoch; the metadata image will deliver it.
+      if (verdict.leaderEpoch === this.epoch) {
+        this.isr.decided(verdict.isr, verdict.partitionEpoch)
+        this.#tellLeavers()
+      }
+      this.#led.onIsrOrPosition()
+      this.#watchIfNeeded()
+      return
+    }
+    this.#parts.probe.isrUpdatesFailed++
+    this.#proposeAtMs = this.#parts.clock.monotonicMs() + PROPOSE_AGAIN_MS
+    const next = this.isr.refused(error)
+    if (next === 'image') this.#proposeAtMs = Number.POSITIVE_INFINITY
+    if (next === 'dropped') {
+      this.#tellLeavers()
+      this.#led.onIsrOrPosition()
+    }
+    this.#watchIfNeeded()
+  }
+
+  /** Ends the term because a new epoch begins or the replica is closed. */
+  end(error: number): void {
+    this.#isOver = true
+    for (const remote of this.#remotes) remote.feed?.end(error)
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * The leader's side of replication on a node. Accepts the followers' streams, and parks
+ * subscriptions that arrive before this node has the metadata that makes it the leader.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
+import type { Turn } from '../../base/turn.ts'
+import type { Partition } from '../partition.ts'
+import type { ReplicationProbe } from '../probe.ts'
+import { RecentReads } from '../stream/message-buffers.ts'
+import { type Subscribe, TOMBSTONES_SINCE } from '../stream/messages.ts'
+import { FollowerSession } from './session.ts'
+import { Throttle } from './throttle.ts'
+
+export interface ReplicaServiceParts {
+  readonly clock: Clock
+  readonly turn: Turn
+  readonly logger: Logger
+  readonly probe: ReplicationProbe
+  /** The replica of this node; undefined when it has none (yet). */
+  find(topicId: string, index: number): Partition | undefined
+  /** Bytes per second for catching up on throttled replicas. Undefined means unlimited. */
+  throttleRate?(): number | undefined
+  isThrottled?(partition: Partition): boolean
+  /** The throttles that each follower's own settings define. */
+  followerThrottles?: {
+    isThrottled(topic: string, index: number, followerId: number): boolean
+    rateOf(followerId: number): number
+  }
+}
+
+/** A subscription that waits for this node's metadata to catch up with the follower's. */
+export interface Parked {
+  readonly session: FollowerSession
+  /** Updated with the follower's latest reported position. */
+  subscribe: Subscribe
+}
+
+const NO_THROTTLES: readonly Throttle[] = []
+
+export class ReplicaService {
+  readonly #parts: ReplicaServiceParts
+  /** Total bytes sent to in-sync followers, and the time of the last send. */
+  readonly live = { bytes: 0, atMs: Number.NEGATIVE_INFINITY }
+  /** Recent reads, shared by the streams to all followers. */
+  readonly recent = new RecentReads()
+  /** The leader-side throttle, shared by all followers. */
+  readonly throttle: Throttle
+  readonly #ofFollowers = new Map<number, Throttle>()
+  readonly #sessions = new Set<FollowerSession>()
+  /** The latest session of each follower. */
+  readonly #latest = new Map<number, FollowerSession>()
+  /** Keyed by topic ID and partition index. */
+  readonly #parked = new Map<string, Set<Parked>>()
+
+  constructor(parts: ReplicaServiceParts) {
+    this.#parts = parts
+    const rate = () => parts.throttleRate?.() ?? Number.MAX_SAFE_INTEGER
+    this.throttle = new Throttle(parts.clock, rate)
+  }
+
+  /** The throttles that apply to a follower catching up on this partition (KIP-73), if any. */
+  throttlesOf(partition: Partition, followerId: number): readonly Throttle[] {
+    const { isThrottled, followerThrottles, clock } = this.#parts
+    const isOurs = isThrottled?.(partition) === true
+    const { topic, index } = partition
+    if (followerThrottles?.isThrottled(topic, index, followerId) !== true) {
+      return isOurs ? [this.throttle] : NO_THROTTLES
+    }
+    let own = this.#ofFollowers.get(followerId)
+    if (own === undefined) {
+      own = new Throttle(clock, () => followerThrottles.rateOf(followerId))
+      this.#ofFollowers.set(followerId, own)
+    }
+    return isOurs ? [this.throttle, own] : [own]
+  }
+
+  get parts(): ReplicaServiceParts {
+    return this.#parts
+  }
+
+  /**
+   * Accepts a follower's stream. `provenId` is the node ID in its certificate, or undefined without
+   * TLS. `protocol` is the latest inter-node protocol version that it supports.
+   */
+  accept(stream: RpcStream, provenId?: number, protocol = TOMBSTONES_SINCE): RpcStreamHandler {
+    const session = new FollowerSession(this, stream, { provenId, protocol })
+    this.#sessions.add(session)
+    return session
+  }
+
+  /** Retries a partition's parked subscriptions after its leadership or readiness changed. */
+  reconsider(partition: Partition): void {
+    if (this.#parked.size === 0) return
+    const key = keyOf(partition.topicId, partition.index)
+    const waiting = this.#parked.get(key)
+    if (waiting === undefined) return
+    this.#parked.delete(key)
+    for (const { session, subscribe } of waiting) session.subscribe(subscribe)
+  }
+
+  park(session: FollowerSession, subscribe: Subscribe): Parked {
+    const key = keyOf(subscribe.topicId, subscribe.index)
+    const parked: Parked = { session, subscribe }
+    const waiting = this.#parked.get(key)
+    if (waiting === undefined) this.#parked.set(key, new Set([parked]))
+    else waiting.add(parked)
+    return parked
+  }
+
+  unpark(parked: Parked): void {
+    const key = keyOf(parked.subscribe.topicId, parked.subscribe.index)
+    const waiting = this.#parked.get(key)
+    waiting?.delete(parked)
+    if (waiting?.size === 0) this.#parked.delete(key)
+  }
+
+  /**
+   * Registers a session once its follower is known, and closes that follower's older stream.
+   * Separate connections are not ordered, so the older one could deliver stale messages.
+   */
+  introduce(session: FollowerSession): void {
+    const { followerId } = session
+    assert(followerId >= 0, 'a session has the id of its follower')
+    const known = this.#latest.get(followerId)
+    if (known === session) return
+    if (known !== undefined && session.isBefore(known)) {
+      session.close()
+      return
+    }
+    this.#latest.set(followerId, session)
+    known?.close()
+  }
+
+  forget(session: FollowerSession): void {
+    this.#sessions.delete(session)
+  }
+
+  close(): void {
+    for (const session of [...this.#sessions]) session.close()
+  }
+}
+
+function keyOf(topicId: string, index: number): string {
+  return `${topicId}/${index}`
+}

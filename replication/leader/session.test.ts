@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict'
+import { SILENT } from '../../base/logger.ts'
+import { SimClock } from '../../base/sim/clock.ts'
+import { Scheduler } from '../../base/sim/scheduler.ts'
+import { Turn } from '../../base/turn.ts'
+import { ReplicationProbe } from '../probe.ts'
+import { MessageWriter } from '../stream/messages.ts'
+import { TestCluster } from '../testing/cluster.ts'
+import { send } from '../testing/records.ts'
+import { ReplicaService } from './service.ts'
+
+const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
+const FETCH_OFFSET = 5
+
+/** A node that knows no partition yet: it keeps the subscription for later. True: it cancelled. */
+function refuses(position: number): boolean {
+  const clock = new SimClock(new Scheduler())
+  const service = new ReplicaService({
+    clock,
+    turn: new Turn(clock),
+    logger: SILENT,
+    probe: new ReplicationProbe(),
+    find: () => undefined,
+  })
+  let isCancelled = false
+  const cancel = () => {
+    isCancelled = true
+  }
+  const session = service.accept({ remote: 'n2', send: () => true, end() {}, cancel })
+  const writer = new MessageWriter()
+  writer.hello(2, 77, 1)
+  writer.subscribe({
+    handle: 1,
+    topicId: TOPIC_ID,
+    index: 0,
+    leaderEpoch: 1,
+    fetchOffset: FETCH_OFFSET,
+    lastEpoch: -1,
+    position: 3,
+    logStartOffset: 0,
+  })
+  writer.position(1, position, 0)
+  session.onMessage(writer.take())
+  return isCancelled
+}
+
+/** What a leader with 12 MB sends to a follower that has none of it, before that answers. */
+async function sentUnasked(isInSync: boolean): Promise<number> {
+  const cluster = await TestCluster.start({ seed: 31, config: { flush: 'none' } })
+  if (!isInSync) {
+    cluster.node(2).kill()
+    cluster.controller.fence(2)
+  }
+  const leader = cluster.leaderOf()!
+  const bulk = Array.from({ length: 10 }, () => 'z'.repeat(50_000))
+  for (let i = 0; i < 24; i++) {
+    const sent = send(leader, bulk)
+    await cluster.world.runUntil(() => sent.ack !== undefined, 5000)
+  }
+  let sentBytes = 0
+  const count = (message: Uint8Array) => {
+    sentBytes += message.length
+    return true
+  }
+  const follower = { remote: 'n2', send: count, end() {}, cancel() {} }
+  const session = cluster.node(leader.leaderId).service.accept(follower)
+  const writer = new MessageWriter()
+  writer.hello(2, cluster.node(2).brokerEpoch, 1000)
+  const { topicId, index, leaderEpoch } = leader
+  const nothing = { fetchOffset: 0, lastEpoch: -1, position: 0, logStartOffset: 0 }
+  writer.subscribe({ handle: 1, topicId, index, leaderEpoch, ...nothing })
+  session.onMessage(writer.take())
+  await cluster.run(500)
+  return sentBytes
+}
+
+describe('replication/leader/session', () => {
+  it('has more under way to a follower for which nobody waits', async () => {
+    const bytes = await sentUnasked(false)
+    assert.ok(bytes > 5_000_000 && bytes < 8_000_000, `${bytes} bytes`)
+  })
+
+  it('has little under way where somebody waits', async () => {
+    const bytes = await sentUnasked(true)
+    assert.ok(bytes > 1_000_000 && bytes < 3_500_000, `${bytes} bytes`)
+  })
+
+  it('believes no follower that is further than its log, also before it has a leader', () => {
+    assert.equal(refuses(FETCH_OFFSET), false)
+    assert.equal(refuses(FETCH_OFFSET + 1), true)
+  })
+})

@@ -1,0 +1,616 @@
+/**
+ * The leader's side of one follower's replication stream. Records are sent at the end of the turn
+ * in which they were written, with many partitions per message. The rest waits in a queue.
+ *
+ * Invariants: at most one window plus one message is in flight (backpressure). Partitions take
+ * turns round-robin, and those for which the follower is in the ISR go first. The work depends on
+ * the number of partitions with new data, not on the number of subscriptions.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Timer } from '../../base/clock.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
+import type { RpcError, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
+import type { Flushable } from '../../base/turn.ts'
+import {
+  KAFKA_STORAGE_ERROR,
+  NOT_LEADER_OR_FOLLOWER,
+  OFFSET_OUT_OF_RANGE,
+} from '../../wire/errors.ts'
+import { MessageBuffers } from '../stream/message-buffers.ts'
+import {
+  DATA_HEADER_BYTES,
+  FORMAT,
+  type FollowerSink,
+  HEADER_BYTES,
+  MessageWriter,
+  readFollowerMessage,
+  type Subscribe,
+  TOMBSTONES_SINCE,
+  writeDataHeader,
+} from '../stream/messages.ts'
+import { isBeforeAll } from './admission.ts'
+import type { Parked, ReplicaService, ReplicaServiceParts } from './service.ts'
+import { type FeedStream, Row, Subscription } from './subscription.ts'
+
+/** Maximum bytes in flight to one follower. */
+const WINDOW_BYTES = 2 * 1024 * 1024
+/** Partitions that have to catch up leave this much of the window to the others. */
+const LIVE_WINDOW_BYTES = 1024 * 1024
+/** The larger window for a follower that is catching up while no producer waits for it. */
+const CATCH_UP_WINDOW_BYTES = 6 * 1024 * 1024
+/** A stream is quiet this long after the last record that a producer waited for. */
+const QUIET_MS = 50
+const MESSAGE_BYTES = 1024 * 1024
+/** Maximum bytes for one partition before the next one gets its turn. */
+const SHARE_BYTES = 256 * 1024
+/** Catch-up reads are this multiple of the bytes sent to in-sync followers in the meantime. */
+const CATCH_UP_TIMES = 4
+/** Delay before a high watermark update is sent on its own, if no records carry it. */
+const WATERMARK_MS = 5
+
+export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStream, Flushable {
+  queued = false
+  readonly #service: ReplicaService
+  readonly #parts: ReplicaServiceParts
+  readonly #stream: RpcStream
+  readonly #provenId: number | undefined
+  readonly #knowsTombstones: boolean
+  #followerId = -1
+  #brokerEpoch = -1
+  #sequence = 0
+  readonly #subscriptions = new Map<number, Subscription>()
+  readonly #parked = new Map<number, Parked>()
+  readonly #live = new Row()
+  readonly #behind = new Row()
+  readonly #watermarks = new Row()
+  readonly #writer = new MessageWriter()
+  readonly #buffers = new MessageBuffers()
+  /** The subscriptions chosen for the message being built. */
+  readonly #chosen: Subscription[] = []
+  readonly #wanted: number[] = []
+  #sentBytes = 0
+  #dealtWithBytes = 0
+  /** When a producer last waited for this follower. */
+  #liveMs = Number.NEGATIVE_INFINITY
+  /** The stream position after the last message sent while no producer was waiting. */
+  #quietBytes = 0
+  /** The value of `service.live.bytes` when the last disk read began. */
+  #liveBytesAtRead = 0
+  /** Catch-up data has already been sent in this turn. */
+  #hasSentBehind = false
+  #isBlocked = false
+  #isReading = false
+  #isClosed = false
+  #watermarkTimer: Timer | undefined
+  #throttleTimer: Timer | undefined
+
+  constructor(
+    service: ReplicaService,
+    stream: RpcStream,
+    { provenId, protocol }: { readonly provenId: number | undefined; readonly protocol: number },
+  ) {
+    this.#service = service
+    this.#knowsTombstones = protocol >= TOMBSTONES_SINCE
+    this.#parts = service.parts
+    this.#stream = stream
+    this.#provenId = provenId
+  }
+
+  onMessage(message: Buffer): void {
+    if (this.#isClosed) return
+    try {
+      readFollowerMessage(message, this)
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error
+      this.#parts.logger.warn('A follower sent bytes that are no message of ours.', {
+        follower: this.#followerId,
+        remote: this.#stream.remote,
+        error: error.message,
+      })
+      this.#stream.cancel()
+    }
+  }
+
+  onDrain(): void {
+    this.#isBlocked = false
+    this.#wake()
+  }
+
+  onClose(_error: RpcError | undefined): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#watermarkTimer?.cancel()
+    this.#throttleTimer?.cancel()
+    for (const subscription of [...this.#subscriptions.values()]) this.#drop(subscription, false)
+    for (const parked of this.#parked.values()) this.#service.unpark(parked)
+    this.#parked.clear()
+    this.#service.forget(this)
+  }
+
+  close(): void {
+    this.#stream.cancel()
+    this.onClose(undefined)
+  }
+
+  onHello(nodeId: number, brokerEpoch: number, sequence: number): void {
+    if (this.#provenId !== undefined && nodeId !== this.#provenId) {
+      throw new RangeError(`node ${this.#provenId} says that it is node ${nodeId}`)
+    }
+    if (this.#followerId >= 0 && nodeId !== this.#followerId) {
+      throw new RangeError(`node ${this.#followerId} says that it is node ${nodeId} now`)
+    }
+    this.#followerId = nodeId
+    this.#brokerEpoch = brokerEpoch
+    this.#sequence = sequence
+    for (const { remote } of this.#subscriptions.values()) remote.brokerEpoch = brokerEpoch
+    this.#service.introduce(this)
+  }
+
+  /** Whether the follower opened this stream before `other`. */
+  isBefore(other: FollowerSession): boolean {
+    if (this.#brokerEpoch !== other.#brokerEpoch) return this.#brokerEpoch < other.#brokerEpoch
+    return this.#sequence < other.#sequence
+  }
+
+  onCredit(receivedBytes: number): void {
+    if (receivedBytes < this.#dealtWithBytes || receivedBytes > this.#sentBytes) {
+      throw new RangeError(`${receivedBytes} bytes dealt with of ${this.#sentBytes}`)
+    }
+    this.#dealtWithBytes = receivedBytes
+    this.#service.recent.clear()
+    this.#buffers.dealtWith(receivedBytes)
+    this.#wake()
+  }
+
+  onSubscribe(subscribe: Subscribe): void {
+    if (this.#isClosed) return // it was overtaken by a later stream
+    if (this.#followerId < 0) throw new RangeError('a follower first says who it is')
+    const isKnown = this.#subscriptions.has(subscribe.handle) || this.#parked.has(subscribe.handle)
+    if (isKnown) throw new RangeError(`handle ${subscribe.handle} is used twice`)
+    this.subscribe(subscribe)
+  }
+
+  /** Handles a new subscription, or retries a parked one. */
+  subscribe(subscribe: Subscribe): void {
+    this.#parked.delete(subscribe.handle)
+    const partition = this.#parts.find(subscribe.topicId, subscribe.index)
+    const admission = partition?.admit(this.#followerId, subscribe) ?? { kind: 'later' as const }
+    switch (admission.kind) {
+      case 'later':
+        this.#parked.set(subscribe.handle, this.#service.park(this, subscribe))
+        return
+      case 'refused': {
+        const { logStartOffset, logEndOffset } = partition!
+        this.#writer.ended(subscribe.handle, admission.error, logStartOffset, logEndOffset)
+        break
+      }
+      case 'diverged':
+        this.#writer.diverged(subscribe.handle, admission.epoch, admission.endOffset)
+        break
+      case 'admitted': {
+        const subscription = new Subscription({
+          handle: subscribe.handle,
+          partition: partition!,
+          remote: admission.remote,
+          nextOffset: subscribe.fetchOffset,
+          stream: this,
+        })
+        this.#subscriptions.set(subscribe.handle, subscription)
+        this.#tellTombstones(subscription)
+        partition!.attach(admission.remote, subscription, subscribe, this.#brokerEpoch)
+        subscription.onWritten()
+        subscription.onWatermark()
+      }
+    }
+    this.#wake()
+  }
+
+  /** Sends `tombstonesFrom`, since the follower may hold records whose tombstones are gone. */
+  #tellTombstones(subscription: Subscription): void {
+    const { tombstonesFrom } = subscription.partition.log
+    if (tombstonesFrom === subscription.toldTombstones || !this.#knowsTombstones) return
+    subscription.toldTombstones = tombstonesFrom
+    this.#writer.tombstones(subscription.handle, tombstonesFrom)
+  }
+
+  onPosition(handle: number, position: number, logStartOffset: number): void {
+    const parked = this.#parked.get(handle)
+    if (parked !== undefined) {
+      checkPosition(position, parked.subscribe.fetchOffset)
+      // The follower does not repeat a position, so store it in the parked subscription.
+      parked.subscribe = { ...parked.subscribe, position, logStartOffset }
+      return
+    }
+    const subscription = this.#subscriptions.get(handle)
+    if (subscription === undefined) return // it has ended here meanwhile
+    checkPosition(position, subscription.nextOffset)
+    subscription.partition.onReplicaPosition(subscription.remote, position, logStartOffset)
+  }
+
+  onUnsubscribe(handle: number, isFailed: boolean): void {
+    const parked = this.#parked.get(handle)
+    if (parked !== undefined) {
+      this.#parked.delete(handle)
+      this.#service.unpark(parked)
+    }
+    const subscription = this.#subscriptions.get(handle)
+    if (subscription !== undefined) this.#drop(subscription, isFailed)
+  }
+
+  onLeave(handle: number, topicId: string, index: number, leaderEpoch: number): void {
+    if (this.#followerId < 0) throw new RangeError('a follower first says who it is')
+    const answer = (error: number) => {
+      if (this.#isClosed) return
+      this.#writer.ended(handle, error, 0, 0)
+      this.#wake()
+    }
+    const partition = this.#parts.find(topicId, index)
+    const leader = partition?.leaderEpoch === leaderEpoch ? partition.leader : undefined
+    if (leader === undefined) answer(NOT_LEADER_OR_FOLLOWER)
+    else leader.leave(this.#followerId, () => answer(0))
+  }
+
+  queue(subscription: Subscription): void {
+    assert(!subscription.isQueued, 'it stands in one row')
+    subscription.isQueued = true
+    if (subscription.isLive) {
+      this.#live.push(subscription)
+      this.#liveMs = this.#parts.clock.monotonicMs()
+    } else this.#behind.push(subscription)
+    this.#wake()
+  }
+
+  queueWatermark(subscription: Subscription): void {
+    assert(!subscription.isWatermarkQueued, 'it stands there once')
+    subscription.isWatermarkQueued = true
+    this.#watermarks.push(subscription)
+    if (this.#watermarkTimer !== undefined) return
+    this.#watermarkTimer = this.#parts.clock.after(WATERMARK_MS, () => {
+      this.#watermarkTimer = undefined
+      this.#writeWatermarks()
+      if (!this.#writer.isEmpty) this.#wake()
+    })
+  }
+
+  /**
+   * Called when the partition ends a subscription, for example after a leader change. An `error` of
+   * 0 means that the follower requested it.
+   */
+  onEnded(subscription: Subscription, error: number): void {
+    this.#drop(subscription, false)
+    if (error === 0 || this.#isClosed) return
+    this.#writer.ended(subscription.handle, error, 0, 0)
+    this.#wake()
+  }
+
+  #drop(subscription: Subscription, isFailed: boolean): void {
+    subscription.isOver = true
+    this.#subscriptions.delete(subscription.handle)
+    subscription.partition.detach(subscription.remote, subscription, isFailed)
+  }
+
+  #wake(): void {
+    if (!this.queued && !this.#isClosed) this.#parts.turn.connections(this)
+  }
+
+  /** Sends the pending messages at the end of the turn. */
+  flush(): void {
+    if (this.#isClosed) return
+    this.#hasSentBehind = false
+    while (!this.#isBlocked && this.#makeMessage()) {}
+    // Yield to the event loop before the next catch-up message.
+    if (this.#hasSentBehind && this.#behind.size > 0) this.#parts.clock.soon(() => this.#wake())
+  }
+
+  /** No producer waits for what this follower is sent. */
+  get #isQuiet(): boolean {
+    return this.#parts.clock.monotonicMs() - this.#liveMs > QUIET_MS
+  }
+
+  get #underWayBytes(): number {
+    return this.#sentBytes - this.#dealtWithBytes
+  }
+
+  #makeMessage(): boolean {
+    const underWayBytes = this.#sentBytes - Math.max(this.#dealtWithBytes, this.#quietBytes)
+    const room = Math.min(MESSAGE_BYTES, WINDOW_BYTES - underWayBytes)
+    let recordBytes = 0
+    if (room > 0) recordBytes = this.#choose(this.#live, room, 0)
+    if (!this.#hasSentBehind) recordBytes = this.#chooseBehind(recordBytes)
+    if (this.#chosen.length > 0) this.#writeWatermarks()
+    if (this.#chosen.length === 0 && this.#writer.isEmpty) return false
+    if (this.#chosen.length === 0) this.#send(this.#writer.take())
+    else this.#sendRecords(recordBytes)
+    return true
+  }
+
+  /** Like `#choose`, for the partitions that are catching up. Runs once per turn. */
+  #chooseBehind(before: number): number {
+    const narrowBytes = WINDOW_BYTES - LIVE_WINDOW_BYTES
+    const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : narrowBytes
+    const room = Math.min(MESSAGE_BYTES, windowBytes - this.#underWayBytes)
+    if (room <= before) return before
+    const recordBytes = this.#choose(this.#behind, room, before)
+    this.#hasSentBehind = recordBytes > before
+    return recordBytes
+  }
+
+  /** Chooses the queued subscriptions that fit. Returns the total record bytes chosen so far. */
+  #choose(row: Row, room: number, before: number): number {
+    assert(room > before, 'there is room for something')
+    let recordBytes = before
+    for (let left = row.size; left > 0 && recordBytes < room; left--) {
+      const subscription = row.shift()!
+      subscription.isQueued = false
+      if (subscription.isOver) continue
+      if (row === this.#behind && this.#isHeldBack(subscription)) continue
+      const shareBytes = Math.min(SHARE_BYTES, room - recordBytes)
+      let wantedBytes = this.#tailBytes(subscription, shareBytes)
+      const isInTail = wantedBytes > 0
+      const { plan } = subscription
+      if (!isInTail) {
+        if (!this.#locate(subscription)) continue
+        wantedBytes = Math.max(Math.min(plan.availableBytes, shareBytes), plan.firstBatchBytes)
+      }
+      if (recordBytes > 0 && recordBytes + wantedBytes > room) {
+        this.#putBack(subscription, row)
+        break
+      }
+      if (!isInTail && plan.isCold) {
+        this.#readCold(subscription, row)
+        continue
+      }
+      subscription.isInTail = isInTail
+      this.#chosen.push(subscription)
+      this.#wanted.push(wantedBytes)
+      recordBytes += wantedBytes
+    }
+    return recordBytes
+  }
+
+  /** Requeues the subscription and returns true if it is throttled. */
+  #isHeldBack(subscription: Subscription): boolean {
+    const throttles = this.#service.throttlesOf(subscription.partition, this.#followerId)
+    const closed = throttles.find((throttle) => !throttle.isOpen())
+    if (closed === undefined) return false
+    this.#putBack(subscription, this.#behind)
+    this.#throttleTimer ??= this.#parts.clock.after(closed.waitMs(), () => {
+      this.#throttleTimer = undefined
+      this.#wake()
+    })
+    return true
+  }
+
+  #putBack(subscription: Subscription, row: Row): void {
+    assert(!subscription.isQueued && !subscription.isOver, 'it was taken from its row')
+    subscription.isQueued = true
+    row.push(subscription)
+  }
+
+  /** The number of bytes that can be sent from the in-memory tail. */
+  #tailBytes({ partition, nextOffset }: Subscription, limitBytes: number): number {
+    const { log, tail } = partition
+    if (nextOffset < log.logStartOffset || nextOffset >= log.writtenOffset) return 0
+    return tail.bytesFrom(nextOffset, log.writtenOffset, limitBytes)
+  }
+
+  /** False when there is nothing to send, or nothing that can be read. */
+  #locate(subscription: Subscription): boolean {
+    const { partition, plan, nextOffset } = subscription
+    const upTo = partition.log.writtenOffset
+    if (nextOffset >= upTo) return false
+    const { log } = partition
+    this.#tellTombstones(subscription)
+    log.locate(
+      isBeforeAll(log, nextOffset) ? nextOffset : Math.max(nextOffset, log.logStartOffset),
+      upTo,
+      plan,
+    )
+    if (plan.error === 0) return plan.firstBatchBytes > 0
+    if (plan.error === OFFSET_OUT_OF_RANGE) {
+      this.#endWith(subscription, OFFSET_OUT_OF_RANGE)
+    } else {
+      this.#onUnreadable(
+        subscription,
+        new CorruptionError(partition.log.directory, `offset ${nextOffset} can't be read`),
+      )
+    }
+    return false
+  }
+
+  #endWith(subscription: Subscription, error: number): void {
+    const { logStartOffset, logEndOffset } = subscription.partition
+    this.#drop(subscription, false)
+    this.#writer.ended(subscription.handle, error, logStartOffset, logEndOffset)
+  }
+
+  #onUnreadable(subscription: Subscription, error: unknown): void {
+    if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
+    this.#endWith(subscription, KAFKA_STORAGE_ERROR)
+    subscription.partition.onCorruption(error)
+  }
+
+  #sendRecords(recordBytes: number): void {
+    const chosen = this.#chosen.length
+    assert(chosen > 0 && chosen === this.#wanted.length, 'each has its share')
+    assert(recordBytes > 0, 'a share is not empty')
+    const smallBytes = this.#writer.isEmpty ? 0 : this.#writer.sizeBytes - HEADER_BYTES
+    const message = this.#buffers.take(
+      HEADER_BYTES + smallBytes + recordBytes + chosen * DATA_HEADER_BYTES,
+    )
+    message[0] = FORMAT
+    let at = HEADER_BYTES
+    if (smallBytes > 0) at += this.#writer.takeInto(message, at)
+    for (let i = 0; i < chosen; i++) {
+      const subscription = this.#chosen[i]!
+      at += this.#copy(subscription, this.#wanted[i]!, message, at)
+      subscription.onWritten() // to the end of its row when there is more
+    }
+    assert(at <= message.length, 'a message has room for what was chosen')
+    this.#chosen.length = 0
+    this.#wanted.length = 0
+    if (at > HEADER_BYTES) this.#sendBuffer(message, at)
+  }
+
+  #copy(subscription: Subscription, wantedBytes: number, message: Buffer, at: number): number {
+    const { partition, plan } = subscription
+    const start = at + DATA_HEADER_BYTES
+    let copied = this.#copyFromMemory(subscription, wantedBytes, message, start)
+    try {
+      if (copied === 0)
+        copied = partition.log.copy(plan, partition.log.writtenOffset, message, start, wantedBytes)
+    } catch (error) {
+      this.#onUnreadable(subscription, error)
+      return 0
+    }
+    if (copied === 0) {
+      // The records that were just located are gone, so the follower has to subscribe again.
+      this.#endWith(subscription, NOT_LEADER_OR_FOLLOWER)
+      return 0
+    }
+    assert(plan.nextOffset > subscription.nextOffset, 'what is sent leads on')
+    assert(copied <= wantedBytes, 'nobody takes more than its share')
+    if (!subscription.isInTail && partition.replicas.length > 2) {
+      const { nextOffset: offset } = subscription
+      const { nextOffset } = plan
+      const recent = { offset, nextOffset, buffer: message, start, end: start + copied }
+      this.#service.recent.note(partition.log, recent)
+    }
+    subscription.nextOffset = plan.nextOffset
+    this.#writeHeader(subscription, message, at, copied)
+    return DATA_HEADER_BYTES + copied
+  }
+
+  #copyFromMemory(
+    subscription: Subscription,
+    wantedBytes: number,
+    message: Buffer,
+    start: number,
+  ): number {
+    if (!subscription.isInTail) {
+      return this.#copyRecent(subscription, wantedBytes, message, start)
+    }
+    const { partition, plan, nextOffset } = subscription
+    plan.nextOffset = partition.tail.copy(nextOffset, wantedBytes, message, start)
+    this.#parts.probe.sentTailBytes += wantedBytes
+    return wantedBytes
+  }
+
+  /** Copies records just sent to another follower, to avoid reading and validating them again. */
+  #copyRecent(
+    { partition, plan, nextOffset }: Subscription,
+    wantedBytes: number,
+    message: Buffer,
+    start: number,
+  ): number {
+    const recent = this.#service.recent.find(partition.log, nextOffset, wantedBytes)
+    if (recent === undefined) return 0
+    recent.buffer.copy(message, start, recent.start, recent.end)
+    plan.nextOffset = recent.nextOffset
+    return recent.end - recent.start
+  }
+
+  #writeHeader(subscription: Subscription, message: Buffer, at: number, recordBytes: number): void {
+    const { handle, partition } = subscription
+    const { highWatermark, logStartOffset } = partition
+    subscription.toldWatermark = highWatermark
+    subscription.toldLogStart = logStartOffset
+    if (subscription.isLive) {
+      this.#service.live.bytes += recordBytes
+      this.#service.live.atMs = this.#parts.clock.monotonicMs()
+    } else {
+      const throttles = this.#service.throttlesOf(partition, this.#followerId)
+      for (const throttle of throttles) throttle.spend(recordBytes)
+    }
+    writeDataHeader(message, at, { handle, highWatermark, logStartOffset, recordBytes })
+  }
+
+  /** Old records are read on the thread pool, one partition of the stream at a time. */
+  #readCold(subscription: Subscription, row: Row): void {
+    if (this.#isReading) {
+      this.#putBack(subscription, row)
+      return
+    }
+    assert(!subscription.isReading, 'one read of a partition at a time')
+    this.#isReading = true
+    subscription.isReading = true
+    const { partition, plan } = subscription
+    const wantedBytes = Math.max(
+      plan.firstBatchBytes,
+      Math.min(plan.availableBytes, this.#nextColdBytes()),
+    )
+    const message = this.#buffers.take(HEADER_BYTES + DATA_HEADER_BYTES + wantedBytes)
+    const start = HEADER_BYTES + DATA_HEADER_BYTES
+    const upTo = partition.log.writtenOffset
+    partition.log.copyAsync(plan, upTo, message, start, wantedBytes).then(
+      (copied) => this.#onRead(subscription, message, copied),
+      (error: unknown) => {
+        this.#isReading = false
+        subscription.isReading = false
+        if (!subscription.isOver) this.#onUnreadable(subscription, error)
+        this.#wake()
+      },
+    )
+  }
+
+  /** Sizes a catch-up read: small enough not to delay fsyncs, but large enough to reduce lag. */
+  #nextColdBytes(): number {
+    const { bytes, atMs } = this.#service.live
+    const gainingBytes = CATCH_UP_TIMES * (bytes - this.#liveBytesAtRead)
+    this.#liveBytesAtRead = bytes
+    if (this.#parts.clock.monotonicMs() - atMs > QUIET_MS) return MESSAGE_BYTES
+    return Math.min(Math.max(SHARE_BYTES, gainingBytes), MESSAGE_BYTES)
+  }
+
+  #onRead(subscription: Subscription, message: Buffer, copied: number): void {
+    assert(this.#isReading && subscription.isReading, 'a read that ends has begun')
+    this.#isReading = false
+    subscription.isReading = false
+    this.#wake()
+    if (this.#isClosed || subscription.isOver) return
+    if (copied > 0) {
+      message[0] = FORMAT
+      subscription.nextOffset = subscription.plan.nextOffset
+      this.#writeHeader(subscription, message, HEADER_BYTES, copied)
+      this.#sendBuffer(message, HEADER_BYTES + DATA_HEADER_BYTES + copied)
+    }
+    subscription.onWritten()
+  }
+
+  #writeWatermarks(): void {
+    for (let left = this.#watermarks.size; left > 0; left--) {
+      const subscription = this.#watermarks.shift()!
+      subscription.isWatermarkQueued = false
+      if (subscription.isOver || !subscription.hasNews) continue
+      const { highWatermark, logStartOffset } = subscription.partition
+      subscription.toldWatermark = highWatermark
+      subscription.toldLogStart = logStartOffset
+      this.#writer.watermark(subscription.handle, highWatermark, logStartOffset)
+    }
+  }
+
+  #sendBuffer(buffer: Buffer, lengthBytes: number): void {
+    this.#send(buffer.length === lengthBytes ? buffer : buffer.subarray(0, lengthBytes))
+    this.#buffers.sent(buffer, this.#sentBytes)
+  }
+
+  #send(message: Buffer): void {
+    assert(this.#followerId >= 0, 'nothing is said to a stranger')
+    assert(message.length > HEADER_BYTES, 'a message says something')
+    this.#parts.probe.sent(this.#followerId, message.length)
+    this.#sentBytes += message.length
+    if (this.#isQuiet) this.#quietBytes = this.#sentBytes
+    if (!this.#stream.send(message)) this.#isBlocked = true
+  }
+
+  get followerId(): number {
+    return this.#followerId
+  }
+}
+
+/** Throws RangeError if a follower reports a position past what it had or was sent. */
+function checkPosition(position: number, nextOffset: number): void {
+  if (position > nextOffset) {
+    throw new RangeError(`a follower is at ${position}, and has records up to ${nextOffset}`)
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * The leader's state for one partition on one follower's stream: the next offset, and the last high
+ * watermark and log start offset sent. `Row` queues the subscriptions that have updates.
+ */
+import { assert } from '../../base/assert.ts'
+import { ReadPlan } from '../../log/partition-log.ts'
+import type { Partition } from '../partition.ts'
+import type { Feed, RemoteReplica } from './remote-replica.ts'
+
+/** The stream that a subscription is on. */
+export interface FeedStream {
+  /** There may be records to send. */
+  queue(subscription: Subscription): void
+  /** The high watermark or the log start offset has changed. */
+  queueWatermark(subscription: Subscription): void
+  onEnded(subscription: Subscription, error: number): void
+}
+
+export class Subscription implements Feed {
+  readonly handle: number
+  readonly partition: Partition
+  readonly remote: RemoteReplica
+  /** The next offset to send. */
+  nextOffset: number
+  toldWatermark = -1
+  toldLogStart = -1
+  /** The last value sent for `LeaderSink.onTombstones`. The initial 0 is never sent. */
+  toldTombstones = 0
+  readonly plan = new ReadPlan()
+  /** The subscription is in one of the stream's send queues. */
+  isQueued = false
+  isWatermarkQueued = false
+  /** Its records for the message being built come from the in-memory tail. */
+  isInTail = false
+  /** Its records are being read from the device. */
+  isReading = false
+  isOver = false
+  readonly #stream: FeedStream
+
+  constructor(options: {
+    handle: number
+    partition: Partition
+    remote: RemoteReplica
+    nextOffset: number
+    stream: FeedStream
+  }) {
+    assert(options.handle > 0, 'a follower counts its handles from 1')
+    assert(options.nextOffset >= 0, 'an offset of the log')
+    this.handle = options.handle
+    this.partition = options.partition
+    this.remote = options.remote
+    this.nextOffset = options.nextOffset
+    this.#stream = options.stream
+  }
+
+  /** Whether the follower is in sync, which gives the subscription priority. */
+  get isLive(): boolean {
+    return this.partition.isInSync(this.remote.nodeId)
+  }
+
+  get hasNews(): boolean {
+    return (
+      this.toldWatermark !== this.partition.highWatermark ||
+      this.toldLogStart !== this.partition.logStartOffset ||
+      // The follower has not made the log start offset durable yet.
+      this.remote.logStartOffset < this.partition.logStartOffset
+    )
+  }
+
+  onWritten(): void {
+    if (this.isQueued || this.isReading) return
+    if (this.nextOffset < this.partition.log.writtenOffset) this.#stream.queue(this)
+  }
+
+  onWatermark(): void {
+    if (!this.isWatermarkQueued) this.#stream.queueWatermark(this)
+  }
+
+  end(error: number): void {
+    if (this.isOver) return
+    this.isOver = true
+    this.#stream.onEnded(this, error)
+  }
+}
+
+/** A FIFO queue with constant-time `push` and `shift`. */
+export class Row {
+  readonly #items: Subscription[] = []
+  #head = 0
+
+  get size(): number {
+    return this.#items.length - this.#head
+  }
+
+  push(item: Subscription): void {
+    this.#items.push(item)
+  }
+
+  shift(): Subscription | undefined {
+    if (this.size === 0) return undefined
+    const item = this.#items[this.#head++]
+    assert(item !== undefined, 'an item that waits is there')
+    if (this.#head === this.#items.length) {
+      this.#items.length = 0
+      this.#head = 0
+    }
+    return item
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Replication throttling (KIP-73). A token bucket limits the traffic to followers that are catching
+ * up on throttled replicas, so that a reassignment leaves bandwidth for clients. Followers in the
+ * ISR are never throttled.
+ *
+ * Invariant: apart from short bursts, the bytes sent do not exceed the configured rate.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+
+/** After a pause, this many milliseconds' worth of bytes may be sent in a burst. */
+const BURST_MS = 100
+
+export class Throttle {
+  readonly #clock: Clock
+  readonly #bytesPerSecond: () => number
+  /** Bytes that may be sent now. Negative after a message that exceeded the balance. */
+  #balance = 0
+  #filledMs: number
+
+  /** The rate is a function because it can be changed at runtime. */
+  constructor(clock: Clock, bytesPerSecond: () => number) {
+    this.#clock = clock
+    this.#bytesPerSecond = bytesPerSecond
+    this.#filledMs = clock.monotonicMs()
+  }
+
+  /** Whether a message of any size may be sent now. */
+  isOpen(): boolean {
+    this.#fill()
+    return this.#balance >= 0
+  }
+
+  spend(bytes: number): void {
+    assert(bytes >= 0, 'what is sent has a size')
+    this.#fill()
+    this.#balance -= bytes
+  }
+
+  /** Time until `isOpen` is true, capped at one second because the rate may change. */
+  waitMs(): number {
+    this.#fill()
+    const rate = this.#bytesPerSecond()
+    if (this.#balance >= 0) return 0
+    return rate <= 0 ? 1000 : Math.min(1000, Math.ceil((-this.#balance / rate) * 1000))
+  }
+
+  #fill(): void {
+    const nowMs = this.#clock.monotonicMs()
+    assert(nowMs >= this.#filledMs, 'monotonic time goes on')
+    const rate = this.#bytesPerSecond()
+    const most = (rate * BURST_MS) / 1000
+    const more = (rate * (nowMs - this.#filledMs)) / 1000
+    // A rate of 0 sends nothing more at all.
+    this.#balance = rate <= 0 ? Math.min(this.#balance, -1) : Math.min(most, this.#balance + more)
+    this.#filledMs = nowMs
+  }
+}

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict'
+import { FakeCluster } from '../kafka/client/testing/fake-cluster.ts'
+import { app, string, topic } from './app.ts'
+import { prepareTopics } from './topic-setup.ts'
+
+const words = topic('words', { key: string, value: string })
+const careful = app('careful', (t) => t.stream(words, { dead: 'dead' }))
+
+async function outcomeOn(fake: FakeCluster): Promise<string> {
+  const client = fake.client({ timeoutMs: 4000 })
+  const prepared = prepareTopics(client, careful).then(() => 'ready', String)
+  return fake.world.complete(prepared, 10_000).finally(() => client.close())
+}
+
+describe('streams/topic-setup', () => {
+  it('waits for a topic that a busy cluster takes seconds to make', async () => {
+    const fake = await FakeCluster.start({ words: 1, dead: 1 })
+    const dead = fake.topics.get('dead')!
+    fake.topics.delete('dead')
+    fake.after(2000, () => fake.topics.set('dead', dead))
+    assert.equal(await outcomeOn(fake), 'ready')
+  })
+
+  it('says that the topic for records that fail is missing', async () => {
+    const outcome = await outcomeOn(await FakeCluster.start({ words: 1 }))
+    assert.match(outcome, /no topic dead at .*, where careful puts records that fail. Make it/)
+  })
+})

@@ -1,0 +1,137 @@
+/** Validates an application's topics, creates its internal topics and restores its state stores. */
+import { UserError } from '../base/errors.ts'
+import { createTopics } from '../kafka/api/19-create-topics.ts'
+import { type Cluster, check, type TopicOptions } from '../kafka/client/cluster.ts'
+import { persist } from '../kafka/client/retry.ts'
+import { TOPIC_ALREADY_EXISTS } from '../wire/errors.ts'
+import type { Place } from './engine.ts'
+import { isUnknownTopic, missingTopic, withSentence } from './error-messages.ts'
+import type { LoadedStore } from './flow/context.ts'
+import { sourceOf, TABLE } from './flow/form.ts'
+import { loadStore } from './flow/load.ts'
+import { ownTopics } from './flow/topics.ts'
+import type { CommittedStore } from './state/committed-store.ts'
+import type { StoreOpener } from './state/store-opener.ts'
+import { changelogOf, type Definition, type Step } from './step.ts'
+import type { Stores } from './work.ts'
+
+/** Checks and creates the application's topics. Errors have messages meant for the user. */
+export async function prepareTopics(cluster: Cluster, app: Definition): Promise<void> {
+  try {
+    for (const step of app.steps) await prepare(cluster, app, step)
+    await prepareFlow(cluster, app)
+  } catch (error) {
+    throw await withSentence(error, cluster, app)
+  }
+}
+
+async function prepare(cluster: Cluster, app: Definition, step: Step): Promise<void> {
+  const { name, from, dead, state } = step
+  const { partitions } = await cluster.refresh(from.name)
+  if (dead !== undefined) await prepareDead(cluster, dead, name)
+  if (state === undefined) return
+  const changelog = changelogOf(app.name, name)
+  await make(cluster, changelog, partitions.length, { 'cleanup.policy': 'compact' })
+  const count = await partitionsOfMade(cluster, changelog)
+  if (count === partitions.length) return
+  throw new UserError(
+    `${from.name} has ${partitions.length} partitions, and the state of ${name} was kept for ` +
+      `${count}: keys are elsewhere now. Begin anew under another name: app('${app.name}-2', ...)`,
+  )
+}
+
+async function prepareDead(cluster: Cluster, dead: string, reader: string): Promise<void> {
+  try {
+    await partitionsOfMade(cluster, dead, { allowAutoTopicCreation: true })
+  } catch (error) {
+    if (!isUnknownTopic(error)) throw error
+    throw missingTopic(dead, cluster, `where ${reader} puts records that fail`)
+  }
+}
+
+/** Prepares the topics that operators read and write. */
+async function prepareFlow(cluster: Cluster, app: Definition): Promise<void> {
+  const counts = new Map<string, number>()
+  for (const { source } of app.parts.flatMap((part) => part.sources)) {
+    const { name } = source!.topic
+    if (!source!.isOwn) counts.set(name, (await cluster.refresh(name)).partitions.length)
+    if (source!.dead !== undefined) await prepareDead(cluster, source!.dead, app.name)
+  }
+  for (const { name, partitions, configs } of ownTopics(app, (topic) => counts.get(topic)!)) {
+    await make(cluster, name, partitions, configs)
+    const count = await partitionsOfMade(cluster, name)
+    if (count === partitions) continue
+    throw new UserError(
+      `${name} has ${count} partitions, and what ${app.name} reads has ${partitions} by now: ` +
+        `keys are elsewhere. Begin anew under another name: app('${app.name}-2', ...)`,
+    )
+  }
+}
+
+async function make(
+  cluster: Cluster,
+  name: string,
+  numPartitions: number,
+  settings: Readonly<Record<string, string>>,
+): Promise<void> {
+  const { timeoutMs } = cluster.options
+  const configs = Object.entries(settings).map(([setting, value]) => ({ name: setting, value }))
+  const topic = { name, numPartitions, replicationFactor: -1, assignments: [], configs }
+  const deadlineMs = cluster.clock.monotonicMs() + timeoutMs
+  await persist(cluster, deadlineMs, async () => {
+    const controller = await cluster.controller()
+    const body = { topics: [topic], timeoutMs, validateOnly: false }
+    const answer = await controller.request(createTopics, body, timeoutMs)
+    const made = answer.topics[0]
+    if (made?.errorCode === TOPIC_ALREADY_EXISTS) return
+    check(made?.errorCode ?? -1, made?.errorMessage ?? name)
+  })
+}
+
+/**
+ * Returns a new topic's partition count, retrying as a busy broker may learn of it seconds late.
+ */
+async function partitionsOfMade(
+  cluster: Cluster,
+  name: string,
+  options: TopicOptions = {},
+): Promise<number> {
+  const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
+  for (;;) {
+    try {
+      return (await cluster.refresh(name, options)).partitions.length
+    } catch (error) {
+      if (!isUnknownTopic(error) || cluster.clock.monotonicMs() >= deadlineMs) throw error
+    }
+  }
+}
+
+/**
+ * Restores the state stores for an input partition. A task's stores are loaded with its first
+ * topic, except that a table's store is loaded with its source topic, up to the committed offset.
+ */
+export async function loadStores(
+  opener: StoreOpener,
+  app: Definition,
+  { topic, partition, offset }: Place & { readonly offset: number },
+): Promise<Stores> {
+  const steps = app.steps.filter(({ from, state }) => from.name === topic && state !== undefined)
+  const functions = steps.map(async ({ name }) => {
+    const source = sourceOf({ ...TABLE, name, changelog: changelogOf(app.name, name) })
+    return [name, await opener.open(source, partition)] as const
+  })
+  const brought = app.parts.flatMap(({ sources, stores }) => {
+    const first = sources[0]!.source!.topic.name
+    return stores.filter(({ store }) => topic === (store!.isCopy ? store!.changelog : first))
+  })
+  const operators = brought.map(async ({ store }) => {
+    const { name, isCopy } = store!
+    const source = sourceOf(store!)
+    const committed = await opener.open(source, partition, isCopy ? offset : undefined)
+    return [name, await loadStore(store!, committed)] as const
+  })
+  return new Map<string, CommittedStore | LoadedStore>([
+    ...(await Promise.all(functions)),
+    ...(await Promise.all(operators)),
+  ])
+}

@@ -1,0 +1,475 @@
+/**
+ * Repository rules that the compiler cannot enforce. Every exception is listed here with its
+ * reason.
+ */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { dirname, join, posix } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
+const LINE_LENGTH_MAX = 100
+const FILE_LINES_MAX = 900
+const FUNCTION_LINES_MAX = 70
+const DEPENDENCIES_MAX = 15
+
+/** Files that may exceed the length limit, each with the reason why splitting it would be worse. */
+const LONG_FILES: Readonly<Record<string, string>> = {}
+
+/** Files whose functions may exceed the length limit. */
+const LONG_FUNCTIONS: Readonly<Record<string, string>> = {
+  'node/node.ts': 'the composition root: one part after the other',
+}
+
+/** Folders that are still exempt from the line width limit. This list should become empty. */
+const LONG_LINES = [
+  'bench/',
+  'chaos-tests/',
+  'cli/',
+  'config/',
+  'coordinator/',
+  'compat/',
+  'tools/',
+  'http/',
+  'kafka/',
+  'metadata/',
+  'node/',
+  'wire/',
+]
+
+/**
+ * Files, or folders ending in '/', with the globals and Node modules that they may use directly,
+ * and the reason. '*' allows everything.
+ */
+const AMBIENT: readonly (readonly [path: string, names: string, reason: string])[] = [
+  ['base/real/', '*', 'the real world is made here'],
+  ['base/ports.test.ts', 'node:os', 'temporary directories for the real implementations'],
+  ['base/sim/scheduler.ts', 'setImmediate process', 'settles promises between events'],
+  ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with the work'],
+  ['base/testing/driver.ts', 'setTimeout performance', 'waits for the real world'],
+  ['base/testing/clock-suite.ts', 'Date', 'what a clock is compared with'],
+  ['base/crc32c.ts', 'node:module', 'a native module that may be missing'],
+  ['log/format/compression.ts', 'node:module node:zlib', 'codecs: synchronous and pure'],
+  ['log/testing/model-driver.ts', 'setImmediate', 'runs only in tests: lets promises settle'],
+  ['log/testing/model-run.ts', '*', 'the entry point of a long run'],
+  ['log/compaction/key-map.ts', 'node:crypto', 'a hash: pure'],
+  ['wire/', 'node:buffer', 'isUtf8: pure'],
+  ['wire/testing/golden.ts', 'node:fs', 'reads test data'],
+  ['proto/load.ts', 'node:module node:url', 'loads the .proto files when they are first needed'],
+  ['security/scram.ts', 'node:crypto', 'digests: pure'],
+  ['security/key-store.ts', 'node:crypto node:module', 'reads keys; a library that few need'],
+  ['security/tokens.ts', 'Date', 'hands on a time that it is given'],
+  ['security/plain.ts', 'node:crypto', 'digests: pure'],
+  ['security/quotas.ts', 'node:net', 'the forms of addresses: pure'],
+  ['security/tls.test.ts', 'node:net node:tls', 'clients that TLS is made for, and others'],
+  ['security/scram-client.ts', 'node:crypto', 'digests: pure'],
+  ['security/vault.ts', 'node:crypto', 'ciphers: pure, nonces come from what is sealed'],
+  [
+    'security/certificate-maker.ts',
+    'node:crypto Date',
+    'makes keys, and writes a time it is given',
+  ],
+  ['proto/mixed-links.ts', 'node:net', 'looks at the first byte of a connection'],
+  ['proto/certificates.ts', 'node:crypto Date', 'reads certificates and keys: pure'],
+  ['proto/testing/', 'node:child_process node:os', 'certificates for tests, by openssl'],
+  ['proto/generate.ts', '*', 'the entry point that writes the types of the messages'],
+  ['node/node.test.ts', 'node:os', 'temporary directories for a real node'],
+  ['node/fuzz.test.ts', 'node:os', 'temporary directories for a real node'],
+  ['http/metrics/all.test.ts', 'node:os', 'temporary directories for a real node'],
+  ['http/metrics/node.ts', 'node:v8', 'the limit of this process: no simulated node asks'],
+  ['http/metrics/source.ts', 'performance', 'how busy this process is: no simulated node asks'],
+  ['http/admin.test.ts', 'node:net', 'speaks HTTP byte by byte'],
+  ['kafka/api/testing/fuzz-run.ts', '*', 'the entry point of a long run'],
+  ['node/version.ts', 'node:fs', 'reads what stands beside it in its package'],
+  ['http/admin.ts', 'node:http node:net', 'HTTP is no port: nothing of it is simulated'],
+  ['cli/', '*', 'commands: each is an entry point'],
+  ['streams/codec.ts', 'Date', 'a type that JSON does not keep'],
+  ['streams/flow/flow.test.ts', 'Date', 'a type that JSON does not keep'],
+  ['streams/each.test.ts', 'Date', 'a type that JSON does not keep'],
+  ['streams/task-assignor.test.ts', 'process.cpuUsage', 'how much computing a large group takes'],
+  ['streams/process.ts', '*', 'signals and messages of the process of an application'],
+  ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'no thread is simulated'],
+  ['streams/watchdog/watchdog-thread.ts', '*', 'the entry point of a thread'],
+  ['streams/state/', 'node:os', 'tests of real stores: temporary directories'],
+  ['config/docs.ts', '*', 'the entry point that writes the page of settings'],
+  ['bench/', '*', 'measures real processes'],
+  ['tools/', '*', 'programs that build, test and check the repository'],
+  ['compat/', '*', 'drives real clients'],
+  ['node/testing/cluster.test.ts', 'performance', 'waits for a real client'],
+  ['chaos-tests/', '*', 'drives real processes'],
+]
+
+/** The globals and Node modules that every test may use. */
+const AMBIENT_IN_TESTS: Readonly<Record<string, string>> = {
+  'node:fs': 'test data',
+  'node:module': 'the other side of a codec',
+  'node:zlib': 'the other side of a codec',
+  'node:crypto': 'digests of expected bytes',
+  'node:path': 'test data',
+  'node:url': 'test data',
+  setImmediate: 'promises settle',
+  'process.memoryUsage': 'limits of memory',
+  'process.hrtime': 'a fresh seed, which is printed',
+  'Math.random': 'a fresh seed, which is printed',
+  'process.env': 'the seed of a run to repeat',
+}
+
+/** npm packages, and the only files that may import them. */
+const DOORS: Readonly<Record<string, readonly string[]>> = {
+  level: ['base/real/kv.ts'],
+  'node-gyp-build': ['base/real/kv.ts'], // of level
+  pino: ['base/real/logger.ts'],
+  re2js: ['base/pattern.ts'],
+  '@node-rs/crc32': ['base/crc32c.ts'],
+  '@grpc/grpc-js': [
+    'proto/rpc.ts',
+    'proto/link-certificates.ts',
+    'proto/mixed-links.ts',
+    'proto/name-resolver.ts',
+    'proto/sockets.ts',
+    'bench/transport/raw-stream.ts',
+  ],
+  '@grpc/proto-loader': ['proto/load.ts'],
+  'prom-client': ['base/real/exposition.ts'],
+  snappy: ['log/format/compression.ts', 'log/format/compression.test.ts'],
+  'lz4-napi': ['log/format/compression.ts'],
+  'node-forge': ['security/key-store.ts'],
+  jose: ['security/tokens.ts', 'security/tokens.test.ts', 'compat/'],
+  commander: ['cli/'],
+  picocolors: ['cli/'],
+  'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],
+  kafkajs: [
+    'chaos-tests/',
+    'compat/',
+    'cli/dev/dev-secure.test.ts',
+    'node/testing/cluster.test.ts',
+  ],
+  '@confluentinc/kafka-javascript': ['compat/pasted.ts'],
+  '@platformatic/kafka': ['compat/pasted.ts'],
+  mocha: ['tools/test/worker.ts'],
+  publint: ['tools/deploy/package.ts'],
+  esbuild: ['tools/release/program.ts'],
+}
+
+/** Which folder may import which others: each tsconfig.json says the same. */
+const GRAPH: Readonly<Record<string, readonly string[]>> = {
+  base: [],
+  wire: ['base'],
+  proto: ['base'],
+  log: ['base', 'wire'],
+  raft: ['base'],
+  security: ['base'],
+  config: ['base', 'wire', 'log', 'security'],
+  replication: ['base', 'wire', 'log'],
+  kafka: ['base', 'wire', 'log', 'security'],
+  streams: ['base', 'wire', 'log', 'kafka'],
+  metadata: ['base', 'wire', 'log', 'raft', 'config', 'kafka', 'security'],
+  coordinator: ['base', 'wire', 'log', 'kafka'],
+  node: [
+    'base',
+    'wire',
+    'proto',
+    'log',
+    'raft',
+    'config',
+    'replication',
+    'kafka',
+    'security',
+    'metadata',
+    'coordinator',
+  ],
+  http: [
+    'base',
+    'wire',
+    'proto',
+    'log',
+    'config',
+    'replication',
+    'kafka',
+    'security',
+    'metadata',
+    'coordinator',
+    'node',
+  ],
+  cli: ['base', 'wire', 'proto', 'config', 'kafka', 'security', 'metadata', 'node', 'http'],
+}
+
+/** Folders that may import everything. */
+const OUTERMOST: readonly string[] = ['chaos-tests', 'compat', 'bench', 'tools']
+
+/** Runtime dependencies that have an install script, which `ignore-scripts` disables. */
+const INSTALL_SCRIPTS: Readonly<Record<string, string>> = {
+  'classic-level':
+    'looks for the prebuilt binary that is in the package, or compiles one: optional',
+  protobufjs: 'warns of odd version ranges',
+}
+
+const AMBIENT_NAMES = new RegExp(
+  String.raw`(?<![\w.#'])(?:(Date|performance|setTimeout|setInterval|setImmediate|WeakRef)\b` +
+    String.raw`|(FinalizationRegistry|globalThis)\b|(Math\.random)\b` +
+    String.raw`|(process\.(?:env|nextTick|hrtime|argv|stdin|stdout|stderr|exit|abort|kill|on|once` +
+    String.raw`|memoryUsage|cpuUsage|uptime))\b)(?!\s*:)`,
+  'g',
+)
+const IMPORTED =
+  /(?:\bfrom |\bimport |\bimport\(|\bload\(|\bcreateRequire\([^)]*\)\()'([@.\w][\w./:-]*)'/g
+const PURE_BUILTINS: ReadonlySet<string> = new Set(['node:assert', 'node:assert/strict'])
+const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|suite))?\.ts$/
+// The words are split so that this file does not violate the rule itself.
+const UNFINISHED = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X'].join('|')})\\b`)
+const ONLY = new RegExp(`\\b(describe|it|context)\\.${'only'}\\(`)
+
+interface SourceFile {
+  readonly path: string
+  readonly lines: readonly string[]
+  /** Without comments and the content of strings. */
+  readonly code: string
+  /** Without comments. */
+  readonly uncommented: string
+}
+
+function sources(): SourceFile[] {
+  return trackedFiles()
+    .filter((path) => path.endsWith('.ts') && existsSync(join(ROOT, path)))
+    .map((path) => {
+      const text = readFileSync(join(ROOT, path), 'utf8')
+      const uncommented = blanked(text, false)
+      return { path, lines: text.split('\n'), code: blanked(text, true), uncommented }
+    })
+}
+
+/** Returns the files tracked by git, or all files outside a git checkout. */
+function trackedFiles(): string[] {
+  const git = spawnSync('git', ['ls-files', '-z'], { cwd: ROOT, encoding: 'utf8' })
+  if (git.status === 0) return git.stdout.split('\0').filter((path) => path !== '')
+  return walk('').sort()
+}
+
+function walk(directory: string): string[] {
+  const found: string[] = []
+  for (const entry of readdirSync(join(ROOT, directory), { withFileTypes: true })) {
+    if (['node_modules', 'dist', 'coverage'].includes(entry.name)) continue
+    const path = posix.join(directory, entry.name)
+    if (entry.isDirectory()) found.push(...walk(path))
+    else found.push(path)
+  }
+  return found
+}
+
+/** Replaces comments, and optionally strings, with spaces. Line numbers are preserved. */
+function blanked(text: string, withStrings: boolean): string {
+  const token =
+    /\/\/[^\n]*|\/\*[\s\S]*?\*\/|'(?:[^'\\\n]|\\.)*'|"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\[\s\S])*`/g
+  return text.replace(token, (match) => {
+    const isComment = match.startsWith('//') || match.startsWith('/*')
+    return isComment || withStrings ? match.replace(/[^\n]/g, ' ') : match
+  })
+}
+
+function isTest(path: string): boolean {
+  return path.endsWith('.test.ts') || /\/testing\//.test(path)
+}
+
+function lineOf(text: string, index: number): number {
+  return text.slice(0, index).split('\n').length
+}
+
+function mayReach(path: string, name: string): boolean {
+  if (isTest(path) && name in AMBIENT_IN_TESTS) return true
+  return AMBIENT.some(([where, names]) => {
+    const isThere = where.endsWith('/') ? path.startsWith(where) : path === where
+    return isThere && (names === '*' || names.split(' ').includes(name))
+  })
+}
+
+function imports({ uncommented }: SourceFile): { name: string; line: number }[] {
+  return [...uncommented.matchAll(IMPORTED)].map((match) => {
+    return { name: match[1]!, line: lineOf(uncommented, match.index) }
+  })
+}
+
+function assertNone(findings: readonly string[]): void {
+  assert.equal(findings.length, 0, `\n${findings.join('\n')}`)
+}
+
+describe('tools/checks/tidy', () => {
+  let files: readonly SourceFile[] = []
+  before(() => {
+    files = sources()
+  })
+  const findings = (look: (file: SourceFile) => string[]) => assertNone(files.flatMap(look))
+
+  codeTests(findings)
+  importTests(findings, () => files)
+  shapeTests(findings)
+  packageTests()
+})
+
+type Findings = (look: (file: SourceFile) => string[]) => void
+
+function codeTests(findings: Findings): void {
+  it('takes time, randomness and I/O through the constructor', () => {
+    findings((file) => {
+      const { path, code } = file
+      const used = [...code.matchAll(AMBIENT_NAMES)].map((match) => {
+        const name = match.slice(1).find((group) => group !== undefined)!
+        return { name, line: lineOf(code, match.index) }
+      })
+      const builtins = imports(file).filter(({ name }) => name.startsWith('node:'))
+      return [...used, ...builtins]
+        .filter(({ name }) => !PURE_BUILTINS.has(name) && !mayReach(path, name))
+        .map(({ name, line }) => `${path}:${line}: ${name}: take it from World`)
+    })
+  })
+
+  it('has no unfinished work and runs all tests', () => {
+    findings(({ path, lines }) =>
+      lines.flatMap((line, index) =>
+        UNFINISHED.test(line) || ONLY.test(line) ? [`${path}:${index + 1}: ${line.trim()}`] : [],
+      ),
+    )
+  })
+
+  it('exports by name', () => {
+    findings(({ path, code }) => {
+      const isAllowed = path === 'tools/test/reporter.ts' // mocha wants it so
+      return /\bexport default\b/.test(code) && !isAllowed ? [`${path}: a default export`] : []
+    })
+  })
+}
+
+function importTests(findings: Findings, files: () => readonly SourceFile[]): void {
+  it('goes through the doors to npm packages', () => {
+    findings((file) => {
+      const { path } = file
+      return imports(file).flatMap(({ name, line }) => {
+        if (name.startsWith('.') || name.startsWith('node:')) return []
+        const parts = name.split('/')
+        const packageName = name.startsWith('@') ? parts.slice(0, 2).join('/') : parts[0]!
+        const doors = DOORS[packageName]
+        if (doors === undefined) return [`${path}:${line}: ${packageName} has no door`]
+        const isOpen = doors.some((door) => path.startsWith(door) || path.endsWith(door))
+        const isOpenFolder = doors.some((door) => door === 'testing/' && path.includes('/testing/'))
+        return isOpen || isOpenFolder ? [] : [`${path}:${line}: ${packageName} is for ${doors}`]
+      })
+    })
+  })
+
+  it('writes relative imports with .ts', () => {
+    findings((file) =>
+      imports(file)
+        .filter(({ name }) => name.startsWith('.') && !/\.(ts|json)$/.test(name))
+        .map(({ name, line }) => `${file.path}:${line}: ${name}`),
+    )
+  })
+
+  it('says the import graph in each tsconfig.json', () => {
+    const hasConfig = (folder: string) => existsSync(join(ROOT, folder, 'tsconfig.json'))
+    const folders = new Set([...Object.keys(GRAPH), ...OUTERMOST].filter(hasConfig))
+    for (const { path } of files()) folders.add(path.split('/')[0]!)
+    for (const folder of folders) {
+      const config = JSON.parse(readFileSync(join(ROOT, folder, 'tsconfig.json'), 'utf8'))
+      const references: string[] = config.references.map(({ path }: { path: string }) =>
+        path.replace('../', ''),
+      )
+      const allowed = OUTERMOST.includes(folder) ? [...folders] : GRAPH[folder]
+      assert.ok(allowed !== undefined, `${folder} has no place in the import graph`)
+      for (const reference of references) {
+        assert.ok(allowed.includes(reference), `${folder} may not import ${reference}`)
+      }
+      if (OUTERMOST.includes(folder)) continue
+      const missing = allowed.filter((name) => folders.has(name) && !references.includes(name))
+      assert.deepEqual(missing, [], `${folder} lacks references`)
+    }
+  })
+
+  it('keeps metadata and coordinator away from sockets', () => {
+    const sockets = /^(base\/(real\/|network)|kafka\/(server|client)\/)/
+    findings((file) => {
+      if (!/^(metadata|coordinator)\//.test(file.path)) return []
+      return imports(file).flatMap(({ name, line }) => {
+        const target = posix.join(posix.dirname(file.path), name)
+        return sockets.test(target) ? [`${file.path}:${line}: ${target}`] : []
+      })
+    })
+  })
+}
+
+function shapeTests(findings: Findings): void {
+  it('names files in kebab-case, and has no barrels', () => {
+    findings(({ path }) => {
+      const name = posix.basename(path)
+      if (name === 'index.ts') return [`${path}: import from the file that has it`]
+      return FILE_NAME.test(name) ? [] : [path]
+    })
+  })
+
+  it('keeps lines, functions and files short', () => {
+    findings(({ path, lines, code }) => {
+      const mayBeLong = LONG_LINES.some((folder) => path.startsWith(folder))
+      const found = lines.flatMap((line, index) => {
+        const { length } = [...line]
+        const isLong = length > LINE_LENGTH_MAX && !mayBeLong
+        return isLong ? [`${path}:${index + 1}: ${length} columns`] : []
+      })
+      if (lines.length > FILE_LINES_MAX && LONG_FILES[path] === undefined) {
+        found.push(`${path}: ${lines.length} lines`)
+      }
+      if (isTest(path) || LONG_FUNCTIONS[path] !== undefined) return found
+      for (const { line, length } of longFunctions(code)) {
+        found.push(`${path}:${line}: a function of ${length} lines`)
+      }
+      return found
+    })
+  })
+}
+
+/** By indentation, which the formatter guarantees. */
+function longFunctions(code: string): { line: number; length: number }[] {
+  const lines = code.split('\n')
+  const found: { line: number; length: number }[] = []
+  lines.forEach((line, index) => {
+    const isFunction = /(\)(: [^=]*)?|=>) \{$/.test(line) && !NO_FUNCTION.test(line)
+    if (!isFunction) return
+    const indentation = /^ */.exec(line)![0]
+    const end = lines.findIndex((other, at) => at > index && other.startsWith(`${indentation}}`))
+    const length = end - index + 1
+    if (length > FUNCTION_LINES_MAX) found.push({ line: index + 1, length })
+  })
+  return found
+}
+
+const NO_FUNCTION = /^ *(\} else |if|for|while|switch|describe|suite)\b/
+
+function packageTests(): void {
+  interface LockedPackage {
+    readonly dev?: boolean
+    readonly hasInstallScript?: boolean
+  }
+
+  it('depends on few packages, none of which runs a script when it is installed', () => {
+    const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+    const names = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies })
+    assert.ok(names.length <= DEPENDENCIES_MAX, `${names.length} packages`)
+    // `prepare` runs where the package is made: before `npm pack`, and for one from a repository.
+    for (const script of ['preinstall', 'install', 'postinstall']) {
+      assert.equal(manifest.scripts[script], undefined, `our own ${script}`)
+    }
+    const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
+    const packages = Object.entries<LockedPackage>(lock.packages)
+    const scripted = packages
+      .filter(([path, entry]) => path !== '' && !entry.dev && entry.hasInstallScript === true)
+      .map(([path]) => path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length))
+    assert.deepEqual(scripted.sort(), Object.keys(INSTALL_SCRIPTS).sort())
+    // The package is optional, so that a failure to compile it does not fail the installation.
+    assert.equal(lock.packages['node_modules/classic-level'].optional, true)
+    assert.match(readFileSync(join(ROOT, '.npmrc'), 'utf8'), /^ignore-scripts=true$/m)
+  })
+
+  it('puts the .proto files into the package', () => {
+    const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+    const hasProto = readdirSync(join(ROOT, 'proto')).some((name) => name.endsWith('.proto'))
+    if (hasProto) assert.ok(manifest.files.includes('proto/*.proto'), 'package.json "files"')
+  })
+}

@@ -1,0 +1,28 @@
+/** The health check of the image, as Docker runs it. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { SILENT } from '../../base/logger.ts'
+import { AdminServer, type AdminSource, type Readiness } from '../../http/admin.ts'
+import { ROOT } from './tools.ts'
+
+describe('deploy/docker/healthcheck', () => {
+  it('does not let a node be ended that starts anew, or has replicas out of sync', async () => {
+    const admin = new AdminServer(SILENT, [])
+    await admin.listen('127.0.0.1', 0)
+    const check = async () => {
+      const env = { ...process.env, ODRADEK_HTTP_ADDRESS: `:${admin.port}` }
+      const child = spawn(process.execPath, [`${ROOT}/deploy/docker/healthcheck.js`], { env })
+      return (await once(child, 'exit'))[0]
+    }
+    const show = (readiness: Readiness) =>
+      admin.show({ readiness: () => readiness } as unknown as AdminSource)
+    assert.equal(await check(), 1, 'it is starting')
+    show({ isReady: false, state: 'running', reasons: ['1 replicas are not in sync yet'] })
+    assert.equal(await check(), 0)
+    show({ isReady: false, state: 'draining', reasons: ['draining'] })
+    assert.equal(await check(), 1)
+    await admin.close()
+    assert.equal(await check(), 1, 'nobody listens')
+  })
+})

@@ -1,0 +1,163 @@
+/**
+ * What every secured form has to show while its three nodes run: who has the login gets in, and who has
+ * none does not, at the ports for clients, for nodes and for HTTP.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { EXIT } from '../../cli/client/session.ts'
+import { Prometheus, type ScrapeLogin } from './prometheus.ts'
+import type { Report } from './report.ts'
+import { eventually, must, need, ROOT, run } from './tools.ts'
+
+export const PROGRAM = join(ROOT, 'dist/node/odradek.cjs')
+const WAIT_MS = 60_000
+/** Prints what a port of this machine answers to TLS without a client certificate. */
+const WITHOUT_CERTIFICATE = `
+const say = (text) => { console.log(text); process.exit() }
+const port = Number(process.argv[1])
+require('node:tls')
+  .connect({ host: '127.0.0.1', port, rejectUnauthorized: false, ALPNProtocols: ['h2'] })
+  .on('error', (error) => say(error.code))
+  .on('data', () => say('it answers'))
+  .setTimeout(10000, () => say('it stays open'))`
+
+export interface SecuredCluster {
+  /** The directory of `makeSecrets`. */
+  readonly secrets: string
+  /** One for each listener that this machine reaches. */
+  readonly bootstraps: readonly string[]
+  readonly httpPorts: readonly number[]
+  /** Where the first node listens for the others. */
+  readonly clusterPort: number
+  /** As the form gives it to Prometheus. */
+  scrapeLogin(): ScrapeLogin
+  /** Runs Node where the first node runs; its output. */
+  runNode(args: readonly string[]): Promise<string>
+  /** Runs `odradek node drain` for the first node. */
+  drain(): Promise<string>
+  /** Logs of the nodes, and whatever else people see who may not know a password. */
+  publicText(): Promise<string>
+}
+
+/** `hosts[k]` are the names of node k + 1, by comma. */
+export async function makeSecrets(directory: string, hosts: readonly string[]): Promise<void> {
+  need('openssl')
+  const nodes = hosts.map((names, k) => `${k + 1}=${names}`)
+  await must('sh', [join(ROOT, 'deploy/local/secrets.sh'), directory, ...nodes])
+}
+
+/** The first node is drained at the end. */
+export async function checkSecured(
+  report: Report,
+  form: string,
+  cluster: SecuredCluster,
+): Promise<void> {
+  const checks = {
+    'a client with the login writes and reads': writesAndReads,
+    'clients without TLS, login, password or right are refused': refusesClients,
+    'the port of the nodes asks for a certificate': asksForCertificate,
+    'HTTP asks for a login, but for health': guardsPages,
+    'Prometheus scrapes each node': isScraped,
+    'a node is drained': drains,
+    'no password is in logs or open settings': hidesPasswords,
+  }
+  for (const [title, check] of Object.entries(checks)) {
+    await report.check(`${form}: ${title}`, () => check(cluster))
+  }
+}
+
+const secretOf = ({ secrets }: SecuredCluster, name: string) =>
+  readFileSync(join(secrets, name), 'utf8')
+
+async function writesAndReads({ secrets, bootstraps }: SecuredCluster): Promise<undefined> {
+  for (const [k, bootstrap] of bootstraps.entries()) {
+    const access = ['-b', bootstrap, '--command-config', join(secrets, 'client.properties')]
+    const odradek = (...args: string[]) => must(process.execPath, [PROGRAM, ...args, ...access])
+    await odradek('produce', `secured-${k}`, 'hello')
+    assert.equal(await odradek('consume', `secured-${k}`, '--from-beginning', '--exit'), 'hello\n')
+  }
+}
+
+async function refusesClients(cluster: SecuredCluster): Promise<undefined> {
+  const admin = secretOf(cluster, 'client.properties')
+  const loginOf = (user: string, password: string) =>
+    admin.replace(/username=.*/, `username="${user}" password="${password}";`)
+  const clients = [
+    ['TLS', '', EXIT.unreachable, /hangs up/],
+    ['a login', admin.replace('=SASL_SSL', '=SSL'), EXIT.unreachable, /asks for .*a login/],
+    ['the password', loginOf('admin', 'wrong'), EXIT.denied, /password is wrong/],
+    [
+      'a right',
+      loginOf('metrics', secretOf(cluster, 'metrics-password')),
+      EXIT.denied,
+      /AUTHORIZATION_FAILED/,
+    ],
+  ] as const
+  const file = join(cluster.secrets, 'refused.properties')
+  for (const [k, bootstrap] of cluster.bootstraps.entries()) {
+    for (const [lack, settings, exitCode, reason] of clients) {
+      writeFileSync(file, settings)
+      const access = ['-b', bootstrap, '--command-config', file]
+      // A client that is hung up on tries again until its time is over.
+      if (exitCode === EXIT.unreachable) access.push('--timeout', '5000')
+      const args = [PROGRAM, 'produce', `secured-${k}`, 'refused', ...access]
+      const { code, stderr } = await run(process.execPath, args)
+      if (code !== exitCode || !reason.test(stderr)) {
+        throw new Error(`a client without ${lack} ended with ${code}: ${stderr}`)
+      }
+    }
+  }
+}
+
+async function asksForCertificate(cluster: SecuredCluster): Promise<undefined> {
+  const answer = await cluster.runNode(['-e', WITHOUT_CERTIFICATE, String(cluster.clusterPort)])
+  assert.match(answer, /CERTIFICATE_REQUIRED/)
+}
+
+async function guardsPages(cluster: SecuredCluster): Promise<undefined> {
+  const { username, password } = cluster.scrapeLogin()
+  for (const port of cluster.httpPorts) {
+    const statusOf = async (path: string, login?: string) => {
+      const response = await fetch(`http://127.0.0.1:${port}${path}`, {
+        headers: login === undefined ? {} : { authorization: `Basic ${btoa(login)}` },
+        signal: AbortSignal.timeout(WAIT_MS),
+      })
+      await response.arrayBuffer()
+      return response.status
+    }
+    const statuses = {
+      health: await statusOf('/livez'),
+      noLogin: await statusOf('/metrics'),
+      wrongLogin: await statusOf('/metrics', `${username}:wrong`),
+      login: await statusOf('/metrics', `${username}:${password}`),
+    }
+    assert.deepEqual(statuses, { health: 200, noLogin: 401, wrongLogin: 401, login: 200 })
+  }
+}
+
+async function isScraped(cluster: SecuredCluster): Promise<undefined> {
+  const prometheus = await Prometheus.start(cluster.httpPorts, cluster.scrapeLogin())
+  try {
+    // A scrape has one second, which a busy machine does not give all nodes at the same time.
+    const scraped = 'sum(max_over_time(up[5m]))'
+    await eventually('each node was scraped', WAIT_MS, async () =>
+      (await prometheus.number(scraped)) === cluster.httpPorts.length ? true : undefined,
+    )
+  } finally {
+    await prometheus.close()
+  }
+}
+
+/** The command fails unless the node leads nothing any more. */
+async function drains(cluster: SecuredCluster): Promise<undefined> {
+  await cluster.drain()
+}
+
+async function hidesPasswords(cluster: SecuredCluster): Promise<undefined> {
+  const text = await cluster.publicText()
+  assert.ok(text.includes('A client lacks a right.'), 'the audit log is not in what was searched')
+  for (const name of ['admin-password', 'metrics-password']) {
+    assert.ok(!text.includes(secretOf(cluster, name)), `${name} can be seen`)
+  }
+}

@@ -1,0 +1,66 @@
+/** The examples in README.md compile and do what the page says. */
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { loadSettings } from '../../config/load.ts'
+import { startCluster } from '../../node/testing/cluster.ts'
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const TSC_OPTIONS = '--ignoreConfig --strict --target es2023 --module nodenext --types node'
+
+function codeBlocks(language: string): string[] {
+  const page = readFileSync(join(ROOT, 'README.md'), 'utf8')
+  const blocks = [...page.matchAll(/^```(\w*)\n([\s\S]*?)^```/gm)]
+  return blocks.filter((block) => block[1] === language).map((block) => block[2]!)
+}
+
+function runNode(...args: readonly string[]): void {
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  assert.equal(status, 0, stdout + stderr)
+}
+
+describe('README.md', () => {
+  let folder = ''
+
+  before(() => {
+    // The folder is inside the package so that `odradek/testing` resolves by self-reference.
+    mkdirSync(join(ROOT, 'dist/examples'), { recursive: true })
+    folder = mkdtempSync(join(ROOT, 'dist/examples/readme-'))
+    const examples = codeBlocks('ts')
+    assert.equal(examples.length, 2)
+    const files = ['hello.mts', 'test.mts'].map((name) => join(folder, name))
+    examples.forEach((text, i) => {
+      writeFileSync(files[i]!, text.replace("'localhost:9092'", 'process.argv[2]!'))
+    })
+    runNode(join(ROOT, 'node_modules/typescript/bin/tsc'), ...TSC_OPTIONS.split(' '), ...files)
+  })
+  after(() => rmSync(folder, { recursive: true, force: true }))
+
+  it('has a client example that prints the record it produced', async () => {
+    await using cluster = await startCluster()
+    const child = spawn(process.execPath, [join(folder, 'hello.mjs'), cluster.brokers[0]!], {
+      env: { ...process.env, KAFKAJS_LOG_LEVEL: 'nothing' },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    const closed = once(child, 'close')
+    try {
+      const [line] = await Promise.race([once(createInterface(child.stdout), 'line'), closed])
+      assert.equal(line, 'ann: hello')
+    } finally {
+      child.kill()
+      await closed
+    }
+  })
+
+  it('has a startCluster() example that passes', () => runNode(join(folder, 'test.mjs')))
+
+  it('has a properties file that a node accepts', () => {
+    const [text] = codeBlocks('properties')
+    const settings = loadSettings({ file: { path: 'README.md', text: text! }, profile: 'prod' })
+    assert.equal(settings.voters.length, 3)
+  })
+})

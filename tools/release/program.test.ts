@@ -1,0 +1,140 @@
+/** What `odradek` runs: the program in one file, or its modules. Here both are a few words. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import {
+  appendFileSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { ROOT } from '../deploy/tools.ts'
+import { writeCompiled } from './program.ts'
+import { isCompiled, isUpToDate } from './up-to-date.ts'
+
+/** Loaded before: tells what V8 says of the compiled program. */
+const LISTEN = `
+const vm = require('node:vm')
+vm.Script = class extends vm.Script {
+  constructor(source, options) {
+    super(source, options)
+    process.stdout.write(\`rejected: \${this.cachedDataRejected}, \`)
+  }
+}`
+
+const codeThatSays = (words: string) => `(function () { process.stdout.write('${words}') })`
+
+describe('tools/release/program', () => {
+  let root: string
+  let folder: string
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'odradek-program-'))
+    folder = join(root, 'dist/node')
+    mkdirSync(folder, { recursive: true })
+    copyFileSync(join(ROOT, 'dist/node/odradek.cjs'), join(folder, 'odradek.cjs'))
+    mkdirSync(join(root, 'dist/cli'))
+    writeFileSync(join(root, 'dist/cli/main.js'), `process.stdout.write('modules')`)
+    writeFileSync(join(folder, '.tsbuildinfo'), '')
+    writeFileSync(join(root, 'listen.cjs'), LISTEN)
+  })
+  afterEach(() => rmSync(root, { recursive: true, force: true }))
+
+  const said = (...flags: string[]): string => {
+    const words = ['--require', join(root, 'listen.cjs'), ...flags, join(folder, 'odradek.cjs')]
+    const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })
+    assert.equal(stderr, '')
+    return stdout
+  }
+
+  it('runs with what V8 made of it, and without where V8 would make something else', () => {
+    writeCompiled(folder, codeThatSays('one'))
+    assert.equal(said(), 'rejected: false, one')
+    assert.equal(said('--max-lazy'), 'rejected: true, one')
+  })
+
+  it('runs with what V8 made of it when it has letters beyond ASCII', () => {
+    writeCompiled(folder, `(function () { process.stdout.write('a“b'.replace(/[“”]/, 'é')) })`)
+    assert.equal(said(), 'rejected: false, aéb')
+  })
+
+  it('is named in the traces of its errors', () => {
+    writeCompiled(folder, `(function () { process.stdout.write(new Error().stack) })`)
+    assert.match(said(), /^rejected: false, Error\n {4}at program\.cjs:1:/)
+    rmSync(join(folder, 'program.v8'))
+    assert.match(said(), /Error\n {4}at program\.cjs:1:/)
+  })
+
+  it('does not run what was compiled of another program, or elsewhere', () => {
+    writeCompiled(folder, codeThatSays('one'))
+    const compiled = join(folder, 'program.v8')
+    copyFileSync(compiled, join(root, 'program.v8'))
+    writeCompiled(folder, codeThatSays('two'))
+    copyFileSync(join(root, 'program.v8'), compiled)
+    assert.equal(said(), 'rejected: undefined, two')
+    writeCompiled(folder, codeThatSays('two'))
+    appendFileSync(compiled, '-of-another-kind')
+    assert.equal(said(), 'rejected: undefined, two')
+    rmSync(compiled)
+    assert.equal(said(), 'rejected: undefined, two')
+  })
+
+  it('is passed over when the compiler has run since', () => {
+    assert.equal(said(), 'modules')
+    writeCompiled(folder, codeThatSays('one'))
+    assert.match(said(), /one/)
+    mkdirSync(join(root, 'dist/log'))
+    writeFileSync(join(root, 'dist/log/.tsbuildinfo'), '')
+    assert.equal(said(), 'modules')
+  })
+
+  it('is written again when something was compiled or installed since, or by another Node', () => {
+    const isWritten = () => !isUpToDate(root)
+    assert.equal(isWritten(), true)
+    writeFileSync(join(folder, 'program.licences.txt'), '')
+    writeCompiled(folder, codeThatSays('one'))
+    assert.equal(isWritten(), false)
+    const later = Date.now() / 1000 + 5
+    for (const path of ['dist/log/.tsbuildinfo', 'node_modules/.package-lock.json']) {
+      mkdirSync(dirname(join(root, path)), { recursive: true })
+      writeFileSync(join(root, path), '')
+      utimesSync(join(root, path), later, later)
+      assert.equal(isWritten(), true, path)
+      rmSync(join(root, path))
+    }
+    assert.equal(isWritten(), false)
+    appendFileSync(join(folder, 'program.v8'), '-of-another-kind')
+    assert.equal(isWritten(), true)
+  })
+
+  it('is compiled again when a source or an option has changed, or a folder is new', () => {
+    const write = (path: string, inSeconds: number) => {
+      const at = Date.now() / 1000 + inSeconds
+      mkdirSync(dirname(join(root, path)), { recursive: true })
+      writeFileSync(join(root, path), '')
+      utimesSync(join(root, path), at, at)
+    }
+    for (const path of ['node/tsconfig.json', 'node/peers/link.ts', 'tsconfig.base.json']) {
+      write(path, 3600)
+      assert.equal(isCompiled(root), false, path)
+      write(path, -3600)
+      assert.equal(isCompiled(root), true, path)
+    }
+    write('log/tsconfig.json', -3600)
+    assert.equal(isCompiled(root), false)
+  })
+
+  it('can be run by its name, as npx does', () => {
+    const { status, error } = spawnSync(join(ROOT, 'dist/node/odradek.cjs'), ['--version'])
+    assert.deepEqual({ status, error }, { status: 0, error: undefined })
+  })
+
+  it('does not mind a file that somebody left beside the folders', () => {
+    writeCompiled(folder, codeThatSays('one'))
+    writeFileSync(join(root, 'dist/.DS_Store'), '')
+    assert.equal(said(), 'rejected: false, one')
+  })
+})

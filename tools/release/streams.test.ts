@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { modulesOf } from './program.ts'
+
+const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+/** As programs of other people import it. */
+const PACKAGE = 'odradek/streams'
+const ENTRIES = [
+  'dist/streams/app.js',
+  'dist/streams/testing/driver.js',
+  'dist/streams/watchdog/watchdog-thread.js',
+]
+/** Of computing: the quickest of a few, since others may run. */
+const LOAD_MS_MAX = 100
+const RUNS = 5
+const BROKER =
+  /^dist\/(?!(base|wire|log|streams|kafka\/(api|client))\/|kafka\/[\w-]+\.js|security\/(scram|acls))/
+
+describe('tools/release: odradek/streams', () => {
+  it('loads no code of brokers', async () => {
+    const loaded = [...(await modulesOf(REPOSITORY, ENTRIES))]
+    assert.ok(loaded.includes('dist/kafka/client/consumer.js'))
+    assert.deepEqual(
+      loaded.filter((path) => BROKER.test(path)),
+      [],
+    )
+  })
+
+  it('loads in a moment', () => {
+    const program = `const before = process.cpuUsage()
+      await import(${JSON.stringify(PACKAGE)})
+      const { user, system } = process.cpuUsage(before)
+      console.log((user + system) / 1000)`
+    const words = ['--input-type=module', '--eval', program]
+    const costs = Array.from({ length: RUNS }, () => {
+      return Number(execFileSync(process.execPath, words, { cwd: REPOSITORY, encoding: 'utf8' }))
+    })
+    assert.ok(Math.min(...costs) < LOAD_MS_MAX, `${costs} ms`)
+  })
+})

@@ -1,0 +1,139 @@
+/** `npm test`: runs all tests, or the named ones, in several worker processes. */
+import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { availableParallelism, loadavg, tmpdir } from 'node:os'
+import { join, relative, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { NOTHING, printSummary, type Summary } from './reporter.ts'
+import type { Order } from './worker.ts'
+
+const HELP = `npm test -- [FILE | FOLDER]... [--grep TEXT] [--jobs N]
+  FILE         tests as they are written: log/compaction/cleaner.test.ts
+  FOLDER       all tests below it; without any: below all folders
+  -g, --grep   only tests with this in their names (a regular expression)
+  -j, --jobs   files at once (one more than there are cores)`
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const LANE = fileURLToPath(new URL('./worker.js', import.meta.url))
+const TICKS_PER_SECOND = 100
+const NO_SOURCES = ['node_modules', 'dist', 'coverage']
+
+/** Lists the tests in a folder, sorted. Slow suites (`*.suite.ts`) run only when they are named. */
+function testsBelow(folder: string): string[] {
+  return readdirSync(folder, { withFileTypes: true })
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .flatMap((entry) => {
+      const path = join(folder, entry.name)
+      if (entry.isFile()) return entry.name.endsWith('.test.ts') ? [path] : []
+      const isSource = !entry.name.startsWith('.') && !NO_SOURCES.includes(entry.name)
+      return entry.isDirectory() && isSource ? testsBelow(path) : []
+    })
+}
+
+function testsOf(name: string): string[] {
+  const path = resolve(name)
+  if (existsSync(path)) {
+    if (statSync(path).isDirectory()) return testsBelow(path)
+    if (/\.(test|suite)\.ts$/.test(path)) return [path]
+  }
+  process.stderr.write(`${name} is no file of tests (*.test.ts), and no folder.\n\n${HELP}\n`)
+  process.exit(2)
+}
+
+/** Runs files sequentially in one worker. If the worker dies, its current file fails. */
+async function runLane(
+  next: () => string | undefined,
+  grep: string | undefined,
+): Promise<Summary[]> {
+  const summaries: Summary[] = []
+  let lane: ChildProcess | undefined
+  for (let source = next(); source !== undefined; source = next()) {
+    if (lane?.connected !== true) lane = fork(LANE, { execArgv: ['--enable-source-maps'] })
+    const name = relative(ROOT, source)
+    const file = join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))
+    const { failures, ...others } = await answerOf(lane, { file, grep })
+    const named = failures.map(({ path, error }) => ({ path: `${name}: ${path}`, error }))
+    summaries.push({ ...others, failures: named })
+  }
+  if (lane?.connected === true) {
+    lane.disconnect()
+    await once(lane, 'exit')
+  }
+  return summaries
+}
+
+function answerOf(lane: ChildProcess, order: Order): Promise<Summary> {
+  return new Promise((resolve) => {
+    const died = (code: number | null, signal: string | null) => {
+      const error = `the process of the tests ended with ${code ?? signal}`
+      resolve({ ...NOTHING, failures: [{ path: 'it runs to its end', error }] })
+    }
+    lane.once('exit', died)
+    lane.once('message', (summary: Summary) => {
+      lane.off('exit', died)
+      resolve(summary)
+    })
+    lane.send(order)
+  })
+}
+
+function sumOf(summaries: readonly Summary[]): Summary {
+  return {
+    passed: summaries.reduce((sum, { passed }) => sum + passed, 0),
+    failures: summaries.flatMap(({ failures }) => failures),
+    skipped: summaries.flatMap(({ skipped }) => skipped),
+    slow: summaries.flatMap(({ slow }) => slow),
+  }
+}
+
+/**
+ * Reports the elapsed time and the CPU time. On a busy machine, the CPU time indicates how long the
+ * run would take on an idle one.
+ */
+function durationOf(files: number): string {
+  const seconds = Math.round(performance.now() / 1000)
+  const where = `on ${availableParallelism()} cores with a load of ${loadavg()[0]!.toFixed(1)}`
+  return `${files} files in ${seconds} s ${where}${workOfChildren()}`
+}
+
+/** Reports the CPU time of all child processes that have exited. Linux only. */
+function workOfChildren(): string {
+  if (process.platform !== 'linux') return ''
+  const text = readFileSync('/proc/self/stat', 'utf8')
+  const [user, system] = text.slice(text.lastIndexOf(')')).split(' ').slice(14, 16)
+  return `; ${Math.round((Number(user) + Number(system)) / TICKS_PER_SECOND)} s of computing`
+}
+
+async function main(): Promise<void> {
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: {
+      grep: { type: 'string', short: 'g' },
+      jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 1}` },
+      help: { type: 'boolean', short: 'h' },
+    },
+  })
+  if (values.help === true) {
+    process.stdout.write(`${HELP}\n`)
+    return
+  }
+  const named = positionals.length === 0 ? [ROOT] : positionals
+  const queue = [...new Set(named.flatMap(testsOf))]
+  const { length } = queue
+  // Keep stream applications from storing test state in the user's home directory.
+  const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
+  process.env['XDG_CACHE_HOME'] = cache
+  // Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
+  // sort last. Lanes take files from both ends, so that the two kinds run side by side.
+  const lanes = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, lane) =>
+    runLane(() => (lane === 0 ? queue.shift() : queue.pop()), values.grep),
+  )
+  const summary = sumOf((await Promise.all(lanes)).flat())
+  rmSync(cache, { recursive: true, force: true })
+  printSummary(summary, durationOf(length))
+  process.exitCode = summary.failures.length === 0 && summary.passed > 0 ? 0 : 1
+}
+
+await main()
