@@ -1,21 +1,21 @@
 /**
  * The topic setting that lists corrupt offset ranges to skip when no replica has an intact copy.
  */
-import type { DamagedRange } from '../log/log-state.ts'
+import type { CorruptRange } from '../log/log-state.ts'
 import type { Validator } from './validators.ts'
 
 export const SKIP_RANGES = 'corrupt.skip.ranges'
 
 /** Parses `PARTITION:FIRST-LAST`, where both offsets are included. */
-export function parseSkipRange(text: string): (DamagedRange & { partition: number }) | undefined {
+export function parseSkipRange(text: string): (CorruptRange & { partition: number }) | undefined {
   const match = /^(\d{1,9}):(\d{1,15})-(\d{1,15})$/.exec(text)
   if (match === null || Number(match[2]) > Number(match[3])) return undefined
   const partition = Number(match[1])
   return { partition, fromOffset: Number(match[2]), toOffset: Number(match[3]) + 1 }
 }
 
-export function rangesByPartition(texts: readonly string[]): Map<number, DamagedRange[]> {
-  const ranges = new Map<number, DamagedRange[]>()
+export function rangesByPartition(texts: readonly string[]): Map<number, CorruptRange[]> {
+  const ranges = new Map<number, CorruptRange[]>()
   for (const text of texts) {
     const range = parseSkipRange(text)
     if (range === undefined) continue

@@ -1,7 +1,7 @@
 /** Resolves a topic's effective settings: its overrides, then broker synonyms, then defaults. */
 import { assert } from '../base/assert.ts'
 import type { LogConfig } from '../log/config.ts'
-import type { DamagedRange } from '../log/log-state.ts'
+import type { CorruptRange } from '../log/log-state.ts'
 import type { Setting } from './definition.ts'
 import type { Settings } from './settings.ts'
 import { rangesByPartition, SKIP_RANGES } from './skip-ranges.ts'
@@ -13,7 +13,7 @@ export interface TopicValues {
   readonly minInsyncReplicas: number
   readonly throttledReplicas: readonly string[]
   /** `corrupt.skip.ranges`, by partition. */
-  readonly skippedRanges: ReadonlyMap<number, readonly DamagedRange[]>
+  readonly skippedRanges: ReadonlyMap<number, readonly CorruptRange[]>
 }
 
 const byName = new Map(TOPIC_SETTINGS.map((setting) => [setting.name, setting]))

@@ -4,21 +4,21 @@
  */
 import { assert } from '../base/assert.ts'
 import type { CoordinatorLog } from './log.ts'
-import { Shard, type ShardParts, type StateMachine } from './shard.ts'
+import { Shard, type ShardDeps, type StateMachine } from './shard.ts'
 
 export class CoordinatorRuntime<S extends StateMachine<R>, R> {
-  readonly #parts: ShardParts<S, R>
+  readonly #deps: ShardDeps<S, R>
   readonly #shards = new Map<number, Shard<S, R>>()
 
-  constructor(parts: ShardParts<S, R>) {
-    this.#parts = parts
+  constructor(deps: ShardDeps<S, R>) {
+    this.#deps = deps
   }
 
   onLeadership(partition: number, log: CoordinatorLog): void {
     assert(partition >= 0 && log.leaderEpoch >= 0, 'a partition is led in an epoch')
     let shard = this.#shards.get(partition)
     if (shard === undefined) {
-      shard = new Shard(partition, this.#parts)
+      shard = new Shard(partition, this.#deps)
       this.#shards.set(partition, shard)
     }
     assert(shard.partition === partition, 'a shard stays with its partition')

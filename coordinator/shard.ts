@@ -72,7 +72,7 @@ export interface ShardPort<R> {
   apply(change: Change<R> | undefined): void
 }
 
-export interface ShardParts<S extends StateMachine<R>, R> {
+export interface ShardDeps<S extends StateMachine<R>, R> {
   readonly clock: Clock
   readonly turn: Turn
   readonly logger: Logger
@@ -95,7 +95,7 @@ export interface ShardParts<S extends StateMachine<R>, R> {
 export type Phase = 'unloaded' | 'loading' | 'active' | 'failed'
 
 /** Linger time for records that no request waits for, so that they can share a batch. */
-const PATIENCE_MS = 100
+const WAIT_LIMIT_MS = 100
 const RELOAD_FIRST_MS = 100
 const RELOAD_MAX_MS = 5000
 /** Maximum record overhead beyond the key and value: six varints and no headers. */
@@ -118,7 +118,7 @@ interface Batch {
 export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort<R> {
   readonly partition: number
   queued = false
-  #parts: ShardParts<S, R>
+  #deps: ShardDeps<S, R>
   #phase: Phase = 'unloaded'
   #log: CoordinatorLog | undefined
   #epoch = -1
@@ -136,10 +136,10 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   readonly #backoff = new Backoff(RELOAD_FIRST_MS, RELOAD_MAX_MS)
   #deferred: ((state: S) => Change<R>)[] = []
 
-  constructor(partition: number, parts: ShardParts<S, R>) {
+  constructor(partition: number, deps: ShardDeps<S, R>) {
     this.partition = partition
-    this.#parts = parts
-    this.#timers = new Timers(parts.clock)
+    this.#deps = deps
+    this.#timers = new Timers(deps.clock)
     this.#overdue = new Deadline(() => this.#expire())
     this.#patience = new Deadline(() => this.#hurry())
   }
@@ -215,7 +215,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     const response = look(this.#state!)
     const last = this.#gathered ?? this.#inFlight.at(-1)
     if (last === undefined) return response
-    if (last.deadlineMs <= this.#parts.clock.monotonicMs()) return refuse(COORDINATOR_NOT_AVAILABLE)
+    if (last.deadlineMs <= this.#deps.clock.monotonicMs()) return refuse(COORDINATOR_NOT_AVAILABLE)
     this.#hurry()
     return new Promise((resolve) => {
       last.waiting.push({ settle: (error) => resolve(error === NONE ? response : refuse(error)) })
@@ -239,18 +239,18 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #write<T>(decision: Decision<T, R>, done: (error: number) => void): void {
     const log = this.#log
     assert(log !== undefined && decision.records.length > 0, 'there is something to write')
-    const encoded = decision.records.map((record) => this.#parts.codec.encode(record))
+    const encoded = decision.records.map((record) => this.#deps.codec.encode(record))
     const refusal = log.refusal() === NONE ? sizeError(decision, encoded, log) : log.refusal()
     if (refusal !== NONE) {
       const error = coordinatorError(refusal)
       const isExcess = refusal === MESSAGE_TOO_LARGE || refusal === RECORD_LIST_TOO_LARGE
       const excess = { bytes: BATCH_HEADER_BYTES + sum(encoded), limitBytes: log.maxBatchBytes }
-      this.#parts.probe.appendsFailed++
+      this.#deps.probe.appendsFailed++
       this.apply(decision.settled?.(error, isExcess ? excess : undefined))
       done(error)
       return
     }
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     if (decision.transaction !== undefined) {
       this.#writeInTransaction(decision, encoded, done)
       return
@@ -269,7 +269,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       if (isReplayed) this.#state!.replay(decision.records[i]!)
     }
     if (decision.isPatient !== true) this.#hurry()
-    else if (!this.queued && !this.#patience.isSet) this.#timers.set(this.#patience, PATIENCE_MS)
+    else if (!this.queued && !this.#patience.isSet) this.#timers.set(this.#patience, WAIT_LIMIT_MS)
     if (decision.replicated !== undefined) this.#gathered!.replicated.push(decision.replicated)
     this.#gathered!.waiting.push({
       settle: (error) => {
@@ -284,7 +284,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     encoded: readonly RecordBytes[],
     done: (error: number) => void,
   ): void {
-    const timestampMs = this.#parts.clock.nowMs()
+    const timestampMs = this.#deps.clock.nowMs()
     const batch = encodeBatch(
       encoded.map(({ key, value }) => ({ timestampMs, key, value })),
       { ...transaction, isTransactional: true },
@@ -328,7 +328,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       done(NOT_COORDINATOR)
       return
     }
-    const { probe, clock, appendTimeoutMs } = this.#parts
+    const { probe, clock, appendTimeoutMs } = this.#deps
     const { error, lastOffset } = log.append(bytes)
     if (error !== NONE) {
       probe.appendsFailed++
@@ -353,7 +353,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #gather(record: RecordBytes, nowMs: number, isReplayed: boolean): void {
     assert(this.#phase === 'active', 'only an active coordinator writes')
     if (this.#gathered === undefined) {
-      const deadlineMs = this.#parts.clock.monotonicMs() + this.#parts.appendTimeoutMs
+      const deadlineMs = this.#deps.clock.monotonicMs() + this.#deps.appendTimeoutMs
       const counts = { hasReplayed: false, records: 0, bytes: 0 }
       this.#gathered = { waiting: [], replicated: [], deadlineMs, ...counts }
     }
@@ -368,12 +368,12 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     const gathered = this.#gathered
     if (gathered === undefined) return
     const isFull = BATCH_HEADER_BYTES + gathered.bytes + bytes > log.maxBatchBytes
-    if (isFull || this.#parts.maybe?.('coordinator.batch') === true) this.#append(log)
+    if (isFull || this.#deps.maybe?.('coordinator.batch') === true) this.#append(log)
   }
 
   /** Schedules the accumulated batch for the end of this event loop iteration. */
   #hurry(): void {
-    if (this.#gathered !== undefined && !this.queued) this.#parts.turn.stores(this)
+    if (this.#gathered !== undefined && !this.queued) this.#deps.turn.stores(this)
   }
 
   /** Called at the end of the event loop iteration. */
@@ -395,7 +395,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       return
     }
     assert(lastOffset + 1 === log.logEndOffset, 'nobody else appends')
-    const { probe } = this.#parts
+    const { probe } = this.#deps
     probe.batchesAppended++
     probe.recordsAppended += batch.records
     this.#await(batch, lastOffset, log)
@@ -403,7 +403,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   #await(batch: Batch, lastOffset: number, log: CoordinatorLog): void {
     const term = this.#term
-    if (!this.#overdue.isSet) this.#timers.set(this.#overdue, this.#parts.appendTimeoutMs)
+    if (!this.#overdue.isSet) this.#timers.set(this.#overdue, this.#deps.appendTimeoutMs)
     log.whenReplicated(lastOffset, (error) => {
       if (this.#term !== term) return
       if (error !== NONE) {
@@ -420,7 +420,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   }
 
   #expire(): void {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     for (const batch of this.#inFlight) {
       if (batch.deadlineMs > nowMs) {
         this.#timers.set(this.#overdue, batch.deadlineMs - nowMs)
@@ -433,7 +433,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   /** Handles a lost batch, reloading from the log if the state may include its records. */
   #lose(batch: Batch, error: number): void {
-    const { probe, logger } = this.#parts
+    const { probe, logger } = this.#deps
     probe.appendsFailed++
     logger.warn('A coordinator lost records before they were replicated.', {
       partition: this.partition,
@@ -453,7 +453,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   /** Ends the term: fails all pending requests and discards the state. */
   #drop(error: number, phase: 'unloaded' | 'loading'): void {
-    if (this.#phase === 'active') this.#parts.onDeactivated?.(this.partition)
+    if (this.#phase === 'active') this.#deps.onDeactivated?.(this.partition)
     this.#term++
     this.#phase = phase
     const lost = [...this.#inFlight.splice(0), this.#gathered]
@@ -461,7 +461,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.#records = []
     for (const batch of lost) for (const waiting of batch?.waiting ?? []) waiting.settle(error)
     this.#timers.close()
-    this.#timers = new Timers(this.#parts.clock)
+    this.#timers = new Timers(this.#deps.clock)
     this.#overdue = new Deadline(() => this.#expire())
     this.#patience = new Deadline(() => this.#hurry())
     const state = this.#state
@@ -477,20 +477,20 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #startLoad(): void {
     assert(this.#state === undefined && this.#inFlight.length === 0, 'a load begins from nothing')
     this.#phase = 'loading'
-    this.#state = this.#parts.makeState(this)
+    this.#state = this.#deps.makeState(this)
     const term = ++this.#term
     const log = this.#log!
-    const startedMs = this.#parts.clock.monotonicMs()
+    const startedMs = this.#deps.clock.monotonicMs()
     loadLog({
       log,
-      clock: this.#parts.clock,
+      clock: this.#deps.clock,
       isWanted: () => this.#term === term,
       replay: (key, value, transaction) => this.#replay(key, value, transaction),
       endTransaction: (producerId, isCommit) => {
         this.#state!.endTransaction?.(producerId, isCommit)
       },
       forget: () => {
-        this.#state = this.#parts.makeState(this)
+        this.#state = this.#deps.makeState(this)
       },
     }).then(
       (records) => {
@@ -505,15 +505,15 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #replay(key: Buffer, value: Buffer | null, transaction: OpenTransaction | undefined): void {
     let record: R | undefined
     try {
-      record = this.#parts.codec.decode(key, value)
+      record = this.#deps.codec.decode(key, value)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#parts.logger.error('A coordinator record can not be read and is left out.', {
+      this.#deps.logger.error('A coordinator record can not be read and is left out.', {
         partition: this.partition,
         error: error.message,
       })
     }
-    if (record === undefined) this.#parts.probe.recordsSkipped++
+    if (record === undefined) this.#deps.probe.recordsSkipped++
     else if (transaction === undefined) this.#state!.replay(record)
     else this.#state!.replayPending?.(record, transaction)
   }
@@ -536,7 +536,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   }
 
   #activate(records: number, startedMs: number): void {
-    const { probe, clock, logger } = this.#parts
+    const { probe, clock, logger } = this.#deps
     const seconds = (clock.monotonicMs() - startedMs) / 1000
     assert(this.#phase === 'loading' && this.#state !== undefined, 'it has loaded')
     this.#phase = 'active'
@@ -544,15 +544,15 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     probe.recordsLoaded += records
     probe.loadSeconds.observe(seconds)
     logger.debug('A coordinator is loaded.', { partition: this.partition, records, seconds })
-    this.#parts.onActivated?.(this.partition, this.#state, this.#log!)
+    this.#deps.onActivated?.(this.partition, this.#state, this.#log!)
     this.#state.activate()
     for (const decide of this.#deferred.splice(0)) this.defer(decide)
   }
 
   #failLoad(error: unknown): void {
     if (!(error instanceof LoadError)) throw error
-    this.#parts.probe.loadsFailed++
-    this.#parts.logger.error('A coordinator could not be loaded.', {
+    this.#deps.probe.loadsFailed++
+    this.#deps.logger.error('A coordinator could not be loaded.', {
       partition: this.partition,
       error: error.message,
     })

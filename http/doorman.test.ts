@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { SimClock } from '../base/sim/clock.ts'
 import { SimLogger } from '../base/sim/logger.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
-import type { RightsPort, UsersPort } from '../kafka/control.ts'
+import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
 import { OPERATIONS, RESOURCES } from '../security/acls.ts'
 import { credentialOf, type ScramCredential, saltPassword } from '../security/scram.ts'
 import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
@@ -30,7 +30,7 @@ describe('http/doorman', () => {
       host === '::1' &&
       operation === OPERATIONS.describe &&
       resource === RESOURCES.cluster,
-  } as Pick<RightsPort, 'allows'> as RightsPort
+  } as Pick<AuthorizerPort, 'allows'> as AuthorizerPort
 
   const doorman = new Doorman({
     ...{ clock, logger, users, rights, tokens, randomBytes },

@@ -8,17 +8,17 @@
 import { type Clock, delay } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import { Audit } from '../kafka/audit.ts'
-import type { RightsPort, UsersPort } from '../kafka/control.ts'
+import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
 import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../security/acls.ts'
 import { PasswordChecks, PlainExchange } from '../security/plain.ts'
 import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
 
-export interface DoormanParts {
+export interface PeerAdmissionDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly users: UsersPort
   /** Undefined if authorization is disabled, so that every authenticated user has access. */
-  readonly rights: RightsPort | undefined
+  readonly rights: AuthorizerPort | undefined
   readonly tokens: TokenVerifier | undefined
   /** Delay before responding to a failed authentication. */
   readonly failedLoginDelayMs: number
@@ -38,13 +38,13 @@ export type HttpRefusal = 'unknown' | 'forbidden' | 'cross-site'
 const FOREIGN: readonly (string | undefined)[] = ['cross-site', 'same-site']
 
 export class Doorman {
-  readonly #parts: DoormanParts
+  readonly #deps: PeerAdmissionDeps
   readonly #audit: Audit
   readonly #checks = new PasswordChecks()
 
-  constructor(parts: DoormanParts) {
-    this.#parts = parts
-    this.#audit = new Audit(parts.clock, parts.logger)
+  constructor(deps: PeerAdmissionDeps) {
+    this.#deps = deps
+    this.#audit = new Audit(deps.clock, deps.logger)
   }
 
   /** Returns undefined if access is allowed. */
@@ -54,11 +54,11 @@ export class Doorman {
     if (authorization === undefined) return 'unknown'
     const user = await this.#userOf(authorization, host)
     if (user === undefined) {
-      await delay(this.#parts.clock, this.#parts.failedLoginDelayMs)
+      await delay(this.#deps.clock, this.#deps.failedLoginDelayMs)
       return 'unknown'
     }
     const subject = { principal: `User:${user}`, host }
-    const { rights } = this.#parts
+    const { rights } = this.#deps
     const mayLook = rights?.allows(subject, OPERATIONS.describe, RESOURCES.cluster, CLUSTER_NAME)
     if (mayLook !== false) return undefined
     this.#audit.refused(subject, { to: 'describe', on: 'cluster', name: CLUSTER_NAME })
@@ -70,7 +70,7 @@ export class Doorman {
     const found = await this.#identify(scheme.toLowerCase(), given)
     if (typeof found === 'string') return found
     const { reason } = found
-    this.#parts.logger.warn('Somebody could not log in to the HTTP pages.', {
+    this.#deps.logger.warn('Somebody could not log in to the HTTP pages.', {
       audit: 'login',
       remote,
       reason,
@@ -79,7 +79,7 @@ export class Doorman {
   }
 
   async #identify(scheme: string, given: string): Promise<string | { readonly reason: string }> {
-    const { users, tokens, randomBytes } = this.#parts
+    const { users, tokens, randomBytes } = this.#deps
     if (scheme === 'bearer' && tokens !== undefined) {
       try {
         return (await tokens.verify(given)).user

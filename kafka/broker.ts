@@ -5,13 +5,13 @@
  */
 import type { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
 import type {
+  AuthorizerPort,
   ClusterPort,
   ConfigsPort,
   ControllerPort,
   GroupsPort,
   ProducersPort,
   QuotasPort,
-  RightsPort,
   TopicsPort,
   TransactionsPort,
   UsersPort,
@@ -195,5 +195,5 @@ export interface Broker {
   readonly quotas: QuotasPort
   readonly users: UsersPort
   /** Undefined if authorization is disabled. */
-  readonly rights?: RightsPort | undefined
+  readonly rights?: AuthorizerPort | undefined
 }

@@ -11,9 +11,9 @@ import {
 } from '../security/acls.ts'
 import type { Subject } from '../security/authorizer.ts'
 import type { AdminChange, Audit } from './audit.ts'
-import type { RightsPort } from './control.ts'
+import type { AuthorizerPort } from './control.ts'
 
-export interface ClientRights {
+export interface ClientPermissions {
   readonly topicOf: (id: string) => string | undefined
   readonly hasTopic: (name: string) => boolean
   /** Checks without an audit log entry, for filtering results. `name` defaults to the cluster. */
@@ -30,7 +30,7 @@ export interface ClientRights {
 export const ANONYMOUS = 'User:ANONYMOUS'
 
 /** Used for every client when authorization is disabled. */
-export const ALL_RIGHTS: ClientRights = {
+export const ALLOW_ALL: ClientPermissions = {
   topicOf: () => undefined,
   hasTopic: () => false,
   allows: () => true,
@@ -40,7 +40,7 @@ export const ALL_RIGHTS: ClientRights = {
 }
 
 /** Used for a client that has not authenticated yet. */
-export const NO_RIGHTS: ClientRights = {
+export const NO_RIGHTS: ClientPermissions = {
   topicOf: () => undefined,
   hasTopic: () => false,
   allows: () => false,
@@ -52,10 +52,10 @@ export const NO_RIGHTS: ClientRights = {
 /** Size limit of the topic cache, which is cleared when it is full. */
 const KNOWN_MAX = 10_000
 
-export class CheckedRights implements ClientRights {
+export class CheckedAcls implements ClientPermissions {
   readonly topicOf: (id: string) => string | undefined
   readonly hasTopic: (name: string) => boolean
-  readonly #port: RightsPort
+  readonly #port: AuthorizerPort
   readonly #audit: Audit
   readonly #subject: Subject
   /** Cached authorization results by topic. */
@@ -63,7 +63,7 @@ export class CheckedRights implements ClientRights {
   #writes: Map<string, boolean> | undefined
   #epoch = -1
 
-  constructor(port: RightsPort, audit: Audit, subject: Subject) {
+  constructor(port: AuthorizerPort, audit: Audit, subject: Subject) {
     this.#port = port
     this.#audit = audit
     this.#subject = subject

@@ -282,7 +282,7 @@ export interface QuotasPort {
 }
 
 /** Authorization, based on the ACLs in this node's metadata and on its settings. */
-export interface RightsPort {
+export interface AuthorizerPort {
   /** Changes whenever the ACLs do, which invalidates cached results. */
   epoch(): number
   /** `operation` and `resourceType` are Kafka's ACL codes. */
@@ -307,7 +307,7 @@ export interface TokenOwner {
 export interface UsersPort {
   /** Returns undefined if the user has no credential for this mechanism. */
   credential(mechanism: ScramMechanism, user: string): ScramCredential | undefined
-  /** See `ScramParts.secret`. */
+  /** See `ScramDeps.secret`. */
   readonly secret: Buffer | undefined
   /** Describes all users if the request names none. */
   describe(request: DescribeUsersRequest): DescribeUsersResponse

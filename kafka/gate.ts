@@ -16,7 +16,7 @@ import {
 import type { Api } from './api/define.ts'
 import type { Naming, Need } from './api/required-acls.ts'
 import type { AdminChange } from './audit.ts'
-import { ALL_RIGHTS, type ClientRights } from './client-permissions.ts'
+import { ALLOW_ALL, type ClientPermissions } from './client-permissions.ts'
 
 const ERRORS: Readonly<Record<Resource, number>> = {
   topic: TOPIC_AUTHORIZATION_FAILED,
@@ -29,7 +29,7 @@ const ERRORS: Readonly<Record<Resource, number>> = {
 
 export interface Asking {
   readonly apiVersion: number
-  readonly rights: ClientRights
+  readonly rights: ClientPermissions
 }
 
 type Message = Readonly<Record<PropertyKey, unknown>>
@@ -42,7 +42,7 @@ export function pass(
   handle: (allowed: unknown) => unknown,
 ): unknown {
   const { rights: declared } = api
-  if (declared === 'anybody' || asking.rights === ALL_RIGHTS) return handle(request)
+  if (declared === 'anybody' || asking.rights === ALLOW_ALL) return handle(request)
   assert(declared !== 'nodes', `${api.name} is for nodes alone`)
   const { whole = [], parts = [] } = declared
   const { topicOf, hasTopic } = asking.rights
@@ -80,7 +80,12 @@ export function pass(
     : joined(answer as Message, refused)
 }
 
-function has(rights: ClientRights, need: Need<never>, asked: unknown, naming: Naming): boolean {
+function has(
+  rights: ClientPermissions,
+  need: Need<never>,
+  asked: unknown,
+  naming: Naming,
+): boolean {
   const { to, on, or = [] } = need
   const named = nameOf(need, asked, naming)
   if (named === undefined || or.some((one) => hasQuietly(rights, one, asked, naming))) return true
@@ -88,7 +93,7 @@ function has(rights: ClientRights, need: Need<never>, asked: unknown, naming: Na
 }
 
 function hasQuietly(
-  rights: ClientRights,
+  rights: ClientPermissions,
   need: Need<never>,
   asked: unknown,
   naming: Naming,
@@ -147,7 +152,7 @@ export function changeIn(
   { apiVersion, rights }: Asking,
   request: unknown,
 ): Omit<AdminChange, 'errors'> | undefined {
-  if (rights === ALL_RIGHTS || !isAdministrative(api)) return undefined
+  if (rights === ALLOW_ALL || !isAdministrative(api)) return undefined
   if ((request as { validateOnly?: unknown }).validateOnly === true) return undefined
   const naming = { apiVersion, topicOf: rights.topicOf, hasTopic: rights.hasTopic }
   const names = api.names?.(request) ?? namesIn(api, request as Message, naming)

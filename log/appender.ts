@@ -123,7 +123,7 @@ export class Appender {
     this.#rules.isClient = isClient
     this.#rules.allowsZstd = context.allowsZstd
     checkBatch(source, start, end, this.#rules, context.nowMs, verdict)
-    if (verdict.inflatedBytes > 0) state.parts.spendYoung?.(verdict.inflatedBytes)
+    if (verdict.inflatedBytes > 0) state.deps.spendYoung?.(verdict.inflatedBytes)
     outcome.error = verdict.error
     outcome.message = verdict.message
     outcome.recordErrors = verdict.recordErrors
@@ -136,7 +136,7 @@ export class Appender {
     outcome.lastOffset = -1
     outcome.logAppendTimeMs = -1
     if (verdict.error !== NONE) {
-      state.parts.probe.refusedBatches++
+      state.deps.probe.refusedBatches++
       return
     }
     const bytes = verdict.rewritten ?? source
@@ -162,13 +162,13 @@ export class Appender {
     outcome.firstOffset = firstOffset
     outcome.lastOffset = lastOffset
     if (state.config.timestampType === 'LogAppendTime') outcome.logAppendTimeMs = context.nowMs
-    state.parts.probe.appendedBatches++
-    state.parts.probe.appendedRecords += verdict.recordCount
-    state.parts.probe.appendedBytes += size
+    state.deps.probe.appendedBatches++
+    state.deps.probe.appendedRecords += verdict.recordCount
+    state.deps.probe.appendedBytes += size
   }
 
   #isProducerAllowed(isClient: boolean, outcome: AppendOutcome): boolean {
-    const { shared, producers, config, parts } = this.#state
+    const { shared, producers, config, deps } = this.#state
     const { verdict } = shared
     const batch = this.#batch
     batch.producerId = verdict.producerId
@@ -183,11 +183,11 @@ export class Appender {
       outcome.firstOffset = duplicate.lastOffset - duplicate.offsetDelta
       outcome.lastOffset = duplicate.lastOffset
       if (config.timestampType === 'LogAppendTime') outcome.logAppendTimeMs = duplicate.timestampMs
-      parts.probe.duplicateBatches++
+      deps.probe.duplicateBatches++
       return false
     }
     outcome.error = producers.check(batch, isClient)
-    if (outcome.error !== NONE) parts.probe.refusedBatches++
+    if (outcome.error !== NONE) deps.probe.refusedBatches++
     return outcome.error === NONE
   }
 
@@ -221,7 +221,7 @@ export class Appender {
    */
   appendAsFollower(source: Buffer, start: number, end: number): void {
     const state = this.#state
-    const nowMs = state.parts.clock.nowMs()
+    const nowMs = state.deps.clock.nowMs()
     for (let at = start; at < end; ) {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
       const fault = faultOf(source, at, end, size, state.logEndOffset, state.epochs.latest)
@@ -241,17 +241,17 @@ export class Appender {
       const aborted = replayBatch(state.producers, source, at, at + size, firstOffset, nowMs)
       if (aborted !== undefined) state.active.aborted!.push(aborted)
       at += size
-      state.parts.probe.appendedBatches++
-      state.parts.probe.appendedBytes += size
+      state.deps.probe.appendedBatches++
+      state.deps.probe.appendedBytes += size
     }
   }
 
   /** Records that the segment has an offset gap, before the gap is written. See makeGapsDurable. */
   #noteGap(): void {
-    const { active, parts } = this.#state
+    const { active, deps } = this.#state
     active.hasGaps = true
     if (active.areGapsSaid) return
-    saveGaps(active, parts.disk)
+    saveGaps(active, deps.disk)
     this.#state.isDirectoryDirty = true
   }
 
@@ -325,7 +325,7 @@ export class Appender {
   write(): void {
     if (this.#gathered === 0) return
     const state = this.#state
-    const { clock, probe } = state.parts
+    const { clock, probe } = state.deps
     const gather = this.#gather!
     const startedMs = clock.monotonicMs()
     try {
@@ -341,7 +341,7 @@ export class Appender {
   }
 
   #writeFile(source: Buffer, start: number, end: number): void {
-    const { active, parts } = this.#state
+    const { active, deps } = this.#state
     if (active.writtenBytes === 0 && active.file.open === undefined) {
       this.#withRoom(() => makeFile(this.#state, active))
     }
@@ -354,8 +354,8 @@ export class Appender {
     }
     active.file.isDirty = true
     active.writtenBytes += end - start
-    parts.probe.writes++
-    parts.probe.writtenBytes += end - start
+    deps.probe.writes++
+    deps.probe.writtenBytes += end - start
   }
 
   /** Retries `run` on a full disk for as long as the log's owner can free space. */
@@ -365,7 +365,7 @@ export class Appender {
         run()
         return
       } catch (error) {
-        if (!isFull(error) || this.#state.parts.makeRoom?.() !== true) throw error
+        if (!isFull(error) || this.#state.deps.makeRoom?.() !== true) throw error
       }
     }
   }
@@ -428,7 +428,7 @@ export class Appender {
   #mustRoll(size: number, reach: number, maxTimestampMs: number, nowMs: number): boolean {
     const { active, config, topic, logEndOffset } = this.#state
     if (active.isEmpty) return false
-    if (this.#state.parts.maybe('log.roll')) return true
+    if (this.#state.deps.maybe('log.roll')) return true
     active.load()
     if (active.sizeBytes + size > config.segmentBytes) return true
     if (logEndOffset + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
@@ -451,7 +451,7 @@ export class Appender {
     assert(!old.isEmpty, 'an empty segment does not roll')
     assert(state.writtenOffset === state.logEndOffset, 'a snapshot is of written records')
     // The snapshot is optional: without it, recovery replays more of the log.
-    if (!state.parts.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
+    if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
     // A failure before the new file exists leaves the old segment active and no stray file.
     old.saveSealed()
     const fresh = state.newSegment(state.logEndOffset)
@@ -461,7 +461,7 @@ export class Appender {
     old.scrubbedMs = Number.NEGATIVE_INFINITY
     state.segments.push(fresh)
     state.snapshotOffset = state.logEndOffset
-    state.parts.probe.rolledSegments++
+    state.deps.probe.rolledSegments++
   }
 }
 

@@ -40,7 +40,7 @@ class SlowBench {
       recoveryPoint: 0,
       logStartOffset: 0,
       isCleanShutdown: false,
-      parts: { disk, clock, logger: SILENT, probe: new LogProbe(), maybe: () => false },
+      deps: { disk, clock, logger: SILENT, probe: new LogProbe(), maybe: () => false },
     })
     this.log = await this.scheduler.complete(opening)
     while (this.log.segmentCount() < SEGMENTS) this.append()

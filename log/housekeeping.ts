@@ -145,7 +145,7 @@ export class Housekeeping {
     }
     state.syncedOffset = Math.max(state.syncedOffset, baseOffset)
     await setAside(state, segment, this.removeLater)
-    state.parts.probe.deletedSegments[reason]++
+    state.deps.probe.deletedSegments[reason]++
   }
 
   /** Rebuilds the indexes that readers found to be invalid. */
@@ -171,8 +171,8 @@ export class Housekeeping {
 
   /** Bytes written between saves of the producer snapshot and the active segment's indexes. */
   #snapshotBytes(): number {
-    const { parts, shared } = this.#state
-    return parts.maybe('log.early-snapshot') ? 1 : shared.snapshotBytes
+    const { deps, shared } = this.#state
+    return deps.maybe('log.early-snapshot') ? 1 : shared.snapshotBytes
   }
 
   /** Saves the leader epochs, indexes and producer snapshot. Rejects with StorageError. */
@@ -213,7 +213,7 @@ export class Housekeeping {
     if (state.snapshotOffset === offset) return
     const bytes = encodeSnapshot(state.producers)
     assert(state.writtenOffset === offset, 'a snapshot is of written records')
-    await state.parts.disk.replaceFile(snapshotPath(state, offset), bytes)
+    await state.deps.disk.replaceFile(snapshotPath(state, offset), bytes)
     state.snapshotOffset = offset
     state.looseSnapshots.push(offset)
     await this.#dropSnapshots()
@@ -247,15 +247,15 @@ export class Housekeeping {
     const offset = state.logEndOffset
     if (offset === 0 || state.snapshotOffset === offset) return
     // Replace an existing snapshot atomically: it may be the only record of some producers.
-    if (state.parts.disk.exists(snapshotPath(state, offset))) await this.#saveProducers()
+    if (state.deps.disk.exists(snapshotPath(state, offset))) await this.#saveProducers()
     else writeSnapshot(state, offset)
   }
 
   /** Deletes a file after a delay, because readers and tools may still have it open. */
   readonly removeLater = (path: string): void => {
     if (this.#isStopped) return // a start removes it
-    const { parts, shared } = this.#state
-    const { clock, disk } = parts
+    const { deps, shared } = this.#state
+    const { clock, disk } = deps
     const timer = clock.after(this.#state.config.fileDeleteDelayMs, () => {
       this.#removals?.delete(path)
       const removal = shared.unlinks.run(() => disk.remove(path, { isGradual: true }))
@@ -293,7 +293,7 @@ function isRebuildable(segment: Segment): boolean {
  * point can advance past it. The caller fsyncs the directory.
  */
 async function syncIndexes(state: LogState, segment: Segment): Promise<void> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   const { upkeepSyncs } = state.shared
   const path = snapshotPath(state, segment.nextOffset)
   const paths = INDEX_SUFFIXES.map((suffix) => segment.stem + suffix)

@@ -38,7 +38,7 @@ async function openCopy(directory: string): Promise<{ log: PartitionLog; disk: S
     recoveryPoint: -1,
     logStartOffset: 0,
     isCleanShutdown: false,
-    parts: {
+    deps: {
       disk,
       clock: new SimClock(new Scheduler()),
       logger: SILENT,

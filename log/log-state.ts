@@ -21,7 +21,7 @@ import { type FullDiskGate, ShortageRetries } from './shortage.ts'
 import type { LogFile, LogShared } from './store/shared-resources.ts'
 
 /** A log's dependencies: a subset of World, plus the resources it shares with other logs. */
-export interface LogParts {
+export interface LogDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly logger: Logger
@@ -60,7 +60,7 @@ export interface LogOptions {
   readonly hasFailedSync?: boolean
   /** See `NewLogOptions.makeDurable`. Absent if the directory is known to be durable. */
   readonly makeDurable?: () => Promise<void>
-  readonly parts: LogParts
+  readonly deps: LogDeps
 }
 
 /** Options for a log in a newly created, empty directory. */
@@ -69,7 +69,7 @@ export interface NewLogOptions {
   readonly topic: string
   readonly partition: number
   readonly config: LogConfig
-  readonly parts: LogParts
+  readonly deps: LogDeps
   /** Size of a discarded predecessor that had no durable record. Reported as `cutBytes`. */
   readonly lostBytes?: number
   /**
@@ -82,7 +82,7 @@ export interface NewLogOptions {
  * Records in [fromOffset, toOffset) that were durable but are now lost or unreadable. An empty
  * range means that there are garbage bytes between two batches.
  */
-export interface DamagedRange {
+export interface CorruptRange {
   readonly fromOffset: number
   readonly toOffset: number
 }
@@ -91,7 +91,7 @@ export class LogState {
   readonly topic: string
   readonly partition: number
   readonly directory: string
-  readonly parts: LogParts
+  readonly deps: LogDeps
   readonly shared: LogShared
   readonly epochs = new LeaderEpochs()
   readonly producers = new Producers()
@@ -136,10 +136,10 @@ export class LogState {
     this.partition = options.partition
     this.directory = options.directory
     this.config = options.config
-    this.parts = options.parts
+    this.deps = options.deps
     this.shared = shared
-    this.retries = new ShortageRetries(options.parts)
-    this.tombstones = new Tombstones(options.parts.disk, options.directory)
+    this.retries = new ShortageRetries(options.deps)
+    this.tombstones = new Tombstones(options.deps.disk, options.directory)
   }
 
   get active(): Segment {
@@ -149,9 +149,9 @@ export class LogState {
   }
 
   newSegment(baseOffset: number, file?: LogFile): Segment {
-    const { disk, probe } = this.parts
-    const parts = { disk, probe, shared: this.shared, log: this }
-    return new Segment(this.directory, baseOffset, parts, file)
+    const { disk, probe } = this.deps
+    const deps = { disk, probe, shared: this.shared, log: this }
+    return new Segment(this.directory, baseOffset, deps, file)
   }
 
   /** Whether compaction can explain a missing offset. */
@@ -204,7 +204,7 @@ export class LogState {
 
   async #syncDirectory(): Promise<void> {
     const { makeDurable } = this
-    const names = this.parts.disk.syncDirectory(this.directory)
+    const names = this.deps.disk.syncDirectory(this.directory)
     await (makeDurable === undefined ? names : allOf([names, makeDurable()]))
     this.makeDurable = undefined
   }

@@ -16,7 +16,7 @@ import { Lock } from './concurrency.ts'
 import { Housekeeping } from './housekeeping.ts'
 import type { LogState } from './log-state.ts'
 import { noteFailedSync } from './recovery/failed-sync.ts'
-import { type AsideCopy, copyAside } from './recovery/quarantine.ts'
+import { copyToQuarantine, type QuarantineCopy } from './recovery/quarantine.ts'
 import type { Segment } from './segment/segment.ts'
 import type { Flushable } from './store/flush-schedule.ts'
 import { Syncer } from './syncer.ts'
@@ -38,7 +38,7 @@ export class LogWork {
   #isRepairing = false
   #shortage: StorageError | undefined = undefined
   /** The quarantine copy in progress. No segment is replaced or removed until it finishes. */
-  #copying: Promise<AsideCopy | undefined> | undefined = undefined
+  #copying: Promise<QuarantineCopy | undefined> | undefined = undefined
   /** A write error from an append. `write` rethrows it to the owner of the dropped batches. */
   #pendingError: unknown
   /** The upper limit for retention and compaction. */
@@ -58,8 +58,8 @@ export class LogWork {
 
   /** See `PartitionLog.shortage`. */
   get shortage(): StorageError | undefined {
-    const { parts, directory } = this.#state
-    if (parts.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
+    const { deps, directory } = this.#state
+    if (deps.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
       this.#shortage = new StorageError('ENOSPC', directory, 'append to')
     }
     return this.#shortage
@@ -80,7 +80,7 @@ export class LogWork {
     if (this.#failure !== undefined || this.#isEndChanging) return undefined
     if (this.#pendingError !== undefined) return undefined
     const appender = this.#writer()
-    const { gate, probe } = this.#state.parts
+    const { gate, probe } = this.#state.deps
     if (!appender.needsRepair && gate?.isFull !== true) return appender
     probe.fullDiskRefusals++
     this.#startRepair()
@@ -129,7 +129,7 @@ export class LogWork {
       this.#fail(error)
       return false
     }
-    const { gate, probe } = this.#state.parts
+    const { gate, probe } = this.#state.deps
     this.#shortage = error
     if (error.code !== 'ENOSPC') return true
     probe.fullDiskRefusals++
@@ -143,9 +143,9 @@ export class LogWork {
     if (this.#isClosed) return // its directory has gone
     this.#appender?.abandon()
     noteFailedSync(this.#state)
-    const { parts } = this.#state
-    parts.probe.failedLogs++
-    parts.logger.error('A log is out of service: its storage failed.', {
+    const { deps } = this.#state
+    deps.probe.failedLogs++
+    deps.logger.error('A log is out of service: its storage failed.', {
       ...this.#state.fields(),
       error: error instanceof Error ? error.message : String(error),
     })
@@ -227,13 +227,16 @@ export class LogWork {
     return !this.#isClosed && !this.#isClosing && !this.#isEndChanging && !this.#failure
   }
 
-  /** See `PartitionLog.copyAside`. */
-  async copyAside(offset: number, goesOn: () => boolean): Promise<AsideCopy | undefined> {
+  /** See `PartitionLog.copyToQuarantine`. */
+  async copyToQuarantine(
+    offset: number,
+    goesOn: () => boolean,
+  ): Promise<QuarantineCopy | undefined> {
     await this.#lock.run(async () => {
       assert(this.#copying === undefined, 'one copy at a time')
       if (!this.#mayCopy) return
       this.write()
-      this.#copying = copyAside(this.#state, offset, () => this.#mayCopy && goesOn())
+      this.#copying = copyToQuarantine(this.#state, offset, () => this.#mayCopy && goesOn())
     })
     try {
       return await this.#copying
@@ -269,7 +272,7 @@ export class LogWork {
       // Gathered batches are left to the log's owner, which has to learn of a failed write.
       const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
       if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
-      appender.roll(this.#state.parts.clock.nowMs())
+      appender.roll(this.#state.deps.clock.nowMs())
     })
   }
 
@@ -287,7 +290,7 @@ export class LogWork {
 
   /** See `PartitionLog.checkpoint`. */
   async checkpoint(): Promise<void> {
-    if (!this.#housekeeping.isCheckpointDue() || this.#state.parts.maybe('log.checkpoint')) return
+    if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
     await this.#keepHouse(() => this.#housekeeping.checkpoint())
   }
 

@@ -58,7 +58,7 @@ class Bench {
       recoveryPoint: this.recoveryPoint,
       logStartOffset: 0,
       isCleanShutdown,
-      parts: { disk, clock, logger: SILENT, probe, maybe: () => false, shared },
+      deps: { disk, clock, logger: SILENT, probe, maybe: () => false, shared },
     })
   }
 

@@ -28,10 +28,10 @@ import {
   recoveryPointOf,
 } from './inspection.ts'
 import type { EpochEnd } from './leader-epochs.ts'
-import type { DamagedRange, LogOptions, LogState, NewLogOptions } from './log-state.ts'
+import type { CorruptRange, LogOptions, LogState, NewLogOptions } from './log-state.ts'
 import { LogWork } from './log-work.ts'
 import { LogReader, type ReadPlan } from './reader.ts'
-import type { AsideCopy } from './recovery/quarantine.ts'
+import type { QuarantineCopy } from './recovery/quarantine.ts'
 import { newState, openState } from './recovery/recovery.ts'
 import { removeNote } from './recovery/truncated-end.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
@@ -50,9 +50,9 @@ export { type AppendContext, AppendOutcome } from './append-outcome.ts'
 export { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
 export type { AbortedTransaction, ActiveProducer } from './inspection.ts'
 export type { EpochEnd } from './leader-epochs.ts'
-export type { DamagedRange, LogOptions, LogParts } from './log-state.ts'
+export type { CorruptRange, LogDeps, LogOptions } from './log-state.ts'
 export { ReadPlan } from './reader.ts'
-export type { AsideCopy } from './recovery/quarantine.ts'
+export type { QuarantineCopy } from './recovery/quarantine.ts'
 export type { FoundOffset } from './segment/time-search.ts'
 
 export class PartitionLog implements CleanableLog {
@@ -164,7 +164,7 @@ export class PartitionLog implements CleanableLog {
       if (isSaved && !this.isEndChanging) this.logStartSaved(logStartOffset)
     } catch (error) {
       // Report the shortage: deleting the segments below the log start offset would free space.
-      if (isShortage(error)) this.#state.parts.probe.fullDiskRefusals++
+      if (isShortage(error)) this.#state.deps.probe.fullDiskRefusals++
       throw error
     }
   }
@@ -235,7 +235,7 @@ export class PartitionLog implements CleanableLog {
   }
 
   /** The offset ranges that are known to be corrupt or missing. They are not served. */
-  get damage(): readonly DamagedRange[] {
+  get damage(): readonly CorruptRange[] {
     return this.#state.corruption.ranges
   }
 
@@ -467,8 +467,8 @@ export class PartitionLog implements CleanableLog {
   /** Removes the state of producers that have been idle for `expirationMs`. */
   expireProducers(nowMs: number, expirationMs: number): void {
     if (this.isClosed || this.isFailed) return
-    const { producers, parts } = this.#state
-    parts.probe.expiredProducers += producers.expire(nowMs, expirationMs)
+    const { producers, deps } = this.#state
+    deps.probe.expiredProducers += producers.expire(nowMs, expirationMs)
   }
 
   activeProducers(): ActiveProducer[] {
@@ -518,9 +518,9 @@ export class PartitionLog implements CleanableLog {
    * if the log closes or `goesOn` returns false. A StorageError leaves the log usable; too little
    * free space is reported as ENOSPC before the copy starts.
    */
-  copyAside(offset: number, goesOn: () => boolean): Promise<AsideCopy | undefined> {
+  copyToQuarantine(offset: number, goesOn: () => boolean): Promise<QuarantineCopy | undefined> {
     assert(offset >= this.logStartOffset && offset < this.logEndOffset, 'there is something')
-    return this.#work.copyAside(offset, goesOn)
+    return this.#work.copyToQuarantine(offset, goesOn)
   }
 
   /** Removes all records and restarts the log at `offset`. */

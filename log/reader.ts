@@ -106,19 +106,19 @@ export class LogReader {
   #find(fromOffset: number, limit: number, plan: ReadPlan): void {
     this.#found ??= new Found()
     const found = this.#found
-    const { segments, parts } = this.#state
+    const { segments, deps } = this.#state
     let i = this.#state.segmentIndexOf(fromOffset)
-    if (parts.maybe('log.hints')) this.forgetHints()
-    if (parts.maybe('log.indexes')) segments[i]!.unloadIndexes()
+    if (deps.maybe('log.hints')) this.forgetHints()
+    if (deps.maybe('log.indexes')) segments[i]!.unloadIndexes()
     const hint = this.#hintFor(fromOffset)
     // Trailing garbage can leave a hint in a segment that has no further batch.
     if (hint !== undefined && hint.segment === segments[i]) {
-      parts.probe.hintHits++
+      deps.probe.hintHits++
       hint.segment.load()
       this.#state.shared.window.reset(hint.segment.file.use(), RECORDS_AT)
       hint.segment.walk(hint.position, fromOffset, fromOffset, found)
     } else {
-      parts.probe.hintMisses++
+      deps.probe.hintMisses++
       segments[i]!.find(fromOffset, found)
     }
     // Compaction may have removed the rest of the segment.
@@ -202,7 +202,7 @@ export class LogReader {
   }
 
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
-    const isFew = this.#state.parts.maybe('log.read')
+    const isFew = this.#state.deps.maybe('log.read')
     const mostBytes = isFew ? Math.min(limitBytes, plan.firstBatchBytes) : limitBytes
     let copied = 0
     for (;;) {
@@ -293,8 +293,8 @@ export class LogReader {
     length: number,
     isFirst: boolean,
   ): number {
-    const { parts, writtenOffset, corruption } = this.#state
-    const { probe } = parts
+    const { deps, writtenOffset, corruption } = this.#state
+    const { probe } = deps
     const intactLimit = corruption.readLimit(plan.nextOffset)
     const limit = Math.min(upTo, writtenOffset, intactLimit)
     let at = start
@@ -333,7 +333,7 @@ export class LogReader {
 
   /** Reports corruption. Each position is logged only once, because readers will retry. */
   #say(segment: Segment, position: number, fault: string): void {
-    const { probe, logger } = this.#state.parts
+    const { probe, logger } = this.#state.deps
     probe.corruptReads++
     this.#state.corruption.suspect(segment)
     const place = `${segment.baseOffset}/${position}`

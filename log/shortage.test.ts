@@ -48,8 +48,8 @@ class Bench {
 
   async open(): Promise<void> {
     const { disk, clock, random } = this
-    const parts = { disk, clock, random, logger: SILENT, maybe: () => false }
-    this.store = await this.complete(LogStore.open({ directories: ['/data'], parts }))
+    const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
+    this.store = await this.complete(LogStore.open({ directories: ['/data'], deps }))
     await this.complete(this.store.openLogs(() => this.config))
   }
 

@@ -30,10 +30,10 @@ export class Syncer {
 
   /** Called after a write. Returns true if enough data is unsynced to start an fsync now. */
   noteWritten(): boolean {
-    const { active, config, parts, syncedOffset, writtenOffset } = this.#state
+    const { active, config, deps, syncedOffset, writtenOffset } = this.#state
     if (syncedOffset === writtenOffset) return false
     if (this.#unsyncedSinceMs < 0) {
-      this.#unsyncedSinceMs = parts.clock.monotonicMs()
+      this.#unsyncedSinceMs = deps.clock.monotonicMs()
       this.schedule()
     }
     const isLong = active.writtenBytes - active.syncedBytes >= BACKGROUND_SYNC_BYTES
@@ -56,7 +56,7 @@ export class Syncer {
   /** Whether an fsync is overdue. Used for logs that are not in a flush schedule. */
   isDue(): boolean {
     if (this.#unsyncedSinceMs < 0) return false
-    return this.#state.parts.clock.monotonicMs() - this.#unsyncedSinceMs >= this.#limitMs
+    return this.#state.deps.clock.monotonicMs() - this.#unsyncedSinceMs >= this.#limitMs
   }
 
   /**
@@ -77,7 +77,7 @@ export class Syncer {
 
   async #sync(): Promise<void> {
     const state = this.#state
-    const { clock, probe } = state.parts
+    const { clock, probe } = state.deps
     const target = state.writtenOffset
     const { tombstones } = state
     if (target === state.syncedOffset && state.areNamesDurable && tombstones.isSaved) {

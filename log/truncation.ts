@@ -72,14 +72,14 @@ async function truncateSegment(
   position: number,
   endOffset: number,
 ): Promise<void> {
-  const { retries, parts } = state
+  const { retries, deps } = state
   const segment = state.segments[i]!
   await retries.run(() => {
     segment.load()
     segment.isMissing = false
     segment.isSealed = false // Keeps its indexes in memory.
   })
-  parts.logger.debug('A log is truncated.', { ...state.fields(), offset: endOffset })
+  deps.logger.debug('A log is truncated.', { ...state.fields(), offset: endOffset })
   state.logEndOffset = state.writtenOffset = endOffset // readers go no further from now on
   const later = state.segments.splice(i + 1).reverse()
   await retries.run(async () => {
@@ -131,7 +131,7 @@ export async function prepareFullTruncation(state: LogState, offset: number): Pr
 /** Readers see an empty log immediately, and the log has a segment at every moment. */
 async function truncateFully(state: LogState, offset: number): Promise<void> {
   const { retries } = state
-  const { logger, clock } = state.parts
+  const { logger, clock } = state.deps
   logger.info('A log is emptied.', { ...state.fields(), offset })
   const old = state.segments
   const fresh = state.newSegment(offset)

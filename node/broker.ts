@@ -2,7 +2,12 @@
 import type { Disk } from '../base/disk.ts'
 import type { Settings } from '../config/settings.ts'
 import type { Broker, DataPort } from '../kafka/broker.ts'
-import type { ControllerPort, GroupsPort, RightsPort, TransactionsPort } from '../kafka/control.ts'
+import type {
+  AuthorizerPort,
+  ControllerPort,
+  GroupsPort,
+  TransactionsPort,
+} from '../kafka/control.ts'
 import type { LogStore } from '../log/store/store.ts'
 import type { MetadataQuorum } from '../metadata/quorum/quorum.ts'
 import { NodeCluster } from './adapters/cluster.ts'
@@ -26,9 +31,9 @@ export class NodeBroker implements Broker {
   readonly controller: ControllerPort
   readonly quotas: NodeQuotas
   readonly users: NodeUsers
-  readonly rights: RightsPort | undefined
+  readonly rights: AuthorizerPort | undefined
 
-  constructor(parts: {
+  constructor(deps: {
     nodeId: number
     clusterId: string
     settings: () => Settings
@@ -42,19 +47,19 @@ export class NodeBroker implements Broker {
     store: LogStore
     disk: Disk
     health: HealthMonitor
-    rights: RightsPort | undefined
+    rights: AuthorizerPort | undefined
     users: NodeUsers
   }) {
-    this.data = parts.partitions
-    this.cluster = new NodeCluster(parts)
-    this.topics = parts.topics
-    this.configs = new NodeConfigs(parts)
-    this.groups = parts.groups
-    this.transactions = parts.transactions
-    this.controller = parts.controller
-    this.quotas = new NodeQuotas(parts.quorum)
-    this.rights = parts.rights
-    this.users = parts.users
-    this.producers = new NodeProducers(parts.partitions, parts.producerIds)
+    this.data = deps.partitions
+    this.cluster = new NodeCluster(deps)
+    this.topics = deps.topics
+    this.configs = new NodeConfigs(deps)
+    this.groups = deps.groups
+    this.transactions = deps.transactions
+    this.controller = deps.controller
+    this.quotas = new NodeQuotas(deps.quorum)
+    this.rights = deps.rights
+    this.users = deps.users
+    this.producers = new NodeProducers(deps.partitions, deps.producerIds)
   }
 }

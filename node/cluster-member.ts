@@ -24,7 +24,7 @@ import type { NewUser } from '../metadata/security/users.ts'
 import { CLUSTER_ENDS, CLUSTER_RANGE, REPLICATION_FETCH } from '../proto/methods.ts'
 import { RpcReplicaTransport } from '../replication/stream/transport.ts'
 import type { Vault } from '../security/vault.ts'
-import { NodeRights } from './adapters/image-authorizer.ts'
+import { ImageAuthorizer } from './adapters/image-authorizer.ts'
 import { NodeUsers } from './adapters/users.ts'
 import type { ControllerClient } from './peers/controller-client.ts'
 import type { SelfIdentity } from './peers/hello.ts'
@@ -41,7 +41,7 @@ export interface Endpoint {
   readonly port: number
 }
 
-export interface ClusterMemberParts {
+export interface ClusterMemberDeps {
   readonly world: World
   readonly settings: Settings
   readonly logger: Logger
@@ -72,7 +72,7 @@ export class ClusterMember {
   /** Active while this node leads the quorum. */
   readonly controller: Controller
   /** Undefined if authorization is disabled. */
-  readonly rights: NodeRights | undefined
+  readonly rights: ImageAuthorizer | undefined
   readonly users: NodeUsers
   /** This broker's registration and heartbeats. */
   readonly session: BrokerSession
@@ -81,7 +81,7 @@ export class ClusterMember {
   readonly rangeReads: RangeReads
   /** The client listeners. Set before the session starts. */
   endpoints: readonly Endpoint[] = []
-  readonly #parts: ClusterMemberParts
+  readonly #deps: ClusterMemberDeps
   readonly #vault: (() => Vault) | undefined
   #partitions: Partitions | undefined
   /** The port for traffic between nodes; undefined if there is no controller listener. */
@@ -89,22 +89,22 @@ export class ClusterMember {
   /** Cached until the configs in the image change, because settings are read very often. */
   #settings: { readonly configs: MetadataImage['configs']; readonly current: Settings } | undefined
 
-  constructor(parts: ClusterMemberParts) {
-    const { world, settings, logger, claim } = parts
+  constructor(deps: ClusterMemberDeps) {
+    const { world, settings, logger, claim } = deps
     const { clock, rpc, random } = world
-    this.#parts = parts
+    this.#deps = deps
     const self: SelfIdentity = {
       nodeId: settings.nodeId,
       directoryId: claim.directoryIds.get(claim.metadataDirectory)!,
-      incarnationId: parts.incarnationId,
+      incarnationId: deps.incarnationId,
       clusterId: () => this.quorum.image.clusterId ?? claim.clusterId,
       // Other nodes may have sent their hello before the image is loaded.
-      isNew: () => !parts.wasMember && this.quorum.image.clusterId === undefined,
+      isNew: () => !deps.wasMember && this.quorum.image.clusterId === undefined,
     }
     this.self = self
     const { voters } = settings
     const controllerListeners = settings.list('controller.listener.names')
-    const { lastTimeMs } = parts
+    const { lastTimeMs } = deps
     this.mesh = new Mesh({ clock, logger, rpc, self, voters, controllerListeners, lastTimeMs })
     this.logEnds = new LogEnds({
       self,
@@ -120,7 +120,7 @@ export class ClusterMember {
     this.#vault = vault
     this.users = new NodeUsers(this.quorum, vault, settings)
     const rights = rightsIn(settings)
-    this.rights = rights && new NodeRights(this.quorum, rights)
+    this.rights = rights && new ImageAuthorizer(this.quorum, rights)
     this.controller = new Controller({
       nodeId: self.nodeId,
       quorum: this.quorum,
@@ -129,17 +129,17 @@ export class ClusterMember {
       logger,
       settings: () => this.settings(),
       clusterId: claim.clusterId,
-      firstUsers: parts.firstUsers,
+      firstUsers: deps.firstUsers,
       rights: this.rights,
       vault,
-      ignoresCase: parts.ignoresCase,
+      ignoresCase: deps.ignoresCase,
       silentFor: () => this.mesh.peers.silentFor(),
       runningAs: (id) => (id === self.nodeId ? self.incarnationId : this.mesh.peers.runningAs(id)),
       askLogEnds: (id, places) => this.logEnds.ask(id, places),
       maybe: world.maybe,
     })
     const { quorum, controller } = this
-    this.mesh.join({ quorum, controller, state: () => parts.state() })
+    this.mesh.join({ quorum, controller, state: () => deps.state() })
     this.session = this.mesh.openSession({
       registration: () => this.#registration(),
       // Whole directories never go offline; replica-failures.ts reports each failed replica.
@@ -158,7 +158,7 @@ export class ClusterMember {
 
   /** Opens the controller listener and joins the quorum. */
   async start(): Promise<void> {
-    const listener = this.#parts.settings.controllerListener
+    const listener = this.#deps.settings.controllerListener
     if (listener !== undefined) {
       this.#port = await this.mesh.listen(listener.host, listener.port)
     }
@@ -169,7 +169,7 @@ export class ClusterMember {
 
   /** Returns the settings with dynamic overrides applied. */
   settings(): Settings {
-    const { settings } = this.#parts
+    const { settings } = this.#deps
     const { image } = this.quorum
     const { configs } = image
     if (this.#settings?.configs !== configs) {
@@ -206,7 +206,7 @@ export class ClusterMember {
   /** Waits for `work` or the time limit, whichever comes first, and leaves no timer behind. */
   #atMost(work: Promise<unknown>, limitMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      const timer = this.#parts.world.clock.after(limitMs, resolve)
+      const timer = this.#deps.world.clock.after(limitMs, resolve)
       const isOver = work.finally(() => timer.cancel())
       isOver.then(() => resolve(), reject)
     })
@@ -214,7 +214,7 @@ export class ClusterMember {
 
   /** False if the quorum has had no leader for longer than an election takes. */
   hasController(): boolean {
-    const nowMs = this.#parts.world.clock.monotonicMs()
+    const nowMs = this.#deps.world.clock.monotonicMs()
     const { leaderlessSinceMs = nowMs } = this.quorum
     return nowMs - leaderlessSinceMs <= WITHOUT_CONTROLLER_MS
   }
@@ -265,7 +265,7 @@ export class ClusterMember {
   }
 
   #makeQuorum(): RaftQuorum {
-    const { world, settings, logger, claim } = this.#parts
+    const { world, settings, logger, claim } = this.#deps
     const { clock, disk, random } = world
     const { voters } = settings
     const { nodeId, directoryId } = this.self
@@ -274,7 +274,7 @@ export class ClusterMember {
       directoryId,
       voterIds: voters.length === 0 ? [nodeId] : voters.map(({ id }) => id),
       directory: claim.metadataDirectory,
-      wasMember: this.#parts.wasMember,
+      wasMember: this.#deps.wasMember,
       disk,
       clock,
       random,
@@ -285,7 +285,7 @@ export class ClusterMember {
       snapshotRecords,
       snapshotBytes: settings.number('metadata.log.max.record.bytes.between.snapshots'),
       onSuspect: (suspect) => this.mesh.peers.suspect(suspect),
-      onFatal: (error) => this.#parts.onFatal(error),
+      onFatal: (error) => this.#deps.onFatal(error),
     })
   }
 
@@ -305,12 +305,12 @@ export class ClusterMember {
       // The other voter may be shutting down too. This node stops regardless.
       const known = [QuorumTimeoutError, NotLeaderError, ProposalRefusedError]
       if (!known.some((kind) => error instanceof kind)) throw error
-      this.#parts.logger.info('Another node will lead the quorum once this one is missed.')
+      this.#deps.logger.info('Another node will lead the quorum once this one is missed.')
     }
   }
 
   #registration() {
-    const { settings, claim, incarnationId } = this.#parts
+    const { settings, claim, incarnationId } = this.#deps
     return registrationRequest({
       nodeId: settings.nodeId,
       clusterId: this.self.clusterId() ?? '',
@@ -324,7 +324,7 @@ export class ClusterMember {
 
   /** The advertised listeners, with port 0 and an empty host replaced by usable values. */
   #advertised(): (Endpoint & { securityProtocol: number })[] {
-    const { settings } = this.#parts
+    const { settings } = this.#deps
     return settings.advertisedListeners.map(({ name, host, port }) => {
       const real = this.endpoints.find((endpoint) => endpoint.name === name)
       const { isEncrypted, mechanisms } = settings.securityOf(name)
@@ -339,7 +339,7 @@ export class ClusterMember {
 
   /** The address at which other nodes reach this one. */
   #ownAddress(): Endpoint[] {
-    const { settings } = this.#parts
+    const { settings } = this.#deps
     const listener = settings.controllerListener
     if (listener === undefined) return []
     const voter = settings.voters.find(({ id }) => id === settings.nodeId)

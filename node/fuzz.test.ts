@@ -28,7 +28,7 @@ const MINUTES = Number(process.env['FUZZ_MINUTES'] ?? '0')
 const REQUESTS = 1500
 const LANES = 4
 /** Longer than anything that a request may wait for. */
-const ANSWER_LIMIT_MS = 30_000
+const RESPONSE_TIMEOUT_MS = 30_000
 
 /** Those that change most come more often; some would take the only node out of its cluster. */
 const APIS = registry.flatMap((api) => {
@@ -147,7 +147,7 @@ describe('a node whose clients ask what they like', () => {
     const cluster = new Cluster(world, {
       bootstrap: [`127.0.0.1:${port}`],
       clientId: 'sane',
-      timeoutMs: ANSWER_LIMIT_MS,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
     })
     const words = vocabulary()
     const untilMs = realClock.monotonicMs() + MINUTES * 60_000
@@ -163,14 +163,14 @@ describe('a node whose clients ask what they like', () => {
               host: '127.0.0.1',
               port,
               clientId: `lane ${number}`,
-              timeoutMs: ANSWER_LIMIT_MS,
+              timeoutMs: RESPONSE_TIMEOUT_MS,
             })
         if ((body as { acks?: number }).acks === 0) {
           connection.send(api, body as never, version)
           continue
         }
         try {
-          learn(words, await connection.request(api, body as never, ANSWER_LIMIT_MS, version))
+          learn(words, await connection.request(api, body as never, RESPONSE_TIMEOUT_MS, version))
           counts.answered++
         } catch (error) {
           const what = `SEED=${seed} ${api.name} v${version} ${JSON.stringify(body)}`

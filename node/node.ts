@@ -84,11 +84,11 @@ const CLEANING_MS_MIN = 100
 /** How often startup logs what it is waiting for: a new reason, and an unchanged one. */
 const WAITING_LOG_MS = 5000
 const WAITING_STILL_MS = 60_000
-const LOOK_AGAIN_MS = 20
+const POLL_AGAIN_MS = 20
 
 export type NodeState = 'starting' | 'recovering' | 'running' | 'draining' | 'stopped'
 
-interface NodeParts {
+interface NodeDeps {
   readonly world: World
   readonly settings: Settings
   readonly logger: Logger
@@ -115,21 +115,21 @@ export class Node {
   readonly health: HealthMonitor
   readonly #meter: ThroughputMeter
   state: NodeState = 'starting'
-  readonly #parts: NodeParts
+  readonly #deps: NodeDeps
   readonly #producerExpiration: ProducerExpiration
   readonly #diskGenerations: DiskGenerations
   #limitsOf: Pick<MetadataImage, 'quotas' | 'configs'> | undefined
   #isSampling = true
   #sampling: Timer | undefined
 
-  private constructor(parts: NodeParts) {
-    const { world, settings, logger, store, member, identity } = parts
+  private constructor(deps: NodeDeps) {
+    const { world, settings, logger, store, member, identity } = deps
     const { random } = world
     const { quorum, client } = member
     // Use cluster time, so that a wrong local clock does not end up in any record.
     const clock = member.mesh.time.asClock()
     const { nodeId } = settings
-    this.#parts = parts
+    this.#deps = deps
     this.settings = settings
     this.identity = identity
     this.store = store
@@ -155,7 +155,7 @@ export class Node {
         settingsOf: (topic) => settingsOf(topic, member),
         peers: member.replicaTransport(),
         controller: client,
-        directories: parts.marks,
+        directories: deps.marks,
         askLogEnds: (id, questions) => member.logEnds.ask(id, questions),
         readRange: (id, range) => member.rangeReads.read(id, range),
         throttleRate: () => current().number('leader.replication.throttled.rate'),
@@ -191,7 +191,7 @@ export class Node {
       nodeId,
       clock,
       logger,
-      marks: parts.marks,
+      marks: deps.marks,
       controller: client,
       brokerEpoch,
       writtenBytes: () => store.probe.appendedBytes,
@@ -225,7 +225,7 @@ export class Node {
       broker,
       serverOptions(settings),
     )
-    this.server.counts.descriptorsMax = parts.descriptors.clientConnections
+    this.server.counts.descriptorsMax = deps.descriptors.clientConnections
   }
 
   /**
@@ -247,7 +247,7 @@ export class Node {
     const store = await LogStore.open({
       directories,
       openFilesMax: descriptors.logFiles,
-      parts: {
+      deps: {
         disk,
         clock,
         random,
@@ -292,8 +292,8 @@ export class Node {
         return rankOf(copy, member!.quorum.image, settings.nodeId, marks)
       })
       const closeLines = () => lines.close()
-      const parts = { world, settings, logger, store, member, identity, metadataLock, marks }
-      node = new Node({ ...parts, closeLines, descriptors })
+      const deps = { world, settings, logger, store, member, identity, metadataLock, marks }
+      node = new Node({ ...deps, closeLines, descriptors })
       await node.#serve()
       return node
     } catch (error) {
@@ -322,11 +322,11 @@ export class Node {
 
   /** The client listeners, with the bound port where the settings specify 0. */
   get endpoints(): readonly Endpoint[] {
-    return this.#parts.member.endpoints
+    return this.#deps.member.endpoints
   }
 
   get quorum(): RaftQuorum {
-    return this.#parts.member.quorum
+    return this.#deps.member.quorum
   }
 
   /** Raft metrics of the metadata log. */
@@ -336,21 +336,21 @@ export class Node {
 
   /** Partition leader elections that this node has held as the controller, by kind. */
   get elections(): Readonly<Record<ElectionKind, number>> {
-    return this.#parts.member.controller.elections.counts
+    return this.#deps.member.controller.elections.counts
   }
 
   /** Total time for which clients were throttled, by quota. */
   get throttledSeconds(): Readonly<Record<string, number>> {
-    const { mutationQuotas } = this.#parts.member.controller
+    const { mutationQuotas } = this.#deps.member.controller
     return { ...this.server.quotas.throttledSeconds, controller: mutationQuotas.throttledSeconds }
   }
 
   get member(): ClusterMember {
-    return this.#parts.member
+    return this.#deps.member
   }
 
   async #serve(): Promise<void> {
-    const { settings, store, member, marks } = this.#parts
+    const { settings, store, member, marks } = this.#deps
     const { partitions } = this
     this.coordinators.follow(partitions)
     // Metadata changes are queued until the initial replicas are hosted.
@@ -416,7 +416,7 @@ export class Node {
     const known = this.#limitsOf
     if (quotas !== known?.quotas) this.server.quotas.set(new QuotaTable(quotas.entries()))
     if (configs !== known?.configs) {
-      this.server.counts.set(connectionLimits(this.#parts.member.settings()))
+      this.server.counts.set(connectionLimits(this.#deps.member.settings()))
     }
     this.#limitsOf = { quotas, configs }
   }
@@ -426,10 +426,10 @@ export class Node {
    * responding until it is stopped, but leads nothing. Returns false if the move timed out.
    */
   async drain(timeoutMs: number): Promise<boolean> {
-    const isDone = await this.#parts.member.handOverPartitions(timeoutMs)
+    const isDone = await this.#deps.member.handOverPartitions(timeoutMs)
     const isAlone = this.quorum.image.brokers.size === 1
     if (!isDone && !isAlone) {
-      this.#parts.logger.info('Not all that this node leads has another leader now.')
+      this.#deps.logger.info('Not all that this node leads has another leader now.')
     }
     return isDone
   }
@@ -438,11 +438,11 @@ export class Node {
   async stop(): Promise<void> {
     if (this.state === 'stopped' || this.state === 'draining') return
     this.state = 'draining'
-    const { clock } = this.#parts.world
+    const { clock } = this.#deps.world
     const startedMs = clock.monotonicMs()
     this.#isSampling = false
     this.#sampling?.cancel()
-    const { member } = this.#parts
+    const { member } = this.#deps
     member.mesh.peers.isLeaving = true
     if (this.settings.boolean('controlled.shutdown.enable')) {
       await this.drain(this.settings.number('controlled.shutdown.max.wait.ms'))
@@ -455,16 +455,16 @@ export class Node {
     await this.#diskGenerations.close()
     await member.stop()
     await this.store.close()
-    this.#parts.metadataLock?.release()
+    this.#deps.metadataLock?.release()
     this.state = 'stopped'
     const tookMs = Math.round(clock.monotonicMs() - startedMs)
-    this.#parts.closeLines()
-    this.#parts.logger.info('The node has stopped.', { tookMs })
+    this.#deps.closeLines()
+    this.#deps.logger.info('The node has stopped.', { tookMs })
   }
 
   #sample(): void {
     if (!this.#isSampling) return
-    const { clock } = this.#parts.world
+    const { clock } = this.#deps.world
     this.#meter.sample(this.partitions.all(), clock.monotonicMs(), clock.nowMs())
     this.health.sample()
     this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
@@ -503,12 +503,12 @@ async function claimAll(world: World, settings: Settings, logger: Logger, store:
   const { nodeId, logDirectories: directories, metadataDirectory: wanted } = settings
   const clusterId = settings.optionalText('cluster.id') ?? undefined
   const all = [...new Set([...directories, wanted])]
-  const parts = { disk, clock, logger, maybe, probe: new LogProbe() }
-  await refuseUnnamed(all, nodeId, parts)
+  const deps = { disk, clock, logger, maybe, probe: new LogProbe() }
+  await refuseUnnamed(all, nodeId, deps)
   const wasMember = hasBeenMember(disk, all, clusterId)
   const topicIds = () => new Set(store.listed().flatMap(({ topicId }) => topicId ?? []))
   const place = { nodeId, directories: all, wanted, topicIds }
-  const metadataDirectory = await findMetadataLog({ ...parts, ...place })
+  const metadataDirectory = await findMetadataLog({ ...deps, ...place })
   const own = { disk, random, nodeId, directories, clusterId }
   const claim = await claimDirectories({
     ...own,
@@ -522,8 +522,8 @@ async function claimAll(world: World, settings: Settings, logger: Logger, store:
 function marksOf({ disk }: World, logger: Logger, member: ClusterMember, claim: Claim): RunMarks {
   const { nodeId, incarnationId } = member.self
   const paths = [...claim.directoryIds].filter(([, id]) => claim.logDirectoryIds.includes(id))
-  const parts = { disk, logger, nodeId, incarnationId, directoryIds: new Map(paths) }
-  return new RunMarks(parts, member.quorum.image)
+  const deps = { disk, logger, nodeId, incarnationId, directoryIds: new Map(paths) }
+  return new RunMarks(deps, member.quorum.image)
 }
 
 /** Ranks duplicate copies of a log by recency. The metadata has its directory of the last run. */
@@ -581,7 +581,7 @@ function whenMoved(clock: Clock, quorum: MetadataQuorum): Promise<void> {
       forget()
       resolve()
     }
-    const timer = clock.after(LOOK_AGAIN_MS, over)
+    const timer = clock.after(POLL_AGAIN_MS, over)
     const forget = quorum.onApplied(over)
   })
 }

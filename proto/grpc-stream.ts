@@ -20,7 +20,7 @@ export interface DuplexCall {
   end(): void
 }
 
-export interface StreamParts {
+export interface StreamDeps {
   readonly clock: Clock
   readonly owner: Set<GrpcStream>
   readonly remote: string
@@ -48,12 +48,12 @@ export class GrpcStream implements RpcStream {
   #isClosed = false
 
   /** `abort` signals an error to both ends. The stream stays in `parts.owner` while it is open. */
-  constructor(parts: StreamParts, call: DuplexCall, abort: (error: RpcError) => void) {
-    this.remote = parts.remote
-    this.#clock = parts.clock
-    this.#owner = parts.owner
-    this.#side = parts.side
-    this.#identityOf = () => parts.identity()
+  constructor(deps: StreamDeps, call: DuplexCall, abort: (error: RpcError) => void) {
+    this.remote = deps.remote
+    this.#clock = deps.clock
+    this.#owner = deps.owner
+    this.#side = deps.side
+    this.#identityOf = () => deps.identity()
     this.#call = call
     this.#abort = abort
     this.#owner.add(this)

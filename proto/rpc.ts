@@ -132,10 +132,10 @@ export class GrpcRpc implements Rpc {
   peer(options: Address): RpcPeer {
     const { credentials: secure, refusal } = channelCredentials(this.#certificates)
     const credentials = this.#isMixed ? orPlain(secure) : secure
-    const parts = { clock: this.#clock, methods: this.#methods, remote: hostPort(options) }
+    const deps = { clock: this.#clock, methods: this.#methods, remote: hostPort(options) }
     const channel = channelTo(options)
     return new GrpcPeer(
-      { ...parts, target: channel.target, credentials, refusal },
+      { ...deps, target: channel.target, credentials, refusal },
       {
         ...this.#options,
         ...channel.options,
@@ -158,14 +158,14 @@ export class GrpcRpc implements Rpc {
     onStream: (stream: RpcStream) => RpcStreamHandler,
     owner: Set<GrpcStream>,
   ): void {
-    const parts = {
+    const deps = {
       clock: this.#clock,
       owner,
       remote: call.getPeer(),
       identity: () => identityOf(call.getAuthContext()),
     }
     // A grpc-js server stream is ended with a status by emitting an error event.
-    const stream = new GrpcStream({ ...parts, side: 'server' }, call, (error) => {
+    const stream = new GrpcStream({ ...deps, side: 'server' }, call, (error) => {
       call.emit('error', statusOf(error))
     })
     call.on('error', () => {})
@@ -195,17 +195,17 @@ class GrpcServer implements RpcServer {
   constructor(
     server: grpc.Server,
     port: number,
-    parts: {
+    deps: {
       readonly clock: Clock
       readonly streams: Set<GrpcStream>
       readonly door?: MixedListener
     },
   ) {
-    this.#door = parts.door
+    this.#door = deps.door
     this.#server = server
     this.port = port
-    this.#clock = parts.clock
-    this.#streams = parts.streams
+    this.#clock = deps.clock
+    this.#streams = deps.streams
   }
 
   close(): Promise<void> {
@@ -230,7 +230,7 @@ class GrpcServer implements RpcServer {
   }
 }
 
-interface PeerParts {
+interface PeerDeps {
   readonly clock: Clock
   readonly methods: readonly RpcMethod[]
   readonly remote: string
@@ -251,24 +251,24 @@ class GrpcPeer implements RpcPeer {
   readonly #streams = new Set<GrpcStream>()
   readonly #calls = new Set<grpc.ClientUnaryCall>()
 
-  constructor(parts: PeerParts, options: grpc.ChannelOptions) {
-    this.#clock = parts.clock
-    this.#remote = parts.remote
-    this.#paths = new Map(parts.methods.map((one) => [keyOf(one.name, one.isStream), pathOf(one)]))
-    this.#refusal = parts.refusal
-    this.#client = new grpc.Client(parts.target, this.#sockets.watch(parts.credentials), options)
+  constructor(deps: PeerDeps, options: grpc.ChannelOptions) {
+    this.#clock = deps.clock
+    this.#remote = deps.remote
+    this.#paths = new Map(deps.methods.map((one) => [keyOf(one.name, one.isStream), pathOf(one)]))
+    this.#refusal = deps.refusal
+    this.#client = new grpc.Client(deps.target, this.#sockets.watch(deps.credentials), options)
   }
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {
     const path = this.#path(method, true)
     const call = this.#client.makeBidiStreamRequest(path, passThrough, passThrough)
-    const parts = {
+    const deps = {
       clock: this.#clock,
       owner: this.#streams,
       remote: this.#remote,
       identity: () => identityOf(call.getAuthContext()),
     }
-    const stream = new GrpcStream({ ...parts, side: 'client' }, call, () => call.cancel())
+    const stream = new GrpcStream({ ...deps, side: 'client' }, call, () => call.cancel())
     stream.attach(handler)
     call.on('data', (message: Buffer) => stream.received(message))
     call.on('error', () => {}) // the status event reports the same error
@@ -431,14 +431,14 @@ interface Status {
 function errorOf(status: Status, remote: string): RpcError | undefined {
   if (status.code === grpc.status.OK) return undefined
   const details = status.details.replace(NOISE, '').trim()
-  return new RpcError(codeOf(status), `${remote}: ${sentenceOf(details)}`)
+  return new RpcError(codeOf(status), `${remote}: ${messageOf(details)}`)
 }
 
 /** Parts of grpc-js error messages that are boilerplate or that vary between attempts. */
 const NOISE =
   /No connection established\. Last error: (Error: )?|\.? ?Resolution note: | \(\d{4}-\S+Z\)/g
 
-function sentenceOf(details: string): string {
+function messageOf(details: string): string {
   if (details.includes('wrong version number')) {
     return 'it does not speak TLS, and this node does: correct listener.security.protocol.map'
   }

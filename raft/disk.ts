@@ -15,7 +15,7 @@ import type { RaftProbe } from './probe.ts'
 import type { Ready } from './ready.ts'
 import { type RaftStorage, type Snapshot, StorageFull, type Vote } from './storage.ts'
 
-export interface DiskParts {
+export interface DiskDeps {
   readonly core: RaftCore
   readonly storage: RaftStorage
   readonly clock: Clock
@@ -35,15 +35,15 @@ export interface DiskParts {
 export class RaftDisk {
   /** True while the log is being truncated or replaced by a snapshot. */
   isBlocked = false
-  readonly #parts: DiskParts
+  readonly #deps: DiskDeps
   readonly #underWay = new Set<Promise<void>>()
   #syncing: Promise<void> | undefined = undefined
   /** True if the last append failed with `StorageFull`. */
   #isFull = false
   #isStopped = false
 
-  constructor(parts: DiskParts) {
-    this.#parts = parts
+  constructor(deps: DiskDeps) {
+    this.#deps = deps
   }
 
   /**
@@ -60,7 +60,7 @@ export class RaftDisk {
 
   /** Group commit: one fsync covers everything that was appended while the previous one ran. */
   sync(): void {
-    const { core, storage, clock, probe } = this.#parts
+    const { core, storage, clock, probe } = this.#deps
     const { log } = core.state
     const isDue = log.durableEnd < log.writtenEnd
     if (!isDue || this.#syncing !== undefined || this.isBlocked || this.#isStopped) return
@@ -85,13 +85,13 @@ export class RaftDisk {
   }
 
   #saveVote(vote: Vote): void {
-    const { core, storage } = this.#parts
+    const { core, storage } = this.#deps
     assert(vote.term <= core.state.term, 'no vote is for a term to come')
     void this.#inBackground(storage.saveVote(vote), () => core.voteSaved(vote))
   }
 
   #append(entries: readonly Entry[]): void {
-    const { core, storage, logger, probe } = this.#parts
+    const { core, storage, logger, probe } = this.#deps
     assert(entries[0]!.baseOffset === core.state.log.writtenEnd, 'entries follow what is written')
     try {
       storage.append(entries)
@@ -114,7 +114,7 @@ export class RaftDisk {
    * running.
    */
   #appendedInPart(entries: readonly Entry[], error: StorageFull): void {
-    const { core, logger, onLost } = this.#parts
+    const { core, logger, onLost } = this.#deps
     assert(error.endOffset < endOf(entries.at(-1)!), 'something was not taken')
     if (!this.#isFull) {
       logger.warn('Metadata log rejects appends for lack of disk space or file descriptors', {
@@ -130,7 +130,7 @@ export class RaftDisk {
   }
 
   #truncate(endOffset: number): void {
-    const { core, storage, logger, probe } = this.#parts
+    const { core, storage, logger, probe } = this.#deps
     assert(endOffset >= core.state.log.commit, 'what is committed stays')
     probe.truncations++
     logger.info('Truncating the metadata log where it diverges from the leader', {
@@ -144,7 +144,7 @@ export class RaftDisk {
   }
 
   #receive(message: SnapshotMessage): void {
-    const { core, storage } = this.#parts
+    const { core, storage } = this.#deps
     const { snapshot, position, data } = message
     try {
       const received = storage.receivedBytes(snapshot)
@@ -158,7 +158,7 @@ export class RaftDisk {
   }
 
   #install(snapshot: Snapshot): void {
-    const { core, storage, logger, probe, restore, onRestored } = this.#parts
+    const { core, storage, logger, probe, restore, onRestored } = this.#deps
     const { endOffset } = snapshot
     assert(endOffset > core.state.log.commit, 'a snapshot brings something')
     this.#block(
@@ -202,7 +202,7 @@ export class RaftDisk {
   }
 
   #inBackground<T>(work: Promise<T>, then: (result: T) => void): Promise<void> {
-    const { onDone, onFailed } = this.#parts
+    const { onDone, onFailed } = this.#deps
     const running = work.then(
       (result) => {
         if (this.#isStopped) return

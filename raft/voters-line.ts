@@ -11,12 +11,12 @@ export class VotersLine {
   #said: Membership
 
   constructor(
-    parts: { readonly logger: Logger; readonly member: Member; readonly voters: readonly Member[] },
+    deps: { readonly logger: Logger; readonly member: Member; readonly voters: readonly Member[] },
     membership: Membership,
   ) {
-    this.#logger = parts.logger
-    this.#self = parts.member
-    this.#namedIds = parts.voters.map(({ nodeId }) => nodeId)
+    this.#logger = deps.logger
+    this.#self = deps.member
+    this.#namedIds = deps.voters.map(({ nodeId }) => nodeId)
     this.#said = membership
     this.#sayOwn(membership)
   }

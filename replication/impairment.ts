@@ -10,13 +10,13 @@ import { RepeatedLine } from '../base/repeated-line.ts'
 
 export class Impairment {
   /** The log has to be truncated here and fetched again, because it cannot be repaired in place. */
-  damagedFrom: number | undefined
+  corruptFrom: number | undefined
   /** Recovery truncated the log, so the last remaining batches may be misdirected writes. */
   isEndUncertain = false
   /** The first records are lost, so the whole log has to be refetched. */
   isFrontLost = false
   readonly #of: { readonly topic: string; readonly index: number }
-  readonly #parts: { readonly clock: Clock; readonly logger: Logger }
+  readonly #deps: { readonly clock: Clock; readonly logger: Logger }
   readonly #damageLine = new RepeatedLine()
   readonly #fullLine = new RepeatedLine()
   readonly #descriptorsLine = new RepeatedLine()
@@ -24,23 +24,23 @@ export class Impairment {
 
   constructor(
     of: { readonly topic: string; readonly index: number },
-    parts: { readonly clock: Clock; readonly logger: Logger },
+    deps: { readonly clock: Clock; readonly logger: Logger },
   ) {
     this.#of = of
-    this.#parts = parts
+    this.#deps = deps
   }
 
   note(offset: number): void {
     assert(offset >= 0, 'an offset of the log')
-    this.damagedFrom = Math.min(this.damagedFrom ?? Number.POSITIVE_INFINITY, offset)
+    this.corruptFrom = Math.min(this.corruptFrom ?? Number.POSITIVE_INFINITY, offset)
   }
 
   get isNone(): boolean {
-    return this.damagedFrom === undefined && !this.isEndUncertain && !this.isFrontLost
+    return this.corruptFrom === undefined && !this.isEndUncertain && !this.isFrontLost
   }
 
   sayDamaged(error: Error): void {
-    const { logger, clock } = this.#parts
+    const { logger, clock } = this.#deps
     const { topic, index: partition } = this.#of
     this.#damageLine.say(clock, (leftOut) => {
       const fields = { topic, partition, error: error.message, leftOut }
@@ -53,7 +53,7 @@ export class Impairment {
   }
 
   sayFull(cause: StorageError | undefined): void {
-    const { logger, clock } = this.#parts
+    const { logger, clock } = this.#deps
     const { topic, index: partition } = this.#of
     const line = cause?.code === 'EMFILE' ? this.#descriptorsLine : this.#fullLine
     line.say(clock, (leftOut) => {

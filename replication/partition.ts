@@ -10,7 +10,7 @@
  */
 import { assert } from '../base/assert.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
-import type { DamagedRange, PartitionLog } from '../log/partition-log.ts'
+import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
 import { copyRange, noCopy, type RangeCopy } from '../log/repair/range-copy.ts'
 import {
   FENCED_LEADER_EPOCH,
@@ -45,7 +45,7 @@ import {
   type FollowLink,
   type Leadership,
   NOBODY,
-  type PartitionParts,
+  type PartitionDeps,
   type ReplicaState,
 } from './role.ts'
 import type { Subscribe } from './stream/messages.ts'
@@ -63,7 +63,7 @@ export class Partition
   override readonly tail: LogTail
   readonly #syncs: SyncLoop
   readonly #nodeId: number
-  readonly #parts: PartitionParts
+  readonly #deps: PartitionDeps
   readonly #deletions: Deletions
   readonly #impairment: Impairment
   /** Handles truncation. A role change from the metadata image waits until it has finished. */
@@ -77,7 +77,7 @@ export class Partition
   readonly hold: Hold
   readonly #yielding: Yielding
   readonly #repair: Repair
-  skippable: readonly DamagedRange[] = []
+  skippable: readonly CorruptRange[] = []
   #failure: unknown
   #isClosed = false
 
@@ -90,27 +90,27 @@ export class Partition
     /** The checkpointed high watermark, or 0 if there is none. */
     highWatermark: number
     minInsyncReplicas: number
-    parts: PartitionParts
+    deps: PartitionDeps
   }) {
-    super(options, options.parts)
+    super(options, options.deps)
     assert(options.minInsyncReplicas >= 1, 'the leader counts itself')
     this.minInsyncReplicas = options.minInsyncReplicas
     this.#nodeId = options.nodeId
-    this.#parts = options.parts
+    this.#deps = options.deps
     const { logStartOffset, logEndOffset } = options.log
     this.watermark = new Watermark(
       Math.min(Math.max(options.highWatermark, logStartOffset), logEndOffset),
     )
     this.#yielding = new Yielding(this)
-    this.#impairment = new Impairment(options, options.parts)
-    this.end = new LogEnd(this, this.#impairment, options.parts)
-    this.hold = new Hold(options.nodeId, options.parts)
-    this.#syncs = new SyncLoop(this, options.parts.turn)
+    this.#impairment = new Impairment(options, options.deps)
+    this.end = new LogEnd(this, this.#impairment, options.deps)
+    this.hold = new Hold(options.nodeId, options.deps)
+    this.#syncs = new SyncLoop(this, options.deps.turn)
     this.#deletions = new Deletions(options.log, () => {
       this.wake()
     })
-    this.tail = new LogTail(options.parts.tails)
-    this.#repair = new Repair(this, options.nodeId, options.parts)
+    this.tail = new LogTail(options.deps.tails)
+    this.#repair = new Repair(this, options.nodeId, options.deps)
     options.log.onCorruption(() => this.#repair.start())
     this.#impairment.isEndUncertain = options.log.cutBytes > 0
     this.#impairment.isFrontLost = options.log.isFrontLost
@@ -135,7 +135,7 @@ export class Partition
 
   /** Whether some of the replica's records are corrupt. */
   get isDamaged(): boolean {
-    return this.#impairment.damagedFrom !== undefined || this.log.needsRepair
+    return this.#impairment.corruptFrom !== undefined || this.log.needsRepair
   }
 
   /** Whether this replica, as a follower, has to refetch records from the leader. */
@@ -201,9 +201,9 @@ export class Partition
     else if (this.#leader !== undefined) {
       const { replicas, isr, partitionEpoch } = next
       this.#leader.update(replicas, isr, partitionEpoch, NOT_LEADER_OR_FOLLOWER)
-      this.#parts.onRole(this, this.leaderEpoch)
-    } else this.#parts.onRole(this, -1)
-    if (this.#impairment.damagedFrom !== undefined) this.#onDamage()
+      this.#deps.onRole(this, this.leaderEpoch)
+    } else this.#deps.onRole(this, -1)
+    if (this.#impairment.corruptFrom !== undefined) this.#onDamage()
     this.#repair.start()
   }
 
@@ -217,7 +217,7 @@ export class Partition
     if (before !== undefined && this.leaderId !== this.#nodeId) {
       this.#failWaiters(NOT_LEADER_OR_FOLLOWER)
     }
-    this.#parts.onRole(this, before?.epoch ?? -1)
+    this.#deps.onRole(this, before?.epoch ?? -1)
     this.wakeReaders()
   }
 
@@ -239,14 +239,14 @@ export class Partition
       partitionEpoch,
       isUnfit,
     }
-    this.#leader = new Leader(term, this, this.#parts)
-    if (this.#parts.hasCrashed === true) {
-      this.#yielding.onLeadingAfterCrash(this.#leadership, this.minIsr, this.#parts.clock)
+    this.#leader = new Leader(term, this, this.#deps)
+    if (this.#deps.hasCrashed === true) {
+      this.#yielding.onLeadingAfterCrash(this.#leadership, this.minIsr, this.#deps.clock)
     }
     this.wake()
-    if (this.hold.check()) this.#parts.onWatch(this)
+    if (this.hold.check()) this.#deps.onWatch(this)
     // The controller elected this replica, so it may not know about the failure.
-    if (this.#failure !== undefined) this.#parts.onFailure(this, this.#failure)
+    if (this.#failure !== undefined) this.#deps.onFailure(this, this.#failure)
   }
 
   /** Whether every replica is in the ISR. */
@@ -268,7 +268,7 @@ export class Partition
 
   /** While the lease holds, no other node can have become the leader unnoticed. */
   get holdsLease(): boolean {
-    const { leaseUntilMs, clock } = this.#parts
+    const { leaseUntilMs, clock } = this.#deps
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return true
     return clock.monotonicMs() < leaseUntilMs()
   }
@@ -276,7 +276,7 @@ export class Partition
   /** Whether it is certain that no record past this log's end was ever committed. */
   get isSureOfEnd(): boolean {
     if (!this.holdsLease) return false
-    return this.#leadership.replicas.length === 1 || this.#yielding.isOver(this.#parts.clock)
+    return this.#leadership.replicas.length === 1 || this.#yielding.isOver(this.#deps.clock)
   }
 
   /** Decides whether a follower may resume fetching from the end of its log. */
@@ -295,11 +295,11 @@ export class Partition
   }
 
   yieldTo(nodeId: number): Promise<boolean> {
-    return this.#parts.onYield(this, nodeId)
+    return this.#deps.onYield(this, nodeId)
   }
 
   onYieldRefused(): void {
-    this.#parts.onRole(this, this.leaderEpoch)
+    this.#deps.onRole(this, this.leaderEpoch)
   }
 
   #roleAs(): Pick<Admitting, 'log' | 'leader' | 'leaderEpoch' | 'isLeading'> {
@@ -326,7 +326,7 @@ export class Partition
   }
 
   onWatch(): void {
-    this.#parts.onWatch(this)
+    this.#deps.onWatch(this)
   }
 
   /** Periodic check that shrinks or expands the ISR. Returns true while more checks are needed. */
@@ -355,9 +355,9 @@ export class Partition
   #refusal(acks: number): number {
     if (this.#leader === undefined) return NOT_LEADER_OR_FOLLOWER
     if (this.state === 'failed' || this.#leader.isUnfit) return KAFKA_STORAGE_ERROR
-    if (this.#yielding.holdsWrites(this.#parts.clock)) return NOT_ENOUGH_REPLICAS
+    if (this.#yielding.holdsWrites(this.#deps.clock)) return NOT_ENOUGH_REPLICAS
     if (acks === -1 && this.#leader.isr.committed.length < this.minIsr) {
-      this.#parts.probe.rejectedNotEnoughReplicas++
+      this.#deps.probe.rejectedNotEnoughReplicas++
       return NOT_ENOUGH_REPLICAS
     }
     return 0
@@ -365,7 +365,7 @@ export class Partition
 
   /** This node's lease expired so long ago (a pause or a partition) that another node may lead. */
   get #isForgotten(): boolean {
-    const { leaseUntilMs, clock } = this.#parts
+    const { leaseUntilMs, clock } = this.#deps
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return false
     return clock.monotonicMs() > leaseUntilMs() + FORGOTTEN_AFTER_MS
   }
@@ -426,7 +426,7 @@ export class Partition
     this.#impairment.sayFull(this.log.shortage)
     if (this.#leader === undefined || this.isr.length < 2) return
     if (!this.#impairment.isFullNews(this.leaderEpoch)) return
-    void this.#parts.onImpairment(this, 'full')
+    void this.#deps.onImpairment(this, 'full')
   }
 
   onStorageFailed(error: unknown): void {
@@ -434,7 +434,7 @@ export class Partition
   }
 
   protected override onWaiting(): void {
-    this.#parts.onWaiting(this)
+    this.#deps.onWaiting(this)
   }
 
   /** The offset this replica can acknowledge: fsynced with `flush=group`, otherwise written. */
@@ -519,18 +519,18 @@ export class Partition
   }
 
   reportDropping(): Promise<boolean> {
-    return this.#parts.onImpairment(this, 'dropping')
+    return this.#deps.onImpairment(this, 'dropping')
   }
 
   objectToLeader(): Promise<boolean> {
-    return this.#parts.onLeaderLacks(this)
+    return this.#deps.onLeaderLacks(this)
   }
 
   onEndChanged(): void {
     this.watermark.raise(this.log.logStartOffset)
     if (this.#leader === undefined && this.leaderId === this.#nodeId) {
       this.#startLeading()
-      this.#parts.onRole(this, -1)
+      this.#deps.onRole(this, -1)
     } else this.#following.link?.onCut()
   }
 
@@ -538,7 +538,7 @@ export class Partition
   expire(monotonicMs: number): boolean {
     const before = this.replicated.size
     this.replicated.expire(monotonicMs, REQUEST_TIMED_OUT)
-    this.#parts.probe.producesExpired += before - this.replicated.size
+    this.#deps.probe.producesExpired += before - this.replicated.size
     // This error makes clients refresh metadata. After a timeout they would retry this node.
     if (this.#isForgotten && this.#isDeserted) this.replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
     if (this.#leader !== undefined) this.#releaseDeletions()
@@ -589,7 +589,7 @@ export class Partition
    * consumer's rack that has the offset. Returns -1 if the consumer should keep reading here.
    */
   preferredReplica(rack: string, fetchOffset: number): number {
-    const { rackOf } = this.#parts
+    const { rackOf } = this.#deps
     const leader = this.#leader
     if (leader === undefined || rackOf === undefined || rack === '') return -1
     const isNear = (nodeId: number) => rackOf(nodeId) === rack
@@ -618,7 +618,7 @@ export class Partition
     const isDeleted = this.lowWatermark >= offset && this.#isDeletionSure
     if (offset === 0 || isDeleted) return Promise.resolve(0)
     this.#deletions.save()
-    const deleted = this.#deletions.wait(offset, this.#parts.clock.monotonicMs() + timeoutMs)
+    const deleted = this.#deletions.wait(offset, this.#deps.clock.monotonicMs() + timeoutMs)
     this.onWaiting()
     return deleted
   }
@@ -641,17 +641,17 @@ export class Partition
   }
 
   /** Sets the ranges that may be dropped if no replica has an intact copy. */
-  allowSkipping(ranges: readonly DamagedRange[]): void {
+  allowSkipping(ranges: readonly CorruptRange[]): void {
     this.skippable = ranges
     if (ranges.length > 0) this.#repair.start()
   }
 
   handOver(): void {
-    void this.#parts.onImpairment(this, 'damaged')
+    void this.#deps.onImpairment(this, 'damaged')
   }
 
   refetchFrom(offset: number): void {
-    const isNews = this.#impairment.damagedFrom === undefined
+    const isNews = this.#impairment.corruptFrom === undefined
     this.#impairment.note(offset)
     if (isNews) this.#onDamage()
   }
@@ -692,8 +692,8 @@ export class Partition
     if (this.#failure !== undefined) return
     this.#failure = error
     this.tail.clear()
-    this.#parts.probe.failedReplicas++
-    this.#parts.logger.error('A replica is out of service: its storage failed.', {
+    this.#deps.probe.failedReplicas++
+    this.#deps.logger.error('A replica is out of service: its storage failed.', {
       topic: this.topic,
       partition: this.index,
       error: error instanceof Error ? error.message : String(error),
@@ -701,7 +701,7 @@ export class Partition
     this.#failWaiters(KAFKA_STORAGE_ERROR)
     this.wakeReaders()
     this.#following.link?.onFailed()
-    this.#parts.onFailure(this, error)
+    this.#deps.onFailure(this, error)
   }
 
   #failWaiters(error: number): void {

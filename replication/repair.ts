@@ -9,9 +9,9 @@
 import { Backoff } from '../base/backoff.ts'
 import type { Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
-import type { DamagedRange, PartitionLog } from '../log/partition-log.ts'
+import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
 import type { RangeCopy } from '../log/repair/range-copy.ts'
-import type { PartitionParts, ReplicaState } from './role.ts'
+import type { PartitionDeps, ReplicaState } from './role.ts'
 
 const RETRY_MS = 100
 const RETRY_MAX_MS = 5000
@@ -37,7 +37,7 @@ export interface RepairOwner {
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
   /** Ranges that the operator has given up. */
-  readonly skippable: readonly DamagedRange[]
+  readonly skippable: readonly CorruptRange[]
   /** Asks the controller to elect another in-sync replica. */
   handOver(): void
   /** As a follower: drops the log from `offset` on, and fetches it from the leader. */
@@ -46,7 +46,7 @@ export interface RepairOwner {
   onRepaired(): void
 }
 
-type RepairDeps = Pick<PartitionParts, 'clock' | 'logger' | 'probe' | 'readRange' | 'brokerIds'>
+type RepairDeps = Pick<PartitionDeps, 'clock' | 'logger' | 'probe' | 'readRange' | 'brokerIds'>
 
 export class Repair {
   readonly #owner: RepairOwner

@@ -1,4 +1,4 @@
-/** The states and roles of a replica, and what it needs of its node (`PartitionParts`). */
+/** The states and roles of a replica, and what it needs of its node (`PartitionDeps`). */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
@@ -55,7 +55,7 @@ export const NOBODY: Leadership = {
   isr: [],
 }
 
-export interface PartitionParts {
+export interface PartitionDeps {
   readonly clock: Clock
   readonly turn: Turn
   readonly logger: Logger

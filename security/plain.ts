@@ -11,7 +11,7 @@ import type { Exchange, ScramMechanism, Step } from './mechanisms.ts'
 import {
   credentialOf,
   type ScramCredential,
-  type ScramParts,
+  type ScramDeps,
   saltPassword,
   unknownCredential,
 } from './scram.ts'
@@ -39,7 +39,7 @@ export class PasswordChecks {
     return right !== undefined && timingSafeEqual(right, this.#digestOf(password))
   }
 
-  remember(kept: ScramCredential, password: string, randomBytes: PlainParts['randomBytes']): void {
+  remember(kept: ScramCredential, password: string, randomBytes: PlainDeps['randomBytes']): void {
     this.#secret ??= randomBytes(SECRET_BYTES)
     this.#right.set(kept, this.#digestOf(password))
   }
@@ -66,16 +66,16 @@ export class PasswordChecks {
   }
 }
 
-export interface PlainParts extends Pick<ScramParts, 'secret' | 'randomBytes'> {
+export interface PlainDeps extends Pick<ScramDeps, 'secret' | 'randomBytes'> {
   readonly checks: PasswordChecks
   find(mechanism: ScramMechanism, user: string): ScramCredential | undefined
 }
 
 export class PlainExchange implements Exchange {
-  readonly #parts: PlainParts
+  readonly #deps: PlainDeps
 
-  constructor(parts: PlainParts) {
-    this.#parts = parts
+  constructor(deps: PlainDeps) {
+    this.#deps = deps
   }
 
   async step(message: Buffer): Promise<Step> {
@@ -86,7 +86,7 @@ export class PlainExchange implements Exchange {
     if (actsAs !== '' && actsAs !== user) {
       return { kind: 'refused', reason: 'it asks to act as another user' }
     }
-    const { checks, find } = this.#parts
+    const { checks, find } = this.#deps
     const known = KEPT.map((one) => find(one, user)).find((kept) => kept !== undefined)
     if (known !== undefined && checks.isKnown(known, password)) {
       return { kind: 'done', answer: Buffer.alloc(0), user }
@@ -97,14 +97,14 @@ export class PlainExchange implements Exchange {
   }
 
   async #check(user: string, password: string): Promise<boolean> {
-    const { find, secret, randomBytes } = this.#parts
+    const { find, secret, randomBytes } = this.#deps
     const mechanism = KEPT.find((one) => find(one, user) !== undefined)
     const tried = mechanism ?? 'SCRAM-SHA-512'
     const kept =
       find(tried, user) ?? unknownCredential({ mechanism: tried, secret, randomBytes }, user)
     const made = credentialOf(tried, await saltPassword(tried, password, kept), kept)
     const isRight = timingSafeEqual(made.storedKey, kept.storedKey) && mechanism !== undefined
-    if (isRight) this.#parts.checks.remember(kept, password, randomBytes)
+    if (isRight) this.#deps.checks.remember(kept, password, randomBytes)
     return isRight
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHmac, randomBytes } from 'node:crypto'
 import type { ScramMechanism, Step } from './mechanisms.ts'
-import { credentialOf, ScramExchange, type ScramParts, saltPassword } from './scram.ts'
+import { credentialOf, type ScramDeps, ScramExchange, saltPassword } from './scram.ts'
 import { ScramClient, ScramKeys } from './scram-client.ts'
 
 const MECHANISMS: readonly ScramMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
@@ -16,12 +16,12 @@ async function partsWith(mechanism: ScramMechanism, users: Readonly<Record<strin
     known.set(name, credentialOf(mechanism, key, salted))
   }
   const find = (user: string) => known.get(user)
-  return { mechanism, find, secret: SECRET, randomBytes } satisfies ScramParts
+  return { mechanism, find, secret: SECRET, randomBytes } satisfies ScramDeps
 }
 
-async function logIn(parts: ScramParts, user: string, password: string) {
-  const client = new ScramClient({ mechanism: parts.mechanism, user, password }, randomBytes)
-  const exchange = new UserExchange(parts)
+async function logIn(deps: ScramDeps, user: string, password: string) {
+  const client = new ScramClient({ mechanism: deps.mechanism, user, password }, randomBytes)
+  const exchange = new UserExchange(deps)
   const offer = answerOf(exchange.step(client.first()))
   const end = exchange.step(await client.last(offer))
   return { offer: offer.toString(), end, client }
@@ -57,9 +57,9 @@ describe('security/scram', () => {
   for (const mechanism of MECHANISMS) {
     it(`lets in who knows the password (${mechanism})`, async () => {
       const names = ['alice', 'User:*', 'a,b=c', 'Ünïcödé 名前']
-      const parts = await partsWith(mechanism, Object.fromEntries(names.map((one) => [one, 'pw'])))
+      const deps = await partsWith(mechanism, Object.fromEntries(names.map((one) => [one, 'pw'])))
       for (const name of names) {
-        const { end, client } = await logIn(parts, name, 'pw')
+        const { end, client } = await logIn(deps, name, 'pw')
         assert.equal(end.kind === 'done' && end.user, name)
         assert.ok(client.isProof(answerOf(end)))
       }
@@ -67,11 +67,11 @@ describe('security/scram', () => {
   }
 
   it('shows no difference between an unknown user and a wrong password', async () => {
-    const parts = await partsWith('SCRAM-SHA-512', { alice: 'right' })
+    const deps = await partsWith('SCRAM-SHA-512', { alice: 'right' })
     const shape = /^r=[^,]{64},s=([^,]{32}),i=4096$/
     const saltOf = (offer: string) => shape.exec(offer)?.[1]
-    const known = [await logIn(parts, 'alice', 'x'), await logIn(parts, 'alice', 'x')]
-    const unknown = [await logIn(parts, 'nobody', 'x'), await logIn(parts, 'nobody', 'x')]
+    const known = [await logIn(deps, 'alice', 'x'), await logIn(deps, 'alice', 'x')]
+    const unknown = [await logIn(deps, 'nobody', 'x'), await logIn(deps, 'nobody', 'x')]
     for (const [one, other] of [known, unknown]) {
       assert.deepEqual(one!.end, { kind: 'refused', reason: WRONG })
       assert.deepEqual(other!.end, one!.end)
@@ -82,8 +82,8 @@ describe('security/scram', () => {
   })
 
   it('takes the last message of librdkafka before 2.6.1, which repeats the nonce', async () => {
-    const parts = await partsWith('SCRAM-SHA-256', { alice: 'pw' })
-    const credential = parts.find('alice')!
+    const deps = await partsWith('SCRAM-SHA-256', { alice: 'pw' })
+    const credential = deps.find('alice')!
     const key = await saltPassword('SCRAM-SHA-256', 'pw', credential)
     for (const [prefix, binding, isTaken] of [
       ['abc', 'biws', true],
@@ -92,7 +92,7 @@ describe('security/scram', () => {
       ['ab', 'biws', false],
       ['', 'eSws', false], // the channel binding does not match the first message
     ] as const) {
-      const exchange = new UserExchange(parts)
+      const exchange = new UserExchange(deps)
       const offer = answerOf(exchange.step(Buffer.from('n,,n=alice,r=abc'))).toString()
       const withoutProof = `c=${binding},r=${prefix}${/r=([^,]+)/.exec(offer)![1]}`
       const proof = proofOf(key, credential.storedKey, `n=alice,r=abc,${offer},${withoutProof}`)
@@ -102,33 +102,33 @@ describe('security/scram', () => {
   })
 
   it('lets a client derive its keys once, as long as the salt stays', async () => {
-    const parts = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
+    const deps = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
     const login = { mechanism: 'SCRAM-SHA-512', user: 'alice', password: 'pw' } as const
     const keys = new ScramKeys()
-    const enter = async (known: typeof parts) => {
+    const enter = async (known: typeof deps) => {
       const exchange = new UserExchange(known)
       const client = new ScramClient(login, randomBytes, keys)
       const end = exchange.step(await client.last(answerOf(exchange.step(client.first()))))
       assert.equal(end.kind, 'done')
     }
-    await enter(parts)
-    const salted = { salt: parts.find('alice')!.salt, iterations: parts.find('alice')!.iterations }
+    await enter(deps)
+    const salted = { salt: deps.find('alice')!.salt, iterations: deps.find('alice')!.iterations }
     const made = keys.of(login, salted)
-    await enter(parts)
+    await enter(deps)
     assert.equal(keys.of(login, salted), made)
     assert.notEqual(keys.of({ ...login, password: 'other' }, salted), made)
     await enter(await partsWith('SCRAM-SHA-512', { alice: 'pw' }))
   })
 
   it('refuses a proof of another login, and one for other bindings', async () => {
-    const parts = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
+    const deps = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
     const client = new ScramClient(
       { mechanism: 'SCRAM-SHA-512', user: 'alice', password: 'pw' },
       randomBytes,
     )
-    const exchange = new UserExchange(parts)
+    const exchange = new UserExchange(deps)
     const last = await client.last(answerOf(exchange.step(client.first())))
-    const again = new UserExchange(parts)
+    const again = new UserExchange(deps)
     again.step(client.first())
     assert.equal(again.step(last).kind, 'refused')
     const bound = Buffer.from(last.toString().replace('c=biws', 'c=eSws'))
@@ -136,26 +136,26 @@ describe('security/scram', () => {
   })
 
   it('lets in by a delegation token, as its owner and until its end', async () => {
-    const parts = await partsWith('SCRAM-SHA-512', { token1: 'hmac' })
-    const token = { owner: 'alice', endsAtMs: 77, credential: parts.find('token1')! }
+    const deps = await partsWith('SCRAM-SHA-512', { token1: 'hmac' })
+    const token = { owner: 'alice', endsAtMs: 77, credential: deps.find('token1')! }
     const findToken = async (id: string) => (id === 'token1' ? token : undefined)
     const find = () => undefined
-    const logIn = async (user: string, given: typeof parts & Partial<ScramParts>) => {
+    const logIn = async (user: string, given: typeof deps & Partial<ScramDeps>) => {
       const exchange = new ScramExchange(given)
       const login = { mechanism: 'SCRAM-SHA-512', user, password: 'hmac', isToken: true } as const
       const client = new ScramClient(login, randomBytes)
       const offer = await exchange.step(client.first())
       return exchange.step(await client.last(answerOf(offer)))
     }
-    const end = await logIn('token1', { ...parts, find, findToken })
+    const end = await logIn('token1', { ...deps, find, findToken })
     assert.ok(end.kind === 'done')
     assert.deepEqual([end.user, end.endsAtMs, end.isByToken], ['alice', 77, true])
-    assert.equal((await logIn('token2', { ...parts, find, findToken })).kind, 'refused')
-    assert.equal((await logIn('token1', parts)).kind, 'refused', 'a user is no token')
+    assert.equal((await logIn('token2', { ...deps, find, findToken })).kind, 'refused')
+    assert.equal((await logIn('token1', deps)).kind, 'refused', 'a user is no token')
   })
 
   it('refuses what is malformed, and who wants to act as another', async () => {
-    const parts = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
+    const deps = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
     for (const first of [
       '',
       'n,,n=alice',
@@ -166,9 +166,9 @@ describe('security/scram', () => {
       'n,,m=x,n=alice,r=abc',
       'n,,n=alice,r=abc,tokenauth=1',
     ]) {
-      assert.equal(new UserExchange(parts).step(Buffer.from(first)).kind, 'refused', first)
+      assert.equal(new UserExchange(deps).step(Buffer.from(first)).kind, 'refused', first)
     }
-    const exchange = new UserExchange(parts)
+    const exchange = new UserExchange(deps)
     const offer = answerOf(exchange.step(Buffer.from('n,,n=alice,r=abc'))).toString()
     const nonce = /r=([^,]+)/.exec(offer)![1]
     for (const last of [

@@ -77,7 +77,7 @@ export interface TokenLogin {
 export const hmacOfToken = (secret: string, id: string): Buffer =>
   createHmac('sha512', secret).update(id).digest()
 
-export interface ScramParts {
+export interface ScramDeps {
   readonly mechanism: ScramMechanism
   /** Returns a user's credential, or undefined if the user does not exist. */
   find(user: string): ScramCredential | undefined
@@ -96,11 +96,11 @@ const LAST = /^(c=([^,]+),r=([\x21-\x2b\x2d-\x7e]+)),p=([A-Za-z0-9+/]+={0,2})$/
 
 /** The server side of one SCRAM exchange. */
 export class ScramExchange implements Exchange {
-  readonly #parts: ScramParts
+  readonly #deps: ScramDeps
   #offer: Offer | undefined
 
-  constructor(parts: ScramParts) {
-    this.#parts = parts
+  constructor(deps: ScramDeps) {
+    this.#deps = deps
   }
 
   step(message: Buffer): Step | Promise<Step> {
@@ -118,8 +118,8 @@ export class ScramExchange implements Exchange {
       return refused('it asks to act as another user')
     }
     const offer = { flag, actsAs, bare: bare!, user, clientNonce: clientNonce! }
-    if (isToken === undefined) return this.#offerTo(offer, this.#parts.find(user))
-    const found = this.#parts.findToken?.(user) ?? Promise.resolve(undefined)
+    if (isToken === undefined) return this.#offerTo(offer, this.#deps.find(user))
+    const found = this.#deps.findToken?.(user) ?? Promise.resolve(undefined)
     return found.then((token) => this.#offerTo(offer, token?.credential, token))
   }
 
@@ -128,8 +128,8 @@ export class ScramExchange implements Exchange {
     credential: ScramCredential | undefined,
     token?: TokenLogin,
   ): Step {
-    const shown = credential ?? unknownCredential(this.#parts, user)
-    const nonce = clientNonce + this.#parts.randomBytes(NONCE_BYTES).toString('base64')
+    const shown = credential ?? unknownCredential(this.#deps, user)
+    const nonce = clientNonce + this.#deps.randomBytes(NONCE_BYTES).toString('base64')
     const answer = `r=${nonce},s=${shown.salt.toString('base64')},i=${shown.iterations}`
     const binding = Buffer.from(`${flag},${actsAs === undefined ? '' : `a=${actsAs}`},`)
     this.#offer = {
@@ -154,7 +154,7 @@ export class ScramExchange implements Exchange {
       return refused('its last SCRAM message belongs to another login')
     }
     if (binding !== offer.binding) return refused('its SCRAM messages contradict each other')
-    const { hash, keyBytes } = SCRAM[this.#parts.mechanism]
+    const { hash, keyBytes } = SCRAM[this.#deps.mechanism]
     const { storedKey, serverKey } = offer.credential
     const signed = `${offer.signed},${withoutProof}`
     const signature = hmac(hash, storedKey, signed)
@@ -198,7 +198,7 @@ const refused = (reason: string): Step => ({ kind: 'refused', reason })
  * node, which prevents user enumeration, and the keys match no password.
  */
 export function unknownCredential(
-  { mechanism, secret, randomBytes }: Omit<ScramParts, 'find'>,
+  { mechanism, secret, randomBytes }: Omit<ScramDeps, 'find'>,
   user: string,
 ): ScramCredential {
   const { keyBytes } = SCRAM[mechanism]

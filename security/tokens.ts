@@ -21,7 +21,7 @@ export interface TokenOptions {
   readonly refreshMs: number
 }
 
-export interface TokenParts {
+export interface TokenDeps {
   readonly clock: Clock
   /** The HTTP client, which tests replace. */
   readonly fetch: typeof fetch
@@ -66,19 +66,19 @@ export function faultOfUrl(text: string): string | undefined {
 
 export class TokenVerifier {
   readonly #options: TokenOptions
-  readonly #parts: TokenParts
+  readonly #deps: TokenDeps
   #keys: Promise<RemoteJWKSet> | undefined
   #fetchedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: TokenOptions, parts: TokenParts) {
+  constructor(options: TokenOptions, deps: TokenDeps) {
     this.#options = options
-    this.#parts = parts
+    this.#deps = deps
   }
 
   /** Verifies a token and returns its user and expiry time. Throws `TokenRefused`. */
   async verify(token: string): Promise<VerifiedToken> {
     const { issuer, audiences, userClaim, skewSeconds } = this.#options
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     const { jwtVerify } = await import('jose')
     let claims: JWTPayload
     try {
@@ -108,11 +108,11 @@ export class TokenVerifier {
     const found = this.#keys
     try {
       const keys = await found
-      const ageMs = this.#parts.clock.monotonicMs() - this.#fetchedAtMs
+      const ageMs = this.#deps.clock.monotonicMs() - this.#fetchedAtMs
       if (ageMs > this.#options.refreshMs) {
         // Concurrent callers share one fetch. A failed fetch does not reset the age of the keys.
         const reload = keys.reload().then(() => {
-          this.#fetchedAtMs = this.#parts.clock.monotonicMs()
+          this.#fetchedAtMs = this.#deps.clock.monotonicMs()
         })
         if (ageMs > this.#options.refreshMs + KEPT_MS) await reload
         else reload.catch(() => {})
@@ -131,7 +131,7 @@ export class TokenVerifier {
       timeoutDuration: FETCH_MS,
       cooldownDuration: COOLDOWN_MS,
       cacheMaxAge: Number.POSITIVE_INFINITY,
-      [customFetch]: this.#parts.fetch,
+      [customFetch]: this.#deps.fetch,
     })
   }
 
@@ -139,7 +139,7 @@ export class TokenVerifier {
     const { issuer } = this.#options
     const url = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`
     const signal = AbortSignal.timeout(FETCH_MS)
-    const response = await this.#parts.fetch(url, { redirect: 'error', signal })
+    const response = await this.#deps.fetch(url, { redirect: 'error', signal })
     if (response.status !== 200) throw new Error(`${url} answers ${response.status}`)
     const found = (await response.json()) as { issuer?: unknown; jwks_uri?: unknown }
     if (found.issuer !== issuer) throw new Error(`${url} is of another issuer`)

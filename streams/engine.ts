@@ -15,7 +15,7 @@ import type { CommittedStore, Kept } from './state/committed-store.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
 import type { Activity } from './watchdog/activity.ts'
 
-export interface EngineParts {
+export interface EngineDeps {
   readonly clock: Clock
   readonly activity: Activity
   /** Logs a message for the user. */
@@ -69,13 +69,13 @@ const FIRST_PAUSE_MS = 100
 const PAUSE_MS_MAX = 30_000
 /** A handler call that takes longer than this is reported as slow. */
 const SLOW_MS = 30_000
-const LOOK_EVERY_MS = 5000
+const POLL_EVERY_MS = 5000
 /** After running handlers for this long, yield to the event loop for heartbeats and commits. */
 const BUSY_MS_MAX = 50
 
 export class Engine {
   readonly #app: Definition
-  readonly #parts: EngineParts
+  readonly #deps: EngineDeps
   readonly #partitions = new Set<Partition>()
   readonly #places = new PlaceMap<Partition>()
   readonly #lanes: readonly Lanes<Job>[]
@@ -92,15 +92,15 @@ export class Engine {
   #idle: Waiter[] = []
   #watch: Timer | undefined
 
-  constructor(app: Definition, parts: EngineParts) {
+  constructor(app: Definition, deps: EngineDeps) {
     this.#app = app
-    this.#parts = parts
+    this.#deps = deps
     this.#lanes = app.steps.map(({ concurrency }) => {
       return new Lanes<Job>(concurrency, (job) => this.#work(job))
     })
     this.#changelogs = new Map(app.steps.map(({ name }) => [name, changelogOf(app.name, name)]))
     this.#readers = app.steps.map(({ name, from }) => {
-      return parts.activity.numberOf({ name, topic: from.name })
+      return deps.activity.numberOf({ name, topic: from.name })
     })
     app.steps.forEach(({ from }, at) => {
       this.#stepsOf.set(from.name, [...(this.#stepsOf.get(from.name) ?? []), at])
@@ -117,7 +117,7 @@ export class Engine {
 
   /** The handler calls that have been running for at least SLOW_MS. */
   get slow(): SlowFunction[] {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     return [...this.#jobs].flatMap(({ step, entry, sinceMs = nowMs }) => {
       const forMs = nowMs - sinceMs
       return forMs < SLOW_MS ? [] : [{ name: step.name, record: entry.record, forMs }]
@@ -285,7 +285,7 @@ export class Engine {
       } catch (error) {
         if (entry.home.isDropped || entry.home.isFinishing) break
         if (error instanceof UnreadableState) {
-          this.#parts.onFailure(error)
+          this.#deps.onFailure(error)
           break
         }
         if (tries >= step.tries || error instanceof Unreadable) {
@@ -312,7 +312,7 @@ export class Engine {
   #attempt(job: Job): void | Promise<void> {
     const { step, entry } = job
     if (entry.home.isDropped || entry.home.isFinishing) return
-    const { clock, activity } = this.#parts
+    const { clock, activity } = this.#deps
     const attempt = new Attempt(this.#changelogs.get(step.name)!, step, entry)
     const startedMs = clock.monotonicMs()
     job.sinceMs = startedMs
@@ -336,7 +336,7 @@ export class Engine {
     this.#busyMs += forMs
     if (wasYielding || this.#busyMs < BUSY_MS_MAX) return
     for (const lanes of this.#lanes) lanes.pause()
-    this.#parts.clock.soon(() => {
+    this.#deps.clock.soon(() => {
       this.#busyMs = 0
       // Rotate which handler resumes first, so that a slow one does not starve the others.
       this.#firstLanes++
@@ -345,9 +345,9 @@ export class Engine {
   }
 
   async #settle(job: Job, attempt: Attempt, returned: PromiseLike<unknown>): Promise<void> {
-    const { clock, activity } = this.#parts
+    const { clock, activity } = this.#deps
     const { partition, offset } = job.entry.record
-    this.#watch ??= clock.after(LOOK_EVERY_MS, () => this.#look())
+    this.#watch ??= clock.after(POLL_EVERY_MS, () => this.#look())
     const slot = activity.addAwaited(job.reader, partition, offset)
     try {
       await returned
@@ -371,25 +371,25 @@ export class Engine {
 
   #finish(entry: Entry): void {
     entry.left--
-    if (entry.left === 0) this.#parts.onFinished()
+    if (entry.left === 0) this.#deps.onFinished()
   }
 
   #giveUp({ step, entry }: Job, error: RecordError): void {
     if (entry.home.isDropped) return
     if (step.dead === undefined) {
-      this.#parts.onFailure(
+      this.#deps.onFailure(
         new Error(`${error.message}. ${whatToDo(error)}`, { cause: error.cause }),
       )
       return
     }
-    this.#parts.say(`${error.message}; it is in ${step.dead} now`)
+    this.#deps.say(`${error.message}; it is in ${step.dead} now`)
     entry.outputs.push(deadLetter(step.dead, entry.record, error))
     this.#finish(entry)
   }
 
   #pause(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#parts.clock.after(delayMs, () => {
+      const timer = this.#deps.clock.after(delayMs, () => {
         this.#pauses.delete(timer)
         resolve()
       })
@@ -401,7 +401,7 @@ export class Engine {
   #tellIdle(): void {
     if (this.#idle.length === 0) return
     // Defer the check, because follow-up work starts within the same turn of the event loop.
-    this.#parts.clock.soon(() => {
+    this.#deps.clock.soon(() => {
       const running = [...this.#jobs].filter(({ sinceMs }) => sinceMs !== undefined)
       const isBusy = ({ of }: Waiter) => {
         return running.some(({ entry }) => of === undefined || of.has(entry.home))
@@ -414,19 +414,19 @@ export class Engine {
 
   /** Logs a warning for each slow handler call. */
   #look(): void {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     for (const job of this.#jobs) {
       if (job.sinceMs === undefined || job.isNamed || nowMs - job.sinceMs < SLOW_MS) continue
       job.isNamed = true
       const { topic, partition, offset } = job.entry.record
-      this.#parts.say(
+      this.#deps.say(
         `${job.step.name} has worked on ${topic}-${partition} offset ${offset} for ` +
           `${Math.round((nowMs - job.sinceMs) / 1000)} s and has not returned: records behind it ` +
           'are processed, but nothing of them is written before it does',
       )
     }
     this.#watch =
-      this.#jobs.size === 0 ? undefined : this.#parts.clock.after(LOOK_EVERY_MS, () => this.#look())
+      this.#jobs.size === 0 ? undefined : this.#deps.clock.after(POLL_EVERY_MS, () => this.#look())
   }
 }
 

@@ -8,7 +8,7 @@ import { StorageError } from '../base/errors.ts'
 import type { Random } from '../base/random.ts'
 import type { Place } from './engine.ts'
 
-export interface IdentityParts {
+export interface IdentityDeps {
   readonly disk: Disk
   readonly random: Random
   /** The root state directory, shared by all applications. */
@@ -31,16 +31,16 @@ export class Identity {
   readonly id: string
   /** The partitions assigned to this instance before it restarted. */
   readonly had: readonly Place[]
-  readonly #parts: IdentityParts
+  readonly #deps: IdentityDeps
   #path: string | undefined
   #lock: DiskLock | undefined
   #keeping: Promise<void> = Promise.resolve()
 
-  constructor(parts: IdentityParts) {
-    this.#parts = parts
+  constructor(deps: IdentityDeps) {
+    this.#deps = deps
     const kept = this.#take()
-    const isSame = kept !== undefined && kept.host === parts.host
-    this.id = isSame ? kept.id : parts.random.bytes(ID_BYTES).toString('hex')
+    const isSame = kept !== undefined && kept.host === deps.host
+    this.id = isSame ? kept.id : deps.random.bytes(ID_BYTES).toString('hex')
     this.had = kept?.share ?? []
   }
 
@@ -50,10 +50,10 @@ export class Identity {
   keep(share: readonly Place[]): Promise<void> {
     const path = this.#path
     if (path === undefined) return Promise.resolve()
-    const kept: Kept = { id: this.id, host: this.#parts.host, share }
+    const kept: Kept = { id: this.id, host: this.#deps.host, share }
     this.#keeping = this.#keeping.then(async () => {
       try {
-        await this.#parts.disk.replaceFile(path, Buffer.from(JSON.stringify(kept)))
+        await this.#deps.disk.replaceFile(path, Buffer.from(JSON.stringify(kept)))
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
       }
@@ -73,7 +73,7 @@ export class Identity {
   }
 
   #take(): Kept | undefined {
-    const { disk, root, app } = this.#parts
+    const { disk, root, app } = this.#deps
     const folder = `${root}/${app}/processes`
     try {
       disk.makeDirectory(folder)

@@ -14,7 +14,7 @@ import { MemoryStore } from './state/memory-store.ts'
 import { allReadersOf, type Definition } from './step.ts'
 import { Activity } from './watchdog/activity.ts'
 
-export interface WorkParts {
+export interface WorkDeps {
   readonly clock: Clock
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
@@ -53,18 +53,18 @@ export class Work {
   /** The topics that operators read. */
   readonly #flowing: ReadonlySet<string>
 
-  constructor(app: Definition, parts: WorkParts) {
+  constructor(app: Definition, deps: WorkDeps) {
     const activity = new Activity(allReadersOf(app))
     this.activity = activity
-    this.#engine = new Engine(app, { ...parts, activity })
+    this.#engine = new Engine(app, { ...deps, activity })
     const sources = app.parts.flatMap((part) => part.sources)
     this.#flowing = new Set(sources.map(({ source }) => source!.topic.name))
     this.queries = new Queries({
       committed: (store) => this.#tasks.committed(store),
-      partitionCount: (store) => parts.partitionCount(store.changelog),
+      partitionCount: (store) => deps.partitionCount(store.changelog),
     })
     this.#tasks = new Tasks(app.name, app.parts, {
-      ...parts,
+      ...deps,
       activity,
       onChange: (store, changes) => this.queries.onChange(store, changes),
     })

@@ -17,7 +17,7 @@ import {
 } from '../rpc.ts'
 
 /** How long the contents of the file are cached. */
-const LOOK_AGAIN_MS = 20
+const POLL_AGAIN_MS = 20
 
 /**
  * The blocked addresses, read from a file with one 'host:port' per line. A missing file is empty.
@@ -33,7 +33,7 @@ export class CutList {
 
   has(address: string): boolean {
     const nowMs = performance.now()
-    if (nowMs - this.#lookedMs >= LOOK_AGAIN_MS) {
+    if (nowMs - this.#lookedMs >= POLL_AGAIN_MS) {
       this.#lookedMs = nowMs
       this.#addresses = new Set(this.#read().split('\n'))
     }

@@ -14,7 +14,7 @@ import { isIP, type LookupFunction } from 'node:net'
 export type { LookupAddress } from 'node:dns'
 
 /** A hosts file or a nearby DNS server responds within this time. */
-const PATIENCE_MS = 250
+const WAIT_LIMIT_MS = 250
 const SERVER_TIMEOUT_MS = 1000
 
 export interface Directory {
@@ -53,7 +53,7 @@ export class Names implements Directory {
         })
         return other
       }
-      const timer = setTimeout(askOther, PATIENCE_MS)
+      const timer = setTimeout(askOther, WAIT_LIMIT_MS)
       this.#askSystem(host).then(answered, (error: NodeJS.ErrnoException) => {
         clearTimeout(timer)
         if (error.code === 'ENOTFOUND') reject(error)

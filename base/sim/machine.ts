@@ -154,12 +154,12 @@ export class Wire {
   #isScheduled = false
 
   constructor(
-    parts: { readonly scheduler: Scheduler; readonly links: Links },
+    deps: { readonly scheduler: Scheduler; readonly links: Links },
     ends: { readonly from: Machine; readonly to: Machine },
     options: WireOptions,
   ) {
-    this.#scheduler = parts.scheduler
-    this.#links = parts.links
+    this.#scheduler = deps.scheduler
+    this.#links = deps.links
     this.#from = ends.from
     this.#to = ends.to
     this.#options = options

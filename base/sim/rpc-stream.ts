@@ -9,7 +9,7 @@ export const SILENCE_US = 900_000
 
 const UNREACHED: RpcStreamHandler = { onMessage() {}, onDrain() {}, onClose() {} }
 
-export interface StreamParts {
+export interface StreamDeps {
   readonly scheduler: Scheduler
   readonly links: Links
   /** Every open stream end in the simulation. */
@@ -18,7 +18,7 @@ export interface StreamParts {
 
 export class StreamEnd implements RpcStream {
   readonly remote: string
-  readonly #parts: StreamParts
+  readonly #deps: StreamDeps
   readonly #process: SimProcess
   readonly #to: Machine
   readonly #wire: Wire
@@ -33,23 +33,23 @@ export class StreamEnd implements RpcStream {
 
   /** `owner` is the set of the server or peer that holds this end while it is open. */
   constructor(
-    parts: StreamParts,
+    deps: StreamDeps,
     process: SimProcess,
     to: { readonly machine: Machine; readonly remote: string },
     owner: Set<StreamEnd>,
   ) {
-    this.#parts = parts
+    this.#deps = deps
     this.#process = process
     this.#to = to.machine
     this.remote = to.remote
     this.#owner = owner
     this.#wire = new Wire(
-      parts,
+      deps,
       { from: process.machine, to: to.machine },
       { label: 'rpc', giveUpUs: SILENCE_US, onGiveUp: () => this.close(this.#unavailable()) },
     )
     this.#forget = process.atEnd((how) => this.#processEnded(how))
-    parts.ends.add(this)
+    deps.ends.add(this)
     owner.add(this)
   }
 
@@ -69,7 +69,7 @@ export class StreamEnd implements RpcStream {
   send(message: Uint8Array): boolean {
     if (this.#isClosed || this.#isEndSent) return false
     this.#windowUsed += message.length
-    if (this.#parts.links.drawLoss()) {
+    if (this.#deps.links.drawLoss()) {
       this.#wire.send(() => this.#peer?.close(this.#unavailable()))
       this.close(this.#unavailable())
       return false
@@ -112,7 +112,7 @@ export class StreamEnd implements RpcStream {
     this.#process.run(() => {
       this.#peer?.left(message.length)
       if (this.#isClosed) return
-      this.#parts.scheduler.note('rpc bytes', message.length)
+      this.#deps.scheduler.note('rpc bytes', message.length)
       this.#handler.onMessage(Buffer.from(message))
     })
   }
@@ -136,7 +136,7 @@ export class StreamEnd implements RpcStream {
   }
 
   breakIfSilent(): void {
-    const { links } = this.#parts
+    const { links } = this.#deps
     const own = this.#process.machine
     const isSilent =
       this.#wire.isStalled ||
@@ -154,7 +154,7 @@ export class StreamEnd implements RpcStream {
   close(error: RpcError | undefined): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#parts.ends.delete(this)
+    this.#deps.ends.delete(this)
     this.#owner.delete(this)
     this.#forget()
     this.#later('rpc close', () => this.#handler.onClose(error))
@@ -172,6 +172,6 @@ export class StreamEnd implements RpcStream {
   }
 
   #later(label: string, run: () => void): void {
-    this.#parts.scheduler.after(0, label, () => this.#process.run(run))
+    this.#deps.scheduler.after(0, label, () => this.#process.run(run))
   }
 }

@@ -14,7 +14,7 @@ import {
 } from '../rpc.ts'
 import { type Links, Machine, type SimProcess, Wire } from './machine.ts'
 import type { Fabric } from './network.ts'
-import { SILENCE_US, StreamEnd, type StreamParts } from './rpc-stream.ts'
+import { SILENCE_US, type StreamDeps, StreamEnd } from './rpc-stream.ts'
 import type { Scheduler } from './scheduler.ts'
 
 interface Serving {
@@ -29,7 +29,7 @@ interface Address {
 }
 
 /** The servers and streams of one simulation. */
-export class RpcFabric implements StreamParts {
+export class RpcFabric implements StreamDeps {
   readonly scheduler: Scheduler
   readonly links: Links
   readonly ends = new Set<StreamEnd>()

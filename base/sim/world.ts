@@ -123,7 +123,7 @@ export interface SimCopy {
   readonly stores: SimKvCopy
 }
 
-interface HostParts {
+interface HostDeps {
   readonly scheduler: Scheduler
   readonly random: SimRandom
   readonly links: Links
@@ -140,17 +140,17 @@ export class SimHost {
   /** The log lines of all processes that have run on this machine. */
   readonly logLines: SimLogLine[] = []
   readonly #machine: Machine
-  readonly #parts: HostParts
+  readonly #deps: HostDeps
   #process: SimProcess | undefined
   #world: SimNodeWorld | undefined
   #bootCount = 0
   #clockOffsetMs = 0
   #clockSkew = 0
 
-  constructor(machine: Machine, parts: HostParts) {
+  constructor(machine: Machine, deps: HostDeps) {
     this.#machine = machine
-    this.#parts = parts
-    const { random, scheduler, ignoresCase } = parts
+    this.#deps = deps
+    const { random, scheduler, ignoresCase } = deps
     this.disk = new SimDisk({
       ignoresCase,
       random: random.split('disk'),
@@ -183,7 +183,7 @@ export class SimHost {
     this.#machine.isPowered = true
     this.disk.beginProcess()
     const process = new SimProcess(this.#machine)
-    const random = this.#parts.random.split(`process ${this.#bootCount++}`)
+    const random = this.#deps.random.split(`process ${this.#bootCount++}`)
     const maybes = random.split('maybe')
     const clock = this.#newClock(process)
     this.#process = process
@@ -192,11 +192,11 @@ export class SimHost {
       random: random.split('node'),
       disk: this.disk,
       kv: this.kv,
-      network: new SimNetwork(this.#parts.fabric, process),
-      rpc: new SimRpc(this.#parts.rpc, process),
-      logger: new SimLogger(() => this.#parts.scheduler.nowMs, {}, this.logLines),
+      network: new SimNetwork(this.#deps.fabric, process),
+      rpc: new SimRpc(this.#deps.rpc, process),
+      logger: new SimLogger(() => this.#deps.scheduler.nowMs, {}, this.logLines),
       metrics: new SimMetrics(),
-      maybe: (name) => this.#parts.maybes.ask(name, maybes),
+      maybe: (name) => this.#deps.maybes.ask(name, maybes),
     }
     return this.#world
   }
@@ -205,7 +205,7 @@ export class SimHost {
   holdings(): string[] {
     const process = this.#process
     if (process === undefined || this.#world === undefined) return []
-    const { fabric, rpc } = this.#parts
+    const { fabric, rpc } = this.#deps
     const { pendingTimers } = this.#world.clock
     const connections = [...fabric.endpoints].filter((end) => end.isOf(process)).length
     const streams = [...rpc.ends].filter((end) => end.isOf(process)).length
@@ -227,10 +227,10 @@ export class SimHost {
     let connections = 0
     let longestStream = 0
     if (process === undefined) return { connections, longestStream }
-    for (const end of this.#parts.fabric.endpoints) {
+    for (const end of this.#deps.fabric.endpoints) {
       if (end.isOf(process)) connections += end.queuedBytes()
     }
-    for (const end of this.#parts.rpc.ends) {
+    for (const end of this.#deps.rpc.ends) {
       if (end.isOf(process)) longestStream = Math.max(longestStream, end.unsentBytes)
     }
     return { connections, longestStream }
@@ -243,12 +243,12 @@ export class SimHost {
   /** Simulates SIGSTOP. Has no effect if no process is running. */
   freeze(): void {
     this.#process?.freeze()
-    this.#parts.links.silence()
+    this.#deps.links.silence()
   }
 
   /** SIGCONT. */
   thaw(): void {
-    this.#process?.thaw(this.#parts.scheduler)
+    this.#process?.thaw(this.#deps.scheduler)
   }
 
   /** The machine gets an empty disk. */
@@ -286,7 +286,7 @@ export class SimHost {
     this.#end('power')
     this.disk.powerLoss()
     this.kv.powerLoss()
-    this.#parts.links.silence()
+    this.#deps.links.silence()
   }
 
   /** Sets the offset and drift of the wall clock. Timers are not affected. */
@@ -303,7 +303,7 @@ export class SimHost {
   }
 
   #newClock(process?: SimProcess): SimClock {
-    const clock = new SimClock(this.#parts.scheduler, process, this.name)
+    const clock = new SimClock(this.#deps.scheduler, process, this.name)
     this.#apply(clock)
     return clock
   }

@@ -13,9 +13,9 @@ export function clockSuite(name: string, start: () => ClockUnderTest): void {
     let clock: Clock
     let driver: Driver
     beforeEach(() => {
-      const parts = start()
-      clock = parts.clock
-      driver = parts
+      const deps = start()
+      clock = deps.clock
+      driver = deps
     })
 
     it('tells the wall clock in whole milliseconds of this age', () => {

@@ -5,7 +5,7 @@ import type { Scheduler } from '../sim/scheduler.ts'
 const LIMIT_MS = 5000
 /** The timeout in real time, which is generous to allow for busy machines. */
 const REAL_LIMIT_MS = 120_000
-const LOOK_AGAIN_MS = 1
+const POLL_AGAIN_MS = 1
 
 export interface Driver {
   complete<T>(promise: Promise<T>): Promise<T>
@@ -19,7 +19,7 @@ export function simDriver(scheduler: Scheduler): Driver {
   return {
     complete: (promise) => scheduler.complete(promise),
     until: (condition) => scheduler.runUntil(condition, LIMIT_MS),
-    pause: () => scheduler.runFor(LOOK_AGAIN_MS),
+    pause: () => scheduler.runFor(POLL_AGAIN_MS),
   }
 }
 
@@ -33,5 +33,5 @@ export const realDriver: Driver = {
       await realDriver.pause()
     }
   },
-  pause: () => new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS)),
+  pause: () => new Promise((resolve) => setTimeout(resolve, POLL_AGAIN_MS)),
 }

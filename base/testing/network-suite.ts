@@ -59,61 +59,61 @@ interface Pair {
 
 export function networkSuite(name: string, start: () => NetworkUnderTest): void {
   describe(`base/network ${name}`, () => {
-    let parts: NetworkUnderTest
+    let deps: NetworkUnderTest
     const opened: Pair[] = []
     beforeEach(() => {
-      parts = start()
+      deps = start()
     })
     afterEach(async () => {
       for (const { client, server, listener } of opened.splice(0)) {
         client.connection?.destroy()
         server.connection?.destroy()
-        await parts.complete(listener.close())
-        await parts.until(() => client.closes === 1 && server.closes === 1)
+        await deps.complete(listener.close())
+        await deps.until(() => client.closes === 1 && server.closes === 1)
       }
     })
     const pair = async () => {
-      const made = await connectPair(parts)
+      const made = await connectPair(deps)
       opened.push(made)
       return made
     }
-    bytesTests(() => parts, pair)
-    endTests(() => parts, pair)
-    listenTests(() => parts)
+    bytesTests(() => deps, pair)
+    endTests(() => deps, pair)
+    listenTests(() => deps)
   })
 }
 
-async function connectPair(parts: NetworkUnderTest): Promise<Pair> {
-  const { network, host } = parts
+async function connectPair(deps: NetworkUnderTest): Promise<Pair> {
+  const { network, host } = deps
   const server = new End()
   const client = new End()
-  const listener = await parts.complete(
+  const listener = await deps.complete(
     network.listen({ host, port: 0 }, (connection) => {
       server.connection = connection
       return server
     }),
   )
   const { port } = listener
-  await parts.complete(
+  await deps.complete(
     network.connect({ host, port, timeoutMs: 1000 }, (connection) => {
       client.connection = connection
       return client
     }),
   )
-  await parts.until(() => server.connection !== undefined)
+  await deps.until(() => server.connection !== undefined)
   return { client, server, listener }
 }
 
 type MakePair = () => Promise<Pair>
 
-function bytesTests(parts: () => NetworkUnderTest, pair: MakePair): void {
+function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
   it('carries bytes both ways, in order', async () => {
     const { client, server, listener } = await pair()
     client.connection?.write([Buffer.from('he'), Buffer.from('llo')])
     client.connection?.write([Buffer.from(' there')])
     server.connection?.write([])
     server.connection?.write([Buffer.from('hi')])
-    await parts().until(() => client.text === 'hi' && server.text === 'hello there')
+    await deps().until(() => client.text === 'hi' && server.text === 'hello there')
     assert.equal(server.connection?.localPort, listener.port)
     assert.match(server.connection?.remote ?? '', /:\d+$/)
     assert.ok((server.connection?.remoteAddress.length ?? 0) > 0)
@@ -131,7 +131,7 @@ function bytesTests(parts: () => NetworkUnderTest, pair: MakePair): void {
       }
       return bytes
     })
-    await parts().until(
+    await deps().until(
       () => client.receivedBytes === LARGE_BYTES && server.receivedBytes === LARGE_BYTES,
     )
     assert.ok(server.received.equals(sent[0]!))
@@ -147,13 +147,13 @@ function bytesTests(parts: () => NetworkUnderTest, pair: MakePair): void {
     while ((client.connection?.queuedBytes() ?? 0) < 4 * sent.length && count < 64) {
       client.connection?.write([sent])
       count++
-      await parts().pause()
+      await deps().pause()
     }
     assert.ok((client.connection?.queuedBytes() ?? 0) >= 4 * sent.length, 'back-pressure')
     const drainsBefore = client.drains
     server.connection?.resume()
-    await parts().until(() => server.receivedBytes === count * sent.length)
-    await parts().until(() => client.drains > drainsBefore)
+    await deps().until(() => server.receivedBytes === count * sent.length)
+    await deps().until(() => client.drains > drainsBefore)
     assert.equal(client.connection?.queuedBytes(), 0)
   })
 
@@ -167,19 +167,19 @@ function bytesTests(parts: () => NetworkUnderTest, pair: MakePair): void {
       void Promise.resolve().then(() => server.connection?.resume())
     }
     client.connection?.write([Buffer.alloc(total)])
-    await parts().until(() => server.receivedBytes === total)
+    await deps().until(() => server.receivedBytes === total)
     assert.ok(pauses > 0)
   })
 }
 
-function endTests(parts: () => NetworkUnderTest, pair: MakePair): void {
+function endTests(deps: () => NetworkUnderTest, pair: MakePair): void {
   it('delivers everything before a clean end, on both ends', async () => {
     const { client, server } = await pair()
     client.connection?.write([Buffer.alloc(500_000, 1)])
     client.connection?.end()
     client.connection?.end()
     client.connection?.write([Buffer.from('too late')])
-    await parts().until(() => server.closes === 1 && client.closes === 1)
+    await deps().until(() => server.closes === 1 && client.closes === 1)
     assert.equal(server.receivedBytes, 500_000)
     assert.equal(server.error, undefined)
     assert.equal(client.error, undefined)
@@ -192,7 +192,7 @@ function endTests(parts: () => NetworkUnderTest, pair: MakePair): void {
     server.connection?.destroy()
     server.connection?.destroy()
     assert.equal(server.closes, 0, 'later')
-    await parts().until(() => server.closes === 1 && client.closes === 1)
+    await deps().until(() => server.closes === 1 && client.closes === 1)
     assert.equal(server.error, undefined)
     client.connection?.write([Buffer.from('x')])
     client.connection?.end()
@@ -202,7 +202,7 @@ function endTests(parts: () => NetworkUnderTest, pair: MakePair): void {
   it('tells why it was destroyed', async () => {
     const { client, server } = await pair()
     server.connection?.destroy(new Error('the frame is too long'))
-    await parts().until(() => server.closes === 1 && client.closes === 1)
+    await deps().until(() => server.closes === 1 && client.closes === 1)
     assert.equal(server.error?.message, 'the frame is too long')
   })
 
@@ -210,17 +210,17 @@ function endTests(parts: () => NetworkUnderTest, pair: MakePair): void {
     const { client, server } = await pair()
     server.onChunk = () => server.connection?.destroy()
     client.connection?.write([Buffer.alloc(1_000_000)])
-    await parts().until(() => server.closes === 1 && client.closes === 1)
+    await deps().until(() => server.closes === 1 && client.closes === 1)
   })
 }
 
-function listenTests(parts: () => NetworkUnderTest): void {
+function listenTests(deps: () => NetworkUnderTest): void {
   const refuse = (): ConnectionHandler => {
     throw new Error('nobody should come')
   }
 
   it('refuses a port that is taken, in one sentence', async () => {
-    const { network, host, complete } = parts()
+    const { network, host, complete } = deps()
     const listener = await complete(network.listen({ host, port: 0 }, refuse))
     const { port } = listener
     await assert.rejects(complete(network.listen({ host, port }, refuse)), (error: unknown) => {
@@ -237,7 +237,7 @@ function listenTests(parts: () => NetworkUnderTest): void {
   })
 
   it('rejects a connection that nobody accepts', async () => {
-    const { network, host, complete } = parts()
+    const { network, host, complete } = deps()
     const listener = await complete(network.listen({ host, port: 0 }, refuse))
     const { port } = listener
     await complete(listener.close())
@@ -248,11 +248,11 @@ function listenTests(parts: () => NetworkUnderTest): void {
   })
 
   it('lets accepted connections live when it stops to listen', async () => {
-    const { client, server, listener } = await connectPair(parts())
-    await parts().complete(listener.close())
+    const { client, server, listener } = await connectPair(deps())
+    await deps().complete(listener.close())
     client.connection?.write([Buffer.from('still here')])
-    await parts().until(() => server.text === 'still here')
+    await deps().until(() => server.text === 'still here')
     client.connection?.end()
-    await parts().until(() => server.closes === 1 && client.closes === 1)
+    await deps().until(() => server.closes === 1 && client.closes === 1)
   })
 }

@@ -7,11 +7,11 @@ import { SILENT } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { Audit } from '../../kafka/audit.ts'
-import { CheckedRights } from '../../kafka/client-permissions.ts'
+import { CheckedAcls } from '../../kafka/client-permissions.ts'
 import { replay } from '../../metadata/image/apply.ts'
 import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
 import { decideCreateAcls } from '../../metadata/security/acls.ts'
-import { NodeRights } from '../../node/adapters/image-authorizer.ts'
+import { ImageAuthorizer } from '../../node/adapters/image-authorizer.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
 import type { Figures } from '../rows.ts'
 
@@ -47,12 +47,12 @@ export async function rightsRow(): Promise<Figures> {
   }
   const before = heapBytes()
   for (let from = 0; from < ACLS; from += PER_REQUEST) create(from, PER_REQUEST)
-  const port = new NodeRights(quorum, { superUsers: new Set(), allowsWithoutAcl: false })
+  const port = new ImageAuthorizer(quorum, { superUsers: new Set(), allowsWithoutAcl: false })
   const firstMs = timeMs(() => port.epoch())
   const heapMb = (heapBytes() - before) / 1e6
   const audit = new Audit(realClock, SILENT)
   const clientOf = (user: number) =>
-    new CheckedRights(port, audit, { principal: `User:user-${user}`, host: '10.0.0.1' })
+    new CheckedAcls(port, audit, { principal: `User:user-${user}`, host: '10.0.0.1' })
 
   const names = Array.from({ length: TOPICS }, (_, i) => `topic-${7 + i * USERS}`)
   const client = clientOf(7)

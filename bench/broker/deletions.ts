@@ -45,10 +45,10 @@ export async function deletionsRow(context: RowContext, load: Load): Promise<Fig
   const { options } = context.target
   const properties = { ...options.properties, ...PROPERTIES }
   const server = await prepareServer({ ...options, properties })
-  const parts = { network: realNetwork, clock: realClock }
+  const deps = { network: realNetwork, clock: realClock }
   const { kafka: port } = server.ports
   const bootstrap = [server.bootstrap]
-  const client = new Cluster(parts, { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS })
+  const client = new Cluster(deps, { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS })
   const remove = (names: readonly string[]) => removeTopics(client, names)
   const fill = async () => {
     await makeTopic(port, { ...LARGE, configs: { 'segment.bytes': String(SEGMENT_BYTES) } })

@@ -14,7 +14,7 @@ import type { LoadJob } from './load.ts'
 const VERSION = 12
 const CLIENT_ID = 'bench'
 /** As the Java consumer has it. */
-const ANSWER_BYTES_MAX = 50 * 1024 * 1024
+const RESPONSE_BYTES_MAX = 50 * 1024 * 1024
 
 /** What the load generator is told. */
 export interface ConsumerOwner {
@@ -69,7 +69,7 @@ export class Consumer {
       fetchFrame({
         maxWaitMs: 500,
         minBytes: 1,
-        maxBytes: ANSWER_BYTES_MAX,
+        maxBytes: RESPONSE_BYTES_MAX,
         isolationLevel: 0,
         topics: [{ topic, partitions }],
         forgottenTopicsData: [],

@@ -25,8 +25,8 @@ export async function withGroup<T>(
 ): Promise<T> {
   const group = await ServerGroup.start({ ...target.options, count: NODES })
   const bootstrap = group.nodes.map((node) => node.bootstrap)
-  const parts = { network: realNetwork, clock: realClock }
-  const observer = new Cluster(parts, { bootstrap, clientId: 'observer', timeoutMs: 5000 })
+  const deps = { network: realNetwork, clock: realClock }
+  const observer = new Cluster(deps, { bootstrap, clientId: 'observer', timeoutMs: 5000 })
   try {
     return await run(group, observer)
   } finally {

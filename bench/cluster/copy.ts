@@ -17,7 +17,7 @@ import type { Figures, RowContext } from '../rows.ts'
 
 const PARTITIONS = 6
 const TIMEOUT_MS = 60_000
-const LOOK_AGAIN_MS = 20
+const POLL_AGAIN_MS = 20
 
 type Load = Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'>
 
@@ -62,7 +62,7 @@ async function copy(
     topics: [{ name, partitions: wanted }],
   })
   if (answer.errorCode !== 0) throw new Error(`the copy was refused with ${answer.errorCode}`)
-  while (await isCopying(cluster)) await sleep(LOOK_AGAIN_MS)
+  while (await isCopying(cluster)) await sleep(POLL_AGAIN_MS)
   const tookSeconds = (performance.now() - beganMs) / 1000
   return {
     'MB/s': filled.bytes / 1e6 / tookSeconds,

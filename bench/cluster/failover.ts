@@ -170,9 +170,9 @@ async function measureOne(
 /** `count` faults of whoever leads the writer's partition; every other one of the controller too. */
 async function faults(group: ServerGroup, fault: Fault, count: number): Promise<Found[]> {
   const bootstrap = group.nodes.map((node) => node.bootstrap)
-  const parts = { network: realNetwork, clock: realClock }
+  const deps = { network: realNetwork, clock: realClock }
   const clientOf = (clientId: string, timeoutMs: number) =>
-    new Cluster(parts, { bootstrap, clientId, timeoutMs })
+    new Cluster(deps, { bootstrap, clientId, timeoutMs })
   const observer = clientOf('observer', OBSERVER_TIMEOUT_MS)
   const own = clientOf('failover', WRITER_TIMEOUT_MS)
   const writer = new Writer(own)

@@ -21,7 +21,7 @@ const NODES = 3
 /** Kafka refuses a request that makes more than 10,000 records of metadata. */
 const KAFKA_REQUESTS = 4
 const GIVE_UP_MS = 180_000
-const LOOK_AGAIN_MS = 100
+const POLL_AGAIN_MS = 100
 /** What follows a change, on nodes that have much to do. */
 const SETTLE_MS = 3000
 
@@ -56,8 +56,8 @@ export async function manyReplicasRow({ target }: RowContext, shape: Shape): Pro
     }),
   })
   const bootstrap = group.nodes.map((node) => node.bootstrap)
-  const parts = { network: realNetwork, clock: realClock }
-  const observer = new Cluster(parts, { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS })
+  const deps = { network: realNetwork, clock: realClock }
+  const observer = new Cluster(deps, { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS })
   try {
     return await measure(group, observer, shape)
   } finally {
@@ -130,7 +130,7 @@ async function make(
     if (bad !== undefined) throw new Error(`${bad.name} was not made: ${bad.errorMessage}`)
   }
   while ((await leadersOf(observer, { names, partitions })).some((leader) => leader < 0))
-    await sleep(LOOK_AGAIN_MS)
+    await sleep(POLL_AGAIN_MS)
 }
 
 async function leadersOf(
@@ -161,7 +161,7 @@ async function writeToEach(group: ServerGroup, observer: Cluster, topics: Topics
       for (const frame of own) if (!failed.has(frame)) missing.delete(frame)
     })
     await Promise.all(sent)
-    if (missing.size > 0) await sleep(LOOK_AGAIN_MS)
+    if (missing.size > 0) await sleep(POLL_AGAIN_MS)
   }
 }
 

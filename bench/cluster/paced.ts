@@ -30,8 +30,8 @@ export async function pacedRow({ target, seconds, warmSeconds }: RowContext): Pr
     await makeReplicatedTopic(group, TOPIC, { partitions: PARTITIONS, configs: {} })
     const bootstrap = group.nodes.map((node) => node.bootstrap)
     const options = { bootstrap, clientId: 'bench', timeoutMs: WAIT_MS }
-    const parts = { network: realNetwork, clock: realClock }
-    const clusters = [new Cluster(parts, options), new Cluster(parts, options)] as const
+    const deps = { network: realNetwork, clock: realClock }
+    const clusters = [new Cluster(deps, options), new Cluster(deps, options)] as const
     try {
       return await measure(clusters, { seconds, warmSeconds })
     } finally {

@@ -84,9 +84,9 @@ class StateClient {
   #told = 0
 
   constructor(bootstrap: string) {
-    const parts = { network: realNetwork, clock: realClock }
+    const deps = { network: realNetwork, clock: realClock }
     const options = { bootstrap: [bootstrap], clientId: 'bench', timeoutMs: 30_000 }
-    this.#cluster = new Cluster(parts, options)
+    this.#cluster = new Cluster(deps, options)
     this.#producer = new Producer(this.#cluster)
   }
 

@@ -38,16 +38,16 @@ const RECORDS_A_SECOND = 500_000
 const RECORDS_A_MS = 300
 const VALUE_BYTES = 100
 const TIMEOUT_MS = 20_000
-const LOOK_MS = 20
+const POLL_MS = 20
 const LIMIT_MS = 300_000
 const GROUP = 'load'
 
 export async function streamsRow(context: RowContext, load: StreamsWork): Promise<Figures> {
   const { options } = context.target
   const server = await startServer({ peer: 'odradek' })
-  const parts = { network: realNetwork, clock: realClock }
+  const deps = { network: realNetwork, clock: realClock }
   const bootstrap = [server.bootstrap]
-  const cluster = new Cluster(parts, { bootstrap, clientId: 'bench', timeoutMs: TIMEOUT_MS })
+  const cluster = new Cluster(deps, { bootstrap, clientId: 'bench', timeoutMs: TIMEOUT_MS })
   const state = temporaryDirectory('streams')
   let program: ChildProcess | undefined
   try {
@@ -135,7 +135,7 @@ async function measure(cluster: Cluster, program: ChildProcess, total: number): 
       if (seen.done >= count) return seen
       if (program.exitCode !== null) throw new Error(`the program ended with ${program.exitCode}`)
       if (seen.ms > limitMs) throw new Error(`${seen.done} of ${total} records in time`)
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
     }
   }
   const half = await until(total / 2)

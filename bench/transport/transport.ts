@@ -12,7 +12,7 @@ import type { EndJob } from './transport-end.ts'
 
 /** Until V8 has compiled what is hot. */
 const WARM_BYTES = 600e6
-const LOOK_AGAIN_MS = 50
+const POLL_AGAIN_MS = 50
 const TURNS = 2
 
 interface Part {
@@ -48,7 +48,7 @@ async function measure(part: Part, isRaw: boolean, seconds: number): Promise<voi
   try {
     const port = await leader.ask({ isRaw, port: undefined })
     await follower.ask({ isRaw, port })
-    while ((await follower.ask('received')) < WARM_BYTES) await sleep(LOOK_AGAIN_MS)
+    while ((await follower.ask('received')) < WARM_BYTES) await sleep(POLL_AGAIN_MS)
     const pids = [leader.pid, follower.pid]
     const [bytesBefore, cpuBefore] = [await follower.ask('received'), cpuSecondsOf(pids)]
     const beganMs = performance.now()

@@ -64,7 +64,7 @@ const WHOLE_WITHIN_MS = 60_000
 const READ_WITHIN_MS = 120_000
 const STOPPED_WITHIN_MS = 90_000
 const TIMEOUT_MS = 1000
-const LOOK_MS = 250
+const POLL_MS = 250
 
 export class ClusterRun {
   readonly recorder: Recorder
@@ -190,7 +190,7 @@ export class ClusterRun {
     for (const node of this.#group.nodes) {
       try {
         const response = await fetch(`http://127.0.0.1:${node.ports.http}/api/v1/quorum`, {
-          signal: AbortSignal.timeout(LOOK_MS),
+          signal: AbortSignal.timeout(POLL_MS),
         })
         return (await response.json()) as { leader: number; epoch: number }
       } catch {
@@ -322,7 +322,7 @@ export class ClusterRun {
       } catch {
         // Nobody answers for the moment.
       }
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
     }
     await cluster.close()
   }

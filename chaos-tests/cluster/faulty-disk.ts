@@ -36,7 +36,7 @@ interface Rule {
 const CALLS: readonly Call[] = ['read', 'write', 'sync', 'name']
 const EFFECTS: readonly Effect[] = ['EIO', 'ENOSPC', 'delay', 'kill', 'tear']
 /** How old the rules may be. */
-const LOOK_AGAIN_MS = 20
+const POLL_AGAIN_MS = 20
 
 /** Throws Error for a line that is no rule. */
 export function parseRules(text: string): Rule[] {
@@ -90,7 +90,7 @@ class Orders {
 
   #look(): void {
     const nowMs = performance.now()
-    if (nowMs - this.#lookedMs < LOOK_AGAIN_MS) return
+    if (nowMs - this.#lookedMs < POLL_AGAIN_MS) return
     this.#lookedMs = nowMs
     const stat = fs.statSync(this.#file, { throwIfNoEntry: false })
     const version = stat === undefined ? '' : `${stat.ino} ${stat.mtimeMs} ${stat.size}`

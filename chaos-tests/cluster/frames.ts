@@ -224,7 +224,7 @@ export function initProducerIdFrame(): Buffer {
 }
 
 /** Reads answers of the frames above: a position in a buffer and the few types they need. */
-export class AnswerReader {
+export class ResponseReader {
   readonly buffer: Buffer
   position: number
 
@@ -278,7 +278,7 @@ export class AnswerReader {
 
 /** The error of the one partition in a Produce v12 answer; `answer` begins behind the length. */
 export function produceError(answer: Buffer, start: number): { error: number; offset: number } {
-  const reader = new AnswerReader(answer, start + 4)
+  const reader = new ResponseReader(answer, start + 4)
   reader.skipTags()
   reader.uvarint()
   reader.skipCompact()
@@ -298,7 +298,7 @@ export interface FetchAnswer {
 }
 
 export function fetchAnswer(answer: Buffer, start: number): FetchAnswer {
-  const reader = new AnswerReader(answer, start + 4)
+  const reader = new ResponseReader(answer, start + 4)
   reader.skipTags()
   reader.int32()
   const topError = reader.int16()
@@ -335,7 +335,7 @@ export function* recordValues(
     const batchEnd = at + 12 + buffer.readInt32BE(at + 8)
     if (batchEnd > end) return
     const baseOffset = Number(buffer.readBigInt64BE(at))
-    const reader = new AnswerReader(buffer, at + BATCH_HEADER_BYTES)
+    const reader = new ResponseReader(buffer, at + BATCH_HEADER_BYTES)
     const count = buffer.readInt32BE(at + 57)
     for (let i = 0; i < count; i++) {
       const sizeBytes = reader.varint()

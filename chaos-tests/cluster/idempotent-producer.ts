@@ -8,10 +8,10 @@
 import { connect, type Socket } from 'node:net'
 import { DUPLICATE_SEQUENCE_NUMBER } from '../../wire/errors.ts'
 import {
-  AnswerReader,
   initProducerIdFrame,
   produceError,
   produceFrame,
+  ResponseReader,
   recordBatch,
 } from './frames.ts'
 import { ask } from './wire.ts'
@@ -74,7 +74,7 @@ export class IdempotentProducer {
   }
 
   #initialize(answer: Buffer): number {
-    const reader = new AnswerReader(answer, 4)
+    const reader = new ResponseReader(answer, 4)
     reader.skipTags()
     reader.int32()
     const error = reader.int16()

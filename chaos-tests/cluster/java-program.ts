@@ -73,8 +73,8 @@ export async function propertiesFile(
 }
 
 export function clientOf(bootstrap: string): Cluster {
-  const parts = { network: realNetwork, clock: realClock }
-  return new Cluster(parts, {
+  const deps = { network: realNetwork, clock: realClock }
+  return new Cluster(deps, {
     bootstrap: bootstrap.split(','),
     clientId: 'interop',
     timeoutMs: 20_000,

@@ -16,7 +16,7 @@ const TOPIC = 'halves'
 const CUT_MS = 10_000
 const STABLE_WITHIN_MS = 5000
 const ELECTIONS_MAX = 1
-const LOOK_MS = 50
+const POLL_MS = 50
 const WHOLE_WITHIN_MS = 60_000
 /** This process, or a node that was asked, did not run for so long: elections are no wonder then. */
 const STARVED_MS = 400
@@ -82,7 +82,7 @@ describe('chaos-tests/cluster: links that are half cut', function () {
   })
 
   async function leads(): Promise<Quorum> {
-    for (const untilMs = performance.now() + WHOLE_WITHIN_MS; ; await sleep(LOOK_MS)) {
+    for (const untilMs = performance.now() + WHOLE_WITHIN_MS; ; await sleep(POLL_MS)) {
       const answers = await Promise.all(group.nodes.map(quorumOf))
       const known = answers.filter((one) => one !== undefined && one.leader > 0) as Quorum[]
       if (known.length > 0)
@@ -109,15 +109,15 @@ describe('chaos-tests/cluster: links that are half cut', function () {
       while (!isOver) {
         await producer.send(TOPIC, [{ value: Buffer.from('half'), partition: acknowledged % 3 }])
         acknowledged++
-        await sleep(LOOK_MS)
+        await sleep(POLL_MS)
       }
     })()
     const terms = new Set<number>()
     let stableAfterMs = 0
     let starvedMs = 0
     for (let lastMs = beganMs; lastMs - beganMs < CUT_MS; lastMs = performance.now()) {
-      await sleep(LOOK_MS)
-      starvedMs = Math.max(starvedMs, performance.now() - lastMs - LOOK_MS)
+      await sleep(POLL_MS)
+      starvedMs = Math.max(starvedMs, performance.now() - lastMs - POLL_MS)
       const askedMs = performance.now()
       const looks = await Promise.all(group.nodes.map(quorumOf))
       starvedMs = Math.max(starvedMs, performance.now() - askedMs)

@@ -21,7 +21,7 @@ export interface GroupOptions extends Omit<ServerOptions, 'directory' | 'ports'>
 }
 
 const PORTS_OF_A_NODE = 3
-const LOOK_AGAIN_MS = 50
+const POLL_AGAIN_MS = 50
 
 export class ServerGroup {
   /** Node k + 1 at index k. */
@@ -114,7 +114,7 @@ export async function waitUntilWhole(
     if (performance.now() > until) {
       throw new Error(`the cluster did not become whole within ${limitMs} ms`)
     }
-    await sleep(LOOK_AGAIN_MS)
+    await sleep(POLL_AGAIN_MS)
   }
 }
 

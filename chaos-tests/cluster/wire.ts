@@ -1,14 +1,14 @@
 /* One request, one answer, on a connection of its own: what the rows need besides load. */
 import { connect } from 'node:net'
 import {
-  AnswerReader,
   createTopicsFrame,
   produceError,
   produceFrame,
+  ResponseReader,
   recordBatch,
 } from './frames.ts'
 
-const ANSWER_LIMIT_MS = 150_000
+const RESPONSE_TIMEOUT_MS = 150_000
 
 /** Sends a frame and gives the answer without its length; undefined when nobody listens. */
 export async function ask(port: number, frame: Buffer): Promise<Buffer | undefined> {
@@ -16,7 +16,7 @@ export async function ask(port: number, frame: Buffer): Promise<Buffer | undefin
     const chunks: Buffer[] = []
     let length = 0
     const socket = connect({ port, host: '127.0.0.1', noDelay: true }, () => socket.write(frame))
-    socket.setTimeout(ANSWER_LIMIT_MS, () => socket.destroy())
+    socket.setTimeout(RESPONSE_TIMEOUT_MS, () => socket.destroy())
     socket.on('data', (chunk: Buffer) => {
       chunks.push(chunk)
       length += chunk.length
@@ -44,7 +44,7 @@ export async function createTopics(
 ): Promise<number[] | undefined> {
   const answer = await ask(port, createTopicsFrame(topics))
   if (answer === undefined) return undefined
-  const reader = new AnswerReader(answer, 4)
+  const reader = new ResponseReader(answer, 4)
   reader.skipTags()
   reader.int32()
   const errors: number[] = []

@@ -25,7 +25,7 @@ const PARTITIONS = 4
 const TRANSACTION = 750
 const NODES = 3
 const DOWN_MAX_MS = 2000
-const LOOK_EVERY_MS = 100
+const POLL_EVERY_MS = 100
 const STILL_MAX_MS = 10_000
 const WHOLE_LIMIT_MS = 60_000
 /** After the last kill, for what is left. */
@@ -106,7 +106,7 @@ class Stillness {
       if (now !== stable || now === end) sinceMs = performance.now()
       stable = now
       this.longestMs = Math.max(this.longestMs, performance.now() - sinceMs)
-      await sleep(LOOK_EVERY_MS)
+      await sleep(POLL_EVERY_MS)
     }
   }
 

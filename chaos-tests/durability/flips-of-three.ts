@@ -76,8 +76,8 @@ class Run {
     this.#group = group
     this.#draw = draw
     const bootstrap = group.nodes.map((node) => node.bootstrap)
-    const parts = { network: realNetwork, clock: realClock }
-    this.#cluster = new Cluster(parts, { bootstrap, clientId: 'flips', timeoutMs: 20_000 })
+    const deps = { network: realNetwork, clock: realClock }
+    this.#cluster = new Cluster(deps, { bootstrap, clientId: 'flips', timeoutMs: 20_000 })
   }
 
   async fill(): Promise<void> {

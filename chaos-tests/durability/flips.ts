@@ -156,14 +156,14 @@ async function found(http: number): Promise<number> {
 }
 
 /** One start with damage: what is served, what is said. */
-async function round(parts: {
+async function round(deps: {
   readonly server: ServerProcess
   readonly flips: readonly Flip[]
   /** More of it, while the node runs. */
   readonly flipMore: () => readonly Flip[]
   readonly tally: Tally
 }): Promise<void> {
-  const { server, flips, flipMore, tally } = parts
+  const { server, flips, flipMore, tally } = deps
   const where = flips
     .map(({ path, position }) => `${relative(server.dataDirectory, path)}@${position}`)
     .join(' ')

@@ -109,9 +109,9 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
           'log.segment.delete.delay.ms': '1000',
         },
       })
-      const parts = { network: realNetwork, clock: realClock }
+      const deps = { network: realNetwork, clock: realClock }
       const bootstrap = [server.bootstrap]
-      cluster = new Cluster(parts, { bootstrap, clientId: 'deletes', timeoutMs: 20_000 })
+      cluster = new Cluster(deps, { bootstrap, clientId: 'deletes', timeoutMs: 20_000 })
       for (const name of TOPICS) await makeTopic(server.ports.kafka, { name, partitions: 1 })
       await sleep(RESERVE_MS)
       for (let i = 0; i < 40; i++) assert.equal((await produce('second')).error, 0)

@@ -52,8 +52,8 @@ describe('hardship/growth', () => {
   /** An idempotent producer at work; what it was acknowledged is looked at when it is stopped. */
   function startWriter(): { stop: () => Promise<number[]> } {
     const bootstrap = group.nodes.map((node) => node.bootstrap)
-    const parts = { network: realNetwork, clock: realClock }
-    const cluster = new Cluster(parts, { bootstrap, clientId: 'growth', timeoutMs: 20_000 })
+    const deps = { network: realNetwork, clock: realClock }
+    const cluster = new Cluster(deps, { bootstrap, clientId: 'growth', timeoutMs: 20_000 })
     const producer = new Producer(cluster, { deliveryTimeoutMs: 60_000 })
     let isStopping = false
     const writing = (async () => {

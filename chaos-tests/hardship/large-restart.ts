@@ -27,7 +27,7 @@ const LIMIT_MS = 120_000
 const AWAY_MS = 2000
 /** One batch to each partition, so often, while a node is away. */
 const SLOW_MS = 1000
-const LOOK_MS = 20
+const POLL_MS = 20
 const TICK_MS = 10
 const READY_GOAL_MS = 5000
 const IN_SYNC_GOAL_MS = 15_000
@@ -70,7 +70,7 @@ class Writer {
       if (answer !== undefined && produceError(answer, 0).error === 0) {
         this.bytes += this.#batch.length
         await sleep(this.pauseMs)
-      } else await sleep(LOOK_MS)
+      } else await sleep(POLL_MS)
     }
   }
 
@@ -92,7 +92,7 @@ async function statusOf(node: ServerProcess, path: string): Promise<number> {
 async function until(sinceMs: number, isSo: () => Promise<boolean>): Promise<number> {
   while (!(await isSo())) {
     if (performance.now() - sinceMs > LIMIT_MS) throw new Error('the node did not come back')
-    await sleep(LOOK_MS)
+    await sleep(POLL_MS)
   }
   return Math.round(performance.now() - sinceMs)
 }
@@ -138,7 +138,7 @@ async function fill(cluster: Cluster, writer: Writer, gigabytes: number): Promis
   await cluster.request(undefined, createTopics, { ...request, ...rest }, LIMIT_MS)
   await waitUntilWhole(cluster, [TOPIC], LIMIT_MS)
   writer.start()
-  for (let told = 1; writer.bytes < gigabytes * 1e9; await sleep(LOOK_MS)) {
+  for (let told = 1; writer.bytes < gigabytes * 1e9; await sleep(POLL_MS)) {
     if (writer.bytes < told * 1e9) continue
     print(`${told} GB`)
     told++
@@ -164,8 +164,8 @@ async function main(): Promise<void> {
   const group = await ServerGroup.start({ peer: 'odradek', count: 3 })
   removeAtTheEnd(group)
   const bootstrap = group.nodes.map((node) => node.bootstrap)
-  const parts = { network: realNetwork, clock: realClock }
-  const cluster = new Cluster(parts, { bootstrap, clientId: 'large', timeoutMs: LIMIT_MS })
+  const deps = { network: realNetwork, clock: realClock }
+  const cluster = new Cluster(deps, { bootstrap, clientId: 'large', timeoutMs: LIMIT_MS })
   const writer = new Writer(group, cluster)
   let failed = 0
   try {

@@ -74,10 +74,10 @@ class Operator {
   readonly secured: readonly string[]
   readonly #clusterId: string
 
-  constructor(group: ServerGroup, parts: { ports: readonly number[]; clusterId: string }) {
+  constructor(group: ServerGroup, deps: { ports: readonly number[]; clusterId: string }) {
     this.group = group
-    this.secured = parts.ports.map((port) => `127.0.0.1:${port}`)
-    this.#clusterId = parts.clusterId
+    this.secured = deps.ports.map((port) => `127.0.0.1:${port}`)
+    this.#clusterId = deps.clusterId
   }
 
   /** Beside the listener in the clear there is one with TLS and a login. */

@@ -30,7 +30,7 @@ describe('hardship/starts', () => {
   after(() => rmSync(root, { recursive: true, force: true }))
 
   /** The sentence of a start that fails; one line, and no stack. */
-  async function sentenceOf(properties: Record<string, string> | string): Promise<string> {
+  async function messageOf(properties: Record<string, string> | string): Promise<string> {
     const { code, stderr } = await failedStart(properties)
     assert.ok(code === 1 || code === 2, `code ${code}: ${stderr}`)
     assert.match(stderr, ONE_SENTENCE)
@@ -66,9 +66,9 @@ describe('hardship/starts', () => {
         JSON.stringify(more),
       )
     }
-    const unknown = await sentenceOf({ ...good, 'log.retension.ms': '5' })
+    const unknown = await messageOf({ ...good, 'log.retension.ms': '5' })
     assert.match(unknown, /line 7 of \S+: .* did you mean log\.retention\.ms\?/)
-    assert.match(await sentenceOf({ ...good, 'http.address': '0.0.0.0:0' }), /http\.insecure=true/)
+    assert.match(await messageOf({ ...good, 'http.address': '0.0.0.0:0' }), /http\.insecure=true/)
   })
 
   it('settings: pages that ask for a login are not said to be open to anybody', async () => {
@@ -80,7 +80,7 @@ describe('hardship/starts', () => {
     const allowed = { ...properties, 'http.insecure': 'true' }
     const { stderr } = await failedStart(allowed, { logLevel: 'warn' })
     assert.match(stderr, /passwords can be read on the way/)
-    assert.match(await sentenceOf(properties), /are not encrypted.*http\.insecure=true/)
+    assert.match(await messageOf(properties), /are not encrypted.*http\.insecure=true/)
   })
 
   it('settings: a file that is missing, a directory, or no text at all', async () => {
@@ -90,8 +90,8 @@ describe('hardship/starts', () => {
     const directory = await runMain(['start', root])
     assert.equal(directory.code, 2)
     assert.match(directory.stderr, ONE_SENTENCE)
-    assert.match(await sentenceOf('\0\x01\x02\xff\n=====\n'), /odradek: /)
-    assert.match(await sentenceOf(''), /node\.id|process\.roles/)
+    assert.match(await messageOf('\0\x01\x02\xff\n=====\n'), /odradek: /)
+    assert.match(await messageOf(''), /node\.id|process\.roles/)
   })
 
   it('ports: one that another program has', async () => {
@@ -99,11 +99,11 @@ describe('hardship/starts', () => {
     const properties = await propertiesOf(join(root, 'ports'))
     const listeners = `PLAINTEXT://127.0.0.1:${kafka},CONTROLLER://127.0.0.1:0`
     const atKafka = await listen(kafka!)
-    assert.match(await sentenceOf({ ...properties, listeners }), new RegExp(`${kafka}`))
+    assert.match(await messageOf({ ...properties, listeners }), new RegExp(`${kafka}`))
     atKafka.close()
     const atHttp = await listen(http!)
     const address = `127.0.0.1:${http}`
-    const sentence = await sentenceOf({ ...properties, 'http.address': address })
+    const sentence = await messageOf({ ...properties, 'http.address': address })
     assert.match(sentence, new RegExp(`http\\.address ${address} is taken`))
     atHttp.close()
   })
@@ -117,15 +117,15 @@ describe('hardship/starts', () => {
     const owner = new RegExp(
       `It is the node of ${server.directory}/server.properties, process \\d+\\.`,
     )
-    assert.match(await sentenceOf({ ...free, listeners: at(kafka, 0) }), owner)
-    assert.match(await sentenceOf({ ...free, listeners: at(0, controller) }), owner)
-    assert.match(await sentenceOf({ ...free, 'http.address': `127.0.0.1:${http}` }), owner)
+    assert.match(await messageOf({ ...free, listeners: at(kafka, 0) }), owner)
+    assert.match(await messageOf({ ...free, listeners: at(0, controller) }), owner)
+    assert.match(await messageOf({ ...free, 'http.address': `127.0.0.1:${http}` }), owner)
     await server.remove()
   })
 
   it('directories: one that another node has, and a file in its place', async () => {
     const server = await startServer({ peer: 'odradek' })
-    const taken = await sentenceOf(await propertiesOf(server.dataDirectory))
+    const taken = await messageOf(await propertiesOf(server.dataDirectory))
     assert.match(
       taken,
       /is in use by another node: stop that one.* It is the node of \S+, process \d+/,
@@ -133,17 +133,17 @@ describe('hardship/starts', () => {
     await server.remove()
     const file = join(root, 'a-file')
     writeFileSync(file, '')
-    assert.match(await sentenceOf(await propertiesOf(file)), /a-file/)
-    assert.match(await sentenceOf(await propertiesOf(join(file, 'below'))), /a-file/)
+    assert.match(await messageOf(await propertiesOf(file)), /a-file/)
+    assert.match(await messageOf(await propertiesOf(join(file, 'below'))), /a-file/)
   })
 
   it('directories: one of another node or another cluster', async () => {
     const server = await startServer({ peer: 'odradek' })
     await server.stop()
     const properties = await propertiesOf(server.dataDirectory)
-    assert.match(await sentenceOf({ ...properties, 'node.id': '2' }), /node/)
+    assert.match(await messageOf({ ...properties, 'node.id': '2' }), /node/)
     const otherCluster = { ...properties, 'cluster.id': 'AAAAAAAAAAAAAAAAAAAAAQ' }
-    assert.match(await sentenceOf(otherCluster), /cluster/)
+    assert.match(await messageOf(otherCluster), /cluster/)
     await server.remove()
   })
 
@@ -175,7 +175,7 @@ describe('hardship/starts', () => {
 
   it('directories: one where nothing can be made', async function () {
     if (process.platform !== 'linux') skip(this, 'needs /proc')
-    const sentence = await sentenceOf(await propertiesOf('/proc/odradek'))
+    const sentence = await messageOf(await propertiesOf('/proc/odradek'))
     assert.match(sentence, /\/proc\/odradek/)
   })
 
@@ -187,9 +187,9 @@ describe('hardship/starts', () => {
     mountTmpfs(mount, '8m')
     try {
       execFileSync('mount', ['-o', 'remount,ro', mount])
-      const sentence = await sentenceOf(await propertiesOf(join(mount, 'data')))
+      const sentence = await messageOf(await propertiesOf(join(mount, 'data')))
       assert.match(sentence, /read-only.*read.only/)
-      const itself = await sentenceOf(await propertiesOf(mount))
+      const itself = await messageOf(await propertiesOf(mount))
       assert.match(itself, /read-only.*read.only/)
     } finally {
       unmount(mount)

@@ -26,8 +26,8 @@ describe('hardship/tables', () => {
     }
     node = await prepareServer({ peer: 'odradek', properties })
     await node.start()
-    const parts = { network: realNetwork, clock: realClock }
-    cluster = new Cluster(parts, {
+    const deps = { network: realNetwork, clock: realClock }
+    cluster = new Cluster(deps, {
       bootstrap: [node.bootstrap],
       clientId: 'tables',
       timeoutMs: 20_000,

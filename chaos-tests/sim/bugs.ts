@@ -482,7 +482,7 @@ export const BUGS: readonly Bug[] = [
     name: 'records expire by the clock of each node',
     file: 'node/node.js',
     find: 'expiryTimeMs: () => member.mesh.time.nowMs()',
-    replace: 'expiryTimeMs: () => this.#parts.world.clock.nowMs()',
+    replace: 'expiryTimeMs: () => this.#deps.world.clock.nowMs()',
     test: CLOCKS,
   },
   {
@@ -572,14 +572,14 @@ export const BUGS: readonly Bug[] = [
   {
     name: 'the first leader after a crash acknowledges before the others are back',
     file: 'replication/partition.js',
-    find: 'this.#yielding.holdsWrites(this.#parts.clock)',
+    find: 'this.#yielding.holdsWrites(this.#deps.clock)',
     replace: 'this.#yielding.isUnderWay',
     test: OBJECTION,
   },
   {
     name: 'a move ends at once on a node that has fallen silent',
     file: 'metadata/controller/controller.js',
-    find: 'remainingNodes(this.#parts.quorum.image, request)',
+    find: 'remainingNodes(this.#deps.quorum.image, request)',
     replace: '[]',
     test: 'chaos-tests/sim/scenarios/reassignment.test.js',
   },

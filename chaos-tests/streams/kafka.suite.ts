@@ -13,7 +13,7 @@ import { Programs } from './programs.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const WITHIN_MS = 90_000
-const LOOK_MS = 100
+const POLL_MS = 100
 const VIP_FROM = 1000
 /** Kafka takes long to make the 50 partitions of each that are its default. */
 const PROPERTIES = {
@@ -53,9 +53,9 @@ describe('docs/streams.md on Apache Kafka', function () {
   })
 
   async function until(isSo: () => boolean): Promise<void> {
-    for (let waitedMs = 0; !isSo(); waitedMs += LOOK_MS) {
+    for (let waitedMs = 0; !isSo(); waitedMs += POLL_MS) {
       assert.ok(waitedMs < WITHIN_MS, programs.lines.join(''))
-      await sleep(LOOK_MS)
+      await sleep(POLL_MS)
     }
   }
 

@@ -7,7 +7,7 @@ const SIZE_BYTES = 4
 const CORRELATION_BYTES = 4
 /** In a request: size, key, version, correlation id; then the client id with its length. */
 const CLIENT_ID_AT = 12
-const ANSWER_WITHIN_MS = 10_000
+const RESPOND_WITHIN_MS = 10_000
 /** What may differ from one run to the next: who leads since when, and where it can be reached. */
 const VOLATILE: ReadonlySet<string> = new Set([
   'throttleTimeMs',
@@ -101,7 +101,7 @@ class Frames {
 export function sendAgain(port: number, request: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1')
-    const timer = setTimeout(() => socket.destroy(new Error('no answer')), ANSWER_WITHIN_MS)
+    const timer = setTimeout(() => socket.destroy(new Error('no answer')), RESPOND_WITHIN_MS)
     const frames = new Frames((frame) => {
       resolve(frame)
       socket.destroy()

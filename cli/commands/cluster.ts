@@ -70,9 +70,9 @@ export async function brokersOf(cluster: Cluster) {
   return { ...answer, brokers }
 }
 
-async function isThere({ parts, options }: Cluster, address: string): Promise<boolean> {
+async function isThere({ deps, options }: Cluster, address: string): Promise<boolean> {
   const timeoutMs = Math.min(options.timeoutMs, ADDRESS_TIMEOUT_MS)
-  const alone = new Cluster(parts, { ...options, bootstrap: [address], timeoutMs })
+  const alone = new Cluster(deps, { ...options, bootstrap: [address], timeoutMs })
   try {
     await alone.any()
     return true
@@ -118,11 +118,11 @@ async function info(cluster: Cluster, format: Format): Promise<void> {
  * Reports the cluster of each bootstrap address if they differ. Otherwise the health check would
  * describe whichever cluster responded first. Addresses that do not respond are ignored.
  */
-async function mixedClusters({ parts, options }: Cluster): Promise<string[]> {
+async function mixedClusters({ deps, options }: Cluster): Promise<string[]> {
   if (options.bootstrap.length < 2) return []
   const ask = async (address: string) => {
     const timeoutMs = Math.min(options.timeoutMs, ADDRESS_TIMEOUT_MS)
-    const alone = new Cluster(parts, { ...options, bootstrap: [address], timeoutMs })
+    const alone = new Cluster(deps, { ...options, bootstrap: [address], timeoutMs })
     try {
       return { address, clusterId: (await describe(alone)).clusterId }
     } catch {

@@ -70,7 +70,7 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
   try {
     for (const directory of directories)
       locks.push(await lockMetadataDirectory(disk, directory, []))
-    const parts = {
+    const deps = {
       disk,
       clock: realClock,
       logger: realLogger({ level: 'error' }),
@@ -79,7 +79,7 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
     }
     const topicIds = () => new Set<string>()
     const directory = await findMetadataLog({
-      ...parts,
+      ...deps,
       ...{ nodeId, directories, wanted, topicIds },
     })
     const meta = readMetaProperties(disk, directory)
@@ -87,10 +87,10 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
       throw new UserError(`${directory} is new: there is nothing in it to recover from`)
     }
     if (options.acceptLoss !== true) {
-      throw new UserError(lossOf(nodeId, await readStored({ ...parts, directory })))
+      throw new UserError(lossOf(nodeId, await readStored({ ...deps, directory })))
     }
     const { votersBefore, endOffset, awaitedIds } = await forceQuorum({
-      ...parts,
+      ...deps,
       random: realRandom,
       directory,
       nodeId,

@@ -16,7 +16,7 @@ interface TopOptions {
 }
 
 const PATH = '/api/v1/throughput'
-const ANSWER_WITHIN_MS = 5000
+const RESPOND_WITHIN_MS = 5000
 const PAUSE_MS = 1000
 /** The ANSI sequence that moves the cursor to the top left and clears the screen. */
 const CLEAR = '\u001b[H\u001b[J'
@@ -50,7 +50,7 @@ async function ask(http: string, headers: Record<string, string>): Promise<Throu
   const url = `http://${http}${PATH}`
   let response: Response
   try {
-    response = await fetch(url, { headers, signal: AbortSignal.timeout(ANSWER_WITHIN_MS) })
+    response = await fetch(url, { headers, signal: AbortSignal.timeout(RESPOND_WITHIN_MS) })
   } catch (error) {
     const says = `no node answers at ${url}: say where one does by --http, its http.address`
     throw new UserError(says, EXIT.unreachable, { cause: error })

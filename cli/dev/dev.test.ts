@@ -10,7 +10,7 @@ const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
 const READY_MS = 50_000
 const GONE_MS = 50_000
-const LOOK_MS = 50
+const POLL_MS = 50
 
 const exists = (pid: number): boolean => {
   try {
@@ -22,9 +22,9 @@ const exists = (pid: number): boolean => {
 }
 
 async function allGone(pids: readonly number[]): Promise<boolean> {
-  for (let waitedMs = 0; pids.some(exists); waitedMs += LOOK_MS) {
+  for (let waitedMs = 0; pids.some(exists); waitedMs += POLL_MS) {
     if (waitedMs > GONE_MS) return false
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS))
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
   return true
 }

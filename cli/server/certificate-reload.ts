@@ -5,7 +5,7 @@
 import { UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 
-export interface RenewalParts<T extends { readonly expiresAtMs: number }> {
+export interface RenewalDeps<T extends { readonly expiresAtMs: number }> {
   readonly logger: Logger
   /** Reads a file. */
   read(path: string): Buffer
@@ -16,12 +16,12 @@ export interface RenewalParts<T extends { readonly expiresAtMs: number }> {
   use(found: T): void
 }
 
-const LOOK_MS = 10_000
+const POLL_MS = 10_000
 const DAY_MS = 86_400_000
 export const EXPIRY_WARNING_DAYS = 30
 
 export class Renewal<T extends { readonly expiresAtMs: number }> {
-  readonly #parts: RenewalParts<T>
+  readonly #deps: RenewalDeps<T>
   /** The file contents as of the last load. An empty map forces a reload. */
   #files = new Map<string, Buffer>()
   #complaint = ''
@@ -30,20 +30,20 @@ export class Renewal<T extends { readonly expiresAtMs: number }> {
   current: T
 
   /** Throws UserError for problems that the operator must fix. */
-  constructor(parts: RenewalParts<T>) {
-    this.#parts = parts
+  constructor(deps: RenewalDeps<T>) {
+    this.#deps = deps
     this.current = this.#load()
     this.#sayEnd()
   }
 
   /** Starts polling. The timer does not keep the process alive. */
   start(): void {
-    setInterval(() => this.look(), LOOK_MS).unref()
+    setInterval(() => this.look(), POLL_MS).unref()
   }
 
   /** Reloads changed files. Unusable or partly written files are retried at the next poll. */
   look(): void {
-    const { logger, use } = this.#parts
+    const { logger, use } = this.#deps
     this.#sayEnd()
     if (!this.#hasChanged()) return
     try {
@@ -67,8 +67,8 @@ export class Renewal<T extends { readonly expiresAtMs: number }> {
 
   #load(): T {
     const files = new Map<string, Buffer>()
-    const found = this.#parts.load((path) => {
-      const bytes = this.#parts.read(path)
+    const found = this.#deps.load((path) => {
+      const bytes = this.#deps.read(path)
       files.set(path, bytes)
       return bytes
     })
@@ -81,7 +81,7 @@ export class Renewal<T extends { readonly expiresAtMs: number }> {
     if (this.#files.size === 0) return true
     for (const [path, bytes] of this.#files) {
       try {
-        if (!this.#parts.read(path).equals(bytes)) return true
+        if (!this.#deps.read(path).equals(bytes)) return true
       } catch {
         return true
       }
@@ -90,11 +90,11 @@ export class Renewal<T extends { readonly expiresAtMs: number }> {
   }
 
   #sayEnd(): void {
-    const nowMs = this.#parts.nowMs()
+    const nowMs = this.#deps.nowMs()
     const days = Math.floor((this.current.expiresAtMs - nowMs) / DAY_MS)
     if (days >= EXPIRY_WARNING_DAYS || nowMs - this.#warnedAtMs < DAY_MS) return
     this.#warnedAtMs = nowMs
-    this.#parts.logger.warn('The certificate of this node ends soon: make a new one.', { days })
+    this.#deps.logger.warn('The certificate of this node ends soon: make a new one.', { days })
   }
 }
 

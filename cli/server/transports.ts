@@ -62,9 +62,9 @@ export function certificatesOf(
   settings: Settings,
   read: (path: string) => Buffer,
 ): AllCertificates {
-  const parts = { settings, read, nowMs: realClock.nowMs() }
-  const clients = clientCertificate(parts)
-  const nodes = nodeCertificates(parts)
+  const deps = { settings, read, nowMs: realClock.nowMs() }
+  const clients = clientCertificate(deps)
+  const nodes = nodeCertificates(deps)
   const ends = [clients, nodes].flatMap((one) => one?.expiresAtMs ?? [])
   return { clients, nodes, expiresAtMs: Math.min(...ends) }
 }

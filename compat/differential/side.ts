@@ -12,9 +12,9 @@ import { BrokerConnection, ClientError } from '../../kafka/client/connection.ts'
 import { WireError } from '../../wire/reader.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 
-const ANSWER_LIMIT_MS = 10_000
+const RESPONSE_TIMEOUT_MS = 10_000
 const READY_LIMIT_MS = 20_000
-const LOOK_AGAIN_MS = 50
+const POLL_AGAIN_MS = 50
 
 export type Outcome = { readonly answer: unknown } | { readonly ended: string }
 
@@ -63,7 +63,7 @@ export class Side {
     }
     const connection = await this.#connection(lane)
     try {
-      const answer = await connection.request(api, body, ANSWER_LIMIT_MS, version)
+      const answer = await connection.request(api, body, RESPONSE_TIMEOUT_MS, version)
       this.#learn(answer)
       this.#keep(label, api.name, version, { answer })
       return answer
@@ -85,7 +85,7 @@ export class Side {
     body: Written<Q>,
   ): Promise<Infer<S>> {
     const connection = await this.#connection('probe')
-    return await connection.request(api, body, ANSWER_LIMIT_MS, api.versions[1])
+    return await connection.request(api, body, RESPONSE_TIMEOUT_MS, api.versions[1])
   }
 
   /** Makes topics that a story needs and waits until they have leaders. */
@@ -98,7 +98,7 @@ export class Side {
         assignments: [],
         configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
       })),
-      timeoutMs: ANSWER_LIMIT_MS,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
       validateOnly: false,
     })
     const refused = answer.topics.filter(({ errorCode }) => errorCode !== 0)
@@ -132,7 +132,7 @@ export class Side {
     const end = performance.now() + READY_LIMIT_MS
     while (!(await condition())) {
       if (performance.now() > end) throw new Error(`${this.name}: waited too long for ${what}`)
-      await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS))
+      await new Promise((resolve) => setTimeout(resolve, POLL_AGAIN_MS))
     }
   }
 
@@ -155,12 +155,12 @@ export class Side {
   async #connection(lane: string): Promise<BrokerConnection> {
     const open = this.#connections.get(lane)
     if (open?.isOpen === true) return open
-    const parts = { network: realNetwork, clock: realClock }
-    const made = await BrokerConnection.connect(parts, {
+    const deps = { network: realNetwork, clock: realClock }
+    const made = await BrokerConnection.connect(deps, {
       host: '127.0.0.1',
       port: this.port,
       clientId: `lane-${lane}`,
-      timeoutMs: ANSWER_LIMIT_MS,
+      timeoutMs: RESPONSE_TIMEOUT_MS,
     })
     this.#connections.set(lane, made)
     return made

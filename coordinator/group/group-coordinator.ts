@@ -68,7 +68,7 @@ import type { Client, GroupOptions } from './options.ts'
 import { joinError, syncError } from './rebalance.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 
-export interface GroupCoordinatorParts {
+export interface GroupCoordinatorDeps {
   readonly clock: Clock
   /** The time used for expiry. Defaults to the time of `clock`. */
   readonly expiryMs?: () => number
@@ -102,15 +102,15 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly #admit: (admission: Admission) => Promise<number>
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
 
-  constructor(parts: GroupCoordinatorParts) {
-    const { clock, turn, random, logger, options } = parts
+  constructor(deps: GroupCoordinatorDeps) {
+    const { clock, turn, random, logger, options } = deps
     this.#options = options
-    this.#topics = parts.topics
-    this.#places = parts.places
-    this.#admit = parts.admit
+    this.#topics = deps.topics
+    this.#places = deps.places
+    this.#admit = deps.admit
     this.lateRequests = new LateRequestGuard(clock)
-    const { expiryMs = () => clock.nowMs() } = parts
-    const groupParts = { clock, expiryMs, random, logger, probe: this.probe, options }
+    const { expiryMs = () => clock.nowMs() } = deps
+    const groupDeps = { clock, expiryMs, random, logger, probe: this.probe, options }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,
       turn,
@@ -118,8 +118,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       probe: this.probe,
       codec: groupRecords,
       appendTimeoutMs: options.commitTimeoutMs,
-      ...(parts.maybe && { maybe: parts.maybe }),
-      makeState: (port) => new Groups(groupParts, port),
+      ...(deps.maybe && { maybe: deps.maybe }),
+      makeState: (port) => new Groups(groupDeps, port),
       onActivated: (partition, groups, log) => {
         this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
       },

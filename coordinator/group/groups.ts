@@ -26,7 +26,7 @@ import { Join, type JoinReply } from './join.ts'
 import { type MemberClaim, Membership } from './membership.ts'
 import { type CommitTopic, OffsetRules, type PartitionError } from './offset-rules.ts'
 import { type GroupOffsets, Offsets } from './offsets.ts'
-import type { Client, GroupParts } from './options.ts'
+import type { Client, GroupDeps } from './options.ts'
 import { PendingOffsets } from './pending-offsets.ts'
 import { joinError, Rebalance, syncError } from './rebalance.ts'
 import type { GroupMetadataRecord, GroupRecord } from './records.ts'
@@ -50,20 +50,20 @@ export class Groups implements StateMachine<GroupRecord> {
   /** Transactions being verified with their coordinator. One that ends meanwhile is removed. */
   readonly asked = new Set<OpenTransaction>()
   readonly #groups = new Map<string, Group>()
-  readonly #parts: GroupParts
+  readonly #deps: GroupDeps
   readonly #port: ShardPort<GroupRecord>
   readonly #rebalance: Rebalance
   readonly #join: Join
   readonly #membership: Membership
   readonly #offsetRules: OffsetRules
 
-  constructor(parts: GroupParts, port: ShardPort<GroupRecord>) {
-    this.#parts = parts
+  constructor(deps: GroupDeps, port: ShardPort<GroupRecord>) {
+    this.#deps = deps
     this.#port = port
-    this.#rebalance = new Rebalance(parts, port)
-    this.#join = new Join(parts, this.#rebalance)
+    this.#rebalance = new Rebalance(deps, port)
+    this.#join = new Join(deps, this.#rebalance)
     this.#membership = new Membership(this.#rebalance)
-    this.#offsetRules = new OffsetRules(parts, this.offsets, this.pending)
+    this.#offsetRules = new OffsetRules(deps, this.offsets, this.pending)
   }
 
   get(groupId: string): Group | undefined {
@@ -116,7 +116,7 @@ export class Groups implements StateMachine<GroupRecord> {
   activate(): void {
     assert(this.#port.timers.size === 0, 'no deadline runs while records are replayed')
     for (const group of this.#groups.values()) this.#rebalance.activate(group)
-    const everyMs = this.#parts.options.offsetsRetentionCheckMs
+    const everyMs = this.#deps.options.offsetsRetentionCheckMs
     const sweep = new Deadline(() => {
       this.#port.timers.set(sweep, everyMs)
       this.#port.apply(this.expire())
@@ -254,7 +254,7 @@ export class Groups implements StateMachine<GroupRecord> {
   #getOrMake(groupId: string): Group {
     let group = this.#groups.get(groupId)
     if (group === undefined) {
-      group = new ClassicGroup(groupId, this.#parts.clock.nowMs())
+      group = new ClassicGroup(groupId, this.#deps.clock.nowMs())
       this.#groups.set(groupId, group)
     }
     return group

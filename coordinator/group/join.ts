@@ -13,7 +13,7 @@ import {
 } from '../../wire/errors.ts'
 import { type Change, UNCHANGED } from '../decision.ts'
 import type { ClassicGroup, ClassicMember, MemberOptions } from './classic-group.ts'
-import type { Client, GroupParts } from './options.ts'
+import type { Client, GroupDeps } from './options.ts'
 import { joinError, joined, type Rebalance, syncError } from './rebalance.ts'
 import type { GroupRecord } from './records.ts'
 
@@ -32,11 +32,11 @@ const ID_REQUIRED_SINCE = 4
 const SKIPS_ASSIGNMENT_SINCE = 9
 
 export class Join {
-  readonly #parts: GroupParts
+  readonly #deps: GroupDeps
   readonly #rebalance: Rebalance
 
-  constructor(parts: GroupParts, rebalance: Rebalance) {
-    this.#parts = parts
+  constructor(deps: GroupDeps, rebalance: Rebalance) {
+    this.#deps = deps
     this.#rebalance = rebalance
   }
 
@@ -63,7 +63,7 @@ export class Join {
 
   /** During a rebalance only rejoined members are counted, so that a lowered limit takes effect. */
   #hasRoom(group: ClassicGroup, memberId: string): boolean {
-    const { sizeMax } = this.#parts.options
+    const { sizeMax } = this.#deps.options
     const member = group.members.get(memberId)
     switch (group.state) {
       case 'Empty':
@@ -135,7 +135,7 @@ export class Join {
     if (group.members.size === 0) group.protocolType = request.protocolType
     assert(group.protocolType === request.protocolType, 'a group has one type of protocol')
     group.add(member)
-    this.#rebalance.resetSession(member, this.#parts.options.newMemberTimeoutMs)
+    this.#rebalance.resetSession(member, this.#deps.options.newMemberTimeoutMs)
     return this.#rebalance.prepareOrComplete(group, 'member-joined')
   }
 
@@ -223,7 +223,7 @@ export class Join {
 
   /** Generates a member ID in Kafka's format: the instance or client ID, then a random UUID. */
   #makeMemberId(prefix: string): string {
-    const bytes = this.#parts.random.bytes(16)
+    const bytes = this.#deps.random.bytes(16)
     assert(bytes.length === 16, 'a UUID has 16 bytes')
     bytes[6] = (bytes[6]! & 0x0f) | 0x40
     bytes[8] = (bytes[8]! & 0x3f) | 0x80

@@ -9,7 +9,7 @@ import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Decision } from '../decision.ts'
 import type { ClassicGroup } from './classic-group.ts'
 import { expiryBasis, type Offsets, offsetTombstone } from './offsets.ts'
-import type { GroupParts } from './options.ts'
+import type { GroupDeps } from './options.ts'
 import type { PendingOffsets } from './pending-offsets.ts'
 import type { GroupRecord } from './records.ts'
 
@@ -21,12 +21,12 @@ export interface PartitionError {
 }
 
 export class OffsetRules {
-  readonly #parts: GroupParts
+  readonly #deps: GroupDeps
   readonly #offsets: Offsets
   readonly #pending: PendingOffsets
 
-  constructor(parts: GroupParts, offsets: Offsets, pending: PendingOffsets) {
-    this.#parts = parts
+  constructor(deps: GroupDeps, offsets: Offsets, pending: PendingOffsets) {
+    this.#deps = deps
     this.#offsets = offsets
     this.#pending = pending
   }
@@ -37,8 +37,8 @@ export class OffsetRules {
     topics: readonly CommitTopic[],
     retentionTimeMs: number,
   ): Decision<PartitionError[][], GroupRecord> {
-    const nowMs = this.#parts.clock.nowMs()
-    const { offsetMetadataMax } = this.#parts.options
+    const nowMs = this.#deps.clock.nowMs()
+    const { offsetMetadataMax } = this.#deps.options
     const expireTimestamp = retentionTimeMs < 0 ? -1 : nowMs + retentionTimeMs
     const records: GroupRecord[] = []
     const response = topics.map(({ name, topicId, partitions }) =>
@@ -88,7 +88,7 @@ export class OffsetRules {
         return { partitionIndex, errorCode }
       })
     })
-    this.#parts.probe.offsetsDeleted += records.length
+    this.#deps.probe.offsetsDeleted += records.length
     return { records, response }
   }
 
@@ -104,7 +104,7 @@ export class OffsetRules {
       if (this.#offsets.get(group, topic, partition) !== undefined) continue
       records.push(offsetTombstone(group, topic, partition))
     }
-    this.#parts.probe.offsetsDeleted += records.length
+    this.#deps.probe.offsetsDeleted += records.length
     return records
   }
 
@@ -125,13 +125,13 @@ export class OffsetRules {
       })
       if (isGone) records.push(offsetTombstone(group, topic, partition))
     }
-    this.#parts.probe.offsetsDeleted += records.length
+    this.#deps.probe.offsetsDeleted += records.length
     return records
   }
 
   /** Returns tombstones for a group's expired offsets. `isAll` is true if no offset remains. */
   expire(group: ClassicGroup): { records: GroupRecord[]; isAll: boolean } {
-    const { expiryMs, options, probe } = this.#parts
+    const { expiryMs, options, probe } = this.#deps
     const offsets = this.#offsets.of(group.groupId)
     if (this.#pending.hasAny(group.groupId)) return { records: [], isAll: false }
     const basis = expiryBasis(group)

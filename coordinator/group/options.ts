@@ -37,7 +37,7 @@ export const DEFAULT_GROUP_OPTIONS: GroupOptions = {
   commitTimeoutMs: 5000,
 }
 
-export interface GroupParts {
+export interface GroupDeps {
   readonly clock: Clock
   /** The time used to expire offsets. Commit timestamps come from `clock`. */
   expiryMs(): number

@@ -15,7 +15,7 @@ import type { RebalanceReason } from '../probe.ts'
 import type { ShardPort } from '../shard.ts'
 import { Deadline } from '../timers.ts'
 import { type ClassicGroup, ClassicMember, type MemberOptions } from './classic-group.ts'
-import type { GroupParts } from './options.ts'
+import type { GroupDeps } from './options.ts'
 import { type GroupRecord, OFFSETS_TOPIC } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
@@ -26,11 +26,11 @@ const JOIN_AGAIN_MIN_MS = 500
 const EXCESS_PAUSE_MS = 10_000
 
 export class Rebalance {
-  readonly #parts: GroupParts
+  readonly #deps: GroupDeps
   readonly #port: ShardPort<GroupRecord>
 
-  constructor(parts: GroupParts, port: ShardPort<GroupRecord>) {
-    this.#parts = parts
+  constructor(deps: GroupDeps, port: ShardPort<GroupRecord>) {
+    this.#deps = deps
     this.#port = port
   }
 
@@ -82,7 +82,7 @@ export class Rebalance {
   activate(group: ClassicGroup): void {
     assert(group.state === 'Stable' || group.state === 'Empty', 'a loaded group is at rest')
     for (const member of group.members.values()) this.resetSession(member)
-    if (group.members.size > this.#parts.options.sizeMax) {
+    if (group.members.size > this.#deps.options.sizeMax) {
       this.#port.apply(this.prepare(group, 'over-capacity'))
     }
   }
@@ -96,7 +96,7 @@ export class Rebalance {
 
   /** Starts the join phase. Members learn of it from their heartbeats and rejoin. */
   prepare(group: ClassicGroup, reason: RebalanceReason): GroupChange {
-    const { clock, options, probe, logger } = this.#parts
+    const { clock, options, probe, logger } = this.#deps
     if (group.state === 'CompletingRebalance') {
       this.#assign(group, new Map(), REBALANCE_IN_PROGRESS)
     }
@@ -125,7 +125,7 @@ export class Rebalance {
     this.#setJoinDeadline(group, delayMs, () => {
       if (!group.hasNewMember || leftMs === 0) return this.complete(group)
       group.hasNewMember = false
-      const nextMs = Math.min(this.#parts.options.initialRebalanceDelayMs, leftMs)
+      const nextMs = Math.min(this.#deps.options.initialRebalanceDelayMs, leftMs)
       this.#waitForMore(group, nextMs, Math.max(leftMs - delayMs, 0))
       return UNCHANGED
     })
@@ -162,7 +162,7 @@ export class Rebalance {
       this.#setJoinDeadline(group, delayMs, () => this.complete(group))
       return UNCHANGED
     }
-    group.nextGeneration(this.#parts.clock.nowMs())
+    group.nextGeneration(this.#deps.clock.nowMs())
     return group.members.size === 0 ? this.#becomeEmpty(group) : this.#beginSync(group)
   }
 
@@ -177,7 +177,7 @@ export class Rebalance {
         // After a restart the previous generation would return, and its members would time out
         // again.
         if (error !== NONE) {
-          this.#parts.logger.warn('That a group is empty could not be kept.', {
+          this.#deps.logger.warn('That a group is empty could not be kept.', {
             group: groupId,
             generation,
             error: errorName(error),
@@ -219,10 +219,10 @@ export class Rebalance {
         this.#assign(group, assignments, error)
         if (excess !== undefined) return this.#pause(group, excess)
         if (error !== NONE) return this.prepare(group, 'assignment-lost')
-        group.transition('Stable', this.#parts.clock.nowMs())
+        group.transition('Stable', this.#deps.clock.nowMs())
         assert(group.awaitingJoin === 0, 'nobody joins a group that is stable')
-        const tookMs = this.#parts.clock.monotonicMs() - group.rebalanceStartedMs
-        this.#parts.probe.rebalanceSeconds.observe(tookMs / 1000)
+        const tookMs = this.#deps.clock.monotonicMs() - group.rebalanceStartedMs
+        this.#deps.probe.rebalanceSeconds.observe(tookMs / 1000)
         return undefined
       },
     }
@@ -233,7 +233,7 @@ export class Rebalance {
    */
   #pause(group: ClassicGroup, excess: Excess): GroupChange {
     const pauseMs = Math.min(EXCESS_PAUSE_MS, group.rebalanceTimeoutMs / 2)
-    this.#parts.logger.warn('A group is too large to be kept: make the setting larger.', {
+    this.#deps.logger.warn('A group is too large to be kept: make the setting larger.', {
       group: group.groupId,
       members: group.members.size,
       ...excess,
@@ -280,7 +280,7 @@ export class Rebalance {
     // A member with a pending request cannot send heartbeats, and its session restarts with the
     // response. New members do expire, because they may have abandoned their first join.
     if (!member.isNew && (member.awaitsJoin || member.awaitsSync)) return UNCHANGED
-    this.#parts.logger.info('A member of a group has gone silent and is removed.', {
+    this.#deps.logger.info('A member of a group has gone silent and is removed.', {
       group: group.groupId,
       member: memberId,
     })

@@ -117,19 +117,19 @@ function setUp() {
 }
 
 /** Long enough for one periodic check and the update that it triggers. */
-const LOOK_MS = 1500
+const POLL_MS = 1500
 
 describe('coordinator/snapshots/log-table', () => {
   it('has the newest record of each key, and the log the rest', async () => {
     const { scheduler, replica, open, load } = setUp()
     const tables = open()
     for (let i = 0; i < 50; i++) replica.append(['a', `${i}`], ['b', `${i}`], ['c', null])
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     replica.append(['b', null], ['d', 'new'])
     assert.deepEqual(await load(tables), { records: 4, state: { a: '49', d: 'new' } })
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     assert.equal((await load(tables)).records, 4, 'it rests ten times as long as it worked')
-    await scheduler.runFor(3 * LOOK_MS)
+    await scheduler.runFor(3 * POLL_MS)
     assert.deepEqual(await load(tables), { records: 2, state: { a: '49', d: 'new' } })
     await scheduler.complete(tables.close())
     const next = open()
@@ -143,7 +143,7 @@ describe('coordinator/snapshots/log-table', () => {
     for (const minBytes of [10_000, -1]) {
       const tables = open(minBytes)
       replica.append(['a', '1'])
-      await scheduler.runFor(LOOK_MS)
+      await scheduler.runFor(POLL_MS)
       assert.equal((await load(tables)).state['a'], '1')
       assert.deepEqual(stores.keys(STATE), [])
       await scheduler.complete(tables.close())
@@ -156,7 +156,7 @@ describe('coordinator/snapshots/log-table', () => {
     stores.fault = () => assert.fail('it is not opened')
     const tables = open()
     replica.append(['a', '1'])
-    await scheduler.runFor(10 * LOOK_MS)
+    await scheduler.runFor(10 * POLL_MS)
     assert.deepEqual(await load(tables), { records: 1, state: { a: '1' } })
     assert.equal(logger.lines.length, 1)
     assert.match(logger.lines[0]!.message, /reads all of its log/)
@@ -176,7 +176,7 @@ describe('coordinator/snapshots/log-table', () => {
     const old = Buffer.from(key)
     old.writeInt16BE(0, 0)
     replica.append([old.toString(), 'committed'], [key.toString(), null])
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     replica.append(['a', '1'])
     assert.deepEqual(await load(tables), { records: 1, state: { a: '1' } })
     await scheduler.complete(tables.close())
@@ -260,7 +260,7 @@ describe('coordinator/snapshots/log-table', () => {
       replica.logStartOffset = 1
       replica.append(['a', 'old'])
       replica.append(['b', 'kept'])
-      await scheduler.runFor(LOOK_MS)
+      await scheduler.runFor(POLL_MS)
       assert.deepEqual((await load(tables)).state, { a: 'old', b: 'kept' })
       assert.equal(tables.probe.loads, 1)
       act(replica)
@@ -287,7 +287,7 @@ describe('coordinator/snapshots/log-table', () => {
     const tables = open()
     replica.append(['a', '1'])
     replica.append(['b', '1'])
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     replica.logStartOffset = 1
     assert.deepEqual(await load(tables), { records: 1, state: { b: '1' } })
     assert.equal(tables.probe.loads, 1)
@@ -299,7 +299,7 @@ describe('coordinator/snapshots/log-table', () => {
     const tables = open()
     replica.append(['a', '1'], ['b', '2'], ['c', '3'])
     for (let round = 0; round < 2; round++) {
-      await scheduler.runFor(LOOK_MS)
+      await scheduler.runFor(POLL_MS)
       const [, row] = stores.keys(STATE)
       if (round === 0) stores.damage(STATE, row!)
       else stores.remove(STATE, row!)
@@ -307,7 +307,7 @@ describe('coordinator/snapshots/log-table', () => {
       await scheduler.runFor(10)
       assert.equal(tables.probe.dropped.get('damaged'), round + 1)
     }
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     await load(tables)
     assert.equal(tables.probe.loads, 1, 'it was made anew')
     await scheduler.complete(tables.close())
@@ -317,11 +317,11 @@ describe('coordinator/snapshots/log-table', () => {
     const { scheduler, stores, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', '1'])
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     await scheduler.complete(tables.close())
     stores.damage(STATE, stores.keys(STATE)[0]!)
     const next = open()
-    await scheduler.runFor(3 * LOOK_MS)
+    await scheduler.runFor(3 * POLL_MS)
     assert.deepEqual((await load(next)).state, { a: '1' })
     assert.equal(next.probe.loads, 1)
     assert.equal(next.probe.dropped.get('damaged'), 1)
@@ -333,12 +333,12 @@ describe('coordinator/snapshots/log-table', () => {
     const tables = open()
     replica.append(['a', 'old'])
     replica.append(['b', '1'])
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     replica.append(['a', null])
     replica.append(['c', '1'])
     replica.batches.splice(2, 1)
     replica.batches.splice(0, 1)
-    await scheduler.runFor(2 * LOOK_MS)
+    await scheduler.runFor(2 * POLL_MS)
     assert.equal(tables.probe.dropped.get('compacted'), 1)
     assert.deepEqual((await load(tables)).state, { b: '1', c: '1' })
     await scheduler.complete(tables.close())
@@ -353,7 +353,7 @@ describe('coordinator/snapshots/log-table', () => {
     const tables = open()
     replica.append(['a', '1'])
     assert.deepEqual(await load(tables), { records: 1, state: { a: '1' } })
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     assert.deepEqual(await load(tables), { records: 1, state: { a: '1' } })
     assert.equal(tables.probe.loads, 1)
     await scheduler.complete(tables.close())
@@ -373,7 +373,7 @@ describe('coordinator/snapshots/log-table', () => {
       replica.batches.splice(2, 1)
       replica.batches.splice(0, 1)
     }
-    await scheduler.runFor(2 * LOOK_MS)
+    await scheduler.runFor(2 * POLL_MS)
     assert.equal(tables.probe.dropped.get('compacted'), 1)
     assert.deepEqual((await load(tables)).state, { b: '1', c: '1' })
     assert.equal(tables.probe.loads, 1)
@@ -392,7 +392,7 @@ describe('coordinator/snapshots/log-table', () => {
       replica.append(['c', '1'])
       replica.append(['d', '1'])
     }
-    await scheduler.runFor(2 * LOOK_MS)
+    await scheduler.runFor(2 * POLL_MS)
     assert.equal(tables.probe.dropped.get('history'), 1)
     assert.deepEqual((await load(tables)).state, { c: '1', d: '1' })
     await scheduler.complete(tables.close())
@@ -402,7 +402,7 @@ describe('coordinator/snapshots/log-table', () => {
     const { scheduler, stores, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', '1'])
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     const answered = stores.tell
     stores.tell = () => {}
     const startedMs = scheduler.nowMs
@@ -411,7 +411,7 @@ describe('coordinator/snapshots/log-table', () => {
     stores.tell = answered
     stores.fault = () => 'ENOSPC'
     replica.append(['a', '2'])
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     stores.fault = () => undefined
     assert.deepEqual(stores.keys(STATE), [], 'a full disk gets its room back')
     assert.deepEqual((await load(tables)).state, { a: '2' })
@@ -428,10 +428,10 @@ describe('coordinator/snapshots/log-table', () => {
     replica.append(['a', '1'])
     other.append(['a', '1'])
     const tables = open()
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     assert.equal(stores.keys(STATE).length, 4)
     logs.shift()
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     assert.equal(stores.keys(STATE).length, 2)
     await scheduler.complete(tables.close())
     logs.shift()
@@ -440,7 +440,7 @@ describe('coordinator/snapshots/log-table', () => {
     third.name = 'offsets-2'
     third.append(['a', '1'])
     logs.push(third)
-    await scheduler.runFor(LOOK_MS)
+    await scheduler.runFor(POLL_MS)
     assert.equal(stores.keys(STATE).length, 2, 'also when that was in an earlier life')
     await scheduler.complete(next.close())
     assert.deepEqual(stores.openDirectories(), [])

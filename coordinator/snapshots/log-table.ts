@@ -79,7 +79,7 @@ export const MISMATCHES = [
 ] as const
 export type Mismatch = (typeof MISMATCHES)[number]
 
-export interface TableParts {
+export interface TableDeps {
   readonly kv: Kv
   readonly clock: Clock
 }
@@ -145,7 +145,7 @@ interface Gathered {
 
 /** Advances a table to its log's stable offset, or builds the table if there is none. */
 export class TableUpdate {
-  readonly #parts: TableParts
+  readonly #deps: TableDeps
   readonly #log: TableLog
   readonly #isStopped: () => boolean
   /** Keyed by the record key as latin1. */
@@ -160,12 +160,12 @@ export class TableUpdate {
   #crc = 0
 
   private constructor(
-    parts: TableParts,
+    deps: TableDeps,
     log: TableLog,
     options: { readonly header: TableHeader | undefined; readonly isStopped: () => boolean },
   ) {
     const { header, isStopped } = options
-    this.#parts = parts
+    this.#deps = deps
     this.#log = log
     this.#isStopped = isStopped
     this.#startOffset = header?.startOffset ?? log.logStartOffset
@@ -181,22 +181,22 @@ export class TableUpdate {
    * Rejects if the store fails.
    */
   static async run(
-    parts: TableParts,
+    deps: TableDeps,
     log: TableLog,
     isStopped: () => boolean,
   ): Promise<number | Mismatch> {
-    const stored = await parts.kv.get(headerKey(log.name))
+    const stored = await deps.kv.get(headerKey(log.name))
     const header = stored && decodeHeader(stored)
     if (stored !== undefined) {
       const mismatch = header === undefined ? 'topic' : await mismatchOf(header, log)
       if (mismatch !== undefined) return mismatch
-    } else await parts.kv.clear(tableRange(log.name)) // remove any unfinished table
-    return new TableUpdate(parts, log, { header, isStopped }).#run()
+    } else await deps.kv.clear(tableRange(log.name)) // remove any unfinished table
+    return new TableUpdate(deps, log, { header, isStopped }).#run()
   }
 
   async #run(): Promise<number | Mismatch> {
     const log = this.#log
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     let isNews = false
     while (this.#offset < log.stableOffset && !this.#isStopped()) {
       const bytes = await log.read(this.#offset, SLICE_BYTES, log.stableOffset)
@@ -277,7 +277,7 @@ export class TableUpdate {
     const gathered = [...this.#gathered.values()]
     this.#gathered = new Map()
     this.#gatheredBytes = 0
-    const { kv } = this.#parts
+    const { kv } = this.#deps
     const old = await kv.getMany(gathered.map(({ key }) => key))
     const writes: KvWrite[] = []
     gathered.forEach(({ key, stored }, i) => {

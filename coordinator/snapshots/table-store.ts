@@ -15,7 +15,7 @@ import { storeSeconds, TimedKv } from '../timed-kv.ts'
 import { loadRows, type Mismatch, type TableLog, TableUpdate } from './log-table.ts'
 import { headerKey, nameOfKey, tableRange } from './row-layout.ts'
 
-const LOOK_MS = 1000
+const POLL_MS = 1000
 /** A load gives up on a store that makes no progress for this long. Opening one can be slow. */
 const SILENCE_MS = 10_000
 /** The pause after a table update, as a multiple of the time that the update took. */
@@ -24,7 +24,7 @@ const REST_FACTOR = 10
 const PAUSE_FIRST_MS = 60_000
 const PAUSE_MAX_MS = 3_600_000
 
-export interface TablesParts {
+export interface TablesDeps {
   /** A directory used only by the store. */
   readonly directory: string
   readonly stores: KvStores
@@ -57,7 +57,7 @@ export class TablesProbe {
 
 export class Tables {
   readonly probe = new TablesProbe()
-  readonly #parts: TablesParts
+  readonly #deps: TablesDeps
   #opening: Promise<Kv> | undefined
   /** Serializes changes to the store. */
   #work: Promise<void> = Promise.resolve()
@@ -70,12 +70,12 @@ export class Tables {
   #isSwept = false
   #isClosed = false
 
-  constructor(parts: TablesParts) {
-    this.#parts = parts
+  constructor(deps: TablesDeps) {
+    this.#deps = deps
   }
 
   start(): void {
-    const { minBytes, logger, stores } = this.#parts
+    const { minBytes, logger, stores } = this.#deps
     if (minBytes < 0) return
     const reason = stores.missing()
     if (reason === undefined) this.#schedule()
@@ -105,7 +105,7 @@ export class Tables {
   }
 
   #schedule(): void {
-    this.#timer = this.#parts.clock.after(LOOK_MS, () => {
+    this.#timer = this.#deps.clock.after(POLL_MS, () => {
       void this.#change(() => this.#look()).then(() => {
         if (!this.#isClosed) this.#schedule()
       })
@@ -123,14 +123,14 @@ export class Tables {
   }
 
   get #isUsable(): boolean {
-    const { clock, minBytes, stores } = this.#parts
+    const { clock, minBytes, stores } = this.#deps
     if (stores.missing() !== undefined) return false
     return !this.#isClosed && minBytes >= 0 && clock.monotonicMs() >= this.#pausedUntilMs
   }
 
   async #look(): Promise<void> {
     const names = new Set<string>()
-    for (const log of [...this.#parts.logs()]) {
+    for (const log of [...this.#deps.logs()]) {
       names.add(log.name)
       await this.#consider(log)
       if (this.#isClosed) return
@@ -147,7 +147,7 @@ export class Tables {
   async #consider(log: TableLog): Promise<void> {
     const { name, stableOffset } = log
     const known = this.#known.get(name) ?? UNKNOWN
-    const startedMs = this.#parts.clock.monotonicMs()
+    const startedMs = this.#deps.clock.monotonicMs()
     if (known.stableOffset === stableOffset || startedMs < known.restsUntilMs) return
     this.#known.set(name, { ...known, stableOffset })
     if (!this.#isLarge(log, known.endOffset)) return
@@ -156,7 +156,7 @@ export class Tables {
       await this.#distrust(name, result)
       return
     }
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const restsUntilMs = nowMs + REST_FACTOR * (nowMs - startedMs)
     this.#known.set(name, { stableOffset, endOffset: result, restsUntilMs })
     this.#backoff.reset()
@@ -167,11 +167,11 @@ export class Tables {
     // The offset may be out of range if another log has taken over the name.
     const isWithin = fromOffset >= logStartOffset && fromOffset <= logEndOffset
     const bytes = log.bytesFrom(isWithin ? fromOffset : logStartOffset)
-    return bytes > 0 && bytes >= this.#parts.minBytes
+    return bytes > 0 && bytes >= this.#deps.minBytes
   }
 
   async #update(log: TableLog): Promise<number | Mismatch> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const kv = await this.#open()
     const { error, value } = await attempt(() => {
       return TableUpdate.run({ kv, clock }, log, () => this.#isClosed)
@@ -210,7 +210,7 @@ export class Tables {
     this.#known.delete(name)
     this.#count(reason)
     const message = 'The table of a coordinator is not believed: it is made anew.'
-    this.#parts.logger.info(message, { log: name, reason })
+    this.#deps.logger.info(message, { log: name, reason })
     await this.#remove(name)
   }
 
@@ -235,13 +235,13 @@ export class Tables {
     this.probe.loads++
     const { records } = value
     const message = 'A coordinator begins with the table of its log.'
-    this.#parts.logger.debug(message, { log: log.name, records })
+    this.#deps.logger.debug(message, { log: log.name, records })
     return value
   }
 
   /** Resolves to undefined if `run` stalls, which means no call to `isAwaited` for SILENCE_MS. */
   async #patiently<T>(run: (isAwaited: () => boolean) => Promise<T>): Promise<T | undefined> {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     let heardMs = clock.monotonicMs()
     let isOver = false
     let timer: Timer | undefined
@@ -274,7 +274,7 @@ export class Tables {
    * corruption, and with backoff after a storage error.
    */
   async #giveUp(error: StorageError | CorruptionError): Promise<void> {
-    const { clock, logger, stores, directory } = this.#parts
+    const { clock, logger, stores, directory } = this.#deps
     const isFailed = error instanceof StorageError
     const pauseMs = isFailed ? this.#backoff.next() : 0
     this.#pausedUntilMs = clock.monotonicMs() + pauseMs
@@ -296,7 +296,7 @@ export class Tables {
   }
 
   async #openStore(): Promise<Kv> {
-    const { directory, stores, clock, logger } = this.#parts
+    const { directory, stores, clock, logger } = this.#deps
     this.#isSwept = false
     const { error, value } = await attempt(() => stores.open(directory))
     if (error instanceof StorageError) throw error

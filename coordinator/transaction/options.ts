@@ -48,7 +48,7 @@ export interface MarkerWriter extends MarkerProbe {
   write(end: TransactionEnd, isWanted: () => boolean, done: () => void): void
 }
 
-export interface TransactionParts {
+export interface TransactionDeps {
   readonly clock: Clock
   /** The time by which transactional IDs expire. `clock` records when they were last used. */
   expiryMs(): number

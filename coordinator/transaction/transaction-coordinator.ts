@@ -71,12 +71,12 @@ import { describedTransaction, isListed, undescribed, unknownStates } from './tr
 import {
   type MaybeProducer,
   NEEDS_PRODUCER_ID,
-  type ProducerAnswer,
   type ProducerClaim,
+  type ProducerResult,
   Transactions,
 } from './transactions.ts'
 
-export interface TransactionCoordinatorParts {
+export interface TransactionCoordinatorDeps {
   readonly clock: Clock
   /** The time by which stored state expires. Defaults to `clock`. */
   readonly expiryMs?: () => number
@@ -120,16 +120,16 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   readonly transactions = new TransactionProbe()
   readonly markers: MarkerProbe
   readonly lateRequests: LateRequestGuard
-  readonly #parts: TransactionCoordinatorParts
+  readonly #deps: TransactionCoordinatorDeps
   readonly #runtime: CoordinatorRuntime<Transactions, TransactionRecord>
 
-  constructor(parts: TransactionCoordinatorParts) {
-    const { clock, turn, logger, options, markers } = parts
-    this.#parts = parts
+  constructor(deps: TransactionCoordinatorDeps) {
+    const { clock, turn, logger, options, markers } = deps
+    this.#deps = deps
     this.markers = markers
     this.lateRequests = new LateRequestGuard(clock)
-    const { expiryMs = () => clock.nowMs() } = parts
-    const stateParts = { clock, expiryMs, options, markers, probe: this.transactions }
+    const { expiryMs = () => clock.nowMs() } = deps
+    const stateDeps = { clock, expiryMs, options, markers, probe: this.transactions }
     this.#runtime = new CoordinatorRuntime<Transactions, TransactionRecord>({
       clock,
       turn,
@@ -137,8 +137,8 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       probe: this.probe,
       codec: transactionRecords,
       appendTimeoutMs: options.appendTimeoutMs,
-      ...(parts.maybe && { maybe: parts.maybe }),
-      makeState: (port) => new Transactions(stateParts, port),
+      ...(deps.maybe && { maybe: deps.maybe }),
+      makeState: (port) => new Transactions(stateDeps, port),
       onActivated: (partition, transactions) => {
         this.lateRequests.onActivated(partition, (id) => transactions.progressOf(id))
       },
@@ -169,13 +169,13 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     { listener }: RequestContext,
     { coordinatorKeys }: FindCoordinatorRequest,
   ): Promise<FindCoordinatorResponse> {
-    const disabled = this.#parts.disabled?.()
+    const disabled = this.#deps.disabled?.()
     if (disabled !== undefined) {
       const { errorCode, message: errorMessage } = disabled
       const nowhere = { nodeId: -1, host: '', port: -1, errorCode, errorMessage }
       return { ...nowhere, coordinators: coordinatorKeys.map((key) => ({ key, ...nowhere })) }
     }
-    return findCoordinators(this.#parts.places, coordinatorKeys, listener)
+    return findCoordinators(this.#deps.places, coordinatorKeys, listener)
   }
 
   async initProducerId(
@@ -183,9 +183,9 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     request: InitProducerIdRequest & { readonly transactionalId: string },
   ): Promise<InitProducerIdResponse> {
     const { transactionalId, transactionTimeoutMs, producerId, producerEpoch } = request
-    const disabled = this.#parts.disabled?.()
+    const disabled = this.#deps.disabled?.()
     if (disabled !== undefined) return refusal(disabled.errorCode)
-    if (transactionTimeoutMs <= 0 || transactionTimeoutMs > this.#parts.options.timeoutMaxMs) {
+    if (transactionTimeoutMs <= 0 || transactionTimeoutMs > this.#deps.options.timeoutMaxMs) {
       return refusal(INVALID_TRANSACTION_TIMEOUT)
     }
     const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)
@@ -201,7 +201,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     request: AddedTransaction,
   ): Promise<number> {
     const { transactionalId, producerId, producerEpoch, verifyOnly, topics } = request
-    const disabled = this.#parts.disabled?.()
+    const disabled = this.#deps.disabled?.()
     if (disabled !== undefined) return disabled.errorCode
     const { apiVersion } = context
     const isOfBroker = apiVersion >= BROKERS_SINCE
@@ -224,9 +224,9 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     { transactionalId, producerId, producerEpoch, groupId }: AddOffsetsToTxnRequest,
   ): Promise<number> {
     if (transactionalId === '') return INVALID_REQUEST
-    const disabled = this.#parts.disabled?.()
+    const disabled = this.#deps.disabled?.()
     if (disabled !== undefined) return disabled.errorCode
-    const place = await this.#parts.offsetsOf(groupId)
+    const place = await this.#deps.offsetsOf(groupId)
     if (place === undefined) return COORDINATOR_NOT_AVAILABLE
     const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)
     const partitions: Partitions = new Map([[place.topic, new Set([place.partition])]])
@@ -251,11 +251,11 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
 
   /** Called for a local partition. The transaction's coordinator may be on another node. */
   admit(admission: Admission): Promise<number> {
-    return this.#parts.admit(admission)
+    return this.#deps.admit(admission)
   }
 
   writeMarkers(request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse> {
-    return this.#parts.writeMarkers(request)
+    return this.#deps.writeMarkers(request)
   }
 
   async describe(
@@ -282,7 +282,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       const errorCode = INVALID_REGULAR_EXPRESSION
       return { errorCode, unknownStateFilters: [], transactionStates: [] }
     }
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     const transactionStates = []
     for (const [transactionalId, transaction] of this.snapshot()) {
       if (!isListed(transaction, request, nowMs) || !pattern.matches(transactionalId)) continue
@@ -316,7 +316,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   #shardOf(transactionalId: string): Shard<Transactions, TransactionRecord> | undefined {
-    const partitionCount = this.#parts.places.partitionCount()
+    const partitionCount = this.#deps.places.partitionCount()
     if (partitionCount === 0) return undefined
     return this.#runtime.shard(partitionOf(transactionalId, partitionCount))
   }
@@ -354,7 +354,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       transactions: Transactions,
       freshId: number | undefined,
     ) => Decision<MaybeProducer, TransactionRecord>,
-  ): Promise<ProducerAnswer> {
+  ): Promise<ProducerResult> {
     const ask = (freshId: number | undefined): MaybeProducer | Promise<MaybeProducer> => {
       const shard = this.#shardOf(transactionalId)
       if (shard === undefined) return refusal(NOT_COORDINATOR)
@@ -365,14 +365,14 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     const isFree = isEnding && (await this.#isFree(transactionalId, first.errorCode))
     const answer = isFree ? await ask(undefined) : first
     if (answer !== NEEDS_PRODUCER_ID) return answer
-    const freshId = await this.#parts.producerId()
+    const freshId = await this.#deps.producerId()
     if (freshId === undefined) return refusal(COORDINATOR_NOT_AVAILABLE)
     const second = await ask(freshId)
     return second === NEEDS_PRODUCER_ID ? refusal(COORDINATOR_NOT_AVAILABLE) : second
   }
 }
 
-function refusal(errorCode: number): ProducerAnswer {
+function refusal(errorCode: number): ProducerResult {
   return { errorCode, producerId: -1, producerEpoch: -1 }
 }
 

@@ -21,7 +21,7 @@ import {
 import { answer, type Change, confirm, type Decision, UNCHANGED } from '../decision.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
 import { Deadline } from '../timers.ts'
-import type { AbortReason, TransactionParts } from './options.ts'
+import type { AbortReason, TransactionDeps } from './options.ts'
 import type { Partitions, Transaction, TransactionRecord, TransactionState } from './records.ts'
 
 /** The highest epoch. It is reserved for fencing and never given to a producer. */
@@ -38,7 +38,7 @@ export interface ProducerClaim {
   readonly isLate?: () => boolean
 }
 
-export interface ProducerAnswer {
+export interface ProducerResult {
   readonly errorCode: number
   readonly producerId: number
   readonly producerEpoch: number
@@ -46,7 +46,7 @@ export interface ProducerAnswer {
 
 /** Tells the caller to try again with an unused producer ID. */
 export const NEEDS_PRODUCER_ID = 'needs-producer-id'
-export type MaybeProducer = ProducerAnswer | typeof NEEDS_PRODUCER_ID
+export type MaybeProducer = ProducerResult | typeof NEEDS_PRODUCER_ID
 
 type Decided<T> = Decision<T, TransactionRecord>
 
@@ -54,7 +54,7 @@ const NO_PARTITIONS: Partitions = new Map()
 
 export class Transactions implements StateMachine<TransactionRecord> {
   readonly #byId = new Map<string, Transaction>()
-  readonly #parts: TransactionParts
+  readonly #deps: TransactionDeps
   readonly #port: ShardPort<TransactionRecord>
   /** Timeouts of open transactions, by transactional ID. */
   readonly #deadlines = new Map<string, Deadline>()
@@ -62,8 +62,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
   readonly #waiting = new Map<string, Set<() => void>>()
   #isActive = false
 
-  constructor(parts: TransactionParts, port: ShardPort<TransactionRecord>) {
-    this.#parts = parts
+  constructor(deps: TransactionDeps, port: ShardPort<TransactionRecord>) {
+    this.#deps = deps
     this.#port = port
   }
 
@@ -96,7 +96,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       this.#watch(id, transaction)
       if (isEnding(transaction.state)) this.#tellPartitions(id)
     }
-    const everyMs = this.#parts.options.idExpirationCheckMs
+    const everyMs = this.#deps.options.idExpirationCheckMs
     const sweep = new Deadline(() => {
       this.#port.timers.set(sweep, everyMs)
       this.#port.apply(this.expireIds())
@@ -197,7 +197,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
 
   #give(transactionalId: string, next: Transaction): Decided<MaybeProducer> {
     assert(next.epoch >= 0 && next.epoch < EPOCH_MAX, 'a producer is given an epoch it can use')
-    const updatedMs = this.#parts.clock.nowMs()
+    const updatedMs = this.#deps.clock.nowMs()
     const value: Transaction = {
       ...next,
       state: 'Empty',
@@ -217,7 +217,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     if (isEnding(found.state)) return answer(CONCURRENT_TRANSACTIONS)
     const isOpen = found.state === 'Ongoing'
     if (isOpen && hasAll(found, partitions)) return confirm(NONE)
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     const value: Transaction = {
       ...found,
       state: 'Ongoing',
@@ -312,7 +312,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     how: { isCommit: boolean; bumps?: boolean; nextProducerId?: number },
   ): Decided<MaybeProducer> {
     const { isCommit, bumps = false, nextProducerId = -1 } = how
-    const nowMs = this.#parts.clock.nowMs()
+    const nowMs = this.#deps.clock.nowMs()
     const value: Transaction = {
       ...found,
       state: isCommit ? 'PrepareCommit' : 'PrepareAbort',
@@ -323,8 +323,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
       isForcedAbort: false,
       ...(bumps && { epoch: found.epoch + 1, lastEpoch: found.epoch, version: 2 }),
     }
-    if (isCommit) this.#parts.probe.committed++
-    else this.#parts.probe.aborted.client++
+    if (isCommit) this.#deps.probe.committed++
+    else this.#deps.probe.aborted.client++
     const response =
       nextProducerId === -1
         ? accepted(value)
@@ -347,14 +347,14 @@ export class Transactions implements StateMachine<TransactionRecord> {
     reason: AbortReason,
   ): Change<TransactionRecord> {
     assert(found.state === 'Ongoing' && found.epoch < EPOCH_MAX, 'there is something to abort')
-    this.#parts.probe.aborted[reason]++
+    this.#deps.probe.aborted[reason]++
     const value: Transaction = {
       ...found,
       state: 'PrepareAbort',
       epoch: found.epoch + 1,
       ...(reason === 'fenced' ? { lastEpoch: NONE_GIVEN } : { lastEpoch: found.epoch, version: 2 }),
       isForcedAbort: true,
-      updatedMs: this.#parts.clock.nowMs(),
+      updatedMs: this.#deps.clock.nowMs(),
     }
     return {
       records: [{ transactionalId, value }],
@@ -370,7 +370,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const isWanted = () => this.#isActive && this.#byId.get(transactionalId) === ending
     const isCommit = ending.state === 'PrepareCommit'
     const coordinatorEpoch = this.#port.epoch
-    this.#parts.markers.write(
+    this.#deps.markers.write(
       {
         transactionalId,
         producerId,
@@ -393,7 +393,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       ...ending,
       state: ending.state === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort',
       partitions: NO_PARTITIONS,
-      updatedMs: this.#parts.clock.nowMs(),
+      updatedMs: this.#deps.clock.nowMs(),
       nextProducerId: -1,
       ...(nextProducerId !== -1 && {
         previousProducerId: producerId,
@@ -422,7 +422,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
 
   /** Deletes transactional IDs that have been idle for `transactional.id.expiration.ms`. */
   expireIds(): Change<TransactionRecord> {
-    const { expiryMs, options, probe } = this.#parts
+    const { expiryMs, options, probe } = this.#deps
     const nowMs = expiryMs()
     const records: TransactionRecord[] = []
     for (const [transactionalId, { state, updatedMs }] of this.#byId) {
@@ -446,7 +446,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     if (old !== undefined) return
     const deadline = new Deadline(() => this.#timeOut(transactionalId, deadline))
     this.#deadlines.set(transactionalId, deadline)
-    const openMs = Math.max(0, this.#parts.clock.nowMs() - value.startedMs)
+    const openMs = Math.max(0, this.#deps.clock.nowMs() - value.startedMs)
     timers.set(deadline, Math.max(0, value.timeoutMs - openMs))
   }
 
@@ -509,11 +509,11 @@ function union(one: Partitions, other: Partitions): Partitions {
   return all
 }
 
-function accepted({ producerId, epoch }: Transaction): ProducerAnswer {
+function accepted({ producerId, epoch }: Transaction): ProducerResult {
   return { errorCode: NONE, producerId, producerEpoch: epoch }
 }
 
-function refusal(errorCode: number): ProducerAnswer {
+function refusal(errorCode: number): ProducerResult {
   return { errorCode, producerId: -1, producerEpoch: -1 }
 }
 

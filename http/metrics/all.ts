@@ -12,7 +12,7 @@ import { PARTITION_FAMILIES } from './partitions.ts'
 import { RAFT_FAMILIES } from './raft.ts'
 import { REPLICATION_FAMILIES } from './replication.ts'
 import { SERVER_FAMILIES } from './server.ts'
-import { type Family, type ScrapedNode, Source, type SourceParts } from './source.ts'
+import { type Family, type ScrapedNode, Source, type SourceDeps } from './source.ts'
 import { TRANSACTION_FAMILIES } from './transactions.ts'
 
 /** In output order. A new component adds its own list here. */
@@ -29,13 +29,13 @@ export const FAMILIES: readonly Family[] = [
 ]
 
 /** Creates the source from which the families read this node's state. */
-export function sourceOf(node: ScrapedNode, parts: SourceParts): Source {
+export function sourceOf(node: ScrapedNode, deps: SourceDeps): Source {
   const lags = new GroupLags({
-    clock: parts.clock,
+    clock: deps.clock,
     groups: () => node.groups.figures(),
     measure: (positions) => node.lags.measure(positions),
   })
-  return new Source(node, { ...parts, lags })
+  return new Source(node, { ...deps, lags })
 }
 
 /** Registers the families with a metrics registry. */

@@ -134,7 +134,7 @@ const SPACE_KEPT_MS = 5000
 /** Cached so that concurrent scrapes see the same value. */
 const LOAD_KEPT_MS = 1000
 
-export type SourceParts = Pick<World, 'clock' | 'disk' | 'certificateEndsMs'>
+export type SourceDeps = Pick<World, 'clock' | 'disk' | 'certificateEndsMs'>
 
 export class Source {
   readonly node: ScrapedNode
@@ -150,12 +150,12 @@ export class Source {
   #loadAtMs = Number.NEGATIVE_INFINITY
   #busy = 0
 
-  constructor(node: ScrapedNode, parts: SourceParts & { readonly lags: GroupLags }) {
+  constructor(node: ScrapedNode, deps: SourceDeps & { readonly lags: GroupLags }) {
     this.node = node
-    this.certificateEndsMs = () => parts.certificateEndsMs?.()
-    this.clock = parts.clock
-    this.lags = parts.lags
-    this.#disk = parts.disk
+    this.certificateEndsMs = () => deps.certificateEndsMs?.()
+    this.clock = deps.clock
+    this.lags = deps.lags
+    this.#disk = deps.disk
   }
 
   /** `metrics.partition.level`, with 'auto' decided by the number of partitions here. */

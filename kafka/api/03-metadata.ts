@@ -125,15 +125,15 @@ export const metadata = defineApi({
 })
 
 type AskedTopic = NonNullable<MetadataRequest['topics']>[number]
-type TopicAnswer = MetadataResponse['topics'][number]
-type PartitionAnswer = TopicAnswer['partitions'][number]
+type TopicResult = MetadataResponse['topics'][number]
+type PartitionResult = TopicResult['partitions'][number]
 
 function answerTopics(
   context: HandlerContext,
   request: MetadataRequest,
   created: ReadonlyMap<string, number>,
   liveness: Liveness,
-): TopicAnswer[] {
+): TopicResult[] {
   const { topics: asked } = request
   const { rights } = context
   const port = context.broker.topics
@@ -227,7 +227,7 @@ function refused(
   request: MetadataRequest,
   { name, topicId }: AskedTopic,
   errorCode: number,
-): TopicAnswer {
+): TopicResult {
   return {
     errorCode,
     // Versions without a nullable name get an empty one.
@@ -249,7 +249,7 @@ function described(
   request: MetadataRequest,
   topic: TopicDescription,
   liveness: Liveness,
-): TopicAnswer {
+): TopicResult {
   return {
     errorCode: NONE,
     name: topic.name,
@@ -268,7 +268,7 @@ function partitionAnswer(
   version: number,
   partition: PartitionDescription,
   liveness: Liveness,
-): PartitionAnswer {
+): PartitionResult {
   const leader = leaderAnswer(partition, liveness)
   const answer = {
     errorCode: leader.errorCode,

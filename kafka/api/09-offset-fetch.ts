@@ -17,7 +17,7 @@ import {
   ZERO_UUID,
 } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
-import { ALL_RIGHTS } from '../client-permissions.ts'
+import { ALLOW_ALL } from '../client-permissions.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 
 const request = struct({
@@ -150,7 +150,7 @@ async function offsetsOf(
   request: OffsetFetchRequest,
 ): Promise<OffsetFetchResponse> {
   const { rights, broker } = context
-  if (rights === ALL_RIGHTS) return broker.groups.offsetFetch(context, request)
+  if (rights === ALLOW_ALL) return broker.groups.offsetFetch(context, request)
   const groups = request.groups.map((group) => ({
     ...group,
     topics: group.topics?.filter(({ name }) => rights.check('describe', 'topic', name)) ?? null,

@@ -18,10 +18,10 @@ export const saslHandshake = defineApi({
   request,
   response,
   rights: 'anybody',
-  handle: ({ relogin, apiVersion }, { mechanism }) => {
-    if (relogin === undefined || apiVersion === 0) {
+  handle: ({ reauthentication, apiVersion }, { mechanism }) => {
+    if (reauthentication === undefined || apiVersion === 0) {
       return { errorCode: ILLEGAL_SASL_STATE, mechanisms: [] }
     }
-    return relogin.begin(mechanism)
+    return reauthentication.begin(mechanism)
   },
 })

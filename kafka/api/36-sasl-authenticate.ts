@@ -21,8 +21,8 @@ export const saslAuthenticate = defineApi({
   request,
   response,
   rights: 'anybody',
-  handle: ({ relogin }, { authBytes }) =>
-    relogin?.step(Buffer.from(authBytes)) ?? {
+  handle: ({ reauthentication }, { authBytes }) =>
+    reauthentication?.step(Buffer.from(authBytes)) ?? {
       errorCode: ILLEGAL_SASL_STATE,
       errorMessage: 'This connection is logged in already.',
       authBytes: Buffer.alloc(0),

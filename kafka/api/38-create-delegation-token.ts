@@ -53,9 +53,9 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
   rights: { within: [{ to: 'createTokens', on: 'user' }] },
   names: (request) => [`a token of ${ownerOf(request) ?? 'the sender'}`],
   handle(context, request) {
-    const { principal, relogin, rights, broker } = context
+    const { principal, reauthentication, rights, broker } = context
     // A token must not create another token, or its expiry would be meaningless.
-    if (relogin?.isByToken === true || principal === ANONYMOUS) {
+    if (reauthentication?.isByToken === true || principal === ANONYMOUS) {
       return noToken(DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
     }
     const owner = ownerOf(request) ?? principal

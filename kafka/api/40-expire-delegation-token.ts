@@ -25,7 +25,7 @@ export const expireDelegationToken: Api<typeof request, typeof response> = defin
   // The request identifies the token only by its HMAC, which is a secret.
   names: () => ['a token'],
   handle(context, request) {
-    if (context.relogin?.isByToken === true) {
+    if (context.reauthentication?.isByToken === true) {
       return { errorCode: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, expiryTimestampMs: -1 }
     }
     return context.broker.controller.ask(expireDelegationToken, request, context)

@@ -46,8 +46,8 @@ export const describeDelegationToken = defineApi({
       { to: 'describeTokens', on: 'user' },
     ],
   },
-  handle({ broker, principal, relogin, rights, nowMs }, { owners }) {
-    if (relogin?.isByToken === true) {
+  handle({ broker, principal, reauthentication, rights, nowMs }, { owners }) {
+    if (reauthentication?.isByToken === true) {
       return { errorCode: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, tokens: [] }
     }
     const all = broker.users.tokens(nowMs())

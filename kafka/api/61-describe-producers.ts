@@ -92,8 +92,8 @@ export const describeProducers = defineApi({
   }),
 })
 
-type PartitionAnswer = DescribeProducersResponse['topics'][number]['partitions'][number]
+type PartitionResult = DescribeProducersResponse['topics'][number]['partitions'][number]
 
-function misnamed({ partitionIndex }: PartitionAnswer, errorMessage: string): PartitionAnswer {
+function misnamed({ partitionIndex }: PartitionResult, errorMessage: string): PartitionResult {
   return { partitionIndex, errorCode: INVALID_TOPIC_EXCEPTION, errorMessage, activeProducers: [] }
 }

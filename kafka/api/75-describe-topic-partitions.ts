@@ -91,7 +91,7 @@ export const describeTopicPartitions = defineApi({
       return { topics }
     }
     const liveness = livenessOf(context.broker.cluster, context.listener)
-    const topics: TopicAnswer[] = []
+    const topics: TopicResult[] = []
     let left = Math.min(Math.max(request.responsePartitionLimit, 1), PARTITIONS_MAX)
     for (const name of names) {
       if (left === 0) return { topics, nextCursor: { topicName: name, partitionIndex: 0 } }
@@ -119,7 +119,7 @@ export const describeTopicPartitions = defineApi({
   },
 })
 
-type TopicAnswer = DescribeTopicPartitionsResponse['topics'][number]
+type TopicResult = DescribeTopicPartitionsResponse['topics'][number]
 
 /**
  * Returns the sorted topic names from the cursor on, or undefined if the cursor is invalid. When
@@ -150,7 +150,7 @@ function missingError(name: string): number {
 }
 
 /** As in Kafka, authorized operations are returned for unknown topics, but not for a bad cursor. */
-function refused(name: string, errorCode: number, operations = NOT_REQUESTED): TopicAnswer {
+function refused(name: string, errorCode: number, operations = NOT_REQUESTED): TopicResult {
   return {
     errorCode,
     name,
@@ -166,7 +166,7 @@ function described(
   partitions: readonly PartitionDescription[],
   liveness: Liveness,
   operations: number,
-): TopicAnswer {
+): TopicResult {
   return {
     errorCode: NONE,
     name: topic.name,

@@ -3,7 +3,7 @@
  * Without ACLs, every client may perform all operations that the resource type supports.
  */
 import { CLUSTER_NAME, OPERATIONS, type Operation } from '../../security/acls.ts'
-import type { ClientRights } from '../client-permissions.ts'
+import type { ClientPermissions } from '../client-permissions.ts'
 
 /** The value when the client did not request authorized operations. */
 export const NOT_REQUESTED = -2147483648
@@ -33,7 +33,7 @@ const SUPPORTED = {
 
 /** Returns the operations that the client may perform on the resource. */
 export function operationsOn(
-  rights: ClientRights,
+  rights: ClientPermissions,
   on: keyof typeof SUPPORTED,
   name = CLUSTER_NAME,
 ): number {
@@ -45,7 +45,7 @@ export function operationsOn(
 }
 
 /** Cluster operations are returned only to clients with Describe on the cluster. */
-export function clusterOperations(rights: ClientRights, isRequested: boolean): number {
+export function clusterOperations(rights: ClientPermissions, isRequested: boolean): number {
   if (!isRequested) return NOT_REQUESTED
   return rights.check('describe', 'cluster') ? operationsOn(rights, 'cluster') : 0
 }

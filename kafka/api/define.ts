@@ -6,8 +6,8 @@ import { type Codec, compile } from '../../wire/compile.ts'
 import type { CompileOptions } from '../../wire/generate.ts'
 import type { Field, Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Broker } from '../broker.ts'
-import type { ClientRights } from '../client-permissions.ts'
-import type { Relogin } from './reauthentication.ts'
+import type { ClientPermissions } from '../client-permissions.ts'
+import type { Reauthentication } from './reauthentication.ts'
 import type { Rights, RightsOf } from './required-acls.ts'
 
 /** The connection on which a request arrived. */
@@ -41,9 +41,9 @@ export interface HandlerContext extends RequestContext {
   readonly broker: Broker
   readonly apis: readonly Api[]
   /** The client's authorization checks. */
-  readonly rights: ClientRights
+  readonly rights: ClientPermissions
   /** SASL re-authentication; undefined if the connection did not authenticate with SASL. */
-  readonly relogin?: Relogin | undefined
+  readonly reauthentication?: Reauthentication | undefined
 }
 
 /** The error for a request, or for a part of one. */

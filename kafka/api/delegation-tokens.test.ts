@@ -12,8 +12,8 @@ import { renewDelegationToken } from './39-renew-delegation-token.ts'
 import { expireDelegationToken } from './40-expire-delegation-token.ts'
 import { describeDelegationToken } from './41-describe-delegation-token.ts'
 import type { Api, HandlerContext } from './define.ts'
-import type { Relogin } from './reauthentication.ts'
-import { FakeRights } from './testing/fake-authorizer.ts'
+import type { Reauthentication } from './reauthentication.ts'
+import { FakeAuthorizer } from './testing/fake-authorizer.ts'
 import { ask } from './testing/fake-broker.ts'
 import { FakeController } from './testing/fake-controller.ts'
 
@@ -44,13 +44,13 @@ describe('kafka/api delegation tokens', () => {
   ] as unknown as [Api, never][]
   const client = (name: string, right?: string) => ({
     principal: `User:${name}`,
-    rights: new FakeRights((to) => to === right),
+    rights: new FakeAuthorizer((to) => to === right),
   })
 
   it('are closed to who has logged in by one', async () => {
     for (const [api, request] of requests) {
       for (const isByToken of [false, true]) {
-        const given = { ...client('alice'), relogin: { isByToken } as Relogin }
+        const given = { ...client('alice'), reauthentication: { isByToken } as Reauthentication }
         const { errorCode } = (await ask(api, api.versions[1], broker, request, given)) as {
           errorCode: number
         }

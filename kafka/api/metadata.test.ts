@@ -7,7 +7,7 @@ import {
   ask,
   BROKER_1,
   CLUSTER,
-  type FakeParts,
+  type FakeDeps,
   fakeBroker,
   fakeTopics,
   partition,
@@ -17,7 +17,7 @@ const ID = 'BHJLm_MOSfSN-ix-hyUAjw'
 const OTHER_ID = 'CHJLm_MOSfSN-ix-hyUAjw'
 const T = { name: 't', id: ID, isInternal: false, partitions: [partition(0), partition(1)] }
 
-const brokerOf = (parts: FakeParts = {}) =>
+const brokerOf = (parts: FakeDeps = {}) =>
   fakeBroker({ cluster: CLUSTER, topics: fakeTopics([T]), ...parts })
 
 describe('Metadata', () => {

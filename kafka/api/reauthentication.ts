@@ -1,5 +1,5 @@
 /** SASL re-authentication (KIP-368), as handlers see it. */
-export interface ReloginAnswer {
+export interface ReauthenticationResult {
   readonly errorCode: number
   readonly errorMessage: string | null
   readonly authBytes: Buffer
@@ -7,9 +7,9 @@ export interface ReloginAnswer {
   readonly sessionLifetimeMs: number
 }
 
-export interface Relogin {
+export interface Reauthentication {
   /** Whether the client authenticated with a delegation token (KIP-48). */
   readonly isByToken: boolean
   begin(mechanism: string): { readonly errorCode: number; readonly mechanisms: readonly string[] }
-  step(message: Buffer): Promise<ReloginAnswer>
+  step(message: Buffer): Promise<ReauthenticationResult>
 }

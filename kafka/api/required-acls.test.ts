@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
-import { ALL_RIGHTS, type ClientRights, NO_RIGHTS } from '../client-permissions.ts'
+import { ALLOW_ALL, type ClientPermissions, NO_RIGHTS } from '../client-permissions.ts'
 import type { TopicDescription } from '../control.ts'
 import { changeIn, errorsIn, pass } from '../gate.ts'
 import { metadata } from './03-metadata.ts'
@@ -27,7 +27,7 @@ import { describeTopicPartitions } from './75-describe-topic-partitions.ts'
 import type { Api } from './define.ts'
 import { definitions, internalApis } from './definitions.ts'
 import type { Need } from './required-acls.ts'
-import { FakeRights } from './testing/fake-authorizer.ts'
+import { FakeAuthorizer } from './testing/fake-authorizer.ts'
 import { ask, CLUSTER, fakeBroker, fakeData, fakeTopics, partition } from './testing/fake-broker.ts'
 import { FakeController } from './testing/fake-controller.ts'
 import { errorCodesOf, requestsOf } from './testing/golden-requests.ts'
@@ -155,7 +155,7 @@ describe('rights of each API', () => {
       let refused = 0
       for (let version = api.versions[0]; version <= api.versions[1]; version++) {
         for (const request of allRequestsOf(api, version)) {
-          const rights = new FakeRights(() => false)
+          const rights = new FakeAuthorizer(() => false)
           let isHandled = false
           const answer = pass(api, { apiVersion: version, rights }, request, () => {
             isHandled = true
@@ -188,7 +188,7 @@ describe('rights of each API', () => {
         const told = new Set<number>()
         for (let version = api.versions[0]; version <= api.versions[1]; version++) {
           for (const request of allRequestsOf(api, version)) {
-            const rights = new FakeRights((to, on) => !isMeant({ to, on }))
+            const rights = new FakeAuthorizer((to, on) => !isMeant({ to, on }))
             const answer = pass(api, { apiVersion: version, rights }, request, () => ({}))
             for (const code of errorCodesOf(answer)) told.add(code)
           }
@@ -208,7 +208,7 @@ const topic = (name: string, id: string): TopicDescription => ({
 })
 /** Sees what is called `open...`, and nothing of the cluster. */
 const seesOpen = () =>
-  new FakeRights((_to, _on, name) => name.startsWith('open'), {
+  new FakeAuthorizer((_to, _on, name) => name.startsWith('open'), {
     [OPEN_ID]: 'open',
     [HIDDEN_ID]: 'hidden',
   })
@@ -265,15 +265,17 @@ describe('hidden topics', () => {
       },
     })
     const asked = { topics: ['open-new', 'new'].map((name) => ({ name })) }
-    const named = async (rights: FakeRights) =>
+    const named = async (rights: FakeAuthorizer) =>
       codesOf(await ask(metadata, 4, making, asked, { rights }))
-    const onlySees = new FakeRights((to, _on, name) => to === 'describe' && name.startsWith('open'))
+    const onlySees = new FakeAuthorizer(
+      (to, _on, name) => to === 'describe' && name.startsWith('open'),
+    )
     assert.deepEqual(await named(onlySees), [
       ['open-new', 29],
       ['new', 29],
     ])
     assert.deepEqual(made, [])
-    const byCluster = new FakeRights((to, on) => on === 'cluster' || to === 'describe')
+    const byCluster = new FakeAuthorizer((to, on) => on === 'cluster' || to === 'describe')
     assert.deepEqual(await named(byCluster), [
       ['open-new', 5],
       ['new', 5],
@@ -283,7 +285,7 @@ describe('hidden topics', () => {
       ['new', 29],
     ])
     assert.deepEqual(made, ['open-new', 'new', 'open-new'])
-    const creates = new FakeRights((to) => to === 'create')
+    const creates = new FakeAuthorizer((to) => to === 'create')
     assert.deepEqual(await named(creates), [
       ['open-new', 29],
       ['new', 29],
@@ -352,7 +354,7 @@ describe('hidden topics', () => {
 
 describe('DeleteTopics by id', () => {
   it('names a topic to who may describe it alone', async () => {
-    const rights = new FakeRights((to, _on, name) => to === 'describe' && name === 'open', {
+    const rights = new FakeAuthorizer((to, _on, name) => to === 'describe' && name === 'open', {
       [OPEN_ID]: 'open',
       [HIDDEN_ID]: 'hidden',
     })
@@ -458,15 +460,15 @@ describe('rights for groups', () => {
         },
       },
     })
-    const listed = async (rights: FakeRights) =>
+    const listed = async (rights: FakeAuthorizer) =>
       (await ask(listGroups, 5, port, {}, { rights })).groups.map(({ groupId }) => groupId)
     assert.deepEqual(await listed(seesOpen()), ['open'])
-    assert.deepEqual(await listed(new FakeRights((_to, on) => on === 'cluster')), ['open', 'x'])
+    assert.deepEqual(await listed(new FakeAuthorizer((_to, on) => on === 'cluster')), ['open', 'x'])
   })
 })
 
 describe('authorized operations', () => {
-  const may = (...operations: string[]) => new FakeRights((to) => operations.includes(to))
+  const may = (...operations: string[]) => new FakeAuthorizer((to) => operations.includes(to))
 
   it('are those that the client has', async () => {
     const group = {
@@ -499,15 +501,15 @@ describe('authorized operations', () => {
   it('health findings need Describe on the cluster, and are sent only on request', async () => {
     const health = () => ({ findingCount: 1, findings: [] })
     const port = fakeBroker({ cluster: { ...CLUSTER, nodeId: 1, health } })
-    const healthOf = async (rights: ClientRights, includeHealth: boolean) => {
+    const healthOf = async (rights: ClientPermissions, includeHealth: boolean) => {
       const request = { includeClusterAuthorizedOperations: false, includeHealth }
       const response = await ask(describeCluster, 2, port, request, { rights })
       const { nodeId, errorCode, findingCount } = response.health
       return [nodeId, errorCode, findingCount]
     }
-    assert.deepEqual(await healthOf(ALL_RIGHTS, true), [1, 0, 1])
+    assert.deepEqual(await healthOf(ALLOW_ALL, true), [1, 0, 1])
     assert.deepEqual(await healthOf(NO_RIGHTS, true), [1, CLUSTER_AUTHORIZATION_FAILED, 0])
-    assert.deepEqual(await healthOf(ALL_RIGHTS, false), [-1, 0, 0])
+    assert.deepEqual(await healthOf(ALLOW_ALL, false), [-1, 0, 0])
   })
 })
 
@@ -547,7 +549,7 @@ describe('rights for parts of a request', () => {
       ],
     )
     assert.deepEqual(made, ['open'])
-    const blind = new FakeRights((to) => to !== 'describeConfigs')
+    const blind = new FakeAuthorizer((to) => to !== 'describeConfigs')
     const withoutSettings = await ask(createTopics, 7, port, asked, { rights: blind })
     const [first] = withoutSettings.topics
     assert.deepEqual([first!.topicConfigErrorCode, first!.numPartitions], [29, -1])
@@ -597,16 +599,16 @@ describe('rights for parts of a request', () => {
     const given = { errorCode: 0, producerId: 5, producerEpoch: 0 }
     const port = fakeBroker({ producers: { initProducerId: async () => given } })
     const asked = { transactionalId: null, transactionTimeoutMs: 1 }
-    const idWith = async (rights: FakeRights) =>
+    const idWith = async (rights: FakeAuthorizer) =>
       (await ask(initProducerId, 4, port, asked, { rights })).errorCode
-    assert.equal(await idWith(new FakeRights((to, on) => to === 'write' && on === 'topic')), 0)
-    assert.equal(await idWith(new FakeRights((to) => to === 'idempotentWrite')), 0)
-    assert.equal(await idWith(new FakeRights((to) => to === 'read')), 31)
+    assert.equal(await idWith(new FakeAuthorizer((to, on) => to === 'write' && on === 'topic')), 0)
+    assert.equal(await idWith(new FakeAuthorizer((to) => to === 'idempotentWrite')), 0)
+    assert.equal(await idWith(new FakeAuthorizer((to) => to === 'read')), 31)
   })
 })
 
 describe('changes for the audit log', () => {
-  const rights = Object.assign(new FakeRights(() => true), { topicOf: () => 'named' })
+  const rights = Object.assign(new FakeAuthorizer(() => true), { topicOf: () => 'named' })
   const asking = { apiVersion: 1, rights }
   const secret = Buffer.from('a secret')
 

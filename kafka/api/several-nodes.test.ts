@@ -21,7 +21,7 @@ import { describeProducers } from './61-describe-producers.ts'
 import { describeTopicPartitions } from './75-describe-topic-partitions.ts'
 import {
   ask,
-  type FakeParts,
+  type FakeDeps,
   fakeBroker,
   fakeData,
   fakePartition,
@@ -65,7 +65,7 @@ const PARTITIONS = [
 ]
 const TOPIC = { name: 't', id: ID, isInternal: false, partitions: PARTITIONS }
 
-const brokerOf = (parts: FakeParts = {}) =>
+const brokerOf = (parts: FakeDeps = {}) =>
   fakeBroker({ cluster: CLUSTER, topics: fakeTopics([TOPIC]), ...parts })
 
 describe('Metadata of several nodes', () => {

@@ -3,7 +3,7 @@
  * it.
  */
 import assert from 'node:assert/strict'
-import { ALL_RIGHTS } from '../client-permissions.ts'
+import { ALLOW_ALL } from '../client-permissions.ts'
 import { Unavailable } from '../unavailable.ts'
 import { metadata } from './03-metadata.ts'
 import type { Api } from './define.ts'
@@ -39,7 +39,7 @@ describe('while nobody answers for the controller', () => {
         let told = 0
         for (const request of requests) {
           const codec = api.responseCodec(version)
-          const context = { apiVersion: version, rights: ALL_RIGHTS }
+          const context = { apiVersion: version, rights: ALLOW_ALL }
           const answer = codec.decode(codec.encode(api.refuse!(context, request as never, failure)))
           const codes = errorCodesOf(answer).filter(
             // Absent before the version that has it: its default.

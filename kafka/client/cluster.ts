@@ -12,7 +12,7 @@ import {
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { metadata } from '../api/03-metadata.ts'
 import type { Api } from '../api/define.ts'
-import { type BrokerConnection, ClientError, type ClientParts } from './connection.ts'
+import { type BrokerConnection, type ClientDeps, ClientError } from './connection.ts'
 import { Nodes, type NodesOptions } from './nodes.ts'
 import { NO_LEADER, type PartitionLeader, TopicTable, type TopicView } from './topic-table.ts'
 import { type WatchOptions, watched } from './watch.ts'
@@ -52,7 +52,7 @@ export interface TopicOptions {
 }
 
 export class Cluster {
-  readonly parts: ClientParts
+  readonly deps: ClientDeps
   readonly options: ClusterOptions
   readonly #nodes: Nodes
   readonly #topics = new TopicTable()
@@ -62,14 +62,14 @@ export class Cluster {
   #controllerId = -1
   #isClosed = false
 
-  constructor(parts: ClientParts, options: ClusterOptions) {
-    this.parts = parts
+  constructor(deps: ClientDeps, options: ClusterOptions) {
+    this.deps = deps
     this.options = options
-    this.#nodes = new Nodes(parts, options)
+    this.#nodes = new Nodes(deps, options)
   }
 
   get clock(): Clock {
-    return this.parts.clock
+    return this.deps.clock
   }
 
   get isClosed(): boolean {

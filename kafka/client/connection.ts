@@ -35,7 +35,7 @@ export class ClientError extends Error {
   }
 }
 
-export interface ClientParts {
+export interface ClientDeps {
   readonly network: Network
   readonly clock: Clock
 }
@@ -80,7 +80,7 @@ interface Rest {
 const RENEWED_AFTER = 0.85
 /** A timeout that fires this late was delayed locally, so the response may be waiting unread. */
 const LATE_MS = 100
-const ANSWER_BYTES_MAX = 256 * 1024 * 1024
+const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.1.0' }
 
 export class BrokerConnection implements ConnectionHandler {
@@ -109,11 +109,11 @@ export class BrokerConnection implements ConnectionHandler {
   }
 
   /** Connects, negotiates versions and authenticates. Throws ClientError. */
-  static async connect(parts: ClientParts, options: ConnectOptions): Promise<BrokerConnection> {
+  static async connect(deps: ClientDeps, options: ConnectOptions): Promise<BrokerConnection> {
     const { host, port, timeoutMs } = options
-    const self = new BrokerConnection(parts.clock, options)
+    const self = new BrokerConnection(deps.clock, options)
     try {
-      self.#connection = await parts.network.connect({ host, port, timeoutMs }, () => self)
+      self.#connection = await deps.network.connect({ host, port, timeoutMs }, () => self)
     } catch (error) {
       throw new ClientError('unreachable', `no connection to ${host}:${port}`, { cause: error })
     }
@@ -318,7 +318,7 @@ export class BrokerConnection implements ConnectionHandler {
     let position = 0
     while (this.#used - position >= 4) {
       const size = this.#received.readInt32BE(position)
-      if (size < 4 || size > ANSWER_BYTES_MAX) {
+      if (size < 4 || size > RESPONSE_BYTES_MAX) {
         this.#fail(new ClientError('malformed', `an answer claims a size of ${size} bytes`))
         return
       }

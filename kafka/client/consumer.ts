@@ -103,7 +103,7 @@ interface Fetched<T> {
 type Read<T> = (batches: FetchedBatches) => readonly T[]
 
 type FetchAnswer = Infer<typeof fetch.response>
-type PartitionAnswer = FetchAnswer['responses'][number]['partitions'][number]
+type PartitionResult = FetchAnswer['responses'][number]['partitions'][number]
 
 const FETCH_BYTES_MAX = 32 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
@@ -414,7 +414,7 @@ export class Consumer {
 
   async #take<T>(
     position: Position,
-    answer: PartitionAnswer,
+    answer: PartitionResult,
     { nodeEndpoints }: FetchAnswer,
     { found, read }: { readonly found: Fetched<T>; readonly read: Read<T> },
   ): Promise<void> {

@@ -6,8 +6,8 @@
 import { ScramKeys } from '../../security/scram-client.ts'
 import {
   BrokerConnection,
+  type ClientDeps,
   ClientError,
-  type ClientParts,
   type Login,
   type NewestVersions,
 } from './connection.ts'
@@ -30,7 +30,7 @@ interface Place {
 }
 
 export class Nodes {
-  readonly #parts: ClientParts
+  readonly #deps: ClientDeps
   readonly #options: NodesOptions
   /** Keyed by node ID. */
   readonly #addresses = new Map<number, string>()
@@ -46,8 +46,8 @@ export class Nodes {
   /** True if any node has ever responded. If none has, the addresses may be wrong. */
   wasReached = false
 
-  constructor(parts: ClientParts, options: NodesOptions) {
-    this.#parts = parts
+  constructor(deps: ClientDeps, options: NodesOptions) {
+    this.#deps = deps
     this.#options = options
   }
 
@@ -183,7 +183,7 @@ export class Nodes {
 
   async #open(address: string, timeoutMs: number): Promise<BrokerConnection> {
     try {
-      const connection = await BrokerConnection.connect(this.#parts, {
+      const connection = await BrokerConnection.connect(this.#deps, {
         ...splitAddress(address),
         clientId: this.#options.clientId,
         timeoutMs,

@@ -15,7 +15,7 @@ export interface WatchOptions {
   readonly isElsewhere: () => Promise<boolean>
 }
 
-const LOOK_AGAIN_MS = 100
+const POLL_AGAIN_MS = 100
 
 /** Waits for `answer`. Calls `giveUp` with ClientError 'moved' if the target has moved. */
 export async function watched<T>(
@@ -32,7 +32,7 @@ export async function watched<T>(
     said = isElsewhere ? said + 1 : 0
     if (isOver) return
     if (said >= options.looks) giveUp(new ClientError('moved', 'another node took over'))
-    else timer = clock.after(LOOK_AGAIN_MS, () => void look())
+    else timer = clock.after(POLL_AGAIN_MS, () => void look())
   }
   timer = clock.after(options.firstLookMs, () => void look())
   try {

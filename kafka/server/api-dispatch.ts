@@ -8,10 +8,10 @@ import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
 import { Writer } from '../../wire/writer.ts'
 import type { Api, HandlerContext, RequestConnection } from '../api/define.ts'
-import type { Relogin } from '../api/reauthentication.ts'
+import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
 import type { Broker } from '../broker.ts'
-import type { ClientRights } from '../client-permissions.ts'
+import type { ClientPermissions } from '../client-permissions.ts'
 import { changeIn, errorsIn, pass } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
 import { Chunk } from './response-writer.ts'
@@ -29,9 +29,9 @@ export interface Peer {
   readonly listener: string
   readonly clientHost: string
   readonly principal: string
-  readonly rights: ClientRights
+  readonly rights: ClientPermissions
   /** Undefined if the connection has no SASL session to re-authenticate. */
-  readonly relogin?: Relogin | undefined
+  readonly reauthentication?: Reauthentication | undefined
   /** Reports the client's software name and version (KIP-511). */
   onSoftware(name: string, version: string): void
 }
@@ -87,7 +87,7 @@ export class SlowRequests {
       broker: this.#broker,
       apis: this.#registered,
       rights: peer.rights,
-      relogin: peer.relogin,
+      reauthentication: peer.reauthentication,
     }
     const change = changeIn(api, context, request)
     const give = (value: unknown) => {

@@ -342,7 +342,7 @@ describe('kafka/server/connection', () => {
     })
 
     it('stops reading a client that does not read, and goes on when it does', async () => {
-      await prepare({ waitingAnswerBytesMax: 5000 })
+      await prepare({ waitingResponseBytesMax: 5000 })
       for (let i = 0; i < 8; i++) partition().store(batchOf(1, 2000))
       partition().commit()
       client.connection.isReading = false

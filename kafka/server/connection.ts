@@ -19,17 +19,17 @@ import type { Flushable } from '../../base/turn.ts'
 import { type FrameHeader, SIZE_BYTES } from '../../wire/frame.ts'
 import { WireError } from '../../wire/reader.ts'
 import type { Api, RequestConnection } from '../api/define.ts'
-import { ANONYMOUS, type ClientRights } from '../client-permissions.ts'
+import { ANONYMOUS, type ClientPermissions } from '../client-permissions.ts'
 import { API_VERSIONS, FETCH, type Peer, PRODUCE } from './api-dispatch.ts'
-import type { LoginSession } from './auth/sasl-session.ts'
-import type { ServerParts } from './deps.ts'
+import type { SaslSession } from './auth/sasl-session.ts'
+import type { ServerDeps } from './deps.ts'
 import type { FetchOwner } from './fetch/fetch.ts'
 import { FrameCutter, type FrameOwner } from './frames.ts'
 import type { MemoryWaiter } from './memory.ts'
 import type { CloseReason } from './probe.ts'
 import type { ProduceOwner } from './produce/produce.ts'
 import type { ClientAccount } from './quotas.ts'
-import { AnswerQueue } from './response-queue.ts'
+import { ResponseQueue } from './response-queue.ts'
 import { Ticket } from './ticket.ts'
 
 /**
@@ -63,15 +63,15 @@ export class KafkaConnection
   readonly listener: string
   readonly clientHost: string
   readonly principal: string
-  readonly relogin: LoginSession | undefined
-  readonly rights: ClientRights
+  readonly reauthentication: SaslSession | undefined
+  readonly rights: ClientPermissions
   readonly requestConnection: ConnectionHandle
   /** When bytes were last received or sent. */
   activeMs: number
   readonly #connection: Connection
-  readonly #parts: ServerParts
+  readonly #deps: ServerDeps
   readonly #frames: FrameCutter
-  readonly #answers: AnswerQueue
+  readonly #answers: ResponseQueue
   readonly #onGone: (connection: KafkaConnection) => void
   readonly #out: Uint8Array[] = []
   #closeReason: CloseReason | undefined
@@ -95,28 +95,28 @@ export class KafkaConnection
     connection: Connection
     /** The authenticated principal. Omitted on listeners without authentication. */
     principal?: string
-    session?: LoginSession
-    parts: ServerParts
+    session?: SaslSession
+    deps: ServerDeps
     onGone: (connection: KafkaConnection) => void
   }) {
-    const { parts } = options
+    const { deps } = options
     this.connectionId = options.connectionId
     this.listener = options.listener
     this.clientHost = options.connection.remoteAddress
     this.principal = options.principal ?? ANONYMOUS
-    this.rights = parts.rightsOf({ principal: this.principal, host: this.clientHost })
-    this.relogin = options.session
+    this.rights = deps.rightsOf({ principal: this.principal, host: this.clientHost })
+    this.reauthentication = options.session
     this.#connection = options.connection
-    this.#parts = parts
+    this.#deps = deps
     this.#onGone = options.onGone
-    this.#frames = new FrameCutter(this, parts.pool, {
-      produceBytesMax: parts.options.requestBytesMax,
-      otherBytesMax: parts.options.otherRequestBytesMax,
+    this.#frames = new FrameCutter(this, deps.pool, {
+      produceBytesMax: deps.options.requestBytesMax,
+      otherBytesMax: deps.options.otherRequestBytesMax,
     })
-    this.#answers = new AnswerQueue(parts.probe)
-    this.activeMs = parts.clock.monotonicMs()
+    this.#answers = new ResponseQueue(deps.probe)
+    this.activeMs = deps.clock.monotonicMs()
     this.requestConnection = new ConnectionHandle(this, this.activeMs)
-    parts.probe.onOpened(this.listener)
+    deps.probe.onOpened(this.listener)
   }
 
   get isClosed(): boolean {
@@ -127,9 +127,9 @@ export class KafkaConnection
 
   onBytes(slab: Buffer, start: number, end: number): void {
     if (this.isClosed || this.#isDraining) return
-    const parts = this.#parts
-    this.activeMs = parts.clock.monotonicMs()
-    parts.probe.bytesIn += end - start
+    const deps = this.#deps
+    this.activeMs = deps.clock.monotonicMs()
+    deps.probe.bytesIn += end - start
     this.#frames.feed(slab, start, end)
     if (this.#frames.gatheredBytes > 0 || this.#isPaused) this.#updateReading()
   }
@@ -146,17 +146,17 @@ export class KafkaConnection
     this.#throttle?.cancel()
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
     this.#frames.close()
-    this.#parts.memory.forget(this)
+    this.#deps.memory.forget(this)
     this.#answers.abandon()
-    if (this.#softwareRow !== undefined) this.#parts.probe.onSoftwareGone(this.#softwareRow)
-    this.#parts.probe.onClosed(this.listener, this.#closeReason)
+    if (this.#softwareRow !== undefined) this.#deps.probe.onSoftwareGone(this.#softwareRow)
+    this.#deps.probe.onClosed(this.listener, this.#closeReason)
     this.#onGone(this)
   }
 
   // Frames
 
   isAccepting(): boolean {
-    const { options } = this.#parts
+    const { options } = this.#deps
     const { unanswered, plannedBytes, readyBytes, heapBytes } = this.#answers
     const owedBytes = plannedBytes + readyBytes + heapBytes + this.#unsentBytes
     return (
@@ -165,7 +165,7 @@ export class KafkaConnection
       !this.isClosed &&
       !this.#isDraining &&
       unanswered < options.unansweredMax &&
-      owedBytes <= options.waitingAnswerBytesMax
+      owedBytes <= options.waitingResponseBytesMax
     )
   }
 
@@ -179,13 +179,13 @@ export class KafkaConnection
   }
 
   onFrame(buffer: Buffer, start: number, end: number): void {
-    const { header, hot, quotas } = this.#parts
+    const { header, hot, quotas } = this.#deps
     hot.account = undefined
     header.apiKey = -1
     header.apiVersion = -1
     try {
       header.parse(buffer, start, end)
-      if (this.relogin?.allows(header.apiKey, this.activeMs) === false) {
+      if (this.reauthentication?.allows(header.apiKey, this.activeMs) === false) {
         this.#refuse('denied', 'The login of a client has ended, and was not renewed.', {})
         return
       }
@@ -211,7 +211,7 @@ export class KafkaConnection
 
   /** Like `#handle`, but charges the request to the client's quotas. */
   #handleCounted(header: FrameHeader, buffer: Buffer, start: number, end: number): boolean {
-    const { hot, quotas } = this.#parts
+    const { hot, quotas } = this.#deps
     const account = quotas.accountOf(this.principal, header, buffer, this.#account)
     this.#account = account
     hot.account = account
@@ -220,7 +220,7 @@ export class KafkaConnection
 
   /** Returns false if the API or version is not supported. */
   #handle(header: FrameHeader, buffer: Buffer, start: number, end: number): boolean {
-    const { slow } = this.#parts
+    const { slow } = this.#deps
     const { apiKey, apiVersion } = header
     const api = slow.find(apiKey)
     if (api === undefined) return false
@@ -245,7 +245,7 @@ export class KafkaConnection
   }
 
   #handleHot(header: FrameHeader, buffer: Buffer, start: number, end: number): void {
-    const { reader, hot } = this.#parts
+    const { reader, hot } = this.#deps
     reader.buffer = buffer
     reader.position = header.position
     reader.end = end
@@ -254,22 +254,22 @@ export class KafkaConnection
     hot.receivedMs = this.activeMs
     hot.requestBytes = SIZE_BYTES + end - start
     if (header.apiKey === FETCH) {
-      this.#parts.fetch.accept(this, hot, reader)
+      this.#deps.fetch.accept(this, hot, reader)
       return
     }
     const throttleMs = hot.account === undefined ? 0 : hot.account.produce(hot.requestBytes)
     hot.throttleMs = throttleMs
-    this.#parts.produce.accept(this, hot, reader)
+    this.#deps.produce.accept(this, hot, reader)
     if (throttleMs > 0) this.throttle(throttleMs)
   }
 
   /** Mutes the connection for the throttle time (KIP-219). */
   throttle(waitMs: number): void {
-    const untilMs = this.#parts.clock.monotonicMs() + waitMs
+    const untilMs = this.#deps.clock.monotonicMs() + waitMs
     if (this.isClosed || this.#isDraining || untilMs <= this.#throttledUntilMs) return
     this.#throttle?.cancel()
     this.#throttledUntilMs = untilMs
-    this.#throttle = this.#parts.clock.after(waitMs, () => {
+    this.#throttle = this.#deps.clock.after(waitMs, () => {
       this.#throttle = undefined
       this.#proceed()
     })
@@ -281,13 +281,13 @@ export class KafkaConnection
     ticket.open(this, header.apiKey, header.apiVersion, header.correlationId)
     ticket.receivedMs = this.activeMs
     ticket.requestBytes = SIZE_BYTES + frameBytes
-    ticket.throttleMs = this.#parts.hot.account?.request() ?? 0
+    ticket.throttleMs = this.#deps.hot.account?.request() ?? 0
     this.#answers.push(ticket)
     return ticket
   }
 
   #handleSlow(api: Api, header: FrameHeader, buffer: Buffer, start: number, end: number): void {
-    const { slow, memory } = this.#parts
+    const { slow, memory } = this.#deps
     const ticket = this.#slowTicket(header, end - start)
     // Copy the frame, because the handler may keep references into it.
     const frame = Buffer.from(buffer.subarray(start, end))
@@ -324,7 +324,7 @@ export class KafkaConnection
   /** An exception from a handler is a bug, so the connection is closed without a response. */
   #onFailed(ticket: Ticket, error: unknown): void {
     if (error instanceof AssertionFailed) throw error
-    this.#parts.logger.error('A request could not be handled.', {
+    this.#deps.logger.error('A request could not be handled.', {
       remote: this.#connection.remote,
       apiKey: ticket.apiKey,
       apiVersion: ticket.apiVersion,
@@ -336,7 +336,7 @@ export class KafkaConnection
 
   onSoftware(name: string, version: string): void {
     if (this.#softwareRow !== undefined || this.isClosed) return
-    this.#softwareRow = this.#parts.probe.onSoftware(name, version)
+    this.#softwareRow = this.#deps.probe.onSoftware(name, version)
   }
 
   // Responses
@@ -366,10 +366,10 @@ export class KafkaConnection
 
   onDone(ticket: Ticket): void {
     const { error, apiKey } = ticket
-    if (error !== 0) this.#parts.misdirected.look(error, apiKey, this.#connection.remote)
+    if (error !== 0) this.#deps.misdirected.look(error, apiKey, this.#connection.remote)
     this.#answers.onDone(ticket)
     if (ticket.throttleMs > 0) this.throttle(ticket.throttleMs)
-    if (!this.queued) this.#parts.turn.connections(this)
+    if (!this.queued) this.#deps.turn.connections(this)
   }
 
   closeAfterProduceError(): void {
@@ -392,11 +392,11 @@ export class KafkaConnection
 
   #send(): void {
     const out = this.#out
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const bytes = this.#answers.collect(out, nowMs)
     if (bytes === 0) return
     if (this.#unsentBytes === 0) this.activeMs = nowMs
-    this.#parts.probe.bytesOut += bytes
+    this.#deps.probe.bytesOut += bytes
     this.#connection.write(out)
     out.length = 0
   }
@@ -406,7 +406,7 @@ export class KafkaConnection
     const before = this.#unsentBytes
     this.#unsentBytes = this.#connection.queuedBytes()
     this.#answers.settle(this.#unsentBytes)
-    if (this.#unsentBytes < before) this.activeMs = this.#parts.clock.monotonicMs()
+    if (this.#unsentBytes < before) this.activeMs = this.#deps.clock.monotonicMs()
     if (!this.isCongested) this.#answers.onRoom()
   }
 
@@ -418,7 +418,7 @@ export class KafkaConnection
 
   #updateReading(): void {
     if (this.isClosed) return
-    const { memory } = this.#parts
+    const { memory } = this.#deps
     const gatheredBytes = this.#frames.gatheredBytes
     if (gatheredBytes === 0) memory.settle(this)
     if (this.#throttle !== undefined) this.#pause()
@@ -449,9 +449,9 @@ export class KafkaConnection
     if (this.isClosed) return
     if (this.#answers.holdsChunks || this.#unsentBytes > 0) this.#settle()
     const restMs = nowMs - this.activeMs
-    const { options } = this.#parts
+    const { options } = this.#deps
     const isInsideRequest = this.#frames.gatheredBytes > 0 && this.#answers.unanswered === 0
-    const isWaitedFor = this.#parts.memory.waiterCount > 0
+    const isWaitedFor = this.#deps.memory.waiterCount > 0
     // A paused connection cannot make progress, so it is not stalled. The exception is a throttled
     // one, which must not hold on to memory that others are waiting for.
     const isExcused = this.#isPaused && !(isWaitedFor && this.#throttle !== undefined)
@@ -473,7 +473,7 @@ export class KafkaConnection
     this.#throttle?.cancel()
     this.#throttle = undefined
     this.#answers.hurry()
-    if (!this.queued) this.#parts.turn.connections(this)
+    if (!this.queued) this.#deps.turn.connections(this)
   }
 
   #endWhenDrained(): void {
@@ -484,7 +484,7 @@ export class KafkaConnection
 
   #refuse(reason: CloseReason, message: string, fields: Record<string, unknown>): void {
     if (this.isClosed) return
-    this.#parts.logger.warn(`Connection closed: ${message}`, {
+    this.#deps.logger.warn(`Connection closed: ${message}`, {
       remote: this.#connection.remote,
       listener: this.listener,
       ...fields,

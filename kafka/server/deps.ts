@@ -5,7 +5,7 @@ import type { Turn } from '../../base/turn.ts'
 import type { Subject } from '../../security/authorizer.ts'
 import type { FrameHeader } from '../../wire/frame.ts'
 import type { Reader } from '../../wire/reader.ts'
-import type { ClientRights } from '../client-permissions.ts'
+import type { ClientPermissions } from '../client-permissions.ts'
 import type { SlowRequests } from './api-dispatch.ts'
 import type { FetchHandler } from './fetch/fetch.ts'
 import type { BufferPool, MemoryAccountant } from './memory.ts'
@@ -15,7 +15,7 @@ import type { ServerProbe } from './probe.ts'
 import type { HotRequest, ProduceHandler } from './produce/produce.ts'
 import type { ClientQuotas } from './quotas.ts'
 
-export interface ServerParts {
+export interface ServerDeps {
   readonly clock: Clock
   readonly turn: Turn
   readonly logger: Logger
@@ -28,7 +28,7 @@ export interface ServerParts {
   readonly fetch: FetchHandler
   readonly slow: SlowRequests
   readonly quotas: ClientQuotas
-  rightsOf(client: Subject): ClientRights
+  rightsOf(client: Subject): ClientPermissions
   /** The following objects are reused for each request and must not be retained. */
   readonly header: FrameHeader
   readonly reader: Reader

@@ -3,7 +3,7 @@
  * broker, so that it can switch without a Metadata request (KIP-951).
  */
 import type { DataPort, NodeEndpoint, TopicPort } from '../broker.ts'
-import { type AnswerWriter, uvarintBytes } from './response-writer.ts'
+import { type ResponseWriter, uvarintBytes } from './response-writer.ts'
 
 /** Leader ID (int32), leader epoch (int32) and an empty tagged field section. */
 const LEADER_BYTES = 9
@@ -33,7 +33,7 @@ export class LeaderHints {
   }
 
   /** Writes the leader from the last `add` as tagged field `tag`. */
-  writeLeader(writer: AnswerWriter, tag: number): void {
+  writeLeader(writer: ResponseWriter, tag: number): void {
     writer.uvarint(tag)
     writer.uvarint(LEADER_BYTES)
     writer.int32(this.#leaderId)
@@ -42,7 +42,7 @@ export class LeaderHints {
   }
 
   /** Writes the response's final tagged fields, with the leaders' endpoints, if any, as tag 0. */
-  writeEndpoints(writer: AnswerWriter, listener: string): void {
+  writeEndpoints(writer: ResponseWriter, listener: string): void {
     const endpoints: NodeEndpoint[] = []
     for (const nodeId of this.#nodes) {
       const endpoint = this.#data.endpoint(nodeId, listener)

@@ -11,7 +11,7 @@ import { fetch as fetchApi } from '../api/01-fetch.ts'
 import type { Api } from '../api/define.ts'
 import type { Broker } from '../broker.ts'
 import { KafkaServer } from './listener.ts'
-import { batchOf, countingRandom, decodeAnswer, FakeData, frame } from './testing/fixture.ts'
+import { batchOf, countingRandom, decodeResponse, FakeData, frame } from './testing/fixture.ts'
 
 const produce = produceApi as unknown as Api
 const fetch = fetchApi as unknown as Api
@@ -75,7 +75,7 @@ const fetchOf = (fetchOffset: number) => ({
 
 /** Compares hashes, because printing a diff of several megabytes takes minutes. */
 function assertRecords(answer: Buffer, expectedId: number, batches: readonly Buffer[]): void {
-  const { correlationId, body } = decodeAnswer(fetch, 4, answer)
+  const { correlationId, body } = decodeResponse(fetch, 4, answer)
   assert.equal(correlationId, expectedId)
   const { records } = (body as { responses: { partitions: { records: Buffer }[] }[] }).responses[0]!
     .partitions[0]!
@@ -131,7 +131,7 @@ describe('kafka/server/listener', () => {
     partition().commit()
     await until(() => client.answers.length === batches.length)
     client.answers.forEach((answer, i) => {
-      assert.equal(decodeAnswer(produce, 9, answer).correlationId, i)
+      assert.equal(decodeResponse(produce, 9, answer).correlationId, i)
     })
     const reader = await connect()
     for (let i = 0; i < 20; i++) reader.connection.write([frame(fetch, 4, i, fetchOf(i % 7))])

@@ -27,14 +27,14 @@ import type { Api } from '../api/define.ts'
 import { loginApis } from '../api/login-apis.ts'
 import { Audit } from '../audit.ts'
 import type { Broker } from '../broker.ts'
-import { ALL_RIGHTS, CheckedRights } from '../client-permissions.ts'
+import { ALLOW_ALL, CheckedAcls } from '../client-permissions.ts'
 import { SlowRequests } from './api-dispatch.ts'
-import { LoginConnection, type Served } from './auth/sasl-handshake.ts'
-import { Logins } from './auth/sasl-session.ts'
+import { SaslConnection, type Served } from './auth/sasl-handshake.ts'
+import { SaslListener } from './auth/sasl-session.ts'
 import { KafkaConnection } from './connection.ts'
 import { ConnectionCounts, RefusedConnection } from './connection-limits.ts'
 import { DeadlineWheel } from './deadlines.ts'
-import type { ServerParts } from './deps.ts'
+import type { ServerDeps } from './deps.ts'
 import { ColdReads } from './fetch/cold-reads.ts'
 import { FetchHandler } from './fetch/fetch.ts'
 import { FetchSessionCache } from './fetch/fetch-session.ts'
@@ -45,7 +45,7 @@ import { DEFAULT_SERVER_OPTIONS, type ServerOptions } from './options.ts'
 import { ServerProbe } from './probe.ts'
 import { ProduceHandler } from './produce/produce.ts'
 import { ClientQuotas } from './quotas.ts'
-import { AnswerWriter } from './response-writer.ts'
+import { ResponseWriter } from './response-writer.ts'
 
 const SESSION_PARTITIONS_MAX = 500_000
 const SWEEP_MS_MIN = 50
@@ -53,7 +53,7 @@ const SWEEP_MS_MAX = 2000
 /** Allowance for the per-partition fields of a Fetch response, on top of its records. */
 const ANSWER_BYTES_MARGIN = 64 * 1024 * 1024
 
-export interface KafkaServerParts {
+export interface KafkaServerDeps {
   readonly network: Network
   readonly clock: Clock
   readonly turn: Turn
@@ -103,16 +103,16 @@ export class KafkaServer {
   readonly counts: ConnectionCounts
   readonly #descriptorsLine = new RepeatedLine()
   readonly options: ServerOptions
-  readonly #world: KafkaServerParts
-  readonly #parts: ServerParts
+  readonly #world: KafkaServerDeps
+  readonly #deps: ServerDeps
   readonly #wheel: DeadlineWheel
-  readonly #writer: AnswerWriter
+  readonly #writer: ResponseWriter
   readonly #listeners: Listener[] = []
   readonly #connections = new Set<Served>()
   /**
    * Dependencies for authenticated connections. Created with the first listener that needs them.
    */
-  #loginParts: ServerParts | undefined
+  #loginDeps: ServerDeps | undefined
   readonly #broker: Broker
   readonly #checks = new PasswordChecks()
   #nextConnectionId = 1
@@ -124,14 +124,14 @@ export class KafkaServer {
 
   /** `apis` restricts the served APIs, for tests. */
   constructor(
-    parts: KafkaServerParts,
+    deps: KafkaServerDeps,
     broker: Broker,
     options: Partial<ServerOptions> = {},
     apis?: readonly Api[],
   ) {
-    const { clock, turn, logger } = parts
+    const { clock, turn, logger } = deps
     this.options = { ...DEFAULT_SERVER_OPTIONS, ...options }
-    this.#world = parts
+    this.#world = deps
     this.#broker = broker
     this.memory = new MemoryAccountant(turn, this.options.memoryBytes)
     this.pool = new BufferPool(this.memory, { poisons: this.options.poisonsBuffers })
@@ -139,19 +139,19 @@ export class KafkaServer {
       sessionsMax: this.options.fetchSessionsMax,
       partitionsMax: SESSION_PARTITIONS_MAX,
       idleMs: this.options.fetchSessionIdleMs,
-      random: parts.random,
+      random: deps.random,
     })
     this.quotas = new ClientQuotas(clock, this.options.quotas)
     this.counts = new ConnectionCounts(clock, this.quotas, this.options)
     this.#wheel = new DeadlineWheel(clock)
     this.#coldReads = new ColdReads(clock, this.pool)
     this.#sharedReads = new SharedReads(clock, this.options.memoryBytes)
-    this.#writer = new AnswerWriter(this.pool, this.#answerBytesMax)
+    this.#writer = new ResponseWriter(this.pool, this.#responseBytesMax)
     const { data, transactions, rights } = broker
     const audit = new Audit(clock, logger)
     const slow = new SlowRequests(broker, clock, apis)
     for (const api of slow.apis) this.probe.register(api.key, api.name)
-    this.#parts = {
+    this.#deps = {
       clock,
       turn,
       logger,
@@ -171,7 +171,7 @@ export class KafkaServer {
       slow,
       quotas: this.quotas,
       rightsOf: (client) => {
-        return rights === undefined ? ALL_RIGHTS : new CheckedRights(rights, audit, client)
+        return rights === undefined ? ALLOW_ALL : new CheckedAcls(rights, audit, client)
       },
       header: new FrameHeader(),
       reader: new Reader(Buffer.alloc(0), 0, 0),
@@ -222,32 +222,32 @@ export class KafkaServer {
 
   /** `areKnown` is true if every client on the listener is authenticated. */
   #openWith(areKnown: boolean): Open {
-    const parts = areKnown ? this.#partsOfKnown() : this.#parts
-    return (options) => new KafkaConnection({ ...options, parts })
+    const deps = areKnown ? this.#partsOfKnown() : this.#deps
+    return (options) => new KafkaConnection({ ...options, deps })
   }
 
   #openLogin(mechanisms: readonly Mechanism[]): Open {
-    const parts = this.#partsOfKnown()
+    const deps = this.#partsOfKnown()
     const { users } = this.#broker
     const { random, clock, logger, tokens } = this.#world
     const { failedLoginDelayMs, sessionMsMax } = this.options
-    const logins = new Logins({
+    const logins = new SaslListener({
       ...{ clock, logger, random, users, mechanisms, tokens, failedLoginDelayMs, sessionMsMax },
       checks: this.#checks,
     })
-    return (options) => new LoginConnection({ ...options, parts, logins })
+    return (options) => new SaslConnection({ ...options, deps, logins })
   }
 
   /** Returns the shared dependencies, extended with the APIs for authenticated clients. */
-  #partsOfKnown(): ServerParts {
-    this.#loginParts ??= this.#makeLoginParts()
-    return this.#loginParts
+  #partsOfKnown(): ServerDeps {
+    this.#loginDeps ??= this.#makeLoginDeps()
+    return this.#loginDeps
   }
 
-  #makeLoginParts(): ServerParts {
-    const apis = [...this.#parts.slow.apis, ...loginApis].sort((a, b) => a.key - b.key)
+  #makeLoginDeps(): ServerDeps {
+    const apis = [...this.#deps.slow.apis, ...loginApis].sort((a, b) => a.key - b.key)
     for (const api of loginApis) this.probe.register(api.key, api.name)
-    return { ...this.#parts, slow: new SlowRequests(this.#broker, this.#world.clock, apis) }
+    return { ...this.#deps, slow: new SlowRequests(this.#broker, this.#world.clock, apis) }
   }
 
   #accept(listener: string, connection: Connection, open: Open): ConnectionHandler {
@@ -274,7 +274,7 @@ export class KafkaServer {
     return accepted
   }
 
-  get #answerBytesMax(): number {
+  get #responseBytesMax(): number {
     return this.options.fetchBytesMax + ANSWER_BYTES_MARGIN
   }
 
@@ -291,7 +291,7 @@ export class KafkaServer {
       wheel: this.#wheel,
       sessions: this.sessions,
       writer: this.#writer,
-      answerBytesMax: this.#answerBytesMax,
+      responseBytesMax: this.#responseBytesMax,
       fetchBytesMax: this.options.fetchBytesMax,
     })
   }

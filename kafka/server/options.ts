@@ -18,7 +18,7 @@ export interface ServerOptions extends ConnectionLimits {
    * Backpressure: a connection is not read while its pending responses, plus the heap used by its
    * in-flight fetches, exceed this size.
    */
-  readonly waitingAnswerBytesMax: number
+  readonly waitingResponseBytesMax: number
   /** A client that stops reading, or stops mid-request, is disconnected after this time. */
   readonly stallMs: number
   /** `connection.failed.authentication.delay.ms` */
@@ -49,7 +49,7 @@ export const DEFAULT_SERVER_OPTIONS: ServerOptions = {
   connectionsPerSecondMax: 2_147_483_647,
   quotas: DEFAULT_QUOTA_OPTIONS,
   unansweredMax: 100,
-  waitingAnswerBytesMax: 4 * 1024 * 1024,
+  waitingResponseBytesMax: 4 * 1024 * 1024,
   stallMs: 60_000,
   failedLoginDelayMs: 100,
   sessionMsMax: 0,

@@ -9,7 +9,7 @@ import type { ServerProbe } from './probe.ts'
 import type { Chunk } from './response-writer.ts'
 import type { Ticket } from './ticket.ts'
 
-export class AnswerQueue {
+export class ResponseQueue {
   /** Number of accepted requests whose response has not been written to the socket. */
   unanswered = 0
   /** Bytes of complete responses that are waiting for an earlier one. */

@@ -34,23 +34,23 @@ export class Chunk {
 }
 
 /** Thrown when a response would exceed the size limit. The request is rejected. */
-export class AnswerTooLarge extends Error {
-  override readonly name = 'AnswerTooLarge'
+export class ResponseTooLarge extends Error {
+  override readonly name = 'ResponseTooLarge'
 }
 
-export class AnswerWriter {
+export class ResponseWriter {
   buffer: Buffer
   position = 0
   readonly #pool: BufferPool
-  readonly #answerBytesMax: number
+  readonly #responseBytesMax: number
   #chunk: Chunk
   #start = 0
   /** True if the current chunk was allocated for one oversized response. */
   #isGrown = false
 
-  constructor(pool: BufferPool, answerBytesMax: number, firstChunkBytes = CHUNK_BYTES) {
+  constructor(pool: BufferPool, responseBytesMax: number, firstChunkBytes = CHUNK_BYTES) {
     this.#pool = pool
-    this.#answerBytesMax = answerBytesMax
+    this.#responseBytesMax = responseBytesMax
     this.#chunk = new Chunk(pool.lend(firstChunkBytes), pool)
     this.buffer = this.#chunk.buffer
   }
@@ -105,7 +105,7 @@ export class AnswerWriter {
 
   #grow(count: number): void {
     const written = this.position - this.#start
-    if (written + count > this.#answerBytesMax) throw new AnswerTooLarge()
+    if (written + count > this.#responseBytesMax) throw new ResponseTooLarge()
     const from = this.buffer
     const start = this.#start
     const before = this.#chunk

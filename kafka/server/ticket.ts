@@ -16,7 +16,7 @@ export interface TicketOwner {
 }
 
 /** A byte range of a chunk that holds one reference to it. */
-export interface AnswerPart {
+export interface ResponseChunk {
   readonly chunk: Chunk
   readonly start: number
   readonly end: number
@@ -46,7 +46,7 @@ export class Ticket extends Deadline {
   end = 0
   /** For a streamed response, which does not use `chunk`: its size and the parts ready to send. */
   partedBytes = 0
-  readonly parts: AnswerPart[] = []
+  readonly parts: ResponseChunk[] = []
   isDone = false
   /** True if the connection closed while the request was in progress. */
   isAbandoned = false

@@ -280,7 +280,7 @@ export class Cleaner {
 
 type VisitBatch = (buffer: Buffer, position: number) => Promise<boolean>
 
-interface PassParts {
+interface PassDeps {
   readonly log: CleanableLog
   readonly need: CleaningNeed
   readonly slices: Slices
@@ -307,16 +307,16 @@ class Pass {
   /** The offset after the last batch visited in the current segment. */
   #nextOffset = 0
 
-  constructor(parts: PassParts) {
-    this.#log = parts.log
-    this.#need = parts.need
-    this.#slices = parts.slices
-    this.#places = parts.places
-    this.#tally = parts.tally
-    this.#isStopped = parts.isStopped
-    this.#areAllInSync = parts.areAllInSync
-    this.#dropsTombstones = parts.areAllInSync()
-    this.#cuts = parts.log.cuts
+  constructor(deps: PassDeps) {
+    this.#log = deps.log
+    this.#need = deps.need
+    this.#slices = deps.slices
+    this.#places = deps.places
+    this.#tally = deps.tally
+    this.#isStopped = deps.isStopped
+    this.#areAllInSync = deps.areAllInSync
+    this.#dropsTombstones = deps.areAllInSync()
+    this.#cuts = deps.log.cuts
   }
 
   /** Throws LogChanged if the log has been truncated since the pass began. */

@@ -26,7 +26,7 @@ export interface CleaningOptions {
   readonly mapBytesMax?: number
 }
 
-export interface CleaningParts {
+export interface CleaningDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly probe: LogProbe
@@ -49,7 +49,7 @@ interface Candidate {
 }
 
 export class Cleaning {
-  readonly #parts: CleaningParts
+  readonly #deps: CleaningDeps
   readonly #intervalMs: number
   readonly #cleaner: Cleaner
   /** Logs whose last pass failed, with their closed segments at that time. */
@@ -59,23 +59,23 @@ export class Cleaning {
   #current: { readonly log: PartitionLog; readonly done: Promise<void> } | undefined = undefined
   #isStopped = false
 
-  constructor(parts: CleaningParts, options: CleaningOptions = {}) {
-    const { clock, checkpoint } = parts
+  constructor(deps: CleaningDeps, options: CleaningOptions = {}) {
+    const { clock, checkpoint } = deps
     const { mapBytesMax } = options
-    this.#parts = parts
+    this.#deps = deps
     this.#intervalMs = options.intervalMs ?? INTERVAL_MS
     this.#cleaner = new Cleaner({
       clock,
       checkpoint,
       isStopped: () => this.#isStopped,
-      areAllInSync: ({ topic, partition }) => parts.areAllInSync(topic, partition),
+      areAllInSync: ({ topic, partition }) => deps.areAllInSync(topic, partition),
       ...(mapBytesMax === undefined ? {} : { mapBytesMax }),
     })
   }
 
   start(): void {
     if (this.#isStopped) return
-    this.#timer = this.#parts.clock.after(this.#intervalMs, () => {
+    this.#timer = this.#deps.clock.after(this.#intervalMs, () => {
       this.#round = this.run().finally(() => this.start())
     })
   }
@@ -108,11 +108,11 @@ export class Cleaning {
   }
 
   async #due(): Promise<Candidate[]> {
-    const { clock, probe } = this.#parts
+    const { clock, probe } = this.#deps
     const slices = new Slices(clock)
     const due: Candidate[] = []
     let dirtiestRatio = 0
-    for (const log of [...this.#parts.logs()]) {
+    for (const log of [...this.#deps.logs()]) {
       const need = this.#needOf(log)
       if (need === undefined) continue
       dirtiestRatio = Math.max(dirtiestRatio, need.dirtyRatio)
@@ -125,10 +125,10 @@ export class Cleaning {
   }
 
   #needOf(log: PartitionLog): CleaningNeed | undefined {
-    const nowMs = this.#parts.expiryTimeMs()
+    const nowMs = this.#deps.expiryTimeMs()
     if (nowMs === undefined || !log.config.isCompacted || log.isFailed) return undefined
     if (this.#isLeftAlone(log)) return undefined
-    log.noteHighWatermark(this.#parts.watermarkOf(log))
+    log.noteHighWatermark(this.#deps.watermarkOf(log))
     try {
       return this.#cleaner.need(log, nowMs)
     } catch (error) {
@@ -147,12 +147,12 @@ export class Cleaning {
   }
 
   #giveAnotherChance(log: PartitionLog): void {
-    if (this.#uncleanable.delete(log)) this.#parts.probe.uncleanableLogs--
+    if (this.#uncleanable.delete(log)) this.#deps.probe.uncleanableLogs--
   }
 
   async #clean(log: PartitionLog): Promise<void> {
-    const { clock, logger, probe } = this.#parts
-    const nowMs = this.#parts.expiryTimeMs()
+    const { clock, logger, probe } = this.#deps
+    const nowMs = this.#deps.expiryTimeMs()
     if (nowMs === undefined || this.#needOf(log)?.isDue !== true) return
     const startedMs = clock.monotonicMs()
     try {
@@ -174,7 +174,7 @@ export class Cleaning {
   #onFailure(log: PartitionLog, error: unknown): void {
     const isKnown = error instanceof StorageError || error instanceof CorruptionError
     if (!isKnown) throw error
-    const { logger, probe } = this.#parts
+    const { logger, probe } = this.#deps
     const { topic, partition } = log
     const fields = { topic, partition, error: error.message }
     if (log.isFailed || log.isClosed) return // it has logged that itself, or was deleted

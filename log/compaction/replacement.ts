@@ -43,7 +43,7 @@ export class Replacement implements CleanedSegment {
   /** A segment that is not expected to have gaps needs only a sparse index. Throws StorageError. */
   constructor(state: LogState, baseOffset: number, indexIntervalBytes = EVERY_BATCH) {
     this.#indexIntervalBytes = indexIntervalBytes
-    const { disk, clock } = state.parts
+    const { disk, clock } = state.deps
     const { stem } = state.newSegment(baseOffset)
     for (const suffix of FILE_SUFFIXES) {
       const path = stem + suffix + CLEANED_SUFFIX
@@ -157,7 +157,7 @@ export async function swapIn(
 ): Promise<void> {
   assert(cleaned instanceof Replacement, 'the replacement is of this log')
   const { retries } = state
-  const { disk } = state.parts
+  const { disk } = state.deps
   const { segment } = cleaned
   const from = (state.segments as readonly CleanableSegment[]).indexOf(replaced[0]!)
   const old = state.segments.slice(from, from + replaced.length)
@@ -171,7 +171,7 @@ export async function swapIn(
   await retries.run(() => state.syncNames())
   // Readers keep using the old files until the new one is in place.
   for (const gone of old) await retries.run(() => gone.file.pin())
-  const slices = new Slices(state.parts.clock)
+  const slices = new Slices(state.deps.clock)
   try {
     for (const { stem } of old) {
       if (slices.isOver()) await slices.rest()
@@ -184,7 +184,7 @@ export async function swapIn(
     await retries.run(() => renameSwapped(state, segment.stem))
     assert(state.segments[from] === old[0], 'the lock keeps the segments where they are')
     state.segments.splice(from, old.length, placed(state, segment))
-    state.parts.probe.deletedSegments.compaction += old.length - 1
+    state.deps.probe.deletedSegments.compaction += old.length - 1
   } finally {
     cleaned.finish(state)
     for (const gone of old) {
@@ -232,7 +232,7 @@ function letGo(segment: Segment): void {
 }
 
 function renameAway(state: LogState, path: string, remove: (path: string) => void): void {
-  const { disk } = state.parts
+  const { disk } = state.deps
   if (!disk.exists(path)) return
   disk.rename(path, path + DELETED_SUFFIX)
   state.isDirectoryDirty = true
@@ -256,7 +256,7 @@ export async function discard(state: LogState, cleaned: CleanedSegment): Promise
 
 /** Fsyncs those of a segment's files that exist with this suffix. */
 async function syncFiles(state: LogState, stem: string, suffix: string): Promise<void> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   for (const kind of FILE_SUFFIXES) await syncFile(state, stem + kind + suffix)
   assert(disk.exists(stem + LOG_SUFFIX + suffix), 'a segment has a log file')
 }
@@ -270,7 +270,7 @@ export const DELETED_SUFFIX = '.deleted'
  * any file changed. Rejects with StorageError.
  */
 export async function finishSwaps(state: LogState, names: readonly string[]): Promise<boolean> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   const swaps: string[] = []
   let isChanged = false
   const own = names.filter((name) => !isForeignEntry({ name, isDirectory: false }))
@@ -305,7 +305,7 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
 
 /** An interrupted swap explains a missing `.sums` file, so the segment's gaps are no loss. */
 function vouchForGaps(state: LogState): void {
-  const { disk } = state.parts
+  const { disk } = state.deps
   const names = disk.list(state.directory).map(({ name }) => name)
   const logs = names.filter((name) => /^\d{20}\.log$/.test(name)).sort()
   for (const name of logs.slice(0, -1)) {
@@ -323,7 +323,7 @@ async function finishSwap(
   baseOffset: number,
   names: readonly string[],
 ): Promise<void> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   const { stem } = state.newSegment(baseOffset)
   const path = stem + LOG_SUFFIX + SWAP_SUFFIX
   let endOffset = baseOffset + 1
@@ -348,7 +348,7 @@ async function finishSwap(
   }
   await state.syncNames()
   await renameSwapped(state, stem)
-  state.parts.logger.info('A replacement of segments was finished after a crash.', {
+  state.deps.logger.info('A replacement of segments was finished after a crash.', {
     ...state.fields(),
     baseOffset,
     endOffset,
@@ -357,7 +357,7 @@ async function finishSwap(
 
 /** The last step of a replacement: removes the `.swap` suffixes, starting with the log file. */
 export async function renameSwapped(state: LogState, stem: string): Promise<void> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   for (const suffix of [LOG_SUFFIX, ...INDEX_SUFFIXES]) {
     const path = stem + suffix
     if (disk.exists(path + SWAP_SUFFIX)) disk.rename(path + SWAP_SUFFIX, path)

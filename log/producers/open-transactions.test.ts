@@ -39,7 +39,7 @@ class Bench {
       recoveryPoint: this.#recoveryPoint,
       logStartOffset: 0,
       isCleanShutdown: false,
-      parts: {
+      deps: {
         disk,
         clock,
         logger: SILENT,

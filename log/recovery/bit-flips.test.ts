@@ -75,8 +75,8 @@ class Bench {
   async open(): Promise<void> {
     const { disk, clock, logger } = this
     const random = new SimRandom(1)
-    const parts = { disk, clock, random, logger, maybe: () => false }
-    this.store = await LogStore.open({ directories: [ROOT], parts })
+    const deps = { disk, clock, random, logger, maybe: () => false }
+    this.store = await LogStore.open({ directories: [ROOT], deps })
     await this.store.openLogs((topic) => CONFIGS[topic]!)
   }
 

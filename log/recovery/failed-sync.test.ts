@@ -22,7 +22,7 @@ function open(disk: SimDisk, isCleanShutdown = false): Promise<PartitionLog> {
     recoveryPoint: 0,
     logStartOffset: 0,
     isCleanShutdown,
-    parts: { disk, clock, logger: SILENT, probe: new LogProbe(), maybe: () => false },
+    deps: { disk, clock, logger: SILENT, probe: new LogProbe(), maybe: () => false },
   })
 }
 

@@ -16,7 +16,7 @@ const CHUNK_BYTES = 65_536
 
 /** Creates the marker file, if the disk allows it. */
 export function noteFailedSync(state: LogState): void {
-  const { disk, logger } = state.parts
+  const { disk, logger } = state.deps
   try {
     disk.open(pathOf(state), 'write').close()
   } catch (error) {
@@ -29,12 +29,12 @@ export function noteFailedSync(state: LogState): void {
 }
 
 export function hasFailedSync(state: LogState): boolean {
-  return state.parts.disk.exists(pathOf(state))
+  return state.deps.disk.exists(pathOf(state))
 }
 
 /** Rewrites the log from `position` in segment `first` to dirty its pages. The caller fsyncs. */
 export function writeAgain(state: LogState, first: number, position: number): void {
-  const { disk, logger } = state.parts
+  const { disk, logger } = state.deps
   let from = position
   let bytes = 0
   const chunk = Buffer.allocUnsafe(CHUNK_BYTES)

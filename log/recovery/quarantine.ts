@@ -21,7 +21,7 @@ const SYNC_BYTES = 4 * 1024 * 1024
 /** Free space that the copy must leave for other writers. */
 const ROOM_LEFT_BYTES = 16 * 1024 * 1024
 
-export interface AsideCopy {
+export interface QuarantineCopy {
   readonly directory: string
   /** The first offset that the copy may contain. It contains all later ones. */
   readonly fromOffset: number
@@ -41,12 +41,12 @@ interface Part {
  * `goesOn` returns false. Rejects with StorageError, leaving no partial copy. The caller ensures
  * that no segment is replaced or removed meanwhile.
  */
-export async function copyAside(
+export async function copyToQuarantine(
   state: LogState,
   offset: number,
   goesOn: () => boolean,
-): Promise<AsideCopy | undefined> {
-  const { disk } = state.parts
+): Promise<QuarantineCopy | undefined> {
+  const { disk } = state.deps
   const parts = partsFrom(state, offset)
   const sizeBytes = parts.reduce((sum, one) => sum + one.endPosition - one.position, 0)
   const parent = parentOf(state.directory)
@@ -90,21 +90,21 @@ function partsFrom(state: LogState, offset: number): Part[] {
 }
 
 /** Returns unused temporary and final directory names. Only the final one names the log. */
-function freeNames({ directory, parts }: LogState, offset: number): [string, string] {
+function freeNames({ directory, deps }: LogState, offset: number): [string, string] {
   const parent = parentOf(directory)
   const stem = awayStem(directory.slice(parent.length + 1))
   const hex = (value: number) => value.toString(16).padStart(16, '0')
-  for (let stamp = parts.clock.nowMs(); ; stamp++) {
+  for (let stamp = deps.clock.nowMs(); ; stamp++) {
     const id = hex(offset) + hex(stamp)
     const unfinished = `${parent}/aside.${id}-delete`
     const done = `${parent}/${stem}.${id}-stray`
-    if (!parts.disk.exists(unfinished) && !parts.disk.exists(done)) return [unfinished, done]
+    if (!deps.disk.exists(unfinished) && !deps.disk.exists(done)) return [unfinished, done]
   }
 }
 
 async function copyTopicId(state: LogState, target: string): Promise<void> {
-  const { directory, parts } = state
-  const { disk } = parts
+  const { directory, deps } = state
+  const { disk } = deps
   const text = readIfThere(disk, `${directory}/${PARTITION_METADATA}`)
   if (text === undefined) return
   const file = disk.open(`${target}/${PARTITION_METADATA}`, 'new')
@@ -118,7 +118,7 @@ async function copyTopicId(state: LogState, target: string): Promise<void> {
 
 /** Copies part of one segment. Returns false if the copy was cancelled. */
 async function copyPart(
-  { parts: { disk } }: LogState,
+  { deps: { disk } }: LogState,
   { segment, position, endPosition, baseOffset }: Part,
   directory: string,
   goesOn: () => boolean,

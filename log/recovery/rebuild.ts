@@ -26,9 +26,9 @@ import { noteCut } from './truncated-end.ts'
  * corrupt bytes are therefore reported as a truncation.
  */
 export async function rebuildEpochs(state: LogState): Promise<void> {
-  const { parts, epochs } = state
-  parts.probe.rebuiltCheckpoints++
-  parts.logger.warn('The leader epochs were read again from the records.', state.fields())
+  const { deps, epochs } = state
+  deps.probe.rebuiltCheckpoints++
+  deps.logger.warn('The leader epochs were read again from the records.', state.fields())
   epochs.clear()
   const first = state.segmentIndexOf(state.logStartOffset)
   let damagedBytes = 0
@@ -63,7 +63,7 @@ export async function rebuildSegment(state: LogState, segment: Segment): Promise
 }
 
 async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> {
-  const { parts } = state
+  const { deps } = state
   // New indexes would make a hole look like a compaction gap. The repair writes them instead.
   const verification = await state.corruption.verify(segment)
   if (verification === undefined) return
@@ -71,8 +71,8 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
     segment.needsRebuild = false
     return
   }
-  parts.probe.rebuiltIndexes++
-  parts.logger.warn('The indexes of a segment were made again from its records.', {
+  deps.probe.rebuiltIndexes++
+  deps.logger.warn('The indexes of a segment were made again from its records.', {
     ...state.fields(),
     baseOffset: segment.baseOffset,
   })
@@ -91,7 +91,7 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
     segment.nextOffset = nextOffset
     if (base > expected) segment.hasGaps = true
     expected = last + 1
-    const entry = replayBatch(producers, buffer, at, end, base, parts.clock.nowMs())
+    const entry = replayBatch(producers, buffer, at, end, base, deps.clock.nowMs())
     if (entry !== undefined) aborted.push(entry)
   })
   if (expected < nextOffset) segment.hasGaps = true
@@ -111,7 +111,7 @@ export async function producersAt(
   producers = new Producers(),
   snapshots: readonly number[] = snapshotOffsets(state),
 ): Promise<Producers> {
-  const nowMs = state.parts.clock.nowMs()
+  const nowMs = state.deps.clock.nowMs()
   let from = state.segments[0]!.baseOffset
   for (const snapshot of snapshots.toReversed()) {
     if (snapshot > offset || snapshot < from) continue
@@ -168,5 +168,5 @@ export async function ensureSnapshots(state: LogState, bases: readonly number[])
 /** Writes a durable snapshot of the producer state at `offset`. */
 export async function makeSnapshot(state: LogState, offset: number): Promise<void> {
   const producers = await producersAt(state, offset)
-  await state.parts.disk.replaceFile(snapshotPath(state, offset), encodeSnapshot(producers))
+  await state.deps.disk.replaceFile(snapshotPath(state, offset), encodeSnapshot(producers))
 }

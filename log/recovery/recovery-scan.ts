@@ -54,7 +54,7 @@ export async function recoverTail(
     forgetSaved(segment)
     listing.summed.delete(segment.baseOffset)
     segment.aborted = []
-    segment.hasGaps = mayHaveGaps(segment, state.parts.disk)
+    segment.hasGaps = mayHaveGaps(segment, state.deps.disk)
   }
   if (options.isContinuous === true) for (const segment of state.segments) segment.hasGaps = false
   const replayFrom = await restoreProducers(state, start, listing.snapshots)
@@ -80,7 +80,7 @@ export async function recoverTail(
 
 /** Finds the last position at or below the recovery point from which the indexes can be resumed. */
 async function findStart(state: LogState, recoveryPoint: number): Promise<TailStart> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   const next = state.segments.findIndex(({ baseOffset }) => baseOffset === recoveryPoint)
   const before = state.segments[next - 1]
   if (before !== undefined && isComplete(before, disk)) {
@@ -238,7 +238,7 @@ class Tail {
     let from = { position, offset, epoch, allowsGaps: segment.hasGaps }
     for (;;) {
       const end = await scanSegment(segment, from, this.#visit)
-      this.#state.parts.probe.recoveredBytes += end.position - from.position
+      this.#state.deps.probe.recoveredBytes += end.position - from.position
       if (!end.isDamaged) return end
       const isTorn = this.#isTorn(segment, end, isLast)
       const next = isTorn ? undefined : this.#resync(segment, end)
@@ -268,7 +268,7 @@ class Tail {
   }
 
   readonly #visit: VisitBatch = (buffer, at, end, position, baseOffset, lastOffset) => {
-    const { epochs, producers, config, parts } = this.#state
+    const { epochs, producers, config, deps } = this.#state
     const segment = this.#segment
     const { nextOffset } = segment
     const maxTimestampMs = maxTimestampAt(buffer, at)
@@ -278,7 +278,7 @@ class Tail {
     this.#expected = lastOffset + 1
     epochs.assign(leaderEpochAt(buffer, at), baseOffset)
     if (baseOffset < this.#replayFrom) return
-    const aborted = replayBatch(producers, buffer, at, end, baseOffset, parts.clock.nowMs())
+    const aborted = replayBatch(producers, buffer, at, end, baseOffset, deps.clock.nowMs())
     if (aborted !== undefined && baseOffset >= this.#savedOffset) segment.aborted!.push(aborted)
   }
 
@@ -287,7 +287,7 @@ class Tail {
    */
   #damaged(fromOffset: number, toOffset: number): void {
     assert(fromOffset <= toOffset, 'damage ends behind its beginning')
-    if (!this.#segment.isMissing) this.#state.parts.probe.corruptSegments++
+    if (!this.#segment.isMissing) this.#state.deps.probe.corruptSegments++
     this.#segment.mayLackAborts ||= toOffset > this.#savedOffset
     this.#state.corruption.suspect(this.#segment)
   }
@@ -298,7 +298,7 @@ class Tail {
    */
   async #cut(i: number, position: number, offset: number): Promise<void> {
     const state = this.#state
-    const { probe, logger } = state.parts
+    const { probe, logger } = state.deps
     const segment = state.segments[i]!
     const lostBytes = segment.writtenBytes - position
     await noteCut(state, state.cutBytes + lostBytes)
@@ -335,7 +335,7 @@ async function saveSnapshot(state: LogState, offset: number): Promise<void> {
 
 /** Continues the log at the recovery point, so that the offsets of lost records are not reused. */
 function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
-  const { parts } = state
+  const { deps } = state
   const old = state.active
   assert(old.baseOffset < recoveryPoint, 'the log ends in its last segment')
   // In a segment with gaps, missing offsets at the end would be mistaken for compaction.
@@ -343,12 +343,12 @@ function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
   old.nextOffset = isSeparate ? end : recoveryPoint
   if (!isSeparate) {
     old.hasGaps = false
-    parts.probe.corruptSegments++
+    deps.probe.corruptSegments++
     state.corruption.suspect(old)
   }
-  if (old.isEmpty && !parts.disk.exists(old.file.path)) makeFile(state, old)
+  if (old.isEmpty && !deps.disk.exists(old.file.path)) makeFile(state, old)
   const fresh = state.newSegment(recoveryPoint)
-  fresh.startEmpty(parts.clock.nowMs())
+  fresh.startEmpty(deps.clock.nowMs())
   makeFile(state, fresh)
   saveLater(state, old, () => old.saveSealed())
   old.isSealed = true
@@ -370,7 +370,7 @@ async function syncAll(state: LogState, first: number): Promise<void> {
       segment.noteTimeAtClose()
       saveLater(state, segment, () => segment.saveIndexes())
     }
-    if (!state.parts.disk.exists(segment.file.path)) continue
+    if (!state.deps.disk.exists(segment.file.path)) continue
     if (segment.hasGaps) await makeGapsDurable(state, segment)
     const file = segment.file.pin()
     try {

@@ -41,8 +41,8 @@ export interface Listing {
 
 /** Throws StorageError, also if opening would lose durable data. No file is left open then. */
 export async function openState(options: LogOptions): Promise<LogState> {
-  const { disk, probe } = options.parts
-  const shared = options.parts.shared ?? new LogShared(disk, probe)
+  const { disk, probe } = options.deps
+  const shared = options.deps.shared ?? new LogShared(disk, probe)
   const state = new LogState(options, shared)
   try {
     await open(state, options)
@@ -54,7 +54,7 @@ export async function openState(options: LogOptions): Promise<LogState> {
 }
 
 async function open(state: LogState, options: LogOptions): Promise<void> {
-  const { probe, clock } = options.parts
+  const { probe, clock } = options.deps
   state.savedRecoveryPoint = Math.max(0, options.recoveryPoint)
   state.savedLogStart = options.logStartOffset
   let names = await listNames(state)
@@ -100,8 +100,8 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
 
 /** Creates the state of a new log without any I/O. The first fsync makes the log durable. */
 export function newState(options: NewLogOptions): LogState {
-  const { disk, probe, clock } = options.parts
-  const state = new LogState(options, options.parts.shared ?? new LogShared(disk, probe))
+  const { disk, probe, clock } = options.deps
+  const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe))
   const first = state.newSegment(0)
   first.startEmpty(clock.nowMs())
   state.segments.push(first)
@@ -114,7 +114,7 @@ export function newState(options: NewLogOptions): LogState {
 
 /** Lists the log directory, creating it if it is missing. */
 async function listNames(state: LogState): Promise<string[]> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   try {
     return disk.list(state.directory).map(({ name }) => name)
   } catch (error) {
@@ -148,7 +148,7 @@ function sortNames(names: readonly string[]): Listing {
 }
 
 function makeSegments(state: LogState, listing: Listing, options: LogOptions): void {
-  const { disk, clock } = state.parts
+  const { disk, clock } = state.deps
   for (const baseOffset of listing.segmentBases) {
     const segment = state.newSegment(baseOffset)
     segment.createdMs = clock.nowMs()
@@ -185,7 +185,7 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
   const least = options.logStartOffset
   if (state.shared.checkpoints === undefined || options.recoveryPoint < 0) return
   if (options.recoveryPoint > least || first.baseOffset <= least) return
-  const { clock, logger } = state.parts
+  const { clock, logger } = state.deps
   logger.info('Records without predecessors were dropped after a crash.', {
     ...state.fields(),
     baseOffset: first.baseOffset,
@@ -202,7 +202,7 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
 /** Opens the log from the files of a clean shutdown. Returns false if they are not sufficient. */
 function openClean(state: LogState, listing: Listing, options: LogOptions): boolean {
   const { active } = state
-  const { disk, clock } = state.parts
+  const { disk, clock } = state.deps
   let endOffset = active.baseOffset
   if (active.writtenBytes === 0) {
     active.startEmpty(clock.nowMs())
@@ -238,7 +238,7 @@ function reset(active: Segment): false {
 }
 
 function loadEpochs(state: LogState): void {
-  const stored = readChecked(state.parts.disk, `${state.directory}/${LEADER_EPOCHS}`)
+  const stored = readChecked(state.deps.disk, `${state.directory}/${LEADER_EPOCHS}`)
   if (stored === undefined || !stored.isIntact || !state.epochs.decode(stored.text)) {
     state.epochs.clear()
   }
@@ -255,7 +255,7 @@ function areEpochsIntact(state: LogState): boolean {
 
 /** Restarts the log, empty, at a log start offset that is past all surviving records. */
 async function startOver(state: LogState): Promise<void> {
-  const { logger, clock } = state.parts
+  const { logger, clock } = state.deps
   logger.warn('No record is left behind the start of the log; it begins anew there.', {
     ...state.fields(),
     logStartOffset: state.logStartOffset,

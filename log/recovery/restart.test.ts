@@ -33,8 +33,8 @@ class Bench {
     const life = { run: (act: () => void) => (process === this.#process ? act() : undefined) }
     const clock = new SimClock(scheduler, life)
     const random = new SimRandom(2)
-    const parts = { disk, clock, random, logger: new SimLogger(), maybe: () => false }
-    this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], parts }))
+    const deps = { disk, clock, random, logger: new SimLogger(), maybe: () => false }
+    this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], deps }))
     await scheduler.complete(this.store.openLogs(() => DEFAULT_LOG_CONFIG))
     this.store.startMaintenance((log) => log.syncedOffset)
   }

@@ -16,7 +16,7 @@ export const CUT_NOTE = 'end-cut'
 export async function noteCut(state: LogState, bytes: number): Promise<void> {
   if (state.shared.checkpoints === undefined) return
   try {
-    await state.parts.disk.replaceFile(pathOf(state), Buffer.from(`${bytes}\n`))
+    await state.deps.disk.replaceFile(pathOf(state), Buffer.from(`${bytes}\n`))
   } catch (error) {
     if (!isFull(error)) throw error
     sayFull(state, error)
@@ -25,7 +25,7 @@ export async function noteCut(state: LogState, bytes: number): Promise<void> {
 
 /** Returns the number of truncated bytes recorded in an existing marker. */
 export function notedBytes(state: LogState): number {
-  const text = readIfThere(state.parts.disk, pathOf(state))?.toString('latin1') ?? ''
+  const text = readIfThere(state.deps.disk, pathOf(state))?.toString('latin1') ?? ''
   // A corrupt marker still proves that a truncation happened.
   return /^[1-9]\d{0,14}\n$/.test(text) ? Number(text) : 1
 }

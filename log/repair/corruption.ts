@@ -3,12 +3,12 @@
  * compaction, recovery and the scrubber) reports a bad segment with `suspect`. A verification then
  * finds the exact offset ranges, and the segment stays listed until it is repaired or removed.
  */
-import type { DamagedRange, LogState } from '../log-state.ts'
+import type { CorruptRange, LogState } from '../log-state.ts'
 import type { Segment } from '../segment/segment.ts'
 import { replayTransactions } from './transaction-state.ts'
 import { type Verification, verifySegment } from './verification.ts'
 
-const NO_RANGES: readonly DamagedRange[] = []
+const NO_RANGES: readonly CorruptRange[] = []
 
 export class Corruption {
   /** Called when a segment becomes suspect. The owner of the log starts the repair. */
@@ -44,7 +44,7 @@ export class Corruption {
   }
 
   /** The known holes at or after the log start offset, in order. */
-  get ranges(): readonly DamagedRange[] {
+  get ranges(): readonly CorruptRange[] {
     if (this.#suspects === undefined) return NO_RANGES
     const { logStartOffset } = this.#state
     return this.suspects
@@ -66,7 +66,7 @@ export class Corruption {
   hasUndecided(fromOffset: number, toOffset: number): boolean {
     if (this.#suspects === undefined) return false
     return this.suspects.some(({ holes, undecided }) => {
-      const overlaps = (one: DamagedRange) => one.fromOffset < toOffset && one.toOffset > fromOffset
+      const overlaps = (one: CorruptRange) => one.fromOffset < toOffset && one.toOffset > fromOffset
       return holes.length > 0 && undecided.some(overlaps)
     })
   }
@@ -98,7 +98,7 @@ export class Corruption {
     this.#suspects.add(segment)
     for (const { fromOffset, toOffset } of verification.holes) {
       if (known.some((one) => one.fromOffset === fromOffset && one.toOffset === toOffset)) continue
-      state.parts.logger.error('Records are corrupt or missing, and are not served', {
+      state.deps.logger.error('Records are corrupt or missing, and are not served', {
         event: 'log.corrupt_range',
         ...state.fields(),
         fromOffset,

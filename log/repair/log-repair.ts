@@ -4,7 +4,7 @@
  */
 
 import { discard, Replacement } from '../compaction/replacement.ts'
-import type { DamagedRange, LogState } from '../log-state.ts'
+import type { CorruptRange, LogState } from '../log-state.ts'
 import type { LogWork } from '../log-work.ts'
 import type { Segment } from '../segment/segment.ts'
 import { type Donor, Donors } from './donors.ts'
@@ -20,7 +20,7 @@ import type { Verification } from './verification.ts'
 export interface RepairOptions {
   readonly donors: readonly Donor[]
   /** Ranges that the operator has given up, for the case that no donor has them. */
-  readonly skippable: readonly DamagedRange[]
+  readonly skippable: readonly CorruptRange[]
 }
 
 export interface RepairResult {
@@ -93,7 +93,7 @@ export class LogRepair {
     const result = await donors.fetch(range, { segment, hole: segment.holes[0]! })
     if (result.records !== undefined || !result.isDeleted || segment.isGone) return false
     const logStartOffset = Math.max(result.retryOffset, state.logStartOffset)
-    state.parts.logger.error('The first records of the log are missing on every replica', {
+    state.deps.logger.error('The first records of the log are missing on every replica', {
       event: 'log.start_advanced',
       ...state.fields(),
       fromOffset,
@@ -156,8 +156,8 @@ export class LogRepair {
     return isLaterStateStale(this.#state, segment, replayed)
   }
 
-  #report(holes: readonly DamagedRange[], rewrite: SegmentRewrite, donors: Donors): void {
-    const { logger } = this.#state.parts
+  #report(holes: readonly CorruptRange[], rewrite: SegmentRewrite, donors: Donors): void {
+    const { logger } = this.#state.deps
     const fields = this.#state.fields()
     for (const range of rewrite.skipped) {
       const message = 'Skipped corrupt records on the order of an operator'

@@ -12,7 +12,7 @@ import {
   writeInt32,
   writeInt64,
 } from '../format/batch-layout.ts'
-import type { DamagedRange, LogState } from '../log-state.ts'
+import type { CorruptRange, LogState } from '../log-state.ts'
 import { type Producer, Producers } from '../producers/producer-state.ts'
 import { type AbortedEntry, encodeMarker, readMarker } from '../producers/transaction-index.ts'
 import { scanIntact } from '../segment/scan.ts'
@@ -26,7 +26,7 @@ import { loadSnapshot } from '../segment/segment-files.ts'
 export async function lostMarkers(
   state: LogState,
   segment: Segment,
-  range: DamagedRange,
+  range: CorruptRange,
   before: Producers,
 ): Promise<Buffer> {
   const open = [...before.values()].filter(({ transactionStart }) => transactionStart >= 0)
@@ -66,7 +66,7 @@ export async function lostMarkers(
 /** True if the producer's sequence numbers account for every offset of the range. */
 async function heldOnlyData(
   segment: Segment,
-  { fromOffset, toOffset }: DamagedRange,
+  { fromOffset, toOffset }: CorruptRange,
   producer: Producer,
 ): Promise<boolean> {
   let isData = false

@@ -23,7 +23,7 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
     segments.push(segment)
     // After the recovery point, a power loss explains missing data.
     if (!segment.isSealed || segment.nextOffset > recoveryPoint) continue
-    const sums = storedSums(segment, state.parts.disk)
+    const sums = storedSums(segment, state.deps.disk)
     if (sums === undefined) {
       if (state.mayHaveGaps) state.corruption.suspect(segment)
       continue
@@ -42,12 +42,12 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
 /** A closed segment without a file, which stands for lost offsets until they are repaired. */
 export function placeholder(state: LogState, fromOffset: number, toOffset: number): Segment {
   const segment = state.newSegment(fromOffset)
-  segment.startEmpty(state.parts.clock.nowMs())
+  segment.startEmpty(state.deps.clock.nowMs())
   segment.nextOffset = toOffset
   segment.isSealed = true
   segment.isMissing = true
   segment.areIndexesDurable = true
-  state.parts.probe.corruptSegments++
+  state.deps.probe.corruptSegments++
   state.corruption.suspect(segment)
   return segment
 }

@@ -51,8 +51,8 @@ class Bench {
     const { disk, scheduler } = this
     const clock = new SimClock(scheduler)
     const random = new SimRandom(2)
-    const parts = { disk, clock, random, logger: SILENT, maybe: () => false }
-    this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], parts }))
+    const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
+    this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], deps }))
     const config = { ...DEFAULT_LOG_CONFIG, segmentBytes }
     const place = { topic: 't', partition: 0, topicId: 'AAAAAAAAAAAAAAAAAAAAAQ' }
     this.log = await scheduler.complete(this.store.create({ ...place, config }))

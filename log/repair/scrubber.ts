@@ -37,7 +37,7 @@ export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGen
     if (verification.holes.length === 0 && known.length === 0) {
       // If the segment was closed during the scan, its end has not been read.
       const isRead = verification.isSealed === segment.isSealed
-      if (isRead) segment.scrubbedMs = state.parts.clock.monotonicMs()
+      if (isRead) segment.scrubbedMs = state.deps.clock.monotonicMs()
       continue
     }
     const isKnown = JSON.stringify(verification.holes) === JSON.stringify(known)
@@ -53,7 +53,7 @@ export interface ScrubbingOptions {
   intervalMs(): number
 }
 
-export interface ScrubbingParts {
+export interface ScrubbingDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly probe: LogProbe
@@ -64,7 +64,7 @@ export interface ScrubbingParts {
 const ROUND_MS = 10_000
 
 export class Scrubber {
-  readonly #parts: ScrubbingParts
+  readonly #deps: ScrubbingDeps
   readonly #options: ScrubbingOptions
   #timer: Timer | undefined
   #wake: (() => void) | undefined
@@ -72,15 +72,15 @@ export class Scrubber {
   #endedMs: number
   #isStopped = false
 
-  constructor(parts: ScrubbingParts, options: ScrubbingOptions) {
-    this.#parts = parts
+  constructor(deps: ScrubbingDeps, options: ScrubbingOptions) {
+    this.#deps = deps
     this.#options = options
-    this.#endedMs = parts.clock.monotonicMs()
+    this.#endedMs = deps.clock.monotonicMs()
   }
 
   /** Starts a round if one is due and none is running. Called by the store's maintenance. */
   look(): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     if (this.#isStopped || this.#round !== undefined) return
     if (clock.monotonicMs() - this.#endedMs < ROUND_MS) return
     this.#round = this.run().finally(() => {
@@ -100,24 +100,24 @@ export class Scrubber {
   /** Runs one round over all logs. Storage errors are logged instead of thrown. */
   async run(): Promise<void> {
     if (this.#options.bytesPerSecond() === 0) return
-    for (const log of [...this.#parts.logs()]) {
+    for (const log of [...this.#deps.logs()]) {
       if (this.#isStopped) return
       if (log.isFailed || log.isClosed) continue
       try {
-        for await (const _offset of log.scrub(this)) this.#parts.probe.corruptReads++
+        for await (const _offset of log.scrub(this)) this.#deps.probe.corruptReads++
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         if (log.isClosed) continue
         const { topic, partition } = log
         const fields = { topic, partition, error: error.message }
-        this.#parts.logger.warn('A log can not be read through in the background.', fields)
+        this.#deps.logger.warn('A log can not be read through in the background.', fields)
       }
     }
   }
 
   /** See `ScrubPace.isDue`. */
   isDue(scrubbedMs: number): boolean {
-    return this.#parts.clock.monotonicMs() - scrubbedMs >= this.#options.intervalMs()
+    return this.#deps.clock.monotonicMs() - scrubbedMs >= this.#options.intervalMs()
   }
 
   /** See `ScrubPace.rest`. */
@@ -126,7 +126,7 @@ export class Scrubber {
     if (bytesPerSecond === 0 || this.#isStopped) return false
     await new Promise<void>((resolve) => {
       this.#wake = resolve
-      this.#timer = this.#parts.clock.after((bytes * 1000) / bytesPerSecond, resolve)
+      this.#timer = this.#deps.clock.after((bytes * 1000) / bytesPerSecond, resolve)
     })
     return !this.#isStopped
   }

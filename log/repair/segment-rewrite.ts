@@ -6,7 +6,7 @@
 
 import type { Replacement } from '../compaction/replacement.ts'
 import { baseOffsetAt } from '../format/batch-layout.ts'
-import type { DamagedRange, LogState } from '../log-state.ts'
+import type { CorruptRange, LogState } from '../log-state.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
@@ -34,14 +34,14 @@ export interface RewriteDeps {
   readonly verification: Verification
   readonly donors: Donors
   /** Ranges that the operator has given up, for the case that no donor has them. */
-  readonly skippable: readonly DamagedRange[]
+  readonly skippable: readonly CorruptRange[]
 }
 
 export class SegmentRewrite {
   /** Ranges that remain holes in the replacement. */
-  readonly unavailable: DamagedRange[] = []
+  readonly unavailable: CorruptRange[] = []
   /** Ranges that were dropped on the operator's order. */
-  readonly skipped: DamagedRange[] = []
+  readonly skipped: CorruptRange[] = []
   readonly #deps: RewriteDeps
   readonly #cuts: number
   #target!: Replacement
@@ -166,7 +166,7 @@ export class SegmentRewrite {
     return result
   }
 
-  #skippableAt(offset: number): DamagedRange | undefined {
+  #skippableAt(offset: number): CorruptRange | undefined {
     return this.#deps.skippable.find((one) => one.fromOffset <= offset && offset < one.toOffset)
   }
 
@@ -198,7 +198,7 @@ export class SegmentRewrite {
     const range = { fromOffset, toOffset }
     if (this.#isGap(fromOffset, refusal)) {
       const message = 'No replica has records in an unverifiable range; treating it as compacted'
-      state.parts.logger.warn(message, { event: 'log.gap_accepted', ...state.fields(), ...range })
+      state.deps.logger.warn(message, { event: 'log.gap_accepted', ...state.fields(), ...range })
       return true
     }
     const { producers } = await replayTransactions(state, this.#target.segment, [])

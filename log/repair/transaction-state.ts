@@ -4,7 +4,7 @@
  */
 
 import { producerIdAt } from '../format/batch-layout.ts'
-import type { DamagedRange, LogState } from '../log-state.ts'
+import type { CorruptRange, LogState } from '../log-state.ts'
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
 import { type AbortedEntry, encodeAborted } from '../producers/transaction-index.ts'
@@ -28,7 +28,7 @@ export interface Replayed {
   readonly producerIds: ReadonlySet<number>
   readonly aborted: AbortedEntry[]
   /** For each hole with a transaction open at its start: from that transaction to the hole. */
-  readonly undecided: DamagedRange[]
+  readonly undecided: CorruptRange[]
   readonly hasBadBytes: boolean
 }
 
@@ -36,14 +36,14 @@ export interface Replayed {
 export async function replayTransactions(
   state: LogState,
   segment: Segment,
-  holes: readonly DamagedRange[],
+  holes: readonly CorruptRange[],
   before?: Producers,
 ): Promise<Replayed> {
   const producers = before ?? (await producersAt(state, segment.baseOffset))
-  const nowMs = state.parts.clock.nowMs()
+  const nowMs = state.deps.clock.nowMs()
   const producerIds = new Set<number>()
   const aborted: AbortedEntry[] = []
-  const undecided: DamagedRange[] = []
+  const undecided: CorruptRange[] = []
   let passed = 0
   const passHoles = (offset: number) => {
     for (; passed < holes.length && holes[passed]!.toOffset <= offset; passed++) {
@@ -67,7 +67,7 @@ export async function replayTransactions(
 export function withLostMarkers(
   replayed: readonly AbortedEntry[],
   known: readonly AbortedEntry[],
-  ranges: readonly DamagedRange[],
+  ranges: readonly CorruptRange[],
 ): AbortedEntry[] {
   // The index that was written with the records also knows where each transaction began.
   const byMarker = new Map(known.map((entry) => [entry.lastOffset, entry]))
@@ -104,7 +104,7 @@ export function isLaterStateStale(state: LogState, segment: Segment, replayed: R
  */
 export async function rederiveAfter(state: LogState, repaired: Segment): Promise<void> {
   if (repaired.isGone) return
-  const { disk, clock } = state.parts
+  const { disk, clock } = state.deps
   const producers = await producersAt(state, repaired.baseOffset)
   for (const segment of state.segments.slice(state.segments.indexOf(repaired))) {
     if (state.corruption.suspects.includes(segment)) return

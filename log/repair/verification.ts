@@ -3,7 +3,7 @@
  * log knows about its corruption: readers stop at a hole, and a repair fills it.
  */
 import { leaderEpochAt } from '../format/batch-layout.ts'
-import type { DamagedRange, LogState } from '../log-state.ts'
+import type { CorruptRange, LogState } from '../log-state.ts'
 import { resync } from '../segment/resync.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -15,7 +15,7 @@ const STRETCH_BYTES = 16_384
 const READ_BYTES = 262_144
 
 /** The bytes [fromPosition, toPosition) of a segment, which should hold the given offsets. */
-export interface Stretch extends DamagedRange {
+export interface Stretch extends CorruptRange {
   readonly fromPosition: number
   readonly toPosition: number
   /** The records are corrupt or missing. A hole may have no bytes, or no offsets. */
@@ -90,14 +90,14 @@ function hasExpectedEpoch(state: LogState, epoch: number, baseOffset: number): b
 function mayEndEarly(state: LogState, segment: Segment): boolean {
   if (!segment.hasGaps || segment.isMissing) return false
   if (isEndUnproven(state, segment)) return false
-  return (storedSums(segment, state.parts.disk)?.logBytes ?? 0) <= segment.writtenBytes
+  return (storedSums(segment, state.deps.disk)?.logBytes ?? 0) <= segment.writtenBytes
 }
 
 /** Without its `.sums` file, only other replicas can tell a gap at the end from a loss. */
 function isEndUnproven(state: LogState, segment: Segment): boolean {
   const isReplica = state.shared.checkpoints !== undefined
   if (!isReplica || !state.mayHaveGaps || !segment.isSealed || segment.isMissing) return false
-  return storedSums(segment, state.parts.disk) === undefined
+  return storedSums(segment, state.deps.disk) === undefined
 }
 
 /** True if the offset is in a hole at the segment's end that may just be a compaction gap. */

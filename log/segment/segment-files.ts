@@ -29,12 +29,12 @@ export function loadSnapshot(
   offset: number,
   producers: Producers = state.producers,
 ): boolean {
-  const bytes = readIfThere(state.parts.disk, snapshotPath(state, offset))
+  const bytes = readIfThere(state.deps.disk, snapshotPath(state, offset))
   producers.clear()
   if (bytes === undefined) return false
-  if (decodeSnapshot(bytes, producers, state.parts.clock.nowMs())) return true
-  state.parts.probe.rebuiltSnapshots++
-  state.parts.logger.warn('A producer snapshot is damaged; an older one is used.', {
+  if (decodeSnapshot(bytes, producers, state.deps.clock.nowMs())) return true
+  state.deps.probe.rebuiltSnapshots++
+  state.deps.logger.warn('A producer snapshot is damaged; an older one is used.', {
     ...state.fields(),
     offset,
   })
@@ -46,7 +46,7 @@ export async function removeSegment(state: LogState, segment: Segment): Promise<
   segment.isGone = true
   segment.file.isDirty = false
   segment.file.close()
-  const { disk } = state.parts
+  const { disk } = state.deps
   for (const suffix of [LOG_SUFFIX, ...INDEX_SUFFIXES]) {
     await removeIfThere(state, segment.stem + suffix)
   }
@@ -55,7 +55,7 @@ export async function removeSegment(state: LogState, segment: Segment): Promise<
 
 /** Deletes a live segment's indexes, but keeps a `.sums` file that records offset gaps. */
 export async function removeIndexes(state: LogState, segment: Segment): Promise<void> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   const keepsSums = segment.hasGaps && disk.exists(segment.stem + SUMS_SUFFIX)
   if (keepsSums) forgetSums(segment, disk)
   for (const suffix of INDEX_SUFFIXES) {
@@ -66,9 +66,9 @@ export async function removeIndexes(state: LogState, segment: Segment): Promise<
 }
 
 export async function removeIfThere(state: LogState, path: string): Promise<void> {
-  if (!state.parts.disk.exists(path)) return
+  if (!state.deps.disk.exists(path)) return
   try {
-    await state.shared.unlinks.run(() => state.parts.disk.remove(path, { isGradual: true }))
+    await state.shared.unlinks.run(() => state.deps.disk.remove(path, { isGradual: true }))
     state.isDirectoryDirty = true
   } catch (error) {
     if (!(error instanceof StorageError) || error.code !== 'ENOENT') throw error
@@ -77,7 +77,7 @@ export async function removeIfThere(state: LogState, path: string): Promise<void
 
 /** Fsyncs a file's content if the file exists. Does not fsync its directory entry. */
 export async function syncFile(state: LogState, path: string): Promise<void> {
-  const { disk } = state.parts
+  const { disk } = state.deps
   if (!disk.exists(path)) return
   const file = disk.open(path, 'write')
   try {
@@ -93,7 +93,7 @@ export async function syncFile(state: LogState, path: string): Promise<void> {
  * concurrently.
  */
 export async function makeGapsDurable(state: LogState, segment: Segment): Promise<void> {
-  saveGaps(segment, state.parts.disk)
+  saveGaps(segment, state.deps.disk)
   state.isDirectoryDirty = true
   await syncFile(state, segment.stem + SUMS_SUFFIX)
   segment.areGapsDurable = true
@@ -102,7 +102,7 @@ export async function makeGapsDurable(state: LogState, segment: Segment): Promis
 /** Offsets of the snapshot files, in ascending order. */
 export function snapshotOffsets(state: LogState): number[] {
   const offsets: number[] = []
-  for (const { name } of state.parts.disk.list(state.directory)) {
+  for (const { name } of state.deps.disk.list(state.directory)) {
     const match = /^(\d{20})\.snapshot$/.exec(name)
     if (match !== null && Number.isSafeInteger(Number(match[1]))) offsets.push(Number(match[1]))
   }
@@ -116,7 +116,7 @@ export function isFull(error: unknown): error is StorageError {
 /** Logs that the disk is full. Startup continues regardless. */
 export function sayFull(state: LogState, error: StorageError): void {
   const message = 'A log is opened on a full disk: what stands beside its records is made later.'
-  state.parts.logger.warn(message, { ...state.fields(), error: error.message })
+  state.deps.logger.warn(message, { ...state.fields(), error: error.message })
 }
 
 /**
@@ -137,7 +137,7 @@ export function saveLater(state: LogState, segment: Segment, save: () => void): 
 
 /** Writes the producer snapshot for `offset` without an fsync. Throws StorageError. */
 export function writeSnapshot(state: LogState, offset: number): void {
-  const { disk } = state.parts
+  const { disk } = state.deps
   const path = snapshotPath(state, offset)
   const bytes = encodeSnapshot(state.producers)
   // A file left over from a full disk may be longer than the new snapshot.
@@ -153,12 +153,12 @@ export function writeSnapshot(state: LogState, offset: number): void {
 
 /** Saves the leader epochs if they changed. Needs the log's lock. Rejects with StorageError. */
 export async function saveEpochs(state: LogState): Promise<void> {
-  const { epochs, directory, parts } = state
+  const { epochs, directory, deps } = state
   if (epochs.unsavedFrom === undefined) return
   const text = epochs.beginSave()
   let isSaved = false
   try {
-    await writeRebuildable(parts.disk, `${directory}/${LEADER_EPOCHS}`, text)
+    await writeRebuildable(deps.disk, `${directory}/${LEADER_EPOCHS}`, text)
     isSaved = true
   } finally {
     epochs.endSave(isSaved)

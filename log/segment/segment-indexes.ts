@@ -28,7 +28,7 @@ import {
 import { readIfThere } from '../store/checkpoints.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex } from './offset-index.ts'
 import { resync } from './resync.ts'
-import type { Segment, SegmentParts } from './segment.ts'
+import type { Segment, SegmentDeps } from './segment.ts'
 import { TIME_ENTRY_BYTES, TimeIndex } from './time-index.ts'
 
 const INDEX_SUFFIX = '.index'
@@ -210,23 +210,23 @@ function loadAborted(segment: Segment, disk: Disk, sums: Sums): boolean {
 }
 
 /** Loads the indexes from their files, or else rebuilds them from the batch headers (slow). */
-export function loadIndexes(segment: Segment, parts: SegmentParts): void {
-  if (loadSaved(segment, parts.disk, false) !== undefined) {
+export function loadIndexes(segment: Segment, deps: SegmentDeps): void {
+  if (loadSaved(segment, deps.disk, false) !== undefined) {
     segment.countSinceLastEntry()
     return
   }
-  parts.probe.rebuiltIndexes++
+  deps.probe.rebuiltIndexes++
   segment.needsRebuild = segment.needsRebuild || segment.isSealed
-  rebuildFromHeaders(segment, parts)
+  rebuildFromHeaders(segment, deps)
 }
 
 /** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
-function rebuildFromHeaders(segment: Segment, parts: SegmentParts): void {
-  const { window } = parts.shared
+function rebuildFromHeaders(segment: Segment, deps: SegmentDeps): void {
+  const { window } = deps.shared
   const end = segment.nextOffset
   forgetIndexes(segment)
-  const sums = storedSums(segment, parts.disk)
-  segment.hasGaps = sums === undefined ? parts.log.mayHaveGaps : sums.gaps === 1
+  const sums = storedSums(segment, deps.disk)
+  segment.hasGaps = sums === undefined ? deps.log.mayHaveGaps : sums.gaps === 1
   if (segment.writtenBytes === 0) return
   window.reset(segment.file.use())
   let position = 0

@@ -16,7 +16,7 @@ import {
   maxTimestampAt,
   RECORDS_AT,
 } from '../format/batch-layout.ts'
-import type { DamagedRange } from '../log-state.ts'
+import type { CorruptRange } from '../log-state.ts'
 import type { LogProbe } from '../probe.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { Stretch, Verification } from '../repair/verification.ts'
@@ -52,7 +52,7 @@ export class Found {
   endBefore = -1
 }
 
-export interface SegmentParts {
+export interface SegmentDeps {
   readonly disk: Disk
   readonly probe: LogProbe
   readonly shared: LogShared
@@ -108,7 +108,7 @@ export class Segment {
   /** The transaction index was derived from records with a hole. */
   mayLackAborts = false
   /** Records of transactions whose markers may be in one of the holes. */
-  undecided: readonly DamagedRange[] = NONE
+  undecided: readonly CorruptRange[] = NONE
   /** The length and CRC of the part of each index that has been written to its file. */
   readonly saved = {
     index: 0,
@@ -123,16 +123,16 @@ export class Segment {
   #firstTimestampMs: number | undefined = undefined
   #modifiedMs: number | undefined = undefined
   #areTimestampsKnown = false
-  readonly #parts: SegmentParts
+  readonly #deps: SegmentDeps
 
-  constructor(directory: string, baseOffset: number, parts: SegmentParts, file?: LogFile) {
+  constructor(directory: string, baseOffset: number, deps: SegmentDeps, file?: LogFile) {
     assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'an offset is a safe integer')
     this.baseOffset = baseOffset
     this.nextOffset = baseOffset
     this.stem = `${directory}/${segmentName(baseOffset)}`
     this.createdMs = -1
-    this.#parts = parts
-    this.file = file ?? parts.shared.files.file(this.stem + LOG_SUFFIX, 'write')
+    this.#deps = deps
+    this.file = file ?? deps.shared.files.file(this.stem + LOG_SUFFIX, 'write')
   }
 
   /** Initializes a new segment with empty indexes. No files are created yet. */
@@ -156,7 +156,7 @@ export class Segment {
   get firstTimestampMs(): number {
     if (this.#firstTimestampMs === undefined) {
       if (this.writtenBytes < RECORDS_AT) return -1
-      const { window } = this.#parts.shared
+      const { window } = this.#deps.shared
       window.reset(this.file.use())
       const at = window.headerAt(0, this.writtenBytes)
       this.#firstTimestampMs = at < 0 ? -1 : maxTimestampAt(window.buffer, at)
@@ -169,7 +169,7 @@ export class Segment {
     this.knowTimestamps()
     if (this.maxTimestampMs >= 0) return this.maxTimestampMs
     if (this.#modifiedMs === undefined || !this.isSealed) {
-      const { disk } = this.#parts
+      const { disk } = this.#deps
       this.#modifiedMs = disk.exists(this.file.path)
         ? disk.modifiedMs(this.file.path)
         : this.createdMs
@@ -180,7 +180,7 @@ export class Segment {
   /** Loads a closed segment's largest timestamp, from its `.sums` file if possible. */
   knowTimestamps(): void {
     if (this.isIndexLoaded() || this.#areTimestampsKnown) return
-    const sums = readSums(this, this.#parts.disk)
+    const sums = readSums(this, this.#deps.disk)
     if (sums === undefined || sums.logBytes !== this.writtenBytes) {
       this.load()
       return
@@ -228,7 +228,7 @@ export class Segment {
   /** `suffix` is `.cleaned` for a replacement segment that is still being written. */
   saveIndexes(suffix = ''): void {
     assert(this.sizeBytes === this.writtenBytes, 'indexes are saved for what is written')
-    saveIndexes(this, this.#parts.disk, suffix)
+    saveIndexes(this, this.#deps.disk, suffix)
   }
 
   /** Ends the time index with the largest timestamp, for a segment that is no longer written. */
@@ -246,7 +246,7 @@ export class Segment {
     const last = index.count === 0 ? 0 : index.positionAt(index.count - 1)
     this.countSinceLastEntry()
     if (this.writtenBytes === 0) this.#firstTimestampMs = undefined
-    const { window } = this.#parts.shared
+    const { window } = this.#deps.shared
     window.reset(this.file.use())
     // Scan the batches from the last index entry on.
     for (let position = last; position < this.writtenBytes; ) {
@@ -286,8 +286,8 @@ export class Segment {
   /** Loads the indexes. Any that fail their checksum are rebuilt from the batch headers. */
   load(): void {
     if (this.isIndexLoaded()) return
-    loadIndexes(this, this.#parts)
-    if (this.isSealed) this.#parts.shared.indexes.admit(this)
+    loadIndexes(this, this.#deps)
+    if (this.isSealed) this.#deps.shared.indexes.admit(this)
     assert(this.index !== undefined && this.timeIndex !== undefined, 'indexes are loaded')
   }
 
@@ -297,7 +297,7 @@ export class Segment {
    */
   find(offset: number, found: Found): void {
     this.load()
-    const { window } = this.#parts.shared
+    const { window } = this.#deps.shared
     found.outcome = 'beyond'
     found.endBefore = this.baseOffset
     if (this.writtenBytes < RECORDS_AT) return
@@ -313,7 +313,7 @@ export class Segment {
   /** Returns the last index entry below `offset` that matches the batch it points to. */
   #startOf(offset: number): { position: number; offset: number } {
     const index = this.index!
-    const { window } = this.#parts.shared
+    const { window } = this.#deps.shared
     let entry = index.floor(Math.min(offset - 1 - this.baseOffset, RELATIVE_OFFSET_MAX))
     for (let step = 1; entry >= 0; entry -= step, step *= 2) {
       const position = index.positionAt(entry)
@@ -324,7 +324,7 @@ export class Segment {
         const last = base + lastOffsetDeltaAt(window.buffer, at)
         if (last - this.baseOffset === index.offsetAt(entry)) return { position, offset: base }
       }
-      this.#parts.probe.distrustedIndexEntries++
+      this.#deps.probe.distrustedIndexEntries++
       this.needsRebuild = true
     }
     return { position: 0, offset: this.baseOffset }
@@ -332,7 +332,7 @@ export class Segment {
 
   /** Returns the offsets of the batch at `position`, or undefined if its header is implausible. */
   batchAt(position: number): { baseOffset: number; lastOffset: number } | undefined {
-    const { window } = this.#parts.shared
+    const { window } = this.#deps.shared
     window.reset(this.file.use())
     const at = window.headerAt(position, this.writtenBytes)
     if (at < 0 || !this.isPlausible(window.buffer, at, position)) return undefined
@@ -344,7 +344,7 @@ export class Segment {
    * Scans headers for `offset`, from a batch boundary whose base offset is at least `startOffset`.
    */
   walk(start: number, startOffset: number, offset: number, found: Found): void {
-    const { window } = this.#parts.shared
+    const { window } = this.#deps.shared
     let position = start
     let expected = startOffset
     found.outcome = 'beyond'

@@ -36,8 +36,8 @@ class Bench {
     const life = { run: (act: () => void) => (current === this.#life ? act() : undefined) }
     const clock = new SimClock(this.scheduler, life)
     const { disk, random, logger } = this
-    const parts = { disk, clock, random, logger, maybe: () => false }
-    this.store = await this.complete(LogStore.open({ directories, parts }))
+    const deps = { disk, clock, random, logger, maybe: () => false }
+    this.store = await this.complete(LogStore.open({ directories, deps }))
     await this.complete(this.store.openLogs(() => CONFIG, rank))
     this.store.startMaintenance((log) => log.syncedOffset)
   }

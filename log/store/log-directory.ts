@@ -35,7 +35,7 @@ const RESERVE = { prefix: '.reserve-', pieces: 4 }
 const STARTS_KEPT = 'log-starts-kept'
 const KEPT = Buffer.from('1\n')
 
-interface DirectoryParts {
+interface DirectoryDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly logger: Logger
@@ -70,11 +70,11 @@ export class LogDirectory {
   /** Every segment deletion here was preceded by a durable log start offset. */
   areStartsKept: boolean
 
-  private constructor(parts: DirectoryParts, path: string, lock: DiskLock, isClean: boolean) {
-    const { disk } = parts
+  private constructor(deps: DirectoryDeps, path: string, lock: DiskLock, isClean: boolean) {
+    const { disk } = deps
     this.#disk = disk
-    this.#reserve = new Reserve({ ...parts, directory: path, ...RESERVE })
-    this.gate = new FullDiskGate(parts, path)
+    this.#reserve = new Reserve({ ...deps, directory: path, ...RESERVE })
+    this.gate = new FullDiskGate(deps, path)
     this.#lock = lock
     this.#names = new SharedWork(() => disk.syncDirectory(path))
     this.#startsKept = new SharedWork(async () => {
@@ -99,8 +99,8 @@ export class LogDirectory {
   }
 
   /** Creates the directory if necessary and locks it. Throws UserError if it is in use. */
-  static async claim(path: string, parts: DirectoryParts): Promise<LogDirectory> {
-    const { disk } = parts
+  static async claim(path: string, deps: DirectoryDeps): Promise<LogDirectory> {
+    const { disk } = deps
     await makeDurably(disk, path)
     const lock = disk.lock(`${path}/${LOCK}`)
     if (lock === undefined) {
@@ -114,7 +114,7 @@ export class LogDirectory {
       if (isClean) await disk.remove(mark)
       // This also persists any entries that the previous process created but did not fsync.
       await disk.syncDirectory(path)
-      return new LogDirectory(parts, path, lock, isClean)
+      return new LogDirectory(deps, path, lock, isClean)
     } catch (error) {
       lock.release()
       throw error

@@ -36,8 +36,8 @@ class Bench {
     const life = { run: (act: () => void) => (current === this.#life ? act() : undefined) }
     const clock = new SimClock(this.scheduler, life)
     const { disk, random } = this
-    const parts = { disk, clock, random, logger: SILENT, maybe: () => false }
-    this.store = await this.complete(LogStore.open({ directories: [ROOT], parts }))
+    const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
+    this.store = await this.complete(LogStore.open({ directories: [ROOT], deps }))
     this.store.onOpened((log) => this.opened.push(log))
     await this.complete(this.store.openLogs(() => CONFIG))
     this.store.startMaintenance((log) => log.syncedOffset)

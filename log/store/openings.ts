@@ -33,7 +33,7 @@ export interface FailedLog {
   readonly error: unknown
 }
 
-export interface OpeningParts {
+export interface OpeningDeps {
   readonly clock: Clock
   readonly logger: Logger
   /** Opens one log, and rejects with its error if that fails. */
@@ -54,7 +54,7 @@ interface Failure extends FailedLog {
 }
 
 export class Openings {
-  readonly #parts: OpeningParts
+  readonly #deps: OpeningDeps
   readonly #failures = new Map<string, Failure>()
   /** Attempts in flight, keyed by log name. */
   readonly #tries = new Map<string, Promise<void>>()
@@ -62,8 +62,8 @@ export class Openings {
     throw new Error('logs are opened before they are opened again')
   }
 
-  constructor(parts: OpeningParts) {
-    this.#parts = parts
+  constructor(deps: OpeningDeps) {
+    this.#deps = deps
   }
 
   /** Opens all logs with limited concurrency. Failures are recorded instead of thrown. */
@@ -84,7 +84,7 @@ export class Openings {
   /** Retries the failed logs whose backoff has elapsed. */
   async retry(): Promise<void> {
     // Allow 1 ms of slack, so that a retry that is almost due does not wait for the next tick.
-    const nowMs = this.#parts.clock.monotonicMs() + 1
+    const nowMs = this.#deps.clock.monotonicMs() + 1
     const due = [...this.#failures.values()].filter(({ listed, dueMs }) => {
       return dueMs !== undefined && dueMs <= nowMs && !this.#tries.has(nameOf(listed))
     })
@@ -92,7 +92,7 @@ export class Openings {
   }
 
   async #each<T>(waiting: T[], run: (one: T) => Promise<void>): Promise<void> {
-    const slices = new Slices(this.#parts.clock)
+    const slices = new Slices(this.#deps.clock)
     const worker = async () => {
       for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
         await run(next)
@@ -115,23 +115,23 @@ export class Openings {
   }
 
   async #open(listed: ListedLog, before: Failure | undefined): Promise<void> {
-    const { logger } = this.#parts
+    const { logger } = this.#deps
     const { topic, partition, parent } = listed
     const name = nameOf(listed)
     const isWanted = () => this.#failures.get(name) === before
     try {
-      const log = await this.#parts.open(listed, this.#configOf(topic), before !== undefined)
+      const log = await this.#deps.open(listed, this.#configOf(topic), before !== undefined)
       if (!isWanted()) return log.abandon()
       this.#failures.delete(name)
       if (before !== undefined) logger.info('A log was opened that could not be before.', { name })
-      this.#parts.adopt(log)
+      this.#deps.adopt(log)
     } catch (error) {
       if (!isWanted()) return
       const backoff = before?.backoff ?? new Backoff(RETRY_MS, RETRY_MAX_MS)
       // This includes an fsync that failed with ENOSPC, because a retry rewrites the suspect bytes.
       const isTriedAgain =
         error instanceof StorageError && (error.code === 'ENOSPC' || error.code === 'EMFILE')
-      const dueMs = isTriedAgain ? this.#parts.clock.monotonicMs() + backoff.next() : undefined
+      const dueMs = isTriedAgain ? this.#deps.clock.monotonicMs() + backoff.next() : undefined
       const directory = `${parent}/${name}`
       this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs })
       const fields = { name, error: String(error), isTriedAgain }

@@ -23,7 +23,7 @@ export const REMOVED = /\.[0-9a-f]{32}-delete$/
 /** A directory name is limited to 255 bytes, and a topic name can be almost that long. */
 const STEM_LENGTH_MAX = 255 - '.'.length - 32 - '-delete'.length
 
-export interface RemovalParts {
+export interface RemovalDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
@@ -36,7 +36,7 @@ export interface RemovalParts {
 }
 
 export class Removals {
-  readonly #parts: RemovalParts
+  readonly #deps: RemovalDeps
   /** Renames in flight, keyed by `keyOf(name)`. */
   readonly #renames = new Map<string, Promise<void>>()
   /** Directory deletions in flight, keyed by path. */
@@ -45,9 +45,9 @@ export class Removals {
   /** Renamed directories whose new names a shortage has kept from being synced. */
   readonly #unsynced = new Set<string>()
 
-  constructor(parts: RemovalParts) {
-    this.#retries = new ShortageRetries(parts)
-    this.#parts = parts
+  constructor(deps: RemovalDeps) {
+    this.#retries = new ShortageRetries(deps)
+    this.#deps = deps
   }
 
   /** Resolves when the name is free. */
@@ -68,7 +68,7 @@ export class Removals {
     const before = this.#renames.get(key) ?? Promise.resolve()
     const renaming = before
       .then(async () => {
-        await this.#parts.leave(name, log)
+        await this.#deps.leave(name, log)
         const parent = how.parent ?? this.#parentOf(name, log)
         if (parent === undefined) return
         if (log !== undefined) parent.logCount--
@@ -88,7 +88,7 @@ export class Removals {
   }
 
   #parentOf(name: string, log: PartitionLog | undefined): LogDirectory | undefined {
-    const { disk, directories } = this.#parts
+    const { disk, directories } = this.#deps
     // List the directory: on a case-insensitive disk, `exists` could match another topic's log.
     const isIn = (path: string) => disk.list(path).some((entry) => entry.name === name)
     return directories.find((parent) => {
@@ -99,7 +99,7 @@ export class Removals {
 
   /** Lets `odradek topic restore` skip the deleted records of a quarantined log. */
   async #saveLogStart(path: string, name: string, offset: number): Promise<void> {
-    const { disk, logger } = this.#parts
+    const { disk, logger } = this.#deps
     try {
       await writeChecked(disk, `${path}/${LOG_STARTS}`, renderOffsets(new Map([[name, offset]])))
     } catch (error) {
@@ -115,7 +115,7 @@ export class Removals {
 
   /** Returns the new path. */
   async #rename(parent: LogDirectory, name: string, suffix: 'delete' | 'stray'): Promise<string> {
-    const { disk, random } = this.#parts
+    const { disk, random } = this.#deps
     const id = random.bytes(16).toString('hex')
     const away = `${parent.path}/${awayStem(name)}.${id}-${suffix}`
     await parent.withRoom(async () => disk.rename(`${parent.path}/${name}`, away))
@@ -134,7 +134,7 @@ export class Removals {
       await parent.saveForgotten()
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#parts.logger.warn('Checkpoints of logs can not be written yet.', {
+      this.#deps.logger.warn('Checkpoints of logs can not be written yet.', {
         path: parent.path,
         error: error.message,
       })
@@ -143,7 +143,7 @@ export class Removals {
 
   removeLater(parent: LogDirectory, path: string): void {
     if (this.#removals.has(path)) return
-    const { unlinks, logger } = this.#parts
+    const { unlinks, logger } = this.#deps
     const removal = this.#saveForgotten(parent)
       .then(() =>
         this.#retries.run(async () => {
@@ -165,7 +165,7 @@ export class Removals {
    * Entries that are not part of a log are kept, in a directory whose name ends in `-stray`.
    */
   async #removeDirectory(path: string): Promise<void> {
-    const { disk, logger } = this.#parts
+    const { disk, logger } = this.#deps
     if (!disk.exists(path)) return
     const entries = disk.list(path)
     try {

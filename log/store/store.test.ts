@@ -42,8 +42,8 @@ class Bench {
     const life = { run: (act: () => void) => (process === this.#process ? act() : undefined) }
     this.clock = new SimClock(this.scheduler, life)
     const { disk, clock, logger } = this
-    const parts = { disk, clock, random: this.#random, logger, maybe: () => false }
-    this.store = await this.complete(LogStore.open({ directories: [ROOT], parts }))
+    const deps = { disk, clock, random: this.#random, logger, maybe: () => false }
+    this.store = await this.complete(LogStore.open({ directories: [ROOT], deps }))
     await this.complete(this.store.openLogs(() => this.config))
     if (!isServing) return
     this.store.startMaintenance((log) => Math.min(log.logEndOffset, watermark))
@@ -53,8 +53,8 @@ class Bench {
   async failToStart(): Promise<void> {
     const { disk, logger } = this
     const clock = new SimClock(this.scheduler, { run: (act) => act() })
-    const parts = { disk, clock, random: this.#random, logger, maybe: () => false }
-    const store = await this.complete(LogStore.open({ directories: [ROOT], parts }))
+    const deps = { disk, clock, random: this.#random, logger, maybe: () => false }
+    const store = await this.complete(LogStore.open({ directories: [ROOT], deps }))
     await this.complete(store.close())
   }
 

@@ -16,7 +16,7 @@ import type { CleanerCheckpoint } from '../compaction/cleaner.ts'
 import { Cleaning, type CleaningOptions } from '../compaction/cleaning-schedule.ts'
 import { allOf, Slices } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
-import { type LogParts, PartitionLog } from '../partition-log.ts'
+import { type LogDeps, PartitionLog } from '../partition-log.ts'
 import { LogProbe } from '../probe.ts'
 import { Scrubber, type ScrubbingOptions } from '../repair/scrubber.ts'
 import { PARTITION_METADATA, parseTopicId, readIfThere, renderTopicId } from './checkpoints.ts'
@@ -34,7 +34,7 @@ import { type FailedLog, type ListedLog, type LogPlace, Openings } from './openi
 import { REMOVED, Removals } from './removals.ts'
 import { type CheckpointKeeper, LogShared } from './shared-resources.ts'
 
-export interface StoreParts {
+export interface StoreDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
@@ -47,7 +47,7 @@ export interface StoreParts {
 export interface StoreOptions {
   /** The log directories. Each is created if it is missing, and locked by this process. */
   readonly directories: readonly string[]
-  readonly parts: StoreParts
+  readonly deps: StoreDeps
   /** Interval at which changed offset checkpoints are written. */
   readonly checkpointMs?: number
   /** Interval between checks for retention and time-based segment rolls. */
@@ -93,11 +93,11 @@ const METADATA_TOPIC = '__cluster_metadata'
 export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly probe = new LogProbe()
   readonly directories: readonly string[]
-  readonly #parts: StoreParts
+  readonly #deps: StoreDeps
   readonly #options: StoreOptions
   readonly #shared: LogShared
   /** Shared by the logs of each directory. */
-  readonly #logParts: ReadonlyMap<LogDirectory, LogParts>
+  readonly #logDeps: ReadonlyMap<LogDirectory, LogDeps>
   readonly #directories: readonly LogDirectory[]
   readonly #logs = new Map<string, PartitionLog>()
   /** Logs that no longer belong to a partition on this node and are kept unchanged. */
@@ -137,14 +137,14 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   private constructor(options: StoreOptions, directories: readonly LogDirectory[]) {
     this.directories = options.directories
     this.#options = options
-    this.#parts = options.parts
+    this.#deps = options.deps
     this.#directories = directories
-    this.#foreign = new ForeignDirectories(options.parts)
+    this.#foreign = new ForeignDirectories(options.deps)
     const { cleaning } = options
-    const { clock, logger } = options.parts
+    const { clock, logger } = options.deps
     this.#flushes = new FlushSchedule(clock)
     this.#expiryTimeMs = () => clock.nowMs()
-    const { disk, random } = options.parts
+    const { disk, random } = options.deps
     const leave = (name: string, log: PartitionLog | undefined) => this.#leave(name, log)
     this.#openings = new Openings({
       clock,
@@ -152,13 +152,13 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       open: (listed, config, isRetry) => this.#openListed(listed, config, isRetry),
       adopt: (log) => this.#adopt(log),
     })
-    this.#shared = new LogShared(options.parts.disk, this.probe, {
+    this.#shared = new LogShared(options.deps.disk, this.probe, {
       checkpoints: this,
       flushes: this.#flushes,
       ...(options.openFilesMax === undefined ? {} : { openFilesMax: options.openFilesMax }),
     })
-    const logParts = { ...options.parts, probe: this.probe, shared: this.#shared }
-    this.#logParts = new Map(directories.map((one) => [one, { ...logParts, gate: one.gate }]))
+    const logDeps = { ...options.deps, probe: this.probe, shared: this.#shared }
+    this.#logDeps = new Map(directories.map((one) => [one, { ...logDeps, gate: one.gate }]))
     const { unlinks } = this.#shared
     this.#out = new Removals({ disk, clock, random, logger, directories, unlinks, leave })
     if (cleaning !== 'off') {
@@ -183,7 +183,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const directories: LogDirectory[] = []
     try {
       for (const path of options.directories) {
-        directories.push(await LogDirectory.claim(path, options.parts))
+        directories.push(await LogDirectory.claim(path, options.deps))
       }
     } catch (error) {
       for (const directory of directories) await directory.release()
@@ -197,7 +197,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #sayDamage(): void {
     for (const { path } of this.#directories.flatMap((one) => one.damagedTables())) {
       this.probe.damagedCheckpoints++
-      this.#parts.logger.error('A checkpoint of a log directory is damaged: it is left out.', {
+      this.#deps.logger.error('A checkpoint of a log directory is damaged: it is left out.', {
         path,
       })
     }
@@ -226,7 +226,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
    * exists in two directories, `rank` helps to choose the newer copy.
    */
   async openLogs(configOf: (topic: string) => LogConfig, rank: CopyRank = () => []): Promise<void> {
-    const { disk } = this.#parts
+    const { disk } = this.#deps
     const { newest, older } = newestCopies(
       disk,
       await this.#dropNeverSynced(await this.#list()),
@@ -243,7 +243,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   /** Lists the directories of deleted logs, with their original names. */
   #takenOut(): { directory: LogDirectory; name: string; path: string }[] {
     return this.#directories.flatMap((directory) =>
-      this.#parts.disk
+      this.#deps.disk
         .list(directory.path)
         .filter(({ name, isDirectory }) => isDirectory && REMOVED.test(name))
         .map(({ name }) => {
@@ -254,7 +254,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Quarantines older copies of logs. A copy that cannot be renamed is left unopened. */
   async #setAsideCopies(copies: readonly ListedLog[]): Promise<void> {
-    const { logger } = this.#parts
+    const { logger } = this.#deps
     const counts = new Map<string, number>()
     const setAside = async ({ topic, partition, parent: path }: ListedLog) => {
       const name = `${topic}-${partition}`
@@ -275,7 +275,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Removes never-synced logs, which their owner will recreate, and returns the others. */
   async #dropNeverSynced(listed: readonly ListedLog[]): Promise<ListedLog[]> {
-    const { disk, logger } = this.#parts
+    const { disk, logger } = this.#deps
     const kept: ListedLog[] = []
     const drop = async (one: ListedLog) => {
       const name = `${one.topic}-${one.partition}`
@@ -326,7 +326,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
       isCleanShutdown: directory.isClean && !isRetry,
       hasFailedSync: isRetry,
-      parts: this.#logParts.get(directory)!,
+      deps: this.#logDeps.get(directory)!,
     })
   }
 
@@ -346,7 +346,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   #sayFrontLost({ topic, partition, logStartOffset }: PartitionLog): void {
     const message = 'The first records of a log are missing: a file of it is gone.'
-    this.#parts.logger.error(message, { topic, partition, logStartOffset })
+    this.#deps.logger.error(message, { topic, partition, logStartOffset })
   }
 
   /**
@@ -403,7 +403,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Like `listed`, but yields to the event loop, since there may be thousands of cold files. */
   async #list(): Promise<ListedLog[]> {
-    const slices = new Slices(this.#parts.clock)
+    const slices = new Slices(this.#deps.clock)
     const found: ListedLog[] = []
     for (const one of this.#listing()) {
       if (one.topicId !== undefined) this.#topicIds.set(pathOf(one), one.topicId)
@@ -415,7 +415,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   *#listing(): Generator<ListedLog> {
     for (const { path } of this.#directories) {
-      for (const { name, isDirectory } of this.#parts.disk.list(path)) {
+      for (const { name, isDirectory } of this.#deps.disk.list(path)) {
         if (!isDirectory) continue
         const match = NAME.exec(name)
         if (match === null || REMOVED.test(name) || match[1] === METADATA_TOPIC) continue
@@ -428,7 +428,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   #topicIdOf(place: LogPlace): string | undefined {
-    const { disk, logger } = this.#parts
+    const { disk, logger } = this.#deps
     const path = `${pathOf(place)}/${PARTITION_METADATA}`
     const text = readIfThere(disk, path)?.toString('utf8')
     const topicId = text === undefined ? undefined : parseTopicId(text)
@@ -473,7 +473,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     assert(!this.#logs.has(name), 'a log is made once')
     await this.#out.settled(name)
     const failedAt = this.#openings.failedAt(name)
-    if (failedAt !== undefined) throw occupied(this.#parts.disk, failedAt)
+    if (failedAt !== undefined) throw occupied(this.#deps.disk, failedAt)
     if (this.#missing.delete(name)) this.#forget(name)
     for (const { path } of this.#directories) await this.#removeUnfinished(`${path}/${name}`)
     const parent = this.#emptiest()
@@ -488,7 +488,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         topic,
         partition,
         config,
-        parts: this.#logParts.get(parent)!,
+        deps: this.#logDeps.get(parent)!,
         lostBytes: this.#neverSynced.get(name) ?? 0,
         makeDurable: () => this.#makeDurable(parent, directory),
       })
@@ -503,7 +503,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Creates the log's directory and writes the topic ID to it. */
   async #makeDirectory(directory: string, topicId: string): Promise<void> {
-    const { disk } = this.#parts
+    const { disk } = this.#deps
     if (disk.exists(directory)) throw occupied(disk, directory)
     this.#topicIds.delete(directory)
     disk.makeDirectory(directory)
@@ -524,12 +524,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   async #removeUnfinished(directory: string): Promise<void> {
     if (!this.#unfinished.has(directory)) return
-    await this.#parts.disk.removeDirectory(directory)
+    await this.#deps.disk.removeDirectory(directory)
     this.#unfinished.delete(directory)
   }
 
   async #makeDurable(parent: LogDirectory, directory: string): Promise<void> {
-    const metadata = this.#parts.disk.open(`${directory}/${PARTITION_METADATA}`, 'write')
+    const metadata = this.#deps.disk.open(`${directory}/${PARTITION_METADATA}`, 'write')
     try {
       await allOf([metadata.sync(), parent.syncNames()])
     } finally {
@@ -604,11 +604,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#watermarkOf = watermarkOf
     if (upkeep.expiryTimeMs) this.#expiryTimeMs = () => upkeep.expiryTimeMs!()
     if (upkeep.areAllInSync) this.#areAllInSync = (...log) => upkeep.areAllInSync!(...log)
-    this.#lastMaintenanceMs = this.#parts.clock.monotonicMs()
+    this.#lastMaintenanceMs = this.#deps.clock.monotonicMs()
     this.#schedule()
     this.#cleaning?.start()
     if (scrubbing === undefined) return
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     const { probe } = this
     this.#scrubber = new Scrubber({ clock, logger, probe, logs: () => this.logs() }, scrubbing)
   }
@@ -625,14 +625,14 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   #schedule(): void {
     if (this.#isClosed) return
-    this.#timer = this.#parts.clock.after(this.#areSavesLeft ? 0 : this.#checkpointMs, () => {
+    this.#timer = this.#deps.clock.after(this.#areSavesLeft ? 0 : this.#checkpointMs, () => {
       this.#areSavesLeft = false
       this.#upkeep = this.#tick().finally(() => this.#schedule())
     })
   }
 
   async #tick(): Promise<void> {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     try {
       // These can be slow, so they are not awaited.
       void this.#openings.retry()
@@ -667,7 +667,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Runs `run` on each log, a few at a time. A StorageError in one does not stop the others. */
   async #eachLog(run: (log: PartitionLog) => Promise<void>): Promise<void> {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     const slices = new Slices(clock)
     const logs = this.#logs.values()
     const worker = async () => {
@@ -709,7 +709,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
    * Rejects with StorageError.
    */
   async checkpoint(): Promise<void> {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const shared = this.#shared
     const untilMs = clock.monotonicMs() + this.#checkpointMs
     let smallSaves = 0
@@ -734,7 +734,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   async #save(directory: LogDirectory): Promise<void> {
     const points = new Map<PartitionLog, { readonly point: number; readonly start: number }>()
-    const slices = new Slices(this.#parts.clock)
+    const slices = new Slices(this.#deps.clock)
     for (const [name, log] of [...this.#logs, ...this.#retired]) {
       if (slices.isOver()) await slices.rest()
       // The log may have been removed meanwhile, and must then not be checkpointed.
@@ -822,7 +822,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   /** Closes all logs. Returns false if any has had a storage error, which it logs itself. */
   async #closeLogs(): Promise<boolean> {
     const waiting = [...this.#logs.values(), ...this.#retired.values()]
-    const slices = new Slices(this.#parts.clock)
+    const slices = new Slices(this.#deps.clock)
     let haveAllClosed = true
     const worker = async () => {
       for (let log = waiting.pop(); log !== undefined; log = waiting.pop()) {
@@ -864,7 +864,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       }
     } catch (error) {
       if (!isShortage(error)) throw error
-      this.#parts.logger.warn(
+      this.#deps.logger.warn(
         'Failed to record a clean shutdown; the next start recovers the logs',
         {
           event: 'log.clean_shutdown_unrecorded',

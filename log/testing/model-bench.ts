@@ -106,7 +106,7 @@ export class ModelBench {
       recoveryPoint: this.recoveryPoint,
       logStartOffset: this.savedStart,
       isCleanShutdown: isClean,
-      parts: {
+      deps: {
         disk: this.disk,
         clock: this.clock,
         logger: SILENT,

@@ -273,9 +273,9 @@ export class StoreModel {
     const isOfLife = { run: (act: () => void) => (life === this.#life ? act() : undefined) }
     const clock = new SimClock(this.#scheduler, isOfLife)
     const random = this.#random.split(`life ${life}`)
-    const parts = { disk: this.#disk, clock, random, logger: SILENT, maybe: () => false }
+    const deps = { disk: this.#disk, clock, random, logger: SILENT, maybe: () => false }
     const times = { checkpointMs: 60, maintenanceMs: 150, cleaning: { intervalMs: 100 } }
-    const options = { directories: [ROOT], parts, ...times }
+    const options = { directories: [ROOT], deps, ...times }
     this.#store = await this.#scheduler.complete(LogStore.open(options))
     await this.#scheduler.complete(this.#store.openLogs((topic) => CONFIGS[topic as Topic]))
     assert.deepEqual(this.#store.failedLogs(), [])

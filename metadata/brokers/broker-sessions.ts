@@ -37,7 +37,7 @@ import {
 } from './broker-states.ts'
 import { Liveness } from './liveness.ts'
 
-export interface BrokerSessionsParts {
+export interface BrokerSessionsDeps {
   readonly nodeId: number
   readonly decisions: Decisions
   readonly clock: Clock
@@ -55,7 +55,7 @@ export interface BrokerSessionsParts {
 }
 
 const ALL_DOWN = 'all were down'
-const LOOK_AGAIN_MS = 10
+const POLL_AGAIN_MS = 10
 /**
  * An unresponsive broker is fenced within this many session timeouts, unless writes are stalled.
  */
@@ -70,7 +70,7 @@ interface Departure {
 }
 
 export class BrokerSessions {
-  readonly #parts: BrokerSessionsParts
+  readonly #deps: BrokerSessionsDeps
   readonly #liveness: Liveness
   readonly #departures = new Map<number, Departure>()
   /** Brokers whose fencing is in progress. */
@@ -80,9 +80,9 @@ export class BrokerSessions {
   #isSettling = false
   #isUnsettled = false
 
-  constructor(parts: BrokerSessionsParts) {
-    this.#parts = parts
-    this.#liveness = new Liveness({ sessionTimeoutMs: parts.sessionTimeoutMs })
+  constructor(deps: BrokerSessionsDeps) {
+    this.#deps = deps
+    this.#liveness = new Liveness({ sessionTimeoutMs: deps.sessionTimeoutMs })
   }
 
   /** `silent` maps a node ID to the time since that node was last heard from, where known. */
@@ -113,7 +113,7 @@ export class BrokerSessions {
     const broker = this.#image.brokers.get(nodeId)
     if (broker === undefined) return
     this.#liveness.died(broker, this.#nowMs())
-    if (this.#parts.decisions.leads && !broker.isFenced) this.#fenceGone()
+    if (this.#deps.decisions.leads && !broker.isFenced) this.#fenceGone()
   }
 
   /**
@@ -121,7 +121,7 @@ export class BrokerSessions {
    * may still include a broker that has died and lost its disk.
    */
   async confirm(brokerIds: readonly number[]): Promise<void> {
-    const { decisions, clock, sessionTimeoutMs } = this.#parts
+    const { decisions, clock, sessionTimeoutMs } = this.#deps
     const sinceMs = this.#nowMs()
     const isUnsure = (id: number) => {
       const broker = this.#image.brokers.get(id)
@@ -131,7 +131,7 @@ export class BrokerSessions {
       if (this.#nowMs() - sinceMs > CONFIRM_SESSIONS * sessionTimeoutMs) {
         throw new NotLeaderError('the controller does not know which brokers live')
       }
-      await delay(clock, LOOK_AGAIN_MS)
+      await delay(clock, POLL_AGAIN_MS)
     }
   }
 
@@ -139,7 +139,7 @@ export class BrokerSessions {
     const lost = lostDirectories(this.#image.brokers.get(request.brokerId), request)
     await this.#judgeOthers(request.brokerId)
     for (;;) {
-      const step = await this.#parts.decisions.add((view) => {
+      const step = await this.#deps.decisions.add((view) => {
         const before = view.image.brokers.get(request.brokerId)
         const isAlive = before !== undefined && this.#liveness.isAlive(before, this.#nowMs())
         return decideRegistration(view, request, isAlive)
@@ -155,13 +155,13 @@ export class BrokerSessions {
     request: BrokerHeartbeatRequest,
     loopProgress: number,
   ): Promise<BrokerHeartbeatResponse> {
-    const { decisions } = this.#parts
+    const { decisions } = this.#deps
     if (!decisions.leads) {
       throw new NotLeaderError('this node does not lead the metadata quorum')
     }
     const broker = this.#image.brokers.get(request.brokerId)
     if (broker === undefined || broker.epoch !== request.brokerEpoch) return STALE
-    if (broker.id === this.#parts.nodeId) this.#ownEpoch = broker.epoch
+    if (broker.id === this.#deps.nodeId) this.#ownEpoch = broker.epoch
     const offset = request.currentMetadataOffset
     const isFirst = !this.#liveness.wasHeard(broker)
     const isHeard = this.#liveness.heard(broker, loopProgress, offset, this.#nowMs())
@@ -180,7 +180,7 @@ export class BrokerSessions {
       return { records: stepRecords(view, now, answer), answer }
     }, true)
     if (step !== 'stay') {
-      this.#parts.logger.info('A broker changes its state.', { broker: broker.id, step })
+      this.#deps.logger.info('A broker changes its state.', { broker: broker.id, step })
       this.settle()
     }
     return heartbeatAnswer(this.#image, request)
@@ -192,13 +192,13 @@ export class BrokerSessions {
   async #onOffline(broker: BrokerImage, directories: readonly string[]): Promise<void> {
     const offline = [...directories]
     for (;;) {
-      const count = await this.#parts.decisions.add((view) => {
+      const count = await this.#deps.decisions.add((view) => {
         const isSame = view.image.brokers.get(broker.id)?.epoch === broker.epoch
         const records = isSame ? offlineRecords(view, broker.id, offline) : []
         return { records, answer: records.length }
       }, true)
       if (count === 0) return
-      this.#parts.logger.warn('Replicas are out of service: their directory failed.', {
+      this.#deps.logger.warn('Replicas are out of service: their directory failed.', {
         broker: broker.id,
         count,
       })
@@ -206,7 +206,7 @@ export class BrokerSessions {
   }
 
   async unregister({ brokerId }: UnregisterBrokerRequest): Promise<UnregisterBrokerResponse> {
-    const answer = await this.#parts.decisions.add<UnregisterBrokerResponse>((view) => {
+    const answer = await this.#deps.decisions.add<UnregisterBrokerResponse>((view) => {
       const broker = view.image.brokers.get(brokerId)
       if (broker === undefined) {
         const errorMessage = `There is no broker ${brokerId}`
@@ -238,10 +238,10 @@ export class BrokerSessions {
   }
 
   async #settleAll(): Promise<void> {
-    while (this.#isUnsettled && this.#parts.decisions.leads) {
+    while (this.#isUnsettled && this.#deps.decisions.leads) {
       this.#isUnsettled = false
-      const count = await this.#parts.decisions.add((view) => {
-        const limit = this.#parts.maybe?.('controller.repairs') === true ? 1 : undefined
+      const count = await this.#deps.decisions.add((view) => {
+        const limit = this.#deps.maybe?.('controller.repairs') === true ? 1 : undefined
         const records = someRepairs(new ClusterRules(view.image, view.settings), limit)
         return { records, answer: records.length }
       }, true)
@@ -251,7 +251,7 @@ export class BrokerSessions {
 
   #fenceGone(): void {
     const unfenced = [...this.#image.brokers.values()].filter((broker) => {
-      const isOwn = broker.id === this.#parts.nodeId && broker.epoch === this.#ownEpoch
+      const isOwn = broker.id === this.#deps.nodeId && broker.epoch === this.#ownEpoch
       return !broker.isFenced && (!isOwn || this.#liveness.isKnownDead(broker))
     })
     this.#fence(this.#liveness.expired(unfenced, this.#nowMs()))
@@ -261,7 +261,7 @@ export class BrokerSessions {
     const ids = all.filter((id) => !this.#fencing.has(id))
     if (ids.length === 0 || this.#isTooEarly(ids)) return
     for (const id of ids) this.#fencing.add(id)
-    const fenced = this.#parts.decisions.add((view) => {
+    const fenced = this.#deps.decisions.add((view) => {
       const silent = ids.flatMap((id) => view.image.brokers.get(id) ?? [])
       const gone = silent.filter((broker) => {
         return !broker.isFenced && !this.#liveness.isAlive(broker, this.#nowMs())
@@ -275,7 +275,7 @@ export class BrokerSessions {
           const isEnded = this.#liveness.isKnownDead(broker)
           const reason = because ?? (isEnded ? 'its process has ended' : 'silence')
           const level = reason === ALL_DOWN ? 'info' : 'warn' // expected after a full restart
-          this.#parts.logger[level]('A broker is fenced.', { broker: broker.id, reason })
+          this.#deps.logger[level]('A broker is fenced.', { broker: broker.id, reason })
         }
         this.settle()
       })
@@ -319,7 +319,7 @@ export class BrokerSessions {
   }
 
   #isConnected({ id, incarnationId }: BrokerImage): boolean {
-    return this.#parts.runningAs === undefined || this.#parts.runningAs(id) === incarnationId
+    return this.#deps.runningAs === undefined || this.#deps.runningAs(id) === incarnationId
   }
 
   /**
@@ -329,12 +329,12 @@ export class BrokerSessions {
    * otherwise remove from every ISR.
    */
   async #judgeOthers(brokerId: number): Promise<void> {
-    const { decisions, clock } = this.#parts
+    const { decisions, clock } = this.#deps
     const unfenced = () => [...this.#image.brokers.values()].filter(({ isFenced }) => !isFenced)
     const isUnheard = (broker: BrokerImage) =>
       broker.id !== brokerId && this.#isLiving(broker) && !this.#liveness.wasHeard(broker)
     const mustWait = () => unfenced().some(isUnheard) || this.#isTooEarly([brokerId])
-    while (decisions.leads && mustWait()) await delay(clock, LOOK_AGAIN_MS)
+    while (decisions.leads && mustWait()) await delay(clock, POLL_AGAIN_MS)
     const gone = unfenced().filter((broker) => !this.#isLiving(broker))
     if (gone.some(({ id }) => id !== brokerId))
       this.#fence(
@@ -345,7 +345,7 @@ export class BrokerSessions {
 
   /** Returns false if the session has expired or a newer process of the broker has responded. */
   #isLiving(broker: BrokerImage): boolean {
-    const running = this.#parts.runningAs?.(broker.id)
+    const running = this.#deps.runningAs?.(broker.id)
     if (running !== undefined && running !== broker.incarnationId)
       this.#liveness.died(broker, this.#nowMs())
     return this.#liveness.isAlive(broker, this.#nowMs())
@@ -365,7 +365,7 @@ export class BrokerSessions {
     }
     let departure = this.#departures.get(broker.id)
     if (departure?.epoch !== broker.epoch) departure = undefined
-    if (isNeeded(new ClusterRules(image, this.#parts.settings()), broker.id)) {
+    if (isNeeded(new ClusterRules(image, this.#deps.settings()), broker.id)) {
       departure = undefined
       this.#departures.delete(broker.id)
     } else if (departure === undefined) {
@@ -391,9 +391,9 @@ export class BrokerSessions {
     if (this.#image.brokers.get(id)?.epoch === epoch) {
       this.#liveness.registered({ id, epoch }, this.#nowMs())
     }
-    this.#parts.logger.info('A broker is registered.', { broker: id, epoch, rack: request.rack })
+    this.#deps.logger.info('A broker is registered.', { broker: id, epoch, rack: request.rack })
     if (lost.length > 0) {
-      this.#parts.logger.warn(
+      this.#deps.logger.warn(
         'A broker came back without directories that it had: what lay there is copied to it again.',
         { broker: id, directories: lost },
       )
@@ -402,15 +402,15 @@ export class BrokerSessions {
   }
 
   #onFailure(error: unknown): void {
-    if (!(error instanceof NotLeaderError)) this.#parts.onError(error)
+    if (!(error instanceof NotLeaderError)) this.#deps.onError(error)
   }
 
   get #image(): MetadataImage {
-    return this.#parts.image()
+    return this.#deps.image()
   }
 
   #nowMs(): number {
-    return this.#parts.clock.monotonicMs()
+    return this.#deps.clock.monotonicMs()
   }
 }
 

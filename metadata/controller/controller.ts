@@ -54,12 +54,12 @@ import { removeRaftVoter } from '../../kafka/api/81-remove-raft-voter.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import { Audit } from '../../kafka/audit.ts'
 import {
-  ALL_RIGHTS,
+  ALLOW_ALL,
   ANONYMOUS,
-  CheckedRights,
-  type ClientRights,
+  CheckedAcls,
+  type ClientPermissions,
 } from '../../kafka/client-permissions.ts'
-import type { Caller, ControllerPort, RightsPort } from '../../kafka/control.ts'
+import type { AuthorizerPort, Caller, ControllerPort } from '../../kafka/control.ts'
 import { pass } from '../../kafka/gate.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Vault } from '../../security/vault.ts'
@@ -68,7 +68,7 @@ import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
 import type { MetadataRecord } from '../image/records.ts'
-import { ElectionFigures } from '../partitions/election-counts.ts'
+import { ElectionCounts } from '../partitions/election-counts.ts'
 import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/elections.ts'
 import { decideFailedReplica } from '../partitions/failed-replicas.ts'
 import { decideAlterPartition } from '../partitions/isr-changes.ts'
@@ -116,7 +116,7 @@ import { decideUpdateFeatures } from './feature-changes.ts'
 import { MutationQuotas, type Mutations } from './mutation-quotas.ts'
 import { decideAllocation } from './producer-id-blocks.ts'
 
-export interface ControllerParts {
+export interface ControllerDeps {
   readonly nodeId: number
   readonly quorum: MetadataQuorum
   readonly clock: Clock
@@ -129,12 +129,12 @@ export interface ControllerParts {
   /** Users to create if the cluster has none. */
   readonly firstUsers?: readonly NewUser[]
   /** The authorizer. If undefined, all requests are allowed. */
-  readonly rights?: RightsPort | undefined
+  readonly rights?: AuthorizerPort | undefined
   /** Encrypts secrets. If undefined, they are stored in the metadata log unencrypted. */
   readonly vault?: (() => Vault) | undefined
   /** Returns the milliseconds since each node was last heard from. Called on becoming leader. */
   silentFor?(): ReadonlyMap<number, number>
-  /** See `BrokerSessionsParts.runningAs`. */
+  /** See `BrokerSessionsDeps.runningAs`. */
   runningAs?(nodeId: number): string | undefined
   /** True if this node's file system is case-insensitive. */
   readonly ignoresCase?: boolean
@@ -164,9 +164,9 @@ interface Answering {
 
 export class Controller implements ControllerPort {
   /** Election metrics. */
-  readonly elections: ElectionFigures
+  readonly elections: ElectionCounts
   readonly mutationQuotas: MutationQuotas
-  readonly #parts: ControllerParts
+  readonly #deps: ControllerDeps
   readonly #decisions: Decisions
   readonly #sessions: BrokerSessions
   readonly #recovered: RecoveredPartitions
@@ -181,37 +181,37 @@ export class Controller implements ControllerPort {
   #sealedAtMs = Number.NEGATIVE_INFINITY
   #complainedAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: ControllerParts) {
-    const { quorum, clock, logger, vault } = parts
-    this.#parts = parts
+  constructor(deps: ControllerDeps) {
+    const { quorum, clock, logger, vault } = deps
+    this.#deps = deps
     this.#audit = new Audit(clock, logger)
-    this.elections = new ElectionFigures(logger)
-    this.mutationQuotas = new MutationQuotas(clock, parts.settings())
+    this.elections = new ElectionCounts(logger)
+    this.mutationQuotas = new MutationQuotas(clock, deps.settings())
     this.#decisions = new Decisions({
-      nodeId: parts.nodeId,
+      nodeId: deps.nodeId,
       quorum,
-      settings: () => parts.settings(),
+      settings: () => deps.settings(),
       ...(vault && { seal: (record: MetadataRecord) => sealRecord(record, vault()) }),
       onCommitted: (records, before) => this.elections.committed(records, before),
     })
     this.#sessions = new BrokerSessions({
-      nodeId: parts.nodeId,
+      nodeId: deps.nodeId,
       decisions: this.#decisions,
       clock,
       logger,
-      sessionTimeoutMs: parts.settings().number('broker.session.timeout.ms'),
+      sessionTimeoutMs: deps.settings().number('broker.session.timeout.ms'),
       image: () => quorum.image,
-      settings: () => parts.settings(),
+      settings: () => deps.settings(),
       onError: (error) => this.#onError(error),
-      ...(parts.maybe && { maybe: parts.maybe }),
-      ...(parts.runningAs && { runningAs: (id: number) => parts.runningAs!(id) }),
+      ...(deps.maybe && { maybe: deps.maybe }),
+      ...(deps.runningAs && { runningAs: (id: number) => deps.runningAs!(id) }),
     })
     this.#recovered = new RecoveredPartitions({
       clock,
       logger,
       decisions: this.#decisions,
       image: () => quorum.image,
-      ask: parts.askLogEnds ?? (() => Promise.resolve(undefined)),
+      ask: deps.askLogEnds ?? (() => Promise.resolve(undefined)),
     })
     this.#answerAll()
   }
@@ -219,7 +219,7 @@ export class Controller implements ControllerPort {
   /** Subscribes to the quorum. This node is the active controller whenever it is the leader. */
   start(): void {
     assert(this.#unsubscribe === undefined, 'started once')
-    this.#unsubscribe = this.#parts.quorum.onLeadership((leads) => {
+    this.#unsubscribe = this.#deps.quorum.onLeadership((leads) => {
       if (leads) this.#begin()
       else this.#end()
     })
@@ -270,23 +270,23 @@ export class Controller implements ControllerPort {
   }
 
   /** Authorizes again here, as the forwarding broker may have stale ACLs or not check them. */
-  #rightsOf({ principal, clientHost: host }: Caller): ClientRights {
-    const { rights } = this.#parts
+  #rightsOf({ principal, clientHost: host }: Caller): ClientPermissions {
+    const { rights } = this.#deps
     return rights === undefined
-      ? ALL_RIGHTS
-      : new CheckedRights(rights, this.#audit, { principal, host })
+      ? ALLOW_ALL
+      : new CheckedAcls(rights, this.#audit, { principal, host })
   }
 
   #sayWho(request: string, { principal, clientId, clientHost }: Caller): void {
     const fields = { request, principal, clientId, clientHost }
-    this.#parts.logger.debug('The controller is asked by a client.', fields)
+    this.#deps.logger.debug('The controller is asked by a client.', fields)
   }
 
   /** Registers the handler for each controller API. */
   #answerAll(): void {
-    const { random, quorum } = this.#parts
+    const { random, quorum } = this.#deps
     const sessions = this.#sessions
-    const voters = new QuorumRequests(quorum, () => this.#parts.settings())
+    const voters = new QuorumRequests(quorum, () => this.#deps.settings())
 
     this.#answer(createTopics, (request, caller) => this.#create(request, caller))
     this.#answer(deleteTopics, (request, caller) => this.#delete(request, caller))
@@ -302,7 +302,7 @@ export class Controller implements ControllerPort {
     )
     const askerOf = (caller: Caller | undefined) => ({
       principal: caller?.principal ?? ANONYMOUS,
-      nowMs: this.#parts.clock.nowMs(),
+      nowMs: this.#deps.clock.nowMs(),
     })
     this.#decide(createDelegationToken, (view, request, caller) =>
       decideCreateToken(view, request, askerOf(caller), random),
@@ -368,7 +368,7 @@ export class Controller implements ControllerPort {
     decide: (view: View, request: Infer<Q>, mutations: Mutations) => Decision<Written<S>>,
   ): void {
     this.#answer(api, async (request, caller) => {
-      const mutations = this.mutationQuotas.of(this.#parts.quorum.image, caller)
+      const mutations = this.mutationQuotas.of(this.#deps.quorum.image, caller)
       const answer = await this.#decisions.add((view) => decide(view, request, mutations))
       return this.mutationQuotas.told(answer, mutations)
     })
@@ -388,7 +388,7 @@ export class Controller implements ControllerPort {
   }
 
   async #create(request: CreateTopicsRequest, caller?: Caller): Promise<CreateTopicsResponse> {
-    const { random, ignoresCase, quorum } = this.#parts
+    const { random, ignoresCase, quorum } = this.#deps
     const mutations = this.mutationQuotas.of(quorum.image, caller)
     const topics: CreateTopicsResponse['topics'][number][] = []
     for (const portion of portionsOf(request)) {
@@ -401,7 +401,7 @@ export class Controller implements ControllerPort {
   }
 
   async #delete(request: DeleteTopicsRequest, caller?: Caller): Promise<DeleteTopicsResponse> {
-    const { image } = this.#parts.quorum
+    const { image } = this.#deps.quorum
     const mutations = this.mutationQuotas.of(image, caller)
     const answers: DeleteTopicsResponse[] = []
     for (const portion of deletionPortionsOf(image, request)) {
@@ -419,11 +419,11 @@ export class Controller implements ControllerPort {
   }
 
   async #reassign(request: AlterPartitionReassignmentsRequest) {
-    await this.#sessions.confirm(remainingNodes(this.#parts.quorum.image, request))
+    await this.#sessions.confirm(remainingNodes(this.#deps.quorum.image, request))
     const answer = await this.#decisions.add((view) => decideReassignments(view, request))
-    const nodes = absentNodes(this.#parts.quorum.image, request)
+    const nodes = absentNodes(this.#deps.quorum.image, request)
     if (nodes.length > 0) {
-      this.#parts.logger.warn(
+      this.#deps.logger.warn(
         'A move of replicas waits for nodes that do not run: until they are in sync nobody goes.',
         { nodes },
       )
@@ -432,9 +432,9 @@ export class Controller implements ControllerPort {
   }
 
   #sayUnseated({ topicId, partitionIndex: partition, brokerId: follower }: LeaderObjection): void {
-    const topic = this.#parts.quorum.image.topicNames.get(topicId)
+    const topic = this.#deps.quorum.image.topicNames.get(topicId)
     const message = 'A leader lacked committed records, as a follower has shown: it leads no more.'
-    this.#parts.logger.warn(message, { topic, partition, follower })
+    this.#deps.logger.warn(message, { topic, partition, follower })
   }
 
   /**
@@ -449,19 +449,19 @@ export class Controller implements ControllerPort {
   }
 
   #begin(): void {
-    const { clock, logger, quorum } = this.#parts
+    const { clock, logger, quorum } = this.#deps
     logger.info('This node is the controller.', { epoch: quorum.leaderEpoch })
     this.#found()
     void this.#makeFirstUsers()
     this.#checkedAtMs = clock.monotonicMs()
     this.#balancedAtMs = this.#checkedAtMs
-    this.#sessions.begin(this.#parts.silentFor?.() ?? NOBODY)
+    this.#sessions.begin(this.#deps.silentFor?.() ?? NOBODY)
     this.#recovered.begin()
     this.#schedule()
   }
 
   #found(): void {
-    const { random, clusterId } = this.#parts
+    const { random, clusterId } = this.#deps
     void this.#decisions
       .add((view) => ({ records: foundingRecords(view, clusterId, random), answer: undefined }))
       .catch((error: unknown) => this.#onError(error))
@@ -469,7 +469,7 @@ export class Controller implements ControllerPort {
 
   /** Waits for all voters to register, since only then is their support for user records known. */
   async #makeFirstUsers(): Promise<void> {
-    const { quorum, random, firstUsers = [] } = this.#parts
+    const { quorum, random, firstUsers = [] } = this.#deps
     const isEachKnown = quorum.voters.every(({ nodeId }) => quorum.image.brokers.has(nodeId))
     if (firstUsers.length === 0 || quorum.image.users.size > 0 || !isEachKnown) return
     await this.#decisions
@@ -477,7 +477,7 @@ export class Controller implements ControllerPort {
       .catch((error: unknown) => {
         if (!(error instanceof Unavailable)) return this.#onError(error)
         const message = 'The users of sasl.first.users are not made yet.'
-        this.#parts.logger.warn(message, { reason: error.message })
+        this.#deps.logger.warn(message, { reason: error.message })
       })
   }
 
@@ -488,20 +488,20 @@ export class Controller implements ControllerPort {
 
   #schedule(): void {
     this.#timer?.cancel()
-    this.#timer = this.#parts.clock.after(CHECK_MS, () => {
+    this.#timer = this.#deps.clock.after(CHECK_MS, () => {
       this.#check()
       this.#schedule()
     })
   }
 
   #check(): void {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const lateMs = nowMs - this.#checkedAtMs - CHECK_MS
     this.#checkedAtMs = nowMs
     if (lateMs > PAUSE_MS) this.#sessions.forgive(lateMs)
     if (!this.#decisions.leads) return
     // Retry if the first attempt failed because the disk was full.
-    if (this.#parts.quorum.image.clusterId === undefined) this.#found()
+    if (this.#deps.quorum.image.clusterId === undefined) this.#found()
     this.#sessions.check()
     this.#recovered.check().catch((error: unknown) => this.#onError(error))
     this.#balance(nowMs)
@@ -510,7 +510,7 @@ export class Controller implements ControllerPort {
   }
 
   #expireTokens(nowMs: number): void {
-    const { clock, quorum, settings } = this.#parts
+    const { clock, quorum, settings } = this.#deps
     const everyMs = settings().number('delegation.token.expiry.check.interval.ms')
     if (quorum.image.tokens.size === 0 || nowMs - this.#expiredAtMs < everyMs) return
     this.#expiredAtMs = nowMs
@@ -523,7 +523,7 @@ export class Controller implements ControllerPort {
 
   /** Re-encrypts secrets after the key file has changed or is first configured. */
   #sealAnew(nowMs: number): void {
-    const { vault, quorum, logger } = this.#parts
+    const { vault, quorum, logger } = this.#deps
     if (vault === undefined || nowMs - this.#sealedAtMs < SEAL_MS) return
     this.#sealedAtMs = nowMs
     if (staleSecrets(quorum.image, vault(), 1).length === 0) return
@@ -537,7 +537,7 @@ export class Controller implements ControllerPort {
   }
 
   #balance(nowMs: number): void {
-    const settings = this.#parts.settings()
+    const settings = this.#deps.settings()
     const intervalMs = settings.number('leader.imbalance.check.interval.seconds') * 1000
     if (nowMs - this.#balancedAtMs < intervalMs) return
     this.#balancedAtMs = nowMs
@@ -550,7 +550,7 @@ export class Controller implements ControllerPort {
         return { records, answer: records.length }
       })
       .then((count) => {
-        if (count > 0) this.#parts.logger.info('Preferred leaders are restored.', { count })
+        if (count > 0) this.#deps.logger.info('Preferred leaders are restored.', { count })
         // Continue at the next check instead of waiting for a full interval.
         if (count >= BALANCE_MAX) this.#balancedAtMs = nowMs - intervalMs
       })
@@ -559,10 +559,10 @@ export class Controller implements ControllerPort {
 
   #onError(error: unknown): void {
     if (error instanceof NotLeaderError) return
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs - this.#complainedAtMs < COMPLAIN_MS) return
     this.#complainedAtMs = nowMs
-    this.#parts.logger.error('The controller could not write what it decided.', {
+    this.#deps.logger.error('The controller could not write what it decided.', {
       error: error instanceof Error ? error.message : String(error),
     })
   }

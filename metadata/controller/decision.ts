@@ -41,7 +41,7 @@ interface Waiting {
   reject(error: unknown): void
 }
 
-export interface DecisionParts {
+export interface DecisionDeps {
   readonly nodeId: number
   readonly quorum: MetadataQuorum
   settings(): Settings
@@ -58,18 +58,18 @@ const BATCH_RECORDS = 250
 const WAITING_MAX = 20_000
 
 export class Decisions {
-  readonly #parts: DecisionParts
+  readonly #deps: DecisionDeps
   #waiting: Waiting[] = []
   #isRunning = false
   /** Number of decisions to propose individually because their combined batch was too large. */
   #alone = 0
 
-  constructor(parts: DecisionParts) {
-    this.#parts = parts
+  constructor(deps: DecisionDeps) {
+    this.#deps = deps
   }
 
   get leads(): boolean {
-    return this.#parts.quorum.leaderId === this.#parts.nodeId
+    return this.#deps.quorum.leaderId === this.#deps.nodeId
   }
 
   /** Number of queued decisions. */
@@ -107,19 +107,19 @@ export class Decisions {
   }
 
   #sealed(records: readonly MetadataRecord[]): readonly MetadataRecord[] {
-    const { seal } = this.#parts
+    const { seal } = this.#deps
     return seal === undefined ? records : records.map((record) => seal(record))
   }
 
   async #batch(): Promise<void> {
-    const { quorum } = this.#parts
+    const { quorum } = this.#deps
     if (!this.leads) {
       for (const { reject } of this.#waiting.splice(0)) reject(notLeading())
       return
     }
     const taken: { waiting: Waiting; answer: unknown }[] = []
     const records: MetadataRecord[] = []
-    const settings = this.#parts.settings()
+    const settings = this.#deps.settings()
     const first = quorum.nextOffset
     const before = quorum.image
     let image = before
@@ -149,7 +149,7 @@ export class Decisions {
         const last = await quorum.propose(records)
         assert(last >= first + records.length - 1, 'a batch lies where it was to lie, or later')
         assert(quorum.image.offset >= last, 'committed records are applied here')
-        this.#parts.onCommitted?.(records, before)
+        this.#deps.onCommitted?.(records, before)
       }
       for (const { waiting, answer } of taken) waiting.resolve(answer)
     } catch (error) {

@@ -21,8 +21,8 @@ const claim = ({ disk, random }: Parts, nodeId: number, ...directories: string[]
   claimDirectories({ disk, random, nodeId, directories })
 
 /** Simulates a node's first start in a cluster. */
-const join = async (parts: Parts, nodeId: number, ...directories: string[]) =>
-  adoptClusterId(parts.disk, await claim(parts, nodeId, ...directories), newUuid(parts.random))
+const join = async (deps: Parts, nodeId: number, ...directories: string[]) =>
+  adoptClusterId(deps.disk, await claim(deps, nodeId, ...directories), newUuid(deps.random))
 
 const refusal = (message: RegExp) => (error: unknown) => {
   assert.ok(error instanceof UserError, String(error))
@@ -37,36 +37,36 @@ describe('metadata/identity/meta-properties', () => {
   })
 
   it('gives a new directory its owner, and knows it again', async () => {
-    const parts = fixture()
-    const alone = await claim(parts, 1, '/a', '/b')
+    const deps = fixture()
+    const alone = await claim(deps, 1, '/a', '/b')
     assert.equal(alone.clusterId, undefined)
-    assert.equal(readMetaProperties(parts.disk, '/b')!.clusterId, undefined)
-    const first = await adoptClusterId(parts.disk, alone, newUuid(parts.random))
+    assert.equal(readMetaProperties(deps.disk, '/b')!.clusterId, undefined)
+    const first = await adoptClusterId(deps.disk, alone, newUuid(deps.random))
     assert.deepEqual(first.directoryIds, alone.directoryIds)
     assert.equal(first.clusterId.length, 22)
     assert.notEqual(first.directoryIds.get('/a'), first.directoryIds.get('/b'))
-    assert.deepEqual(await claim(parts, 1, '/a', '/b'), first)
-    assert.deepEqual(readMetaProperties(parts.disk, '/a'), {
+    assert.deepEqual(await claim(deps, 1, '/a', '/b'), first)
+    assert.deepEqual(readMetaProperties(deps.disk, '/a'), {
       clusterId: first.clusterId,
       nodeId: 1,
       directoryId: first.directoryIds.get('/a'),
     })
-    const text = parts.disk.readFile('/a/meta.properties').toString()
+    const text = deps.disk.readFile('/a/meta.properties').toString()
     assert.match(text, /^version=1$/m)
     assert.match(text, /^node\.id=1$/m)
   })
 
   it('adds a directory to the cluster of the others', async () => {
-    const parts = fixture()
-    const first = await join(parts, 1, '/a')
-    const second = await claim(parts, 1, '/new', '/a')
+    const deps = fixture()
+    const first = await join(deps, 1, '/a')
+    const second = await claim(deps, 1, '/new', '/a')
     assert.equal(second.clusterId, first.clusterId)
     assert.equal(second.directoryIds.get('/a'), first.directoryIds.get('/a'))
   })
 
   it('claims a directory of the metadata that holds no logs', async () => {
-    const parts = fixture()
-    const options = { ...parts, nodeId: 1, directories: ['/a', '/b'], metadataDirectory: '/m' }
+    const deps = fixture()
+    const options = { ...deps, nodeId: 1, directories: ['/a', '/b'], metadataDirectory: '/m' }
     const first = await claimDirectories(options)
     assert.deepEqual([...first.directoryIds.keys()], ['/a', '/b', '/m'])
     assert.deepEqual(first.logDirectoryIds, [
@@ -77,7 +77,7 @@ describe('metadata/identity/meta-properties', () => {
     const among = await claimDirectories({ ...options, metadataDirectory: '/b' })
     assert.deepEqual([...among.directoryIds.keys()], ['/a', '/b'])
     await assert.rejects(
-      claimDirectories({ ...parts, nodeId: 2, directories: ['/c'], metadataDirectory: '/m' }),
+      claimDirectories({ ...deps, nodeId: 2, directories: ['/c'], metadataDirectory: '/m' }),
       refusal(/\/m belongs to node 1/),
     )
   })
@@ -93,31 +93,31 @@ describe('metadata/identity/meta-properties', () => {
   })
 
   it('survives a power loss after each start', async () => {
-    const parts = fixture(9)
-    const alone = await claim(parts, 1, '/a')
-    parts.disk.powerLoss()
-    assert.deepEqual(await claim(parts, 1, '/a'), alone)
-    const first = await adoptClusterId(parts.disk, alone, newUuid(parts.random))
-    parts.disk.powerLoss()
-    assert.deepEqual(await claim(parts, 1, '/a'), first)
+    const deps = fixture(9)
+    const alone = await claim(deps, 1, '/a')
+    deps.disk.powerLoss()
+    assert.deepEqual(await claim(deps, 1, '/a'), alone)
+    const first = await adoptClusterId(deps.disk, alone, newUuid(deps.random))
+    deps.disk.powerLoss()
+    assert.deepEqual(await claim(deps, 1, '/a'), first)
   })
 
   it('keeps a new directory for the metadata through a power loss', async () => {
     for (let seed = 0; seed < 20; seed++) {
-      const parts = fixture(seed)
-      const { disk } = parts
+      const deps = fixture(seed)
+      const { disk } = deps
       await lockMetadataDirectory(disk, '/disks/metadata', ['/a'])
-      const alone = await claim(parts, 1, '/disks/metadata')
+      const alone = await claim(deps, 1, '/disks/metadata')
       disk.powerLoss()
-      assert.deepEqual(await claim(parts, 1, '/disks/metadata'), alone)
+      assert.deepEqual(await claim(deps, 1, '/disks/metadata'), alone)
     }
   })
 
   it('refuses what belongs to another node or cluster, before it changes anything', async () => {
-    const parts = fixture()
-    const { clusterId } = await join(parts, 1, '/a')
-    await assert.rejects(claim(parts, 2, '/new', '/a'), refusal(/belongs to node 1, .* node 2/))
-    assert.equal(readMetaProperties(parts.disk, '/new'), undefined)
+    const deps = fixture()
+    const { clusterId } = await join(deps, 1, '/a')
+    await assert.rejects(claim(deps, 2, '/new', '/a'), refusal(/belongs to node 1, .* node 2/))
+    assert.equal(readMetaProperties(deps.disk, '/new'), undefined)
     const other = fixture(2)
     const theirs = await join(other, 1, '/a')
     await assert.rejects(
@@ -132,16 +132,16 @@ describe('metadata/identity/meta-properties', () => {
   })
 
   it('is refused or read as it was, whichever byte changes', async () => {
-    const parts = fixture()
-    await join(parts, 1, '/a')
-    const whole = readMetaProperties(parts.disk, '/a')
-    const bytes = parts.disk.readFile('/a/meta.properties')
+    const deps = fixture()
+    await join(deps, 1, '/a')
+    const whole = readMetaProperties(deps.disk, '/a')
+    const bytes = deps.disk.readFile('/a/meta.properties')
     for (let at = 0; at < bytes.length; at++) {
       const damaged = Buffer.from(bytes)
       damaged[at]! ^= 1 << (at % 8)
-      await parts.disk.replaceFile('/a/meta.properties', damaged)
+      await deps.disk.replaceFile('/a/meta.properties', damaged)
       try {
-        assert.deepEqual(readMetaProperties(parts.disk, '/a'), whole, `byte ${at}`)
+        assert.deepEqual(readMetaProperties(deps.disk, '/a'), whole, `byte ${at}`)
       } catch (error) {
         if (error instanceof assert.AssertionError) throw error
         assert.match((error as Error).message, /is damaged|restore the file/, `byte ${at}`)
@@ -150,20 +150,20 @@ describe('metadata/identity/meta-properties', () => {
   })
 
   it('is refused or read as it was, whatever several wrong bytes make of it', async () => {
-    const parts = fixture()
-    await join(parts, 1, '/a')
-    const whole = readMetaProperties(parts.disk, '/a')
-    const bytes = parts.disk.readFile('/a/meta.properties')
+    const deps = fixture()
+    await join(deps, 1, '/a')
+    const whole = readMetaProperties(deps.disk, '/a')
+    const bytes = deps.disk.readFile('/a/meta.properties')
     for (let round = 0; round < 3000; round++) {
       const damaged = Buffer.from(bytes)
       // Always corrupt the first line, which announces the checksum.
-      damaged[parts.random.below(17)] = parts.random.below(256)
-      for (let more = parts.random.below(4); more > 0; more--) {
-        damaged[parts.random.below(damaged.length)] = parts.random.below(256)
+      damaged[deps.random.below(17)] = deps.random.below(256)
+      for (let more = deps.random.below(4); more > 0; more--) {
+        damaged[deps.random.below(damaged.length)] = deps.random.below(256)
       }
-      await parts.disk.replaceFile('/a/meta.properties', damaged)
+      await deps.disk.replaceFile('/a/meta.properties', damaged)
       try {
-        assert.deepEqual(readMetaProperties(parts.disk, '/a'), whole, `round ${round}`)
+        assert.deepEqual(readMetaProperties(deps.disk, '/a'), whole, `round ${round}`)
       } catch (error) {
         if (error instanceof assert.AssertionError) throw error
         assert.ok(error instanceof UserError, `round ${round}: ${error}`)

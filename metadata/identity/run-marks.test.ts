@@ -34,8 +34,8 @@ class Bench {
   look(...directories: string[]): RunMarks {
     const directoryIds = new Map(directories.map((path) => [path, IDS.get(path)!]))
     const incarnationId = idOf(1000 + this.#runs++)
-    const parts = { disk: this.disk, logger: SILENT, nodeId: NODE, incarnationId, directoryIds }
-    return new RunMarks(parts, this.image)
+    const deps = { disk: this.disk, logger: SILENT, nodeId: NODE, incarnationId, directoryIds }
+    return new RunMarks(deps, this.image)
   }
 
   register(...directories: string[]): void {

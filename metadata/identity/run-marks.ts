@@ -109,7 +109,7 @@ function newestOf(marks: readonly (RunMark | undefined)[]): Registered | undefin
   return known.sort((a, b) => b.epoch - a.epoch)[0]
 }
 
-export interface RunMarksParts {
+export interface RunMarksDeps {
   readonly disk: Disk
   readonly logger: Logger
   readonly nodeId: number
@@ -121,7 +121,7 @@ export interface RunMarksParts {
 
 /** The marks of one process. They are read before logs open and written before registration. */
 export class RunMarks {
-  readonly #parts: RunMarksParts
+  readonly #deps: RunMarksDeps
   readonly #image: MetadataImage
   readonly #marks: ReadonlyMap<string, RunMark | undefined>
   #old: ReadonlySet<string>
@@ -133,13 +133,13 @@ export class RunMarks {
   readonly #written = new Map<string, RunMark>()
 
   /** `image` must be current, and must not yet contain this process's registration. */
-  constructor(parts: RunMarksParts, image: MetadataImage) {
-    const { disk, nodeId, directoryIds } = parts
+  constructor(deps: RunMarksDeps, image: MetadataImage) {
+    const { disk, nodeId, directoryIds } = deps
     const paths = [...directoryIds.keys()]
     this.#marks = new Map(paths.map((path) => [path, readRunMark(disk, path)]))
     const broker = image.brokers.get(nodeId)
-    assert(broker?.incarnationId !== parts.incarnationId, 'marks are read before')
-    this.#parts = parts
+    assert(broker?.incarnationId !== deps.incarnationId, 'marks are read before')
+    this.#deps = deps
     this.#image = image
     const registered = broker ?? newestOf([...this.#marks.values()])
     const { recoveryId } = image
@@ -166,13 +166,13 @@ export class RunMarks {
     for (const path of this.#old) {
       const message =
         'A log directory is older than the last run of this node: other replicas lead, where there are some.'
-      this.#parts.logger.warn(message, { path })
+      this.#deps.logger.warn(message, { path })
     }
   }
 
   /** Log directory IDs by path. */
   get ids(): ReadonlyMap<string, string> {
-    return this.#parts.directoryIds
+    return this.#deps.directoryIds
   }
 
   /** Returns true if the node has run without this directory, or with a newer state of it. */
@@ -182,7 +182,7 @@ export class RunMarks {
 
   /** True if the last run lacked this directory, so replicas still assigned to it are complete. */
   wasAway(path: string): boolean {
-    const { directoryIds, nodeId } = this.#parts
+    const { directoryIds, nodeId } = this.#deps
     const logDirs = this.#image.brokers.get(nodeId)?.logDirs ?? []
     return this.isOld(path) && !logDirs.includes(directoryIds.get(path)!)
   }
@@ -204,7 +204,7 @@ export class RunMarks {
 
   /** Writes this run's marks. Call it before registering. Rejects with StorageError. */
   async begin(): Promise<void> {
-    const { directoryIds, incarnationId } = this.#parts
+    const { directoryIds, incarnationId } = this.#deps
     const registered = this.#registered
     const ids = [...directoryIds.values(), ...this.#goneIds]
     await this.#write((path) => {
@@ -222,7 +222,7 @@ export class RunMarks {
 
   /** Resets the marks once the controller knows all directories. Rejects with StorageError. */
   async settle(registered: BrokerImage): Promise<void> {
-    const { directoryIds, incarnationId } = this.#parts
+    const { directoryIds, incarnationId } = this.#deps
     assert(registered.incarnationId === incarnationId, 'this process is registered')
     if (this.#old.size === 0 && this.#goneIds.size === 0) return
     this.#goneIds = new Set()
@@ -249,7 +249,7 @@ export class RunMarks {
 
   /** Writes the marks. On a full disk, empties the old mark, which would otherwise look stale. */
   async #write(markOf: (path: string) => RunMark | undefined): Promise<void> {
-    const { disk, directoryIds, logger } = this.#parts
+    const { disk, directoryIds, logger } = this.#deps
     await Promise.all(
       [...directoryIds.keys()].map(async (path) => {
         const mark = markOf(path)

@@ -99,7 +99,7 @@ export interface MetadataImage {
   readonly acls: SharedMap<Acl>
   /** ACL IDs keyed by `aclKey`, used to prevent duplicates. */
   readonly aclIds: SharedMap<string>
-  /** Base64url. Set when the first user is created. See `ScramParts.secret`. */
+  /** Base64url. Set when the first user is created. See `ScramDeps.secret`. */
   readonly loginSecret: string | undefined
   readonly nextProducerId: number
   readonly partitionCount: number

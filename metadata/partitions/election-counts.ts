@@ -6,7 +6,7 @@ import { RECOVERING } from './partition-change.ts'
 
 export type ElectionKind = 'preferred' | 'failover' | 'reassign' | 'unclean'
 
-export class ElectionFigures {
+export class ElectionCounts {
   /** Totals since the node started. */
   readonly counts: Readonly<Record<ElectionKind, number>>
   readonly #counts = { preferred: 0, failover: 0, reassign: 0, unclean: 0 }

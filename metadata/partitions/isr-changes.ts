@@ -32,7 +32,7 @@ import {
 } from './partition-change.ts'
 
 type Proposal = AlterPartitionRequest['topics'][number]['partitions'][number]
-type PartitionAnswer = AlterPartitionResponse['topics'][number]['partitions'][number]
+type PartitionResult = AlterPartitionResponse['topics'][number]['partitions'][number]
 
 export function decideAlterPartition(
   view: View,
@@ -117,7 +117,7 @@ function accept(
     rules: PartitionRules
   },
   records: MetadataRecord[],
-): PartitionAnswer {
+): PartitionResult {
   const { topicId, before, proposal, rules } = change
   const isr = proposedIsr(proposal).map(({ brokerId }) => brokerId)
   const directories = new Map<number, string>()
@@ -137,7 +137,7 @@ function accept(
   return refused(before.index, error)
 }
 
-function described(partition: PartitionImage, errorCode: number): PartitionAnswer {
+function described(partition: PartitionImage, errorCode: number): PartitionResult {
   return {
     partitionIndex: partition.index,
     errorCode,
@@ -149,7 +149,7 @@ function described(partition: PartitionImage, errorCode: number): PartitionAnswe
   }
 }
 
-function refused(partitionIndex: number, errorCode: number): PartitionAnswer {
+function refused(partitionIndex: number, errorCode: number): PartitionResult {
   return {
     partitionIndex,
     errorCode,

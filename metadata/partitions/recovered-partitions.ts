@@ -55,7 +55,7 @@ export type AskLogEnds = (
   places: readonly LogPlace[],
 ) => Promise<readonly StoredEnd[] | undefined>
 
-export interface RecoveredPartitionsParts {
+export interface RecoveredPartitionsDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly decisions: Decisions
@@ -63,7 +63,7 @@ export interface RecoveredPartitionsParts {
   readonly ask: AskLogEnds
 }
 
-const LOOK_AGAIN_MS = 500
+const POLL_AGAIN_MS = 500
 const SAY_AGAIN_MS = 30_000
 /** Time to wait after the last new broker registers, as recovered metadata may not list all. */
 const GATHER_MS = 10_000
@@ -77,7 +77,7 @@ interface Answer {
 }
 
 export class RecoveredPartitions {
-  readonly #parts: RecoveredPartitionsParts
+  readonly #deps: RecoveredPartitionsDeps
   readonly #answers = new Map<number, Answer>()
   /** True if any partition may need such an election. */
   #isPending = false
@@ -87,8 +87,8 @@ export class RecoveredPartitions {
   readonly #seenIds = new Set<number>()
   #gatheredMs = Number.NEGATIVE_INFINITY
 
-  constructor(parts: RecoveredPartitionsParts) {
-    this.#parts = parts
+  constructor(deps: RecoveredPartitionsDeps) {
+    this.#deps = deps
   }
 
   /** Called on becoming leader, and whenever a partition may have entered one of these states. */
@@ -99,16 +99,16 @@ export class RecoveredPartitions {
   /** Must be called frequently on the leader. Rejects if a decision fails. */
   async check(): Promise<void> {
     if (!this.#isPending) return
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     if (this.#looking !== undefined || nowMs < this.#lookAgainMs) return
-    this.#lookAgainMs = nowMs + LOOK_AGAIN_MS
-    if (unverified(this.#parts.image()).next().done === true) {
+    this.#lookAgainMs = nowMs + POLL_AGAIN_MS
+    if (unverified(this.#deps.image()).next().done === true) {
       this.#isPending = false
       this.#answers.clear()
       this.#seenIds.clear()
       return
     }
-    for (const id of this.#parts.image().brokers.keys()) {
+    for (const id of this.#deps.image().brokers.keys()) {
       if (!this.#seenIds.has(id)) this.#gatheredMs = nowMs + GATHER_MS
       this.#seenIds.add(id)
     }
@@ -126,13 +126,13 @@ export class RecoveredPartitions {
   }
 
   async #ask(): Promise<void> {
-    const image = this.#parts.image()
+    const image = this.#deps.image()
     const places = [...unverified(image)].map(({ topic, partition }) => {
       return { topicId: topic.id, partition: partition.index, epoch: -1 }
     })
     if (places.length === 0) return
     const askOne = async (id: number, epoch: number) => {
-      const ends = await this.#parts.ask(id, places)
+      const ends = await this.#deps.ask(id, places)
       if (ends === undefined) return
       const byKey = new Map(places.map((place, at) => [keyOf(place), ends[at]!]))
       const isPartial = ends.some(({ state }) => state === 'UNREADABLE' || state === 'MISSING')
@@ -178,9 +178,9 @@ export class RecoveredPartitions {
   }
 
   #saySilent(): void {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     const nowMs = clock.monotonicMs()
-    const image = this.#parts.image()
+    const image = this.#deps.image()
     const silent = new Set<number>()
     const unreadable = new Set<number>()
     for (const { topic, partition } of unverified(image)) {
@@ -202,7 +202,7 @@ export class RecoveredPartitions {
   }
 
   async #elect(): Promise<void> {
-    const { decisions, logger } = this.#parts
+    const { decisions, logger } = this.#deps
     for (;;) {
       const elected = await decisions.add((view) => this.#decide(view), true)
       if (elected.length === 0) return
@@ -236,7 +236,7 @@ export class RecoveredPartitions {
   #isKnown(image: MetadataImage, topic: TopicImage, partition: PartitionImage): boolean {
     const isGathering =
       partition.leaderRecoveryState === UNVERIFIED &&
-      this.#parts.clock.monotonicMs() < this.#gatheredMs
+      this.#deps.clock.monotonicMs() < this.#gatheredMs
     if (isGathering || this.#silentIds(image, topic, partition).length > 0) return false
     return this.#unreadableIds(topic, partition).length === 0
   }

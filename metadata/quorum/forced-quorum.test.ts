@@ -71,9 +71,9 @@ class Survivor {
   /** Runs the recovery as an observer that has this copy of the metadata. */
   recoverAs(nodeId: number, lostIds: number[]) {
     const { disk, clock, random } = this.#host.boot()
-    const parts = { disk, clock, random, logger: SILENT, probe: new LogProbe(), maybe: () => false }
+    const deps = { disk, clock, random, logger: SILENT, probe: new LogProbe(), maybe: () => false }
     const where = { directory, directoryId: idOf(100 + nodeId), nodeId, lostIds }
-    return this.world.complete(forceQuorum({ ...parts, ...where })).finally(() => this.#host.kill())
+    return this.world.complete(forceQuorum({ ...deps, ...where })).finally(() => this.#host.kill())
   }
 
   /** Fails the disk from operation `failsAt`, then cuts the power. True if recovery completed. */
@@ -82,10 +82,10 @@ class Survivor {
     const { disk, clock, random } = host.boot()
     let count = 0
     host.disk.fault = () => (++count >= failsAt ? 'EIO' : undefined)
-    const parts = { disk, clock, random, logger: SILENT, probe: new LogProbe(), maybe: () => false }
+    const deps = { disk, clock, random, logger: SILENT, probe: new LogProbe(), maybe: () => false }
     const where = { directory, directoryId: idOf(101), nodeId: 1, lostIds: [2] }
     const isDone = await this.world.complete(
-      forceQuorum({ ...parts, ...where }).then(
+      forceQuorum({ ...deps, ...where }).then(
         () => true,
         () => false,
       ),

@@ -18,7 +18,7 @@ const OF_LEADERS: ReadonlySet<MessageType> = new Set([
 ])
 const SAID_AGAIN_MS = 60_000
 
-export interface ForeignLeadersParts {
+export interface ForeignLeadersDeps {
   readonly clock: Clock
   readonly logger: Logger
   /** Returns undefined if this node has not joined a cluster yet. */
@@ -27,26 +27,26 @@ export interface ForeignLeadersParts {
 }
 
 export class ForeignLeaders {
-  readonly #parts: ForeignLeadersParts
+  readonly #deps: ForeignLeadersDeps
   #said = { nodeId: -1, clusterId: '', atMs: Number.NEGATIVE_INFINITY }
 
-  constructor(parts: ForeignLeadersParts) {
-    this.#parts = parts
+  constructor(deps: ForeignLeadersDeps) {
+    this.#deps = deps
   }
 
   /** `clusterId` is the sender's cluster ID, or '' if it has none yet. */
   isForeign(message: Message, clusterId: string): boolean {
     if (!OF_LEADERS.has(message.type)) return false
-    const own = this.#parts.clusterId()
+    const own = this.#deps.clusterId()
     if (own === undefined || clusterId === own) return false
     const member: Member = { nodeId: message.from, directoryId: message.directoryId }
-    if (clusterId === '' && isListed(this.#parts.membership(), member)) return false
+    if (clusterId === '' && isListed(this.#deps.membership(), member)) return false
     this.#say(message.from, clusterId, own)
     return true
   }
 
   #say(nodeId: number, clusterId: string, own: string): void {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     const { nodeId: lastId, clusterId: lastCluster, atMs } = this.#said
     const nowMs = clock.monotonicMs()
     const isKnown = nodeId === lastId && clusterId === lastCluster

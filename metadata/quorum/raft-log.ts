@@ -90,7 +90,7 @@ export class RaftLog implements RaftStorage {
 
   private constructor(
     options: RaftLogOptions,
-    parts: {
+    deps: {
       readonly log: PartitionLog
       readonly quorumState: QuorumState
       readonly checkpoints: Checkpoints
@@ -99,13 +99,13 @@ export class RaftLog implements RaftStorage {
       readonly retries: ShortageRetries
     },
   ) {
-    this.#reserve = parts.reserve
-    this.retries = parts.retries
-    this.log = parts.log
-    this.loaded = parts.loaded
+    this.#reserve = deps.reserve
+    this.retries = deps.retries
+    this.log = deps.log
+    this.loaded = deps.loaded
     this.#clock = options.clock
-    this.#quorumState = parts.quorumState
-    this.#checkpoints = parts.checkpoints
+    this.#quorumState = deps.quorumState
+    this.#checkpoints = deps.checkpoints
     this.state = this.#read()
   }
 
@@ -133,7 +133,7 @@ export class RaftLog implements RaftStorage {
         logStartOffset: 0,
         isCleanShutdown: false,
         isContinuous: true,
-        parts: { disk, clock, logger, probe, maybe, makeRoom, shared },
+        deps: { disk, clock, logger, probe, maybe, makeRoom, shared },
       })
       const checkpoints = new Checkpoints(disk, log.directory, logger, retries)
       const loaded = await checkpoints.open()

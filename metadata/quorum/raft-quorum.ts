@@ -190,7 +190,7 @@ export class RaftQuorum implements MetadataQuorum {
       throw new NotLeaderError('the node stopped')
     }
     this.#storage = storage
-    storage.checkpoints.onDamaged = () => this.#startSnapshot()
+    storage.checkpoints.onCorrupt = () => this.#startSnapshot()
     this.storedBrokers = brokersForAddedVoters(storage, voterIds)
     this.#load(storage)
     this.#noteLeader(NO_MEMBER_ID)

@@ -68,7 +68,7 @@ interface Incoming {
 export class Checkpoints {
   newest: Snapshot | undefined = undefined
   /** Called when the newest snapshot is corrupt and a new one must be written. */
-  onDamaged: () => void = () => {}
+  onCorrupt: () => void = () => {}
   #isDamaged = false
   readonly #disk: Disk
   readonly #logger: Logger
@@ -147,7 +147,7 @@ export class Checkpoints {
     if (bytes.length === id.sizeBytes && crc32c(bytes) === id.checksum) return
     this.#logger.error('A snapshot of the metadata is damaged: it is written anew.', { name })
     this.#isDamaged = true
-    this.onDamaged()
+    this.onCorrupt()
   }
 
   /**

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { allocateProducerIds } from '../../kafka/api/67-allocate-producer-ids.ts'
-import type { RightsPort } from '../../kafka/control.ts'
+import type { AuthorizerPort } from '../../kafka/control.ts'
 import { RESOURCES } from '../../security/acls.ts'
 import { ControllerFixture } from '../testing/controller-fixture.ts'
 
@@ -18,7 +18,7 @@ describe('the controller', () => {
   it('checks the rights of a client again, whichever node has passed it on', async () => {
     let fixture: ControllerFixture
     const asked = new Set<string>()
-    const rights: RightsPort = {
+    const rights: AuthorizerPort = {
       epoch: () => 0,
       allows({ principal, host }, _operation, resourceType, name) {
         asked.add(`${principal} ${host}`)

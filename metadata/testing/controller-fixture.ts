@@ -10,7 +10,7 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
 import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
 import type { BrokerHeartbeatRequest } from '../../kafka/api/63-broker-heartbeat.ts'
-import type { RightsPort } from '../../kafka/control.ts'
+import type { AuthorizerPort } from '../../kafka/control.ts'
 import type { Vault } from '../../security/vault.ts'
 import { type Registration, registrationRequest } from '../brokers/broker-registrations.ts'
 import { Controller } from '../controller/controller.ts'
@@ -40,7 +40,7 @@ export interface FixtureOptions {
   readonly ignoresCase?: boolean
   readonly askLogEnds?: AskLogEnds
   readonly logger?: Logger
-  readonly rights?: RightsPort
+  readonly rights?: AuthorizerPort
   readonly vault?: () => Vault
 }
 

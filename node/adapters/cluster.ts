@@ -23,7 +23,7 @@ export class NodeCluster implements ClusterPort {
   readonly #disk: Disk
   readonly #health: HealthMonitor
 
-  constructor(parts: {
+  constructor(deps: {
     clusterId: string
     nodeId: number
     quorum: MetadataQuorum
@@ -32,13 +32,13 @@ export class NodeCluster implements ClusterPort {
     disk: Disk
     health: HealthMonitor
   }) {
-    this.clusterId = parts.clusterId
-    this.nodeId = parts.nodeId
-    this.#quorum = parts.quorum
-    this.#partitions = parts.partitions
-    this.#store = parts.store
-    this.#disk = parts.disk
-    this.#health = parts.health
+    this.clusterId = deps.clusterId
+    this.nodeId = deps.nodeId
+    this.#quorum = deps.quorum
+    this.#partitions = deps.partitions
+    this.#store = deps.store
+    this.#disk = deps.disk
+    this.#health = deps.health
   }
 
   /** Every node forwards admin requests, so each reports itself as the controller. */

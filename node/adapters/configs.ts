@@ -35,14 +35,14 @@ export class NodeConfigs implements ConfigsPort {
   readonly #partitions: Partitions
   readonly #settings: () => Settings
 
-  constructor(parts: {
+  constructor(deps: {
     nodeId: number
     partitions: Partitions
     settings: () => Settings
   }) {
-    this.#nodeId = parts.nodeId
-    this.#partitions = parts.partitions
-    this.#settings = parts.settings
+    this.#nodeId = deps.nodeId
+    this.#partitions = deps.partitions
+    this.#settings = deps.settings
   }
 
   async describeConfigs(

@@ -3,13 +3,13 @@
  * each check, so a check never uses ACLs older than the image.
  */
 import type { DescribeAclsRequest, DescribeAclsResponse } from '../../kafka/api/29-describe-acls.ts'
-import type { RightsPort } from '../../kafka/control.ts'
+import type { AuthorizerPort } from '../../kafka/control.ts'
 import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { describeAcls } from '../../metadata/security/acls.ts'
 import { Authorizer, type AuthorizerOptions, type Subject } from '../../security/authorizer.ts'
 
-export class NodeRights implements RightsPort {
+export class ImageAuthorizer implements AuthorizerPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>
   readonly #authorizer: Authorizer
   #acls = EMPTY_IMAGE.acls

@@ -43,10 +43,10 @@ describe('node/coordination/coordinator-tables', () => {
     const clock = new SimClock(scheduler)
     const random = new SimRandom(1)
     const disk = new SimDisk({ random, scheduler })
-    const parts = { disk, clock, random, logger: SILENT, maybe: () => false }
+    const deps = { disk, clock, random, logger: SILENT, maybe: () => false }
     const cleaning = { intervalMs: 50 }
     const store = await scheduler.complete(
-      LogStore.open({ directories: ['/data'], parts, checkpointMs: 50, cleaning }),
+      LogStore.open({ directories: ['/data'], deps, checkpointMs: 50, cleaning }),
     )
     const compacted = { isCompacted: true, isDeleted: false, deleteRetentionMs: 0 }
     const config = { ...DEFAULT_LOG_CONFIG, ...compacted, segmentBytes: 300 }

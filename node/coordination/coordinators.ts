@@ -36,7 +36,7 @@ import type { ProducerIds } from './producer-ids.ts'
 import { TransactionCalls } from './transaction-calls.ts'
 import { TransactionMarkers } from './transaction-markers.ts'
 
-export interface CoordinatorsParts {
+export interface CoordinatorsDeps {
   readonly world: World
   readonly turn: Turn
   readonly settings: Settings
@@ -56,7 +56,7 @@ const OF_NODE = { apiVersion: addPartitionsToTxn.versions[1], connectionId: -1 }
  */
 function transactionsDisabled(
   image: MetadataImage,
-  member: CoordinatorsParts['member'],
+  member: CoordinatorsDeps['member'],
 ): Failure | undefined {
   if (allowsTransactions(image, image.topics.has(TRANSACTIONS_TOPIC.name))) return undefined
   if (member.brokerEpoch(image) < 0) {
@@ -78,8 +78,8 @@ export class Coordinators {
   readonly tables: Tables
   readonly #byTopic: ReadonlyMap<string, Coordinator>
 
-  constructor(parts: CoordinatorsParts) {
-    const { world, turn, settings, logger, partitions, topics, member } = parts
+  constructor(deps: CoordinatorsDeps) {
+    const { world, turn, settings, logger, partitions, topics, member } = deps
     const { random, maybe } = world
     // Stored group and transaction state expires by cluster time.
     const clock = member.mesh.time.asClock()
@@ -123,7 +123,7 @@ export class Coordinators {
         if (count === 0) return undefined
         return { topic: OFFSETS_TOPIC.name, partition: partitionOf(groupId, count) }
       },
-      producerId: () => parts.producerIds.take(),
+      producerId: () => deps.producerIds.take(),
       disabled: () => transactionsDisabled(partitions.image, member),
     })
     const all: readonly Coordinator[] = [this.groups, this.transactions]

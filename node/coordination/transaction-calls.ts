@@ -58,7 +58,7 @@ import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
-const ANSWER_WITHIN_MS = 10_000
+const RESPOND_WITHIN_MS = 10_000
 const RETRY_FIRST_MS = 20
 const RETRY_MAX_MS = 1000
 /** A marker that has been failing for this long is reported. Failovers take less time. */
@@ -67,7 +67,7 @@ const STALLED_AFTER_MS = 30_000
 const MARKERS_MAX = 2000
 const NO_ORDER = { sequence: 0, leaderEpochs: [] }
 
-export interface TransactionCallsParts {
+export interface TransactionCallsDeps {
   readonly self: SelfIdentity
   readonly clock: Clock
   readonly logger: Logger
@@ -101,7 +101,7 @@ interface Telling {
 
 export class TransactionCalls implements MarkerWriter {
   failed = 0
-  readonly #parts: TransactionCallsParts
+  readonly #deps: TransactionCallsDeps
   readonly #stalled = new Set<Telling>()
   /** Markers waiting for the next call, by node. A node has an entry while a call is in flight. */
   readonly #waiting = new Map<number, Telling[]>()
@@ -113,9 +113,9 @@ export class TransactionCalls implements MarkerWriter {
     { readonly incarnationId: string; readonly sequence: number }
   >()
 
-  constructor(parts: TransactionCallsParts) {
-    this.#parts = parts
-    this.#timers = new Timers(parts.clock)
+  constructor(deps: TransactionCallsDeps) {
+    this.#deps = deps
+    this.#timers = new Timers(deps.clock)
   }
 
   close(): void {
@@ -152,12 +152,12 @@ export class TransactionCalls implements MarkerWriter {
   }
 
   async #ask(transaction: AddedTransaction): Promise<number> {
-    const { partitions, self } = this.#parts
+    const { partitions, self } = this.#deps
     const topic = partitions.topic(TRANSACTIONS_TOPIC.name)
     if (topic === undefined) return COORDINATOR_NOT_AVAILABLE
     const index = partitionOf(transaction.transactionalId, topic.partitionCount)
     const { leaderId } = partitions.leader(topic, index)
-    if (leaderId === self.nodeId) return this.#parts.addPartitions(transaction)
+    if (leaderId === self.nodeId) return this.#deps.addPartitions(transaction)
     if (leaderId < 0) return COORDINATOR_NOT_AVAILABLE
     const answer = await this.#call(leaderId, addPartitionsToTxn, { transactions: [transaction] })
     const results = answer?.resultsByTransaction[0]?.topicResults[0]?.resultsByPartition
@@ -181,7 +181,7 @@ export class TransactionCalls implements MarkerWriter {
   }
 
   #tell(telling: Telling): void {
-    const { partitions } = this.#parts
+    const { partitions } = this.#deps
     const topic = partitions.topic(telling.topic)
     if (topic === undefined || telling.index >= topic.partitionCount) {
       this.#finish(telling) // the partition was deleted
@@ -219,7 +219,7 @@ export class TransactionCalls implements MarkerWriter {
    */
   #skip(telling: Telling, errorCode: number): void {
     this.failed++
-    this.#parts.logger.warn('Skipping a transaction marker for a topic that cannot hold one', {
+    this.#deps.logger.warn('Skipping a transaction marker for a topic that cannot hold one', {
       event: 'transaction.marker_skipped',
       ...logFields(telling, errorCode),
     })
@@ -228,7 +228,7 @@ export class TransactionCalls implements MarkerWriter {
 
   /** Giving up would leave the transaction open in the partition, so the retries never end. */
   #tellLater(telling: Telling, errorCode: number): void {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     telling.failingSinceMs ??= clock.monotonicMs()
     const failingMs = clock.monotonicMs() - telling.failingSinceMs
     if (failingMs >= STALLED_AFTER_MS && !this.#stalled.has(telling)) {
@@ -261,7 +261,7 @@ export class TransactionCalls implements MarkerWriter {
   }
 
   async #send(nodeId: number, tellings: readonly Telling[]): Promise<void> {
-    const { self, writeMarkers } = this.#parts
+    const { self, writeMarkers } = this.#deps
     const request = { markers: tellings.map(markerOf) }
     const answer =
       nodeId === self.nodeId
@@ -286,12 +286,12 @@ export class TransactionCalls implements MarkerWriter {
     request: Written<Q>,
     order: Pick<TransactRequest, 'sequence' | 'leaderEpochs'> = NO_ORDER,
   ): Promise<Infer<S> | undefined> {
-    const { self, peer, logger } = this.#parts
+    const { self, peer, logger } = this.#deps
     try {
       const hello = helloOf(self, nodeId)
       const encoded = encodeRequest(api, request)
       const bytes = transactRequest.encode({ hello, request: encoded, ...order })
-      const answer = await peer(nodeId).call(CLUSTER_TRANSACT, bytes, ANSWER_WITHIN_MS)
+      const answer = await peer(nodeId).call(CLUSTER_TRANSACT, bytes, RESPOND_WITHIN_MS)
       return decodeResponse(api, transactResponse.decode(answer).response as Buffer)
     } catch (error) {
       const isOfPeer = error instanceof ProtocolError || error instanceof ForwardError
@@ -304,7 +304,7 @@ export class TransactionCalls implements MarkerWriter {
 
   /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self } = this.#parts
+    const { self } = this.#deps
     const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
     const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
@@ -340,7 +340,7 @@ export class TransactionCalls implements MarkerWriter {
     const resultsByTransaction = await Promise.all(
       transactions.map(async (one) => {
         const partitionErrorCode = this.#isKnown(one)
-          ? await this.#parts.addPartitions(one)
+          ? await this.#deps.addPartitions(one)
           : COORDINATOR_NOT_AVAILABLE
         const topicResults = one.topics.map(({ name, partitions }) => {
           const results = partitions.map((partitionIndex) => ({
@@ -361,7 +361,7 @@ export class TransactionCalls implements MarkerWriter {
     { markers }: WriteTxnMarkersRequest,
     leaderEpochs: readonly number[],
   ): Promise<WriteTxnMarkersResponse> {
-    const { partitions, writeMarkers } = this.#parts
+    const { partitions, writeMarkers } = this.#deps
     const isMoved = markers.map(({ topics }, i) => {
       const [{ name, partitionIndexes } = NO_PLACE] = topics
       const topic = partitions.topic(name)
@@ -378,7 +378,7 @@ export class TransactionCalls implements MarkerWriter {
   /** Whether all partitions exist in the local metadata, which may be older than the caller's. */
   #isKnown({ topics }: AddedTransaction): boolean {
     return topics.every(({ name, partitions }) => {
-      const count = this.#parts.partitions.topic(name)?.partitionCount ?? 0
+      const count = this.#deps.partitions.topic(name)?.partitionCount ?? 0
       return partitions.every((index) => index < count)
     })
   }

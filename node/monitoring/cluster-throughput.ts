@@ -12,9 +12,9 @@ import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.
 import type { PartitionRate, Throughput, ThroughputMeter } from './throughput.ts'
 
 /** Limits how long a stalled node can delay an HTTP response. */
-const ANSWER_WITHIN_MS = 1000
+const RESPOND_WITHIN_MS = 1000
 
-export interface ClusterThroughputParts {
+export interface ClusterThroughputDeps {
   readonly self: SelfIdentity
   readonly meter: ThroughputMeter
   image(): MetadataImage
@@ -27,11 +27,11 @@ export interface ThroughputOfCluster extends Throughput {
 }
 
 export class ClusterThroughput {
-  readonly #parts: ClusterThroughputParts
+  readonly #deps: ClusterThroughputDeps
   #underWay: Promise<ThroughputOfCluster> | undefined
 
-  constructor(parts: ClusterThroughputParts) {
-    this.#parts = parts
+  constructor(deps: ClusterThroughputDeps) {
+    this.#deps = deps
   }
 
   /** Never rejects. Concurrent calls share one result. */
@@ -44,7 +44,7 @@ export class ClusterThroughput {
 
   /** Returns this node's rates to a peer. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self, meter } = this.#parts
+    const { self, meter } = this.#deps
     const { hello } = throughputRequest.decode(bytes)
     const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
@@ -59,7 +59,7 @@ export class ClusterThroughput {
   }
 
   async #read(): Promise<ThroughputOfCluster> {
-    const { self, meter, image } = this.#parts
+    const { self, meter, image } = this.#deps
     const others = [...image().brokers.values()].filter(
       ({ id, isFenced }) => id !== self.nodeId && !isFenced,
     )
@@ -88,10 +88,10 @@ export class ClusterThroughput {
   }
 
   async #ask(nodeId: number): Promise<ThroughputResponse | undefined> {
-    const { self, peer } = this.#parts
+    const { self, peer } = this.#deps
     const request = throughputRequest.encode({ hello: helloOf(self, nodeId) })
     try {
-      const bytes = await peer(nodeId).call(CLUSTER_THROUGHPUT, request, ANSWER_WITHIN_MS)
+      const bytes = await peer(nodeId).call(CLUSTER_THROUGHPUT, request, RESPOND_WITHIN_MS)
       return throughputResponse.decode(bytes)
     } catch (error) {
       if (error instanceof RpcError || error instanceof ProtocolError) return undefined

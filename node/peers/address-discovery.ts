@@ -11,7 +11,7 @@ import { helloOf, type SelfIdentity } from './hello.ts'
 import type { PeerAddress } from './link.ts'
 import type { Peers } from './peers.ts'
 
-export interface AddressDiscoveryParts {
+export interface AddressDiscoveryDeps {
   readonly clock: Clock
   readonly self: SelfIdentity
   readonly peers: Pick<Peers, 'peer' | 'states'>
@@ -22,14 +22,14 @@ export interface AddressDiscoveryParts {
 
 /** A newly bootstrapped cluster has an image within this time. */
 const ASK_AFTER_MS = 500
-const ANSWER_WITHIN_MS = 500
+const RESPOND_WITHIN_MS = 500
 
 export class AddressDiscovery {
-  readonly #parts: AddressDiscoveryParts
+  readonly #deps: AddressDiscoveryDeps
   #timer: Timer | undefined
 
-  constructor(parts: AddressDiscoveryParts) {
-    this.#parts = parts
+  constructor(deps: AddressDiscoveryDeps) {
+    this.#deps = deps
     this.#askLater()
   }
 
@@ -39,18 +39,18 @@ export class AddressDiscovery {
   }
 
   #askLater(): void {
-    this.#timer = this.#parts.clock.after(ASK_AFTER_MS, () => {
-      if (!this.#parts.isNew()) return
+    this.#timer = this.#deps.clock.after(ASK_AFTER_MS, () => {
+      if (!this.#deps.isNew()) return
       this.#askLater()
-      for (const { nodeId, isUp } of this.#parts.peers.states()) if (isUp) void this.#ask(nodeId)
+      for (const { nodeId, isUp } of this.#deps.peers.states()) if (isUp) void this.#ask(nodeId)
     })
   }
 
   async #ask(nodeId: number): Promise<void> {
-    const { self, peers, isNew, onTold } = this.#parts
+    const { self, peers, isNew, onTold } = this.#deps
     const request = statusRequest.encode({ hello: helloOf(self, nodeId), wantsNodes: true })
     try {
-      const answer = await peers.peer(nodeId).call(CLUSTER_STATUS, request, ANSWER_WITHIN_MS)
+      const answer = await peers.peer(nodeId).call(CLUSTER_STATUS, request, RESPOND_WITHIN_MS)
       const { nodes } = statusResponse.decode(answer)
       if (this.#timer === undefined || !isNew() || nodes.length === 0) return
       onTold(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))

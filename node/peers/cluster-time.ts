@@ -12,7 +12,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 
-export interface ClusterTimeParts {
+export interface ClusterTimeDeps {
   readonly clock: Clock
   readonly logger: Logger
   /** The registered brokers. */
@@ -41,7 +41,7 @@ interface Moment {
 }
 
 export class ClusterTime {
-  readonly #parts: ClusterTimeParts
+  readonly #deps: ClusterTimeDeps
   readonly #startedMs: number
   /** The last reported wall clock of each broker. */
   readonly #clocks = new Map<number, Moment>()
@@ -56,14 +56,14 @@ export class ClusterTime {
   /** Monotonic time at which all clocks were found to have jumped ahead. */
   #leapedMs: number | undefined
 
-  constructor(parts: ClusterTimeParts) {
-    this.#parts = parts
-    this.#startedMs = parts.clock.monotonicMs()
+  constructor(deps: ClusterTimeDeps) {
+    this.#deps = deps
+    this.#startedMs = deps.clock.monotonicMs()
   }
 
   /** Returns the cluster time, or undefined while it is unknown, in which case nothing expires. */
   nowMs(): number | undefined {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const nowMs = clock.monotonicMs()
     if (this.#agreed !== undefined) return at(this.#agreed, nowMs)
     // The controller may be an older release that never sends the time.
@@ -73,12 +73,12 @@ export class ClusterTime {
   /** How far the local clock is ahead of cluster time. */
   get aheadMs(): number {
     const nowMs = this.nowMs()
-    return nowMs === undefined ? 0 : Math.round(this.#parts.clock.nowMs() - nowMs)
+    return nowMs === undefined ? 0 : Math.round(this.#deps.clock.nowMs() - nowMs)
   }
 
   /** The time used for expiration. Falls back to the local clock while cluster time is unknown. */
   expiryMs(): number {
-    return Math.floor(this.nowMs() ?? this.#parts.clock.nowMs())
+    return Math.floor(this.nowMs() ?? this.#deps.clock.nowMs())
   }
 
   /**
@@ -86,7 +86,7 @@ export class ClusterTime {
    * early would expire too early once a jump in cluster time is finally accepted.
    */
   asClock(): Clock {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     return {
       nowMs: () => Math.max(this.expiryMs(), clock.nowMs()),
       monotonicMs: () => clock.monotonicMs(),
@@ -98,7 +98,7 @@ export class ClusterTime {
   /** Records the time in the controller's heartbeat response. */
   told(wallMs: number): void {
     if (wallMs === UNTOLD) return
-    this.#agreed = { wallMs, monotonicMs: this.#parts.clock.monotonicMs() }
+    this.#agreed = { wallMs, monotonicMs: this.#deps.clock.monotonicMs() }
     // Only the controller knows whether the jump has been corrected since.
     this.#leapedMs = undefined
   }
@@ -106,7 +106,7 @@ export class ClusterTime {
   /** On the controller, records the wall clock in a broker's heartbeat. */
   heard(broker: number, wallMs: number): void {
     if (wallMs === UNTOLD) return
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     this.#clocks.set(broker, { wallMs, monotonicMs: clock.monotonicMs() })
     const aheadMs = wallMs - clock.nowMs()
     const isApart = Math.abs(aheadMs) > APART_MS
@@ -129,7 +129,7 @@ export class ClusterTime {
 
   /** On the controller, returns the time to send to brokers, including its own. */
   answer(): number {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs - this.#askedMs > SILENT_MS) this.#leadsSinceMs = nowMs
     this.#askedMs = nowMs
     const wallMs = this.#median(nowMs)
@@ -141,21 +141,21 @@ export class ClusterTime {
 
   /** Undefined while too few clocks are known. */
   #median(nowMs: number): number | undefined {
-    const wallsMs = [this.#parts.clock.nowMs()]
+    const wallsMs = [this.#deps.clock.nowMs()]
     for (const [broker, moment] of this.#clocks) {
       if (nowMs - moment.monotonicMs > SILENT_MS) this.#clocks.delete(broker)
       else wallsMs.push(at(moment, nowMs))
     }
     const isGathering = nowMs - this.#leadsSinceMs < GATHERING_MS
     let expected = 0
-    for (const { isFenced } of this.#parts.brokers()) if (isGathering || !isFenced) expected++
+    for (const { isFenced } of this.#deps.brokers()) if (isGathering || !isFenced) expected++
     if (2 * wallsMs.length <= expected) return undefined
     wallsMs.sort((a, b) => a - b)
     return wallsMs[(wallsMs.length - 1) >> 1]
   }
 
   #isBelievable(wallMs: number, nowMs: number): boolean {
-    const { lastTimeMs = wallMs } = this.#parts
+    const { lastTimeMs = wallMs } = this.#deps
     const before = this.#agreed ?? { wallMs: lastTimeMs, monotonicMs: nowMs }
     const aheadMs = wallMs - at(before, nowMs)
     if (aheadMs < LEAP_MS) {
@@ -170,7 +170,7 @@ export class ClusterTime {
 
   /** Logs at info level at startup, where a jump usually means that the node was down for long. */
   #sayLeap(aheadMs: number): void {
-    const { logger } = this.#parts
+    const { logger } = this.#deps
     const fields = { aheadHours: Math.round(aheadMs / 3_600_000) }
     const message =
       'The clock has leaped ahead since this node last looked: what is old by it is kept for a ' +

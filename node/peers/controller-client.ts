@@ -36,13 +36,13 @@ const ADMIN_TIMEOUT_MS = 30_000
 /** Timeout for broker-to-controller requests, which the broker retries itself. */
 const BROKER_TIMEOUT_MS = 5000
 /** Timeout of one attempt. The node that was asked may have lost its leadership. */
-const ANSWER_WITHIN_MS = 5000
+const RESPOND_WITHIN_MS = 5000
 const LOOK_AGAIN_AFTER_MS = 20
 
 /** Read-only requests, which leave no change to propagate to other nodes. */
 const READS: ReadonlySet<number> = new Set([listPartitionReassignments.key, describeQuorum.key])
 
-export interface ControllerClientParts {
+export interface ControllerClientDeps {
   readonly clock: Clock
   readonly self: SelfIdentity
   readonly peers: Pick<Peers, 'peer' | 'isOpen'>
@@ -68,11 +68,11 @@ interface Job {
 }
 
 export class ControllerClient implements ControllerPort {
-  readonly #parts: ControllerClientParts
+  readonly #deps: ControllerClientDeps
   #isClosed = false
 
-  constructor(parts: ControllerClientParts) {
-    this.#parts = parts
+  constructor(deps: ControllerClientDeps) {
+    this.#deps = deps
   }
 
   /**
@@ -85,7 +85,7 @@ export class ControllerClient implements ControllerPort {
     request: Infer<Q>,
     caller?: Caller,
   ): Promise<Written<S>> {
-    const { clock, quorum, controller, whenSpread } = this.#parts
+    const { clock, quorum, controller, whenSpread } = this.#deps
     const before = quorum.image
     let message: Partial<ForwardRequest> | undefined
     const job: Job = {
@@ -115,7 +115,7 @@ export class ControllerClient implements ControllerPort {
     api: Api<Q, S>,
     local: () => Promise<Written<S>>,
   ): Promise<Written<S>> {
-    const { clock, quorum, self, peers } = this.#parts
+    const { clock, quorum, self, peers } = this.#deps
     let reason = 'no node leads'
     for (;;) {
       if (this.#isClosed) throw new NotLeaderError(`${job.name}: this node stops`)
@@ -146,10 +146,10 @@ export class ControllerClient implements ControllerPort {
 
   /** Returns an error message if the request should be retried. */
   async #forward(leaderId: number, job: Job): Promise<ForwardResponse | string> {
-    const { clock, self, peers } = this.#parts
+    const { clock, self, peers } = this.#deps
     const request = forwardRequest.encode({ ...job.message(), hello: helloOf(self, leaderId) })
     const remainingMs = Math.max(1, job.deadlineMs - clock.monotonicMs())
-    const timeoutMs = Math.min(remainingMs, ANSWER_WITHIN_MS)
+    const timeoutMs = Math.min(remainingMs, RESPOND_WITHIN_MS)
     let response: ForwardResponse
     try {
       response = forwardResponse.decode(
@@ -178,7 +178,7 @@ export class ControllerClient implements ControllerPort {
   }
 
   async #seen(metadataOffset: number, job: Job): Promise<void> {
-    const { clock, quorum } = this.#parts
+    const { clock, quorum } = this.#deps
     const remainingMs = job.deadlineMs - clock.monotonicMs()
     if (metadataOffset <= quorum.image.offset || remainingMs <= 0) return
     // The change is committed, whether or not this node applies it in time.

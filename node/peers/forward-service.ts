@@ -13,7 +13,7 @@ import { forwardRequest, forwardResponse, ProtocolError } from '../../proto/code
 import type { ForwardRequest, ForwardResponse } from '../../proto/generated/messages.ts'
 import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from './hello.ts'
 
-export interface ForwardServiceParts {
+export interface ForwardServiceDeps {
   readonly logger: Logger
   readonly self: SelfIdentity
   readonly quorum: Pick<MetadataQuorum, 'image' | 'leaderId'>
@@ -23,15 +23,15 @@ export interface ForwardServiceParts {
 type Outcome = Omit<Partial<ForwardResponse>, 'hello' | 'metadataOffset' | 'leaderId'>
 
 export class ForwardService {
-  readonly #parts: ForwardServiceParts
+  readonly #deps: ForwardServiceDeps
 
-  constructor(parts: ForwardServiceParts) {
-    this.#parts = parts
+  constructor(deps: ForwardServiceDeps) {
+    this.#deps = deps
   }
 
   /** Handles a peer's request. Never rejects. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self, quorum } = this.#parts
+    const { self, quorum } = this.#deps
     let toNodeId = ANY_NODE
     let outcome: Outcome
     try {
@@ -50,7 +50,7 @@ export class ForwardService {
   }
 
   async #answer(request: ForwardRequest, identity?: RpcIdentity): Promise<Outcome> {
-    const { self, quorum, controller } = this.#parts
+    const { self, quorum, controller } = this.#deps
     const { hello } = request
     if (hello === null) return { outcome: 'FORBIDDEN', sentence: 'a request without a hello' }
     const refusal = refusalOf(self, hello, { identity })
@@ -86,10 +86,10 @@ export class ForwardService {
       return { outcome: 'FAILED', sentence, errorCode: error.errorCode }
     }
     if (error instanceof ProtocolError || error instanceof ForwardError) {
-      this.#parts.logger.warn('a forwarded request could not be read', { reason: sentence })
+      this.#deps.logger.warn('a forwarded request could not be read', { reason: sentence })
       return { outcome: 'FORBIDDEN', sentence }
     }
-    this.#parts.logger.error('a forwarded request failed', { error: String(error) })
+    this.#deps.logger.error('a forwarded request failed', { error: String(error) })
     return { outcome: 'FAILED', sentence }
   }
 }

@@ -25,7 +25,7 @@ export interface PeerAddress {
   readonly port: number
 }
 
-export interface LinkParts {
+export interface LinkDeps {
   readonly clock: Clock
   readonly rpc: Rpc
   readonly self: SelfIdentity
@@ -58,7 +58,7 @@ const SILENT_BEFORE_DOWN_MS_MIN = 400
 const SILENT_BEFORE_DOWN_MS_MAX = 1000
 const OFTEN_MS = 500
 /** How long a node must be unreachable before that is logged. */
-const PATIENCE_MS = 3000
+const WAIT_LIMIT_MS = 3000
 /** Death notifications repeat at this interval, for listeners that ignored the earlier ones. */
 const DEAD_AGAIN_AFTER_MS = 1000
 /** A process's last messages may still be read this long after its death is detected. */
@@ -79,7 +79,7 @@ export class PeerLink {
   isRefusing = false
   /** Whether it was refused although the node was alive, which indicates a wrong address. */
   isAstray = false
-  readonly #parts: LinkParts
+  readonly #deps: LinkDeps
   readonly #events: LinkEvents
   readonly #channels = new Map<Lane, RpcPeer>()
   #pulse: RpcStream | undefined
@@ -95,12 +95,12 @@ export class PeerLink {
   #deathToldAtMs = 0
   #isClosed = false
 
-  constructor(parts: LinkParts, node: PeerAddress & { readonly id: number }, events: LinkEvents) {
-    this.#parts = parts
+  constructor(deps: LinkDeps, node: PeerAddress & { readonly id: number }, events: LinkEvents) {
+    this.#deps = deps
     this.#events = events
     this.nodeId = node.id
     this.address = { host: node.host, port: node.port }
-    this.#downAtMs = parts.clock.monotonicMs()
+    this.#downAtMs = deps.clock.monotonicMs()
     this.#call()
   }
 
@@ -111,7 +111,7 @@ export class PeerLink {
 
   stream(method: string, handler: RpcStreamHandler): RpcStream {
     if (!this.isOpen) return this.#unreachable(handler)
-    const { self } = this.#parts
+    const { self } = this.#deps
     return openWithHandshake(this.#channel(method), method, {
       self,
       toNodeId: this.nodeId,
@@ -134,7 +134,7 @@ export class PeerLink {
   /** Records that a message arrived. The pulse carries none, so other streams must report them. */
   heard(): void {
     this.#heardBeforeMs = this.#heardAtMs
-    this.#heardAtMs = this.#parts.clock.monotonicMs()
+    this.#heardAtMs = this.#deps.clock.monotonicMs()
   }
 
   /**
@@ -157,7 +157,7 @@ export class PeerLink {
   suspect(callerId?: string): void {
     if (!this.isUp) this.nudge()
     if (!this.isUp || this.#isClosed || this.#probe !== undefined) return
-    const { clock, rpc, self } = this.#parts
+    const { clock, rpc, self } = this.#deps
     const channel = rpc.peer(this.address)
     const timer = clock.after(HELLO_WITHIN_MS, () => channel.close())
     this.#probe = channel
@@ -199,9 +199,9 @@ export class PeerLink {
 
   #call(): void {
     assert(!this.#isClosed && this.#pulse === undefined, 'one attempt at a time')
-    this.#timer = this.#parts.clock.after(HELLO_WITHIN_MS, () => this.#pulse?.cancel())
+    this.#timer = this.#deps.clock.after(HELLO_WITHIN_MS, () => this.#pulse?.cancel())
     const pulse = openWithHandshake(this.#channel(CLUSTER_PULSE), CLUSTER_PULSE, {
-      self: this.#parts.self,
+      self: this.#deps.self,
       toNodeId: this.nodeId,
       handler: {
         onMessage() {},
@@ -241,7 +241,7 @@ export class PeerLink {
     const wasUp = this.isUp
     this.isUp = false
     if (wasUp) {
-      this.#downAtMs = this.#parts.clock.monotonicMs()
+      this.#downAtMs = this.#deps.clock.monotonicMs()
       const isBrief = this.#downAtMs - this.#upAtMs < BRIEF_MS
       if (!isBrief) this.#attempts = 0
       this.#events.onDown(this, error)
@@ -257,14 +257,14 @@ export class PeerLink {
   }
 
   #failed(error: RpcError | undefined): void {
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     this.isRefusing = error?.code === 'refused'
     const isDenied = error?.code === 'denied'
     const step = Math.min(this.#attempts++, RETRY_AFTER_MS.length - 1)
     const retryAfterMs = isDenied ? RETRY_REFUSED_AFTER_MS : RETRY_AFTER_MS[step]!
     this.#timer = clock.after(retryAfterMs, () => this.#call())
     const nowMs = clock.monotonicMs()
-    const isFailing = isDenied || (!this.isRefusing && nowMs - this.#downAtMs > PATIENCE_MS)
+    const isFailing = isDenied || (!this.isRefusing && nowMs - this.#downAtMs > WAIT_LIMIT_MS)
     if (isFailing && error !== undefined) this.#events.onFailing(this, error)
     if (!this.isRefusing) return
     // Still reported as a death: a node that cannot be called is useless, even as a leader.
@@ -287,7 +287,7 @@ export class PeerLink {
     const lane = laneOf(method)
     let channel = this.#channels.get(lane)
     if (channel === undefined) {
-      channel = this.#parts.rpc.peer(this.address)
+      channel = this.#deps.rpc.peer(this.address)
       this.#channels.set(lane, channel)
     }
     return channel
@@ -301,7 +301,7 @@ export class PeerLink {
 
   #unreachable(handler: RpcStreamHandler): RpcStream {
     const error = this.#unavailable()
-    this.#parts.clock.soon(() => handler.onClose(error))
+    this.#deps.clock.soon(() => handler.onClose(error))
     return { remote: error.message, send: () => false, end() {}, cancel() {} }
   }
 

@@ -31,11 +31,11 @@ import type { PeerAddress } from './link.ts'
 import { nothingListens, Peers } from './peers.ts'
 import { PeerRaftTransport } from './raft-transport.ts'
 import { PeerServer } from './server.ts'
-import { BrokerSession, type BrokerSessionParts } from './session.ts'
+import { BrokerSession, type BrokerSessionDeps } from './session.ts'
 import { SessionService } from './session-service.ts'
 import { whenSpread } from './spread.ts'
 
-export interface MeshParts {
+export interface MeshDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly rpc: Rpc
@@ -77,7 +77,7 @@ export interface Membership {
 }
 
 export type SessionOptions = Pick<
-  BrokerSessionParts,
+  BrokerSessionDeps,
   | 'registration'
   | 'offlineDirectoryIds'
   | 'heartbeatMs'
@@ -92,7 +92,7 @@ export class Mesh {
   readonly server: PeerServer
   readonly transport: PeerRaftTransport
   readonly time: ClusterTime
-  readonly #parts: MeshParts
+  readonly #deps: MeshDeps
   readonly #startedAtMs: number
   #membership: Membership | undefined
   readonly #confirmation: Confirmation
@@ -103,10 +103,10 @@ export class Mesh {
   /** Addresses of all known nodes. */
   #addresses: ReadonlyMap<number, PeerAddress> = new Map()
 
-  constructor(parts: MeshParts) {
-    const { clock, logger, rpc } = parts
-    this.#parts = parts
-    const self = { ...parts.self, voterIds: parts.voters.map(({ id }) => id) }
+  constructor(deps: MeshDeps) {
+    const { clock, logger, rpc } = deps
+    this.#deps = deps
+    const self = { ...deps.self, voterIds: deps.voters.map(({ id }) => id) }
     this.#startedAtMs = clock.monotonicMs()
     this.#confirmation = new Confirmation(self.nodeId, () => this.#membership?.quorum)
     this.peers = new Peers({ clock, logger, rpc, self })
@@ -114,7 +114,7 @@ export class Mesh {
       clock,
       logger,
       brokers: () => this.#membership?.quorum.image.brokers.values() ?? [],
-      lastTimeMs: parts.lastTimeMs,
+      lastTimeMs: deps.lastTimeMs,
     })
     this.server = new PeerServer({
       clock,
@@ -151,7 +151,7 @@ export class Mesh {
   join(membership: Membership): void {
     assert(this.#membership === undefined, 'joined once')
     const { quorum, controller } = membership
-    const { clock, logger, self } = this.#parts
+    const { clock, logger, self } = this.#deps
     this.#membership = membership
     const { peers } = this
     peers.isFenced = (nodeId) => quorum.image.brokers.get(nodeId)?.isFenced === true
@@ -210,26 +210,26 @@ export class Mesh {
    */
   meet(brokers?: MetadataImage['brokers']): void {
     assert(this.#membership !== undefined, 'the mesh has been joined')
-    const stored = brokers && peerAddresses([], { brokers }, this.#parts.controllerListeners)
+    const stored = brokers && peerAddresses([], { brokers }, this.#deps.controllerListeners)
     this.#meet(this.#membership.quorum.image, stored)
   }
 
   /** Resolves to the bound port. Throws UserError if it cannot listen. */
   async listen(host: string, port: number): Promise<number> {
-    this.#listening = await this.#parts.rpc.serve({ host, port }, this.server)
+    this.#listening = await this.#deps.rpc.serve({ host, port }, this.server)
     return this.#listening.port
   }
 
   /** Creates this node's broker session. Start it once the client endpoints are known. */
   openSession(options: SessionOptions): BrokerSession {
     assert(this.#session === undefined && this.#membership !== undefined, 'one session a node')
-    const { clock, logger, self } = this.#parts
+    const { clock, logger, self } = this.#deps
     const { quorum, controller: local } = this.#membership
     const isConfirmed = (isPatient: boolean) => this.#confirmed(isPatient)
     const isAlone = () => quorum.voters.length === 1 && quorum.voters[0]?.nodeId === self.nodeId
     const { peers, time, controller } = this
-    const parts = { clock, logger, self, peers, quorum, local, isConfirmed, isAlone, time }
-    this.#session = new BrokerSession({ ...parts, controller, ...options })
+    const deps = { clock, logger, self, peers, quorum, local, isConfirmed, isAlone, time }
+    this.#session = new BrokerSession({ ...deps, controller, ...options })
     return this.#session
   }
 
@@ -251,13 +251,13 @@ export class Mesh {
 
   /** `told` holds addresses from other nodes or from the log, used while the image lacks them. */
   #meet(image: MetadataImage, told: ReadonlyMap<number, PeerAddress> = new Map()): void {
-    const { voters, controllerListeners } = this.#parts
+    const { voters, controllerListeners } = this.#deps
     this.#addresses = new Map([...told, ...peerAddresses(voters, image, controllerListeners)])
     this.peers.setNodes(this.#addresses)
   }
 
   async #status(request: Buffer): Promise<Uint8Array> {
-    const { clock, self } = this.#parts
+    const { clock, self } = this.#deps
     const { hello, appliedOffset, withinMs, wantsNodes } = statusRequest.decode(request)
     assert(this.#membership !== undefined, 'routes exist from then on')
     const { quorum, state } = this.#membership

@@ -18,7 +18,7 @@ import { type LinkEvents, type PeerAddress, PeerLink } from './link.ts'
 import { REFUSED, RefusalLog, TWIN, UNREACHABLE } from './refusal-log.ts'
 import { RpcProbe } from './rpc-probe.ts'
 
-export interface PeersParts {
+export interface PeersDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly rpc: Rpc
@@ -57,7 +57,7 @@ export class Peers {
   isLeaving = false
   /** Whether the node is already fenced, which most likely means that it was stopped. */
   isFenced: (nodeId: number) => boolean = () => false
-  readonly #parts: PeersParts
+  readonly #deps: PeersDeps
   readonly #links = new Map<number, PeerLink>()
   readonly #deathListeners = new Set<DeathListener>()
   readonly #upListeners = new Set<(remote: RemoteNode) => void>()
@@ -72,10 +72,10 @@ export class Peers {
   #lastLeaderId = -1
   #isClosed = false
 
-  constructor(parts: PeersParts) {
-    this.#parts = parts
-    this.#refusals = new RefusalLog(parts)
-    this.#twins = new RefusalLog(parts)
+  constructor(deps: PeersDeps) {
+    this.#deps = deps
+    this.#refusals = new RefusalLog(deps)
+    this.#twins = new RefusalLog(deps)
     this.#events = this.#listen()
   }
 
@@ -90,8 +90,8 @@ export class Peers {
       if (link.remote !== undefined) for (const run of this.#downListeners) run(nodeId)
     }
     for (const [id, { host, port }] of addresses) {
-      if (id === this.#parts.self.nodeId || this.#links.has(id)) continue
-      this.#links.set(id, new PeerLink(this.#parts, { id, host, port }, this.#events))
+      if (id === this.#deps.self.nodeId || this.#links.has(id)) continue
+      this.#links.set(id, new PeerLink(this.#deps, { id, host, port }, this.#events))
     }
   }
 
@@ -100,7 +100,7 @@ export class Peers {
    * the caller. They fail immediately with 'unavailable' while the node is known to be down.
    */
   peer(nodeId: number): RpcPeer {
-    assert(nodeId !== this.#parts.self.nodeId, 'a node does not call itself')
+    assert(nodeId !== this.#deps.self.nodeId, 'a node does not call itself')
     return {
       stream: (method, handler) => this.#stream(nodeId, method, handler),
       call: (method, request, timeoutMs) => this.#call(nodeId, method, request, timeoutMs),
@@ -183,7 +183,7 @@ export class Peers {
   refusalOf({ nodeId, incarnationId }: RemoteNode): string | undefined {
     const twin = this.#seconds.get(incarnationId)
     if (twin === undefined) return undefined
-    if (twin.untilMs > this.#parts.clock.monotonicMs()) {
+    if (twin.untilMs > this.#deps.clock.monotonicMs()) {
       this.#links.get(nodeId)?.suspect(incarnationId)
       return twin.sentence
     }
@@ -194,7 +194,7 @@ export class Peers {
   /** The reason why another node recently rejected this one, if any. */
   get ownRefusal(): string | undefined {
     const { sentence = undefined, atMs = 0 } = this.#refused ?? {}
-    return this.#parts.clock.monotonicMs() - atMs > REFUSED_FOR_MS ? undefined : sentence
+    return this.#deps.clock.monotonicMs() - atMs > REFUSED_FOR_MS ? undefined : sentence
   }
 
   /** Calls the listener when a duplicate process is rejected, so that its streams can be closed. */
@@ -216,7 +216,7 @@ export class Peers {
   silentFor(): Map<number, number> {
     const silent = new Map<number, number>()
     const link = this.#links.get(this.#lastLeaderId)
-    const silentForMs = link?.silentForMs(this.#parts.clock.monotonicMs())
+    const silentForMs = link?.silentForMs(this.#deps.clock.monotonicMs())
     if (silentForMs !== undefined) silent.set(this.#lastLeaderId, silentForMs)
     return silent
   }
@@ -240,7 +240,7 @@ export class Peers {
   ): Promise<Buffer> {
     const link = this.#links.get(nodeId)
     if (link === undefined) throw unknownNode(nodeId)
-    const { clock } = this.#parts
+    const { clock } = this.#deps
     const startedMs = clock.monotonicMs()
     try {
       return await link.call(method, request, timeoutMs)
@@ -265,12 +265,12 @@ export class Peers {
       })
     }
     const error = unknownNode(nodeId)
-    this.#parts.clock.soon(() => handler.onClose(error))
+    this.#deps.clock.soon(() => handler.onClose(error))
     return { remote: `node ${nodeId}`, send: () => false, end() {}, cancel() {} }
   }
 
   #listen(): LinkEvents {
-    const { logger, self } = this.#parts
+    const { logger, self } = this.#deps
     return {
       onUp: (link, remote) => {
         this.#refusals.forget(link.nodeId)
@@ -297,7 +297,7 @@ export class Peers {
       },
       onTwin: ({ nodeId, address: { host, port } }, callerId) => {
         const sentence = `node ${nodeId} runs at ${host}:${port} already: give this one a node.id of its own`
-        const untilMs = this.#parts.clock.monotonicMs() + TWIN_FOR_MS
+        const untilMs = this.#deps.clock.monotonicMs() + TWIN_FOR_MS
         const isNews = !this.#seconds.has(callerId)
         this.#seconds.set(callerId, { sentence, untilMs })
         if (isNews) for (const run of [...this.#twinListeners]) run(callerId)
@@ -320,7 +320,7 @@ export class Peers {
           this.#refused = {
             by: link.nodeId,
             sentence: reason,
-            atMs: this.#parts.clock.monotonicMs(),
+            atMs: this.#deps.clock.monotonicMs(),
           }
         }
         this.#refusals.say(link.nodeId, { message: event, reason, address: `${host}:${port}` })

@@ -20,7 +20,7 @@ const FRAME_BYTES = 1024 * 1024
 
 const LEADERS_ONLY: ReadonlySet<MessageType> = new Set(['append', 'heartbeat', 'snapshot'])
 
-export interface RaftTransportParts {
+export interface RaftTransportDeps {
   readonly logger: Logger
   readonly peers: Pick<Peers, 'peer' | 'isOpen' | 'heard'>
   /** This node's cluster ID. */
@@ -32,13 +32,13 @@ export interface RaftTransportParts {
 export class PeerRaftTransport implements RaftTransport {
   /** Number of dropped messages, for diagnostics. */
   droppedCount = 0
-  readonly #parts: RaftTransportParts
+  readonly #deps: RaftTransportDeps
   readonly #lines = new Map<number, Line>()
   /** The process that last sent as the leader. `incarnationId` is '' if it used our stream. */
   #leader = { nodeId: -1, incarnationId: '' }
 
-  constructor(parts: RaftTransportParts) {
-    this.#parts = parts
+  constructor(deps: RaftTransportDeps) {
+    this.#deps = deps
   }
 
   send(to: number, message: Message): void {
@@ -104,7 +104,7 @@ export class PeerRaftTransport implements RaftTransport {
     }
     while (line.queue.length > 0 && !line.isHeld) {
       const messages = takeFrame(line)
-      const clusterId = this.#parts.clusterId() ?? ''
+      const clusterId = this.#deps.clusterId() ?? ''
       const frame = { clusterId, messages: messages.map(toProto) }
       const isOpen = stream.send(raftFrame.encode(frame))
       // An inbound stream carries only small messages, so its own buffering is enough.
@@ -114,8 +114,8 @@ export class PeerRaftTransport implements RaftTransport {
 
   #streamTo(nodeId: number, line: Line): RpcStream | undefined {
     if (line.outbound !== undefined) return line.outbound
-    if (!this.#parts.peers.isOpen(nodeId)) return line.inbound
-    const stream = this.#parts.peers.peer(nodeId).stream(RAFT_EXCHANGE, {
+    if (!this.#deps.peers.isOpen(nodeId)) return line.inbound
+    const stream = this.#deps.peers.peer(nodeId).stream(RAFT_EXCHANGE, {
       onMessage: (bytes) => this.#arrived({ nodeId, incarnationId: '' }, bytes, stream),
       onDrain: () => {
         line.isHeld = false
@@ -142,18 +142,18 @@ export class PeerRaftTransport implements RaftTransport {
         this.#deliver(nodeId, message, clusterId)
       }
       if (leads) this.#leader = { nodeId, incarnationId }
-      this.#parts.peers.heard(nodeId, leads)
+      this.#deps.peers.heard(nodeId, leads)
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
       const fields = { peer: nodeId, reason: error.message }
-      this.#parts.logger.warn('a message of Raft could not be read', fields)
+      this.#deps.logger.warn('a message of Raft could not be read', fields)
       stream.cancel()
     }
   }
 
   #deliver(nodeId: number, message: Message, clusterId: string): void {
     if (message.from !== nodeId) throw new ProtocolError(`it speaks for node ${message.from}`)
-    this.#parts.receive(nodeId, message, clusterId)
+    this.#deps.receive(nodeId, message, clusterId)
   }
 }
 

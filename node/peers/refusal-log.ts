@@ -20,9 +20,9 @@ export class RefusalLog {
   readonly #logger: Logger
   readonly #said = new Map<number | string, { readonly sentence: string; readonly atMs: number }>()
 
-  constructor(parts: { readonly clock: Clock; readonly logger: Logger }) {
-    this.#clock = parts.clock
-    this.#logger = parts.logger
+  constructor(deps: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#clock = deps.clock
+    this.#logger = deps.logger
   }
 
   /** `key` identifies the node that the message is about. */

@@ -17,7 +17,7 @@ import { ServerHandshake } from './handshake.ts'
 import type { RemoteNode, SelfIdentity } from './hello.ts'
 import { REFUSED, RefusalLog } from './refusal-log.ts'
 
-export interface PeerServerParts {
+export interface PeerServerDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly self: SelfIdentity
@@ -40,7 +40,7 @@ const STREAMS_MAX = 10_000
 const SILENT_HANDLER: RpcStreamHandler = { onMessage() {}, onDrain() {}, onClose() {} }
 
 export class PeerServer implements RpcService {
-  readonly #parts: PeerServerParts
+  readonly #deps: PeerServerDeps
   readonly #streamRoutes = new Map<string, StreamRoute>()
   readonly #callRoutes = new Map<string, CallRoute>()
   readonly #refusals: RefusalLog
@@ -48,9 +48,9 @@ export class PeerServer implements RpcService {
   /** Accepted streams, with the incarnation ID of the process that opened each. */
   readonly #taken = new Map<RpcStream, string>()
 
-  constructor(parts: PeerServerParts) {
-    this.#parts = parts
-    this.#refusals = new RefusalLog(parts)
+  constructor(deps: PeerServerDeps) {
+    this.#deps = deps
+    this.#refusals = new RefusalLog(deps)
     this.routeStream(CLUSTER_PULSE, () => SILENT_HANDLER)
   }
 
@@ -67,17 +67,17 @@ export class PeerServer implements RpcService {
   onStream(method: string, stream: RpcStream): RpcStreamHandler {
     const route = this.#streamRoutes.get(method)
     if (route === undefined) throw new RpcError('denied', `${method} is not served here`)
-    if (this.#streamCount >= (this.#parts.streamsMax ?? STREAMS_MAX))
+    if (this.#streamCount >= (this.#deps.streamsMax ?? STREAMS_MAX))
       throw new RpcError('denied', 'too many streams')
-    const { clock, self } = this.#parts
+    const { clock, self } = this.#deps
     const handshake = new ServerHandshake({
       clock,
       self,
       stream,
-      refusalOf: (remote) => this.#parts.refusalOf?.(remote),
+      refusalOf: (remote) => this.#deps.refusalOf?.(remote),
       accept: (remote) => {
         this.#taken.set(stream, remote.incarnationId)
-        this.#parts.heardFrom(remote)
+        this.#deps.heardFrom(remote)
         return route(remote, stream)
       },
       onRefused: (reason) =>

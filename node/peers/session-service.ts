@@ -16,7 +16,7 @@ import { KAFKA_STORAGE_ERROR, NOT_CONTROLLER } from '../../wire/errors.ts'
 import type { ClusterTime } from './cluster-time.ts'
 import type { RemoteNode } from './hello.ts'
 
-export interface SessionServiceParts {
+export interface SessionServiceDeps {
   readonly logger: Logger
   readonly controller: Pick<Controller, 'heartbeat'>
   /**
@@ -35,10 +35,10 @@ export interface SessionServiceParts {
 }
 
 export class SessionService {
-  readonly #parts: SessionServiceParts
+  readonly #deps: SessionServiceDeps
 
-  constructor(parts: SessionServiceParts) {
-    this.#parts = parts
+  constructor(deps: SessionServiceDeps) {
+    this.#deps = deps
   }
 
   /** Accepts a session stream that a broker has opened. */
@@ -59,27 +59,27 @@ export class SessionService {
     const { remote, stream } = session
     const { sequence } = heartbeat
     let answer: HeartbeatAnswer
-    this.#parts.time.heard(remote.nodeId, heartbeat.wallClockMs)
+    this.#deps.time.heard(remote.nodeId, heartbeat.wallClockMs)
     try {
-      const objection = this.#parts.objection(remote.nodeId)
+      const objection = this.#deps.objection(remote.nodeId)
       const wantsFence = heartbeat.wantsFence || objection !== undefined
       const request = heartbeatRequest(remote.nodeId, { ...heartbeat, wantsFence })
-      const response = await this.#parts.controller.heartbeat(request, heartbeat.loopProgress)
+      const response = await this.#deps.controller.heartbeat(request, heartbeat.loopProgress)
       // Read before the confirmation, so that any later controller's changes come after it.
-      const metadataOffset = this.#parts.metadataOffset()
+      const metadataOffset = this.#deps.metadataOffset()
       const isNews = !session.knowsItServes || response.isFenced !== false
       const isPatient = !isNews && !heartbeat.wantsShutdown
       session.knowsItServes = response.isFenced === false
-      if (!(await this.#parts.isConfirmed(isPatient))) {
+      if (!(await this.#deps.isConfirmed(isPatient))) {
         throw new NotLeaderError('another node may lead')
       }
-      const clusterTimeMs = this.#parts.time.answer()
+      const clusterTimeMs = this.#deps.time.answer()
       const fencedBecause = heartbeat.wantsFence ? '' : (objection ?? '')
       answer = { ...answerOf(sequence, response, metadataOffset), clusterTimeMs, fencedBecause }
     } catch (error) {
       const isMoved = error instanceof NotLeaderError
       const errorCode = isMoved ? NOT_CONTROLLER : KAFKA_STORAGE_ERROR
-      if (!isMoved) this.#parts.logger.warn('a heartbeat failed', { error: String(error) })
+      if (!isMoved) this.#deps.logger.warn('a heartbeat failed', { error: String(error) })
       answer = answerOf(sequence, { errorCode, isCaughtUp: false, shouldShutDown: false }, -1)
     }
     stream.send(sessionResponse.encode({ answer }))

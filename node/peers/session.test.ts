@@ -45,13 +45,13 @@ class Seat {
     this.node = node
     const controller = this.#controller()
     const { clock, logger } = node.place
-    const parts = { clock, logger, self: node.self, peers: node.peers, quorum: this.quorum }
+    const deps = { clock, logger, self: node.self, peers: node.peers, quorum: this.quorum }
     const confirmation = new Confirmation(node.id, () => this.quorum)
     const isConfirmed = () => confirmation.ask()
-    this.client = new ControllerClient({ ...parts, controller })
+    this.client = new ControllerClient({ ...deps, controller })
     this.time = new ClusterTime({ clock, logger, brokers: () => [] })
     this.session = new BrokerSession({
-      ...parts,
+      ...deps,
       controller: this.client,
       local: controller,
       registration: () => this.#registration(),
@@ -65,7 +65,7 @@ class Seat {
       registrationTimeoutMs: node.stage.isSimulated ? 500 : 3000,
       onFencing: (isFenced) => this.fencings.push(isFenced),
     })
-    const forwards = new ForwardService({ ...parts, controller })
+    const forwards = new ForwardService({ ...deps, controller })
     const metadataOffset = () => this.quorum.nextOffset - 1
     const sessions = new SessionService({
       logger,

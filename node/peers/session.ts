@@ -37,7 +37,7 @@ import type { Peers } from './peers.ts'
 import { RefusalLog } from './refusal-log.ts'
 import { answerOf, heartbeatRequest } from './session-service.ts'
 
-export interface BrokerSessionParts {
+export interface BrokerSessionDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly self: SelfIdentity
@@ -55,7 +55,7 @@ export interface BrokerSessionParts {
   readonly heartbeatMs: number
   /** `broker.session.timeout.ms`: a broker that is silent for this long is fenced. */
   readonly sessionTimeoutMs?: number
-  /** Confirms with a majority that this node still leads the quorum; see `SessionServiceParts`. */
+  /** Confirms with a majority that this node still leads the quorum; see `SessionServiceDeps`. */
   isConfirmed(isPatient: boolean): Promise<boolean>
   /** Whether this node is the only voter, and so cannot be replaced as the controller. */
   isAlone(): boolean
@@ -83,7 +83,7 @@ export class BrokerSession {
   brokerEpoch = -1
   isFenced = true
   readonly lease: Lease
-  readonly #parts: BrokerSessionParts
+  readonly #deps: BrokerSessionDeps
   readonly #waiters = new Set<() => void>()
   #wantsFence = true
   #wantsShutdown = false
@@ -100,11 +100,11 @@ export class BrokerSession {
   #line: Line | undefined
   readonly #fences: RefusalLog
 
-  constructor(parts: BrokerSessionParts) {
-    this.#parts = parts
-    this.#fences = new RefusalLog(parts)
-    const appliedOffset = () => parts.quorum.image.offset
-    this.lease = new Lease(parts.clock, parts.sessionTimeoutMs ?? SESSION_TIMEOUT_MS, appliedOffset)
+  constructor(deps: BrokerSessionDeps) {
+    this.#deps = deps
+    this.#fences = new RefusalLog(deps)
+    const appliedOffset = () => deps.quorum.image.offset
+    this.lease = new Lease(deps.clock, deps.sessionTimeoutMs ?? SESSION_TIMEOUT_MS, appliedOffset)
   }
 
   /**
@@ -112,7 +112,7 @@ export class BrokerSession {
    * controller agrees. Throws UserError for problems that an operator must fix.
    */
   async start(): Promise<void> {
-    await this.#register(this.#parts.clock.monotonicMs() + this.#parts.registrationTimeoutMs)
+    await this.#register(this.#deps.clock.monotonicMs() + this.#deps.registrationTimeoutMs)
     this.#beat()
   }
 
@@ -134,7 +134,7 @@ export class BrokerSession {
   async shutDown(timeoutMs: number): Promise<boolean> {
     this.#wantsShutdown = true
     this.nudge()
-    const timer = this.#parts.clock.after(timeoutMs, () => this.close())
+    const timer = this.#deps.clock.after(timeoutMs, () => this.close())
     await this.#when(() => this.#mayShutDown || this.#isClosed)
     timer.cancel()
     return this.#mayShutDown
@@ -144,7 +144,7 @@ export class BrokerSession {
   nudge(): void {
     if (this.#timer === undefined || this.#isClosed) return
     this.#timer.cancel()
-    this.#timer = this.#parts.clock.after(0, () => this.#beat())
+    this.#timer = this.#deps.clock.after(0, () => this.#beat())
   }
 
   close(): void {
@@ -155,11 +155,11 @@ export class BrokerSession {
   }
 
   async #register(deadlineMs: number): Promise<void> {
-    const { clock, logger, controller } = this.#parts
+    const { clock, logger, controller } = this.#deps
     this.#isRegistering = true
     let before = ''
     while (!this.#isClosed) {
-      const { clusterId } = this.#parts.quorum.image
+      const { clusterId } = this.#deps.quorum.image
       // The first controller writes the cluster ID in the first metadata record.
       const isFounded = clusterId !== undefined
       const reason = isFounded ? await this.#tryRegister(controller) : 'the cluster has no id yet'
@@ -178,7 +178,7 @@ export class BrokerSession {
   async #tryRegister(controller: ControllerPort): Promise<string | undefined> {
     let answer: BrokerRegistrationResponse
     try {
-      answer = await controller.ask(brokerRegistration, this.#parts.registration())
+      answer = await controller.ask(brokerRegistration, this.#deps.registration())
     } catch (error) {
       if (error instanceof NotLeaderError || error instanceof ForwardFailure) return error.message
       // The controller's disk is full, or it has no file descriptors left.
@@ -199,7 +199,7 @@ export class BrokerSession {
       case UNSUPPORTED_VERSION:
         throw new UserError('the cluster runs at a level that this release does not know: upgrade')
       case DUPLICATE_BROKER_REGISTRATION:
-        return `another process is registered as node ${this.#parts.self.nodeId}, and lives`
+        return `another process is registered as node ${this.#deps.self.nodeId}, and lives`
       default:
         return errorName(errorCode)
     }
@@ -207,7 +207,7 @@ export class BrokerSession {
 
   #beat(): void {
     if (this.#isClosed) return
-    const { clock, quorum, self } = this.#parts
+    const { clock, quorum, self } = this.#deps
     this.#sayPause(clock.monotonicMs() - this.#dueMs)
     const { leaderId } = quorum
     let isSent = false
@@ -216,7 +216,7 @@ export class BrokerSession {
       else if (leaderId >= 0) isSent = this.#beatThere(leaderId)
     }
     const isUrgent = !isSent || this.isFenced || this.#wantsShutdown
-    const afterMs = isUrgent ? HURRY_MS : this.#parts.heartbeatMs
+    const afterMs = isUrgent ? HURRY_MS : this.#deps.heartbeatMs
     this.#dueMs = clock.monotonicMs() + afterMs
     this.#timer = clock.after(afterMs, () => this.#beat())
   }
@@ -225,18 +225,18 @@ export class BrokerSession {
   #sayPause(lateMs: number): void {
     if (lateMs < STOOD_STILL_MS) return
     const message = 'This process stood still: it may have been replaced meanwhile.'
-    this.#parts.logger.warn(message, { forMs: Math.round(lateMs) })
+    this.#deps.logger.warn(message, { forMs: Math.round(lateMs) })
   }
 
   #beatHere(): boolean {
     this.#dropLine()
-    const { self, local } = this.#parts
+    const { self, local } = this.#deps
     const heartbeat = this.#heartbeat()
     const request = heartbeatRequest(self.nodeId, heartbeat)
     local.heartbeat(request, heartbeat.loopProgress).then(
       (response) => {
-        this.#parts.time.answer()
-        const metadataOffset = this.#parts.quorum.nextOffset - 1
+        this.#deps.time.answer()
+        const metadataOffset = this.#deps.quorum.nextOffset - 1
         this.#answered(answerOf(heartbeat.sequence, response, metadataOffset), true)
       },
       (error: unknown) => this.#failed(error),
@@ -247,10 +247,10 @@ export class BrokerSession {
   #beatThere(leaderId: number): boolean {
     const line = this.#lineTo(leaderId)
     if (line === undefined) return false
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     const isStuck =
       line.unanswered >= UNANSWERED_MAX && nowMs - line.heardAtMs > UNANSWERED_FOR_MS_MAX
-    if (isStuck || this.#parts.maybe?.('session.line') === true) {
+    if (isStuck || this.#deps.maybe?.('session.line') === true) {
       this.#dropLine()
       return false
     }
@@ -261,23 +261,23 @@ export class BrokerSession {
 
   #heartbeat(): Heartbeat {
     const sequence = ++this.#progress
-    this.lease.sent(sequence, this.#parts.clock.monotonicMs())
+    this.lease.sent(sequence, this.#deps.clock.monotonicMs())
     return {
       sequence,
       brokerEpoch: this.brokerEpoch,
-      appliedOffset: this.#parts.quorum.image.offset,
+      appliedOffset: this.#deps.quorum.image.offset,
       wantsFence: this.#wantsFence,
       wantsShutdown: this.#wantsShutdown,
-      offlineDirectoryIds: this.#parts.offlineDirectoryIds(),
+      offlineDirectoryIds: this.#deps.offlineDirectoryIds(),
       loopProgress: sequence,
-      wallClockMs: this.#parts.clock.nowMs(),
+      wallClockMs: this.#deps.clock.nowMs(),
     }
   }
 
   #lineTo(leaderId: number): Line | undefined {
     if (this.#line?.leaderId === leaderId) return this.#line
     this.#dropLine()
-    const { clock, peers } = this.#parts
+    const { clock, peers } = this.#deps
     if (!peers.isOpen(leaderId)) return undefined
     const stream = peers.peer(leaderId).stream(CLUSTER_SESSION, {
       onMessage: (bytes) => this.#received(line, bytes),
@@ -297,7 +297,7 @@ export class BrokerSession {
       const { answer } = sessionResponse.decode(bytes)
       if (answer === null) throw new ProtocolError('a message of a session without an answer')
       line.unanswered = 0
-      line.heardAtMs = this.#parts.clock.monotonicMs()
+      line.heardAtMs = this.#deps.clock.monotonicMs()
       this.#answered(answer, false)
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
@@ -317,12 +317,12 @@ export class BrokerSession {
       return
     }
     // If the lease has expired, confirm immediately instead of waiting for a heartbeat.
-    const isConfirmed = await this.#parts.isConfirmed(
-      this.lease.untilMs > this.#parts.clock.monotonicMs(),
+    const isConfirmed = await this.#deps.isConfirmed(
+      this.lease.untilMs > this.#deps.clock.monotonicMs(),
     )
     if (!isConfirmed || this.isFenced) return
-    this.lease.isEndless = this.#parts.isAlone()
-    const { electionTimeoutMs: atMostMs = DEFAULT_TIMING.electionTimeoutMinMs } = this.#parts
+    this.lease.isEndless = this.#deps.isAlone()
+    const { electionTimeoutMs: atMostMs = DEFAULT_TIMING.electionTimeoutMinMs } = this.#deps
     this.lease.answered(sequence, { metadataOffset, atMostMs })
   }
 
@@ -335,13 +335,13 @@ export class BrokerSession {
       return
     }
     if (errorCode !== NONE) return
-    if (!isOwn) this.#parts.time.told(answer.clusterTimeMs)
+    if (!isOwn) this.#deps.time.told(answer.clusterTimeMs)
     if (isFenced) this.lease.end()
     else void this.#extend(answer, isOwn)
     if (isFenced !== this.isFenced) {
       this.isFenced = isFenced
-      this.#parts.logger.info(isFenced ? 'the broker is fenced' : 'the broker is unfenced')
-      this.#parts.onFencing?.(isFenced)
+      this.#deps.logger.info(isFenced ? 'the broker is fenced' : 'the broker is unfenced')
+      this.#deps.onFencing?.(isFenced)
     }
     this.#sayWhy(answer.fencedBecause)
     if (this.#wantsShutdown && shouldShutDown) this.#mayShutDown = true
@@ -355,7 +355,7 @@ export class BrokerSession {
 
   async #registerAgain(): Promise<void> {
     if (this.#isRegistering || this.#wantsShutdown) return
-    this.#parts.logger.warn('the controller has forgotten this broker: it registers again')
+    this.#deps.logger.warn('the controller has forgotten this broker: it registers again')
     try {
       await this.#register(Number.POSITIVE_INFINITY)
     } catch (error) {
@@ -366,7 +366,7 @@ export class BrokerSession {
 
   #failed(error: unknown): void {
     if (error instanceof NotLeaderError) return
-    this.#parts.logger.warn('a heartbeat failed', { error: String(error) })
+    this.#deps.logger.warn('a heartbeat failed', { error: String(error) })
   }
 
   #dropLine(): void {

@@ -8,7 +8,7 @@ import { CLUSTER_STATUS } from '../../proto/methods.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import type { Peers } from './peers.ts'
 
-export interface SpreadParts {
+export interface SpreadDeps {
   readonly self: SelfIdentity
   readonly peers: Pick<Peers, 'peer' | 'states'>
 }
@@ -16,13 +16,13 @@ export interface SpreadParts {
 const WITHIN_MS = 100
 
 /** Resolves when all have applied `offset`, or after 100 ms. Ignores RPC errors. */
-export async function whenSpread(parts: SpreadParts, offset: number): Promise<void> {
-  const nodes = parts.peers.states().filter(({ isUp }) => isUp)
-  await Promise.all(nodes.map(({ nodeId }) => whenApplied(parts, nodeId, offset)))
+export async function whenSpread(deps: SpreadDeps, offset: number): Promise<void> {
+  const nodes = deps.peers.states().filter(({ isUp }) => isUp)
+  await Promise.all(nodes.map(({ nodeId }) => whenApplied(deps, nodeId, offset)))
 }
 
 async function whenApplied(
-  { self, peers }: SpreadParts,
+  { self, peers }: SpreadDeps,
   nodeId: number,
   appliedOffset: number,
 ): Promise<void> {

@@ -14,7 +14,7 @@ import {
 } from '../../proto/certificates.ts'
 import { type KeyStore, readKeyStore } from '../../security/key-store.ts'
 
-export interface SslParts {
+export interface SslDeps {
   readonly settings: Pick<Settings, 'optionalText' | 'text' | 'controllerListener' | 'nodeId'>
   /** Reads a file. */
   read(path: string): Buffer
@@ -22,8 +22,8 @@ export interface SslParts {
 }
 
 /** Returns undefined if nodes use PLAINTEXT. Throws UserError for invalid settings. */
-export function nodeCertificates(parts: SslParts): NodeCertificates | undefined {
-  const { settings } = parts
+export function nodeCertificates(deps: SslDeps): NodeCertificates | undefined {
+  const { settings } = deps
   const listener = settings.controllerListener
   if (listener === undefined) return undefined
   const map = 'listener.security.protocol.map'
@@ -32,8 +32,8 @@ export function nodeCertificates(parts: SslParts): NodeCertificates | undefined 
   if (protocol !== 'SSL') {
     throw new UserError(`${map}: nodes talk in PLAINTEXT or by SSL: write ${listener.name}:SSL`)
   }
-  const texts = { ...ownTexts(parts), authorities: authorities(parts) }
-  const certificates = readCertificates(texts, settings.nodeId, parts.nowMs)
+  const texts = { ...ownTexts(deps), authorities: authorities(deps) }
+  const certificates = readCertificates(texts, settings.nodeId, deps.nowMs)
   const { clusterId } = certificates.identity
   // A cluster that generated its own ID would reject its own certificates.
   if (settings.optionalText('cluster.id') !== clusterId) {
@@ -61,43 +61,41 @@ export interface ClientCertificates extends ServerCertificate {
  * UserError for invalid settings.
  */
 export function clientCertificate(
-  parts: SslParts & { readonly settings: Pick<Settings, 'clientListeners' | 'securityOf'> },
+  deps: SslDeps & { readonly settings: Pick<Settings, 'clientListeners' | 'securityOf'> },
 ): ClientCertificates | undefined {
-  const { settings } = parts
+  const { settings } = deps
   const all = settings.clientListeners.map(({ name }) => settings.securityOf(name))
   if (!all.some(({ isEncrypted }) => isEncrypted)) return undefined
   const asksSome = all.some(({ certificates }) => certificates !== 'none')
   return {
-    ...readServerCertificate(ownTexts(parts), parts.nowMs),
-    authorities: asksSome ? authorities(parts) : undefined,
+    ...readServerCertificate(ownTexts(deps), deps.nowMs),
+    authorities: asksSome ? authorities(deps) : undefined,
   }
 }
 
-function ownTexts(parts: SslParts): Omit<CertificateTexts, 'authorities'> {
-  const { settings } = parts
-  const own = storeIn(parts, 'ssl.keystore')
+function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
+  const { settings } = deps
+  const own = storeIn(deps, 'ssl.keystore')
   if (own?.chain === '') {
     throw new UserError('ssl.keystore.location: there is no private key in this store')
   }
   return {
-    chain: own?.chain ?? given(parts, 'ssl.keystore.certificate.chain', 'ssl.keystore.location'),
-    key: own?.key ?? given(parts, 'ssl.keystore.key', 'ssl.keystore.location'),
+    chain: own?.chain ?? given(deps, 'ssl.keystore.certificate.chain', 'ssl.keystore.location'),
+    key: own?.key ?? given(deps, 'ssl.keystore.key', 'ssl.keystore.location'),
     passphrase: settings.optionalText('ssl.key.password') ?? undefined,
   }
 }
 
-function authorities(parts: SslParts): string {
-  const store = storeIn(parts, 'ssl.truststore')
+function authorities(deps: SslDeps): string {
+  const store = storeIn(deps, 'ssl.truststore')
   if (store?.authorities === '') {
     throw new UserError('ssl.truststore.location: there is no authority in this store')
   }
-  return (
-    store?.authorities ?? given(parts, 'ssl.truststore.certificates', 'ssl.truststore.location')
-  )
+  return store?.authorities ?? given(deps, 'ssl.truststore.certificates', 'ssl.truststore.location')
 }
 
 /** Returns PEM text that is given directly in a setting. */
-function given({ settings }: SslParts, setting: string, alternative: string): string {
+function given({ settings }: SslDeps, setting: string, alternative: string): string {
   const text = settings.optionalText(setting)
   if (text !== null) return text
   throw new UserError(`a listener speaks TLS, so ${alternative} (or ${setting}) has to be set`)
@@ -105,7 +103,7 @@ function given({ settings }: SslParts, setting: string, alternative: string): st
 
 /** Returns undefined if no location is configured. */
 function storeIn(
-  { settings, read }: SslParts,
+  { settings, read }: SslDeps,
   which: 'ssl.keystore' | 'ssl.truststore',
 ): KeyStore | undefined {
   const type = settings.text(`${which}.type`)

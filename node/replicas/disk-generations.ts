@@ -17,7 +17,7 @@ const COUNT_ON_MS = 5000
 /** Limits the final report at shutdown: if all nodes are stopping, there may be no controller. */
 const LAST_WORD_MS = 500
 
-export interface DiskGenerationsParts {
+export interface DiskGenerationsDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
@@ -30,19 +30,19 @@ export interface DiskGenerationsParts {
 }
 
 export class DiskGenerations {
-  readonly #parts: DiskGenerationsParts
+  readonly #deps: DiskGenerationsDeps
   #timer: Timer | undefined
   #knownBytes = 0
   #isStopping = false
   #isClosed = false
   #writing: Promise<unknown> = Promise.resolve()
 
-  constructor(parts: DiskGenerationsParts) {
-    this.#parts = parts
+  constructor(deps: DiskGenerationsDeps) {
+    this.#deps = deps
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.after(COUNT_ON_MS, () => {
+    this.#timer = this.#deps.clock.after(COUNT_ON_MS, () => {
       void this.#countOn().then(() => {
         if (!this.#isStopping) this.start()
       })
@@ -62,14 +62,14 @@ export class DiskGenerations {
 
   #limit(): Promise<void> {
     return new Promise((resolve) => {
-      this.#timer = this.#parts.clock.after(LAST_WORD_MS, resolve)
+      this.#timer = this.#deps.clock.after(LAST_WORD_MS, resolve)
     })
   }
 
   async #countOn(): Promise<void> {
-    const { nodeId: brokerId, marks, controller, logger } = this.#parts
-    const writtenBytes = this.#parts.writtenBytes()
-    const brokerEpoch = this.#parts.brokerEpoch()
+    const { nodeId: brokerId, marks, controller, logger } = this.#deps
+    const writtenBytes = this.#deps.writtenBytes()
+    const brokerEpoch = this.#deps.brokerEpoch()
     if (writtenBytes === this.#knownBytes || brokerEpoch < 0) return
     try {
       const counted = marks.countOn()

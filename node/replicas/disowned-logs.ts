@@ -23,7 +23,7 @@ const ASK_AGAIN_MAX_MS = 30_000
 /** A warning is logged for a log that has been kept this long. */
 const SAID_AFTER_MS = 300_000
 
-export interface DisownedLogsParts {
+export interface DisownedLogsDeps {
   readonly nodeId: number
   readonly store: LogStore
   readonly clock: Clock
@@ -59,7 +59,7 @@ interface KeptLog extends Departure {
 }
 
 export class DisownedLogs {
-  readonly #parts: DisownedLogsParts
+  readonly #deps: DisownedLogsDeps
   /** The logs found at startup. Empty once stray logs have been removed. */
   #found: ListedLog[] = []
   /** Topic IDs of those logs by directory name, until stray logs are removed. */
@@ -76,8 +76,8 @@ export class DisownedLogs {
   readonly #backoff = new Backoff(ASK_AGAIN_MS, ASK_AGAIN_MAX_MS)
   #asking: Promise<void> | undefined
 
-  constructor(parts: DisownedLogsParts) {
-    this.#parts = parts
+  constructor(deps: DisownedLogsDeps) {
+    this.#deps = deps
   }
 
   /** Number of logs that wait for the new replicas to catch up. */
@@ -87,7 +87,7 @@ export class DisownedLogs {
 
   /** Records the logs that the store found. Must be called before any log is created. */
   look(): void {
-    this.#found = this.#parts.store.listed()
+    this.#found = this.#deps.store.listed()
     for (const { topic, partition, topicId } of this.#found) {
       if (topicId !== undefined) this.#topicIds.set(`${topic}-${partition}`, topicId)
     }
@@ -104,11 +104,11 @@ export class DisownedLogs {
    * registered: until then the image may be older than the logs and lack their topics.
    */
   async removeStrays(): Promise<void> {
-    const { nodeId, logger, store } = this.#parts
-    const slices = new Slices(this.#parts.clock)
+    const { nodeId, logger, store } = this.#deps
+    const slices = new Slices(this.#deps.clock)
     for (const { topic, partition, topicId: found } of this.#found.splice(0)) {
       if (slices.isOver()) await slices.rest()
-      const image = this.#parts.image()
+      const image = this.#deps.image()
       const named = image.topics.get(topic)
       // Topics are never renamed, so if the ID belongs to another topic, the file is wrong.
       const owner = found === undefined ? undefined : topicById(image, found)
@@ -116,8 +116,8 @@ export class DisownedLogs {
       const isOurs = named?.partitions[partition]?.replicas.includes(nodeId) === true
       // Without an ID, the log cannot be told from that of an earlier topic of this name. Keep it.
       if (isOurs && (topicId === undefined || topicId === named?.id)) continue
-      if (topicId !== undefined && this.#parts.isHosted(topicId, partition)) continue
-      if (this.#parts.isClosed()) return
+      if (topicId !== undefined && this.#deps.isHosted(topicId, partition)) continue
+      if (this.#deps.isClosed()) return
       if (topicId !== undefined && owner?.partitions[partition] !== undefined) {
         const log = store.get(topic, partition)
         if (log !== undefined) await this.leave(topicId, log)
@@ -132,7 +132,7 @@ export class DisownedLogs {
 
   /** Whether the metadata records the topic's deletion. */
   #isDeleted(topicId: string): boolean {
-    const { deletedTopicIds } = this.#parts.image()
+    const { deletedTopicIds } = this.#deps.image()
     if (this.#deleted.list !== deletedTopicIds) {
       this.#deleted = { list: deletedTopicIds, ids: new Set(deletedTopicIds) }
     }
@@ -141,7 +141,7 @@ export class DisownedLogs {
 
   /** Retires the log of a partition that was reassigned to other nodes. */
   async leave(topicId: string, log: PartitionLog, departure?: Departure): Promise<void> {
-    const { clock, store } = this.#parts
+    const { clock, store } = this.#deps
     const { topic, partition, logStartOffset } = log
     const { committedEnd = 0, successorEpoch = -1 } = departure ?? {}
     const endOffset = Math.min(departure?.endOffset ?? log.logEndOffset, log.logEndOffset)
@@ -164,7 +164,7 @@ export class DisownedLogs {
     const kept = this.#kept.get(key)
     if (kept === undefined) return
     this.#kept.delete(key)
-    this.#parts.store.reinstate(kept.topic, partition)
+    this.#deps.store.reinstate(kept.topic, partition)
   }
 
   isKept(topicId: string, partition: number): boolean {
@@ -181,7 +181,7 @@ export class DisownedLogs {
 
   keptLog(topicId: string, partition: number): PartitionLog | undefined {
     const kept = this.#kept.get(keyOf(topicId, partition))
-    return kept && this.#parts.store.retired(kept.topic, partition)
+    return kept && this.#deps.store.retired(kept.topic, partition)
   }
 
   /** Checks kept logs again when the metadata of their partitions changes. */
@@ -200,8 +200,8 @@ export class DisownedLogs {
   }
 
   #schedule(delayMs: number): void {
-    if (this.#kept.size === 0 || this.#parts.isClosed()) return
-    this.#timer = this.#parts.clock.after(delayMs, () => {
+    if (this.#kept.size === 0 || this.#deps.isClosed()) return
+    this.#timer = this.#deps.clock.after(delayMs, () => {
       this.#timer = undefined
       this.#asking = this.#ask().finally(() => {
         this.#asking = undefined
@@ -225,11 +225,11 @@ export class DisownedLogs {
   }
 
   async #askOne(leaderId: number, logs: readonly KeptLog[]): Promise<void> {
-    const { logger } = this.#parts
-    const ends = await this.#parts.ask(leaderId, logs)
+    const { logger } = this.#deps
+    const ends = await this.#deps.ask(leaderId, logs)
     for (const [at, kept] of logs.entries()) {
       const { topic, topicId, partition, endOffset } = kept
-      if (this.#parts.isClosed()) return
+      if (this.#deps.isClosed()) return
       // In the meantime, the partition may have returned to this node or been deleted.
       if (this.#kept.get(keyOf(topicId, partition)) !== kept) continue
       const image = this.#imageOf(kept)
@@ -246,16 +246,16 @@ export class DisownedLogs {
       const message =
         'A log with records that its leader lacks is set aside (*-stray): see odradek topic restore.'
       logger.error(message, { topic, partition, endOffset, leader: leaderId })
-      await this.#letGo(topic, partition, this.#parts.store.setAside(topic, partition))
+      await this.#letGo(topic, partition, this.#deps.store.setAside(topic, partition))
     }
   }
 
   #imageOf({ topicId, partition }: KeptLog): PartitionImage | undefined {
-    return topicById(this.#parts.image(), topicId)?.partitions[partition]
+    return topicById(this.#deps.image(), topicId)?.partitions[partition]
   }
 
   #sayMaybe(kept: KeptLog): void {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     if (kept.isSaid || clock.monotonicMs() - kept.sinceMs < SAID_AFTER_MS) return
     kept.isSaid = true
     const { topic, partition } = kept
@@ -277,11 +277,11 @@ export class DisownedLogs {
   }
 
   #remove(topic: string, partition: number): Promise<void> {
-    return this.#letGo(topic, partition, this.#parts.store.delete(topic, partition))
+    return this.#letGo(topic, partition, this.#deps.store.delete(topic, partition))
   }
 
   #setAside(topic: string, partition: number): Promise<void> {
-    const { store, logger } = this.#parts
+    const { store, logger } = this.#deps
     const log = store.get(topic, partition) ?? store.retired(topic, partition)
     const isEmpty = log !== undefined && log.logEndOffset === log.logStartOffset
     if (isEmpty) return this.#remove(topic, partition)
@@ -297,7 +297,7 @@ export class DisownedLogs {
       await removal
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#parts.logger.warn('A log that is here no longer could not be removed for good.', {
+      this.#deps.logger.warn('A log that is here no longer could not be removed for good.', {
         topic,
         partition,
         error: error.message,

@@ -1,7 +1,7 @@
 /** A topic known to this node, with the replicas that the node hosts. */
 import type { TopicPort } from '../../kafka/broker.ts'
 import type { LogConfig } from '../../log/config.ts'
-import type { DamagedRange } from '../../log/log-state.ts'
+import type { CorruptRange } from '../../log/log-state.ts'
 import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
 import type { Partition } from '../../replication/partition.ts'
 
@@ -11,7 +11,7 @@ export interface TopicSettings {
   /** `leader.replication.throttled.replicas`: `*`, or `partition:broker`. */
   readonly throttledReplicas?: readonly string[]
   /** `corrupt.skip.ranges`, by partition. */
-  readonly skippedRanges?: ReadonlyMap<number, readonly DamagedRange[]>
+  readonly skippedRanges?: ReadonlyMap<number, readonly CorruptRange[]>
 }
 
 export class HostedTopic implements TopicPort {

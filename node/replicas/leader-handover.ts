@@ -33,7 +33,7 @@ interface Waiting {
   readonly resolve: (isDone: boolean) => void
 }
 
-export interface YieldsParts {
+export interface YieldsDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
@@ -47,15 +47,15 @@ export interface YieldsParts {
 }
 
 export class Yields {
-  readonly #parts: YieldsParts
+  readonly #deps: YieldsDeps
   /** Requests of the current event loop turn, by follower ID. */
   #waiting = new Map<number, Waiting[]>()
   /** Maps each retry timer to the function that resumes the attempt. */
   readonly #pauses = new Map<Timer, () => void>()
   #isClosed = false
 
-  constructor(parts: YieldsParts) {
-    this.#parts = parts
+  constructor(deps: YieldsDeps) {
+    this.#deps = deps
   }
 
   /**
@@ -63,7 +63,7 @@ export class Yields {
    */
   yieldTo(partition: Yielded, followerId: number): Promise<boolean> {
     return new Promise((resolve) => {
-      if (this.#waiting.size === 0) this.#parts.clock.soon(() => this.#ask())
+      if (this.#waiting.size === 0) this.#deps.clock.soon(() => this.#ask())
       const waiting = this.#waiting.get(followerId) ?? []
       this.#waiting.set(followerId, waiting)
       waiting.push({ partition, leaderEpoch: partition.leaderEpoch, isLacking: false, resolve })
@@ -84,7 +84,7 @@ export class Yields {
         epoch: log.latestEpoch < 0 ? NEWEST_EPOCH : log.latestEpoch,
       }
     })
-    const ends = await this.#parts.askLogEnds(followerId, questions)
+    const ends = await this.#deps.askLogEnds(followerId, questions)
     const holding = waiting.filter((one, i) => {
       const { log } = one.partition
       const end = ends?.[i]
@@ -94,7 +94,7 @@ export class Yields {
       return holdsAll
     })
     holding.reverse()
-    const untilMs = this.#parts.clock.monotonicMs() + WITHIN_MS
+    const untilMs = this.#deps.clock.monotonicMs() + WITHIN_MS
     const worker = async () => {
       for (let next = holding.pop(); next !== undefined; next = holding.pop()) {
         next.resolve(await this.#handOver(next, followerId, untilMs))
@@ -108,11 +108,11 @@ export class Yields {
     successorId: number,
     untilMs: number,
   ): Promise<boolean> {
-    const { nodeId: brokerId, clock, controller, logger } = this.#parts
+    const { nodeId: brokerId, clock, controller, logger } = this.#deps
     const { topicId, index: partitionIndex } = partition
     while (!this.#isClosed && clock.monotonicMs() < untilMs) {
       try {
-        const brokerEpoch = this.#parts.brokerEpoch()
+        const brokerEpoch = this.#deps.brokerEpoch()
         const where = { brokerId, brokerEpoch, topicId, partitionIndex, leaderEpoch }
         const request = { ...where, successorId, isLacking }
         const { errorCode } = await controller.ask(yieldLeadership, request)
@@ -134,7 +134,7 @@ export class Yields {
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#parts.clock.after(AGAIN_MS, () => {
+      const timer = this.#deps.clock.after(AGAIN_MS, () => {
         this.#pauses.delete(timer)
         resolve()
       })

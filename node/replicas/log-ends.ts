@@ -12,13 +12,13 @@ import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.
 
 export type { LogEnd, LogQuestion } from '../../proto/generated/messages.ts'
 
-const ANSWER_WITHIN_MS = 2000
+const RESPOND_WITHIN_MS = 2000
 /** Maximum number of logs per call. */
 const QUESTIONS_MAX = 5000
 /** Asks for the log end offset, regardless of the epoch. */
 export const NEWEST_EPOCH = -1
 
-export interface LogEndsParts {
+export interface LogEndsDeps {
   readonly self: SelfIdentity
   peer(nodeId: number): RpcPeer
   /** Looks up a log on this node. */
@@ -26,10 +26,10 @@ export interface LogEndsParts {
 }
 
 export class LogEnds {
-  readonly #parts: LogEndsParts
+  readonly #deps: LogEndsDeps
 
-  constructor(parts: LogEndsParts) {
-    this.#parts = parts
+  constructor(deps: LogEndsDeps) {
+    this.#deps = deps
   }
 
   /** Returns results in request order; undefined if the node does not respond or lacks the call. */
@@ -37,14 +37,14 @@ export class LogEnds {
     nodeId: number,
     questions: readonly LogQuestion[],
   ): Promise<readonly LogEnd[] | undefined> {
-    const { self, peer } = this.#parts
-    if (nodeId === self.nodeId) return questions.map((question) => this.#parts.answer(question))
+    const { self, peer } = this.#deps
+    if (nodeId === self.nodeId) return questions.map((question) => this.#deps.answer(question))
     const ends: LogEnd[] = []
     for (let at = 0; at < questions.length; at += QUESTIONS_MAX) {
       const logs = questions.slice(at, at + QUESTIONS_MAX)
       const request = logEndsRequest.encode({ hello: helloOf(self, nodeId), logs })
       try {
-        const response = await peer(nodeId).call(CLUSTER_ENDS, request, ANSWER_WITHIN_MS)
+        const response = await peer(nodeId).call(CLUSTER_ENDS, request, RESPOND_WITHIN_MS)
         const answered = logEndsResponse.decode(response).logs
         if (answered.length !== logs.length) return undefined
         for (const end of answered) ends.push(end)
@@ -58,14 +58,14 @@ export class LogEnds {
 
   /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self } = this.#parts
+    const { self } = this.#deps
     const { hello, logs } = logEndsRequest.decode(bytes)
     const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
     if (logs.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many questions')
     return logEndsResponse.encode({
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
-      logs: logs.map((question) => this.#parts.answer(question)),
+      logs: logs.map((question) => this.#deps.answer(question)),
     })
   }
 }

@@ -48,7 +48,7 @@ interface Waiting {
   unknown: number
 }
 
-export interface ObjectionsParts {
+export interface ObjectionsDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
@@ -58,7 +58,7 @@ export interface ObjectionsParts {
 }
 
 export class Objections {
-  readonly #parts: ObjectionsParts
+  readonly #deps: ObjectionsDeps
   /** The latest objection of each replica. */
   readonly #waiting = new Map<string, Waiting>()
   #timer: Timer | undefined
@@ -68,8 +68,8 @@ export class Objections {
   #saidMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
-  constructor(parts: ObjectionsParts) {
-    this.#parts = parts
+  constructor(deps: ObjectionsDeps) {
+    this.#deps = deps
   }
 
   /** Resolves to true if the controller has no better leader, or false if the epoch has ended. */
@@ -97,12 +97,12 @@ export class Objections {
       if (this.#waiting.size === 0 || this.#isClosed) return
       this.#sayWaiting()
       const delayMs = this.#hasNews ? 0 : this.#backoff.next()
-      this.#timer = this.#parts.clock.after(delayMs, () => this.#ask())
+      this.#timer = this.#deps.clock.after(delayMs, () => this.#ask())
     })
   }
 
   async #askAll(): Promise<void> {
-    if (this.#parts.brokerEpoch() < 0) return
+    if (this.#deps.brokerEpoch() < 0) return
     const due = [...this.#waiting].reverse()
     const worker = async () => {
       for (let next = due.pop(); next !== undefined && !this.#isClosed; next = due.pop()) {
@@ -118,10 +118,10 @@ export class Objections {
 
   /** Returns undefined if the controller has not decided yet. */
   async #askOne(waiting: Waiting): Promise<boolean | undefined> {
-    const { nodeId: brokerId, controller, logger } = this.#parts
+    const { nodeId: brokerId, controller, logger } = this.#deps
     const { objected } = waiting
     try {
-      const brokerEpoch = this.#parts.brokerEpoch()
+      const brokerEpoch = this.#deps.brokerEpoch()
       const objection = { ...objected, brokerId, brokerEpoch }
       const { errorCode } = await controller.ask(objectToLeader, objection)
       waiting.unknown = 0
@@ -138,7 +138,7 @@ export class Objections {
   }
 
   #sayWaiting(): void {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     const nowMs = clock.monotonicMs()
     if (this.#hasNews || nowMs - this.#saidMs < SAY_AGAIN_MS) return
     this.#saidMs = nowMs

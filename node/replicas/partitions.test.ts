@@ -72,7 +72,7 @@ class Fixture {
     this.store = await this.#complete(
       LogStore.open({
         directories: ['data'],
-        parts: { disk, clock, random, logger, maybe: () => false },
+        deps: { disk, clock, random, logger, maybe: () => false },
       }),
     )
     await this.#complete(this.store.openLogs(() => DEFAULT_LOG_CONFIG))
@@ -262,7 +262,7 @@ describe('node/replicas/partitions', () => {
       await fixture.apply(topicRecord(`t${at}`, topicId), partitionRecord(topicId, 0, three))
       const { service } = fixture.partitions
       const partition = fixture.partitions.find(`t${at}`, 0)!
-      assert.equal(service.parts.isThrottled?.(partition), isThrottled, `${throttledReplicas}`)
+      assert.equal(service.deps.isThrottled?.(partition), isThrottled, `${throttledReplicas}`)
     }
     await fixture.stop()
   })

@@ -32,7 +32,7 @@ import { TailMemory } from '../../replication/leader/tail.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import type { RangeRequest } from '../../replication/repair.ts'
-import type { PartitionParts } from '../../replication/role.ts'
+import type { PartitionDeps } from '../../replication/role.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { type Departure, DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles } from './follower-throttles.ts'
@@ -61,7 +61,7 @@ export interface LeadershipListener {
   onResigned(topic: string, index: number): void
 }
 
-export interface PartitionsParts {
+export interface PartitionsDeps {
   readonly nodeId: number
   readonly store: LogStore
   readonly clock: Clock
@@ -80,12 +80,12 @@ export interface PartitionsParts {
     nodeId: number,
     questions: readonly LogQuestion[],
   ): Promise<readonly LogEnd[] | undefined>
-  readonly readRange: PartitionParts['readRange']
+  readonly readRange: PartitionDeps['readRange']
   /** The current value of `leader.replication.throttled.rate`; undefined means no limit. */
   throttleRate?(): number | undefined
   /** Whether consumers are directed to a replica in their own rack (KIP-392). */
   isRackAware?(): boolean
-  /** When this node's leadership lease expires; see `PartitionParts`. */
+  /** When this node's leadership lease expires; see `PartitionDeps`. */
   leaseUntilMs?(): number
   /** `broker.session.timeout.ms`, the upper bound on any other node's lease. */
   leaseMs?(): number
@@ -98,8 +98,8 @@ export interface PartitionsParts {
 }
 
 export class Partitions implements DataPort {
-  readonly #parts: PartitionsParts
-  readonly #partitionParts: PartitionParts
+  readonly #deps: PartitionsDeps
+  readonly #partitionDeps: PartitionDeps
   readonly #byName = new Map<string, HostedTopic>()
   readonly #byId = new Map<string, HostedTopic>()
   readonly #waiting: PeriodicChecks<Partition>
@@ -130,10 +130,10 @@ export class Partitions implements DataPort {
   #isReported = false
   #isClosed = false
 
-  constructor(parts: PartitionsParts, image: MetadataImage) {
-    this.#parts = parts
+  constructor(deps: PartitionsDeps, image: MetadataImage) {
+    this.#deps = deps
     this.#image = image
-    const { nodeId, clock, turn, logger, probe, controller } = parts
+    const { nodeId, clock, turn, logger, probe, controller } = deps
     const brokerEpoch = () => this.#brokerEpoch
     this.#starts = new Starts(clock)
     this.#waiting = new PeriodicChecks({
@@ -148,30 +148,30 @@ export class Partitions implements DataPort {
     })
     this.#disowned = new DisownedLogs({
       nodeId,
-      store: parts.store,
+      store: deps.store,
       clock,
       logger,
       image: () => this.#image,
       isHosted: (topicId, index) => this.#byId.get(topicId)?.partitions[index] !== undefined,
       isClosed: () => this.#isClosed,
-      ask: (id, questions) => parts.askLogEnds(id, questions),
+      ask: (id, questions) => deps.askLogEnds(id, questions),
     })
     this.#evidence = this.#makeEvidence()
     this.#failures = new ReplicaFailures({ nodeId, clock, logger, controller, brokerEpoch })
     this.#objections = new Objections({ nodeId, clock, logger, controller, brokerEpoch })
-    const askLogEnds = parts.askLogEnds.bind(parts)
+    const askLogEnds = deps.askLogEnds.bind(deps)
     this.#yields = new Yields({ nodeId, clock, logger, controller, brokerEpoch, askLogEnds })
-    this.#partitionParts = {
-      clock: parts.clock,
-      turn: parts.turn,
-      logger: parts.logger,
-      probe: parts.probe,
+    this.#partitionDeps = {
+      clock: deps.clock,
+      turn: deps.turn,
+      logger: deps.logger,
+      probe: deps.probe,
       isr: new ControllerIsr({ nodeId, clock, logger, controller, brokerEpoch }),
       tails: new TailMemory(),
-      hasCrashed: parts.store.lastEnd === 'crashed',
-      lagMaxMs: () => parts.lagMaxMs(),
-      ...(parts.leaseUntilMs && { leaseUntilMs: () => parts.leaseUntilMs!() }),
-      ...(parts.leaseMs && { leaseMs: () => parts.leaseMs!() }),
+      hasCrashed: deps.store.lastEnd === 'crashed',
+      lagMaxMs: () => deps.lagMaxMs(),
+      ...(deps.leaseUntilMs && { leaseUntilMs: () => deps.leaseUntilMs!() }),
+      ...(deps.leaseMs && { leaseMs: () => deps.leaseMs!() }),
       isServing: (nodeId) => this.#image.brokers.get(nodeId)?.isFenced === false,
       rackOf: (nodeId) => this.#rackOf(nodeId),
       isEligible: (nodeId) => isEligible(this.#image, nodeId),
@@ -179,18 +179,18 @@ export class Partitions implements DataPort {
       onImpairment: (partition, reason) => this.#onImpairment(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
-      readRange: parts.readRange,
+      readRange: deps.readRange,
       brokerIds: () => servingIds(this.#image),
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
     }
     const shared = { clock, turn, logger, probe }
-    this.#fetchers = new Fetchers({ ...shared, nodeId, transport: parts.peers, brokerEpoch })
+    this.#fetchers = new Fetchers({ ...shared, nodeId, transport: deps.peers, brokerEpoch })
     this.service = new ReplicaService({
       ...shared,
       find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
-      throttleRate: () => parts.throttleRate?.(),
+      throttleRate: () => deps.throttleRate?.(),
       isThrottled: ({ topicId, index }) => {
         const throttled = this.#byId.get(topicId)?.settings.throttledReplicas ?? []
         return throttled[0] === '*' || throttled.includes(`${index}:${nodeId}`)
@@ -200,12 +200,12 @@ export class Partitions implements DataPort {
   }
 
   #rackOf(nodeId: number): string | undefined {
-    if (this.#parts.isRackAware?.() !== true) return undefined
+    if (this.#deps.isRackAware?.() !== true) return undefined
     return this.#image.brokers.get(nodeId)?.rack ?? undefined
   }
 
   #makeEvidence(): ReplicaEvidence {
-    const { nodeId, clock, logger, store, directories, controller } = this.#parts
+    const { nodeId, clock, logger, store, directories, controller } = this.#deps
     return new ReplicaEvidence({
       ...{ nodeId, clock, logger, store, directories, controller },
       image: () => this.#image,
@@ -224,10 +224,10 @@ export class Partitions implements DataPort {
 
   /** Hosts the image's replicas, using the logs that the store has opened. Removes stray logs. */
   async start(): Promise<void> {
-    this.#parts.store.onOpened((log) => this.#onLogOpened(log))
+    this.#deps.store.onOpened((log) => this.#onLogOpened(log))
     this.#disowned.look()
     this.#register()
-    const slices = new Slices(this.#parts.clock)
+    const slices = new Slices(this.#deps.clock)
     for (const topic of this.#image.topics.values()) {
       this.#host(topic)
       if (slices.isOver()) await slices.rest()
@@ -269,7 +269,7 @@ export class Partitions implements DataPort {
   /** Once this process is registered it may lead, so all deferred work is resumed. */
   #register(): void {
     const before = this.#brokerEpoch
-    this.#brokerEpoch = this.#parts.brokerEpoch(this.#image)
+    this.#brokerEpoch = this.#deps.brokerEpoch(this.#image)
     if (this.#brokerEpoch < 0) this.#before = this.#image
     if (before >= 0 || this.#brokerEpoch < 0) return
     this.#fetchers.reconnectAll()
@@ -281,7 +281,7 @@ export class Partitions implements DataPort {
 
   /** Yields to the event loop between slices, so the image may change during the update. */
   async #updateAll(): Promise<void> {
-    const slices = new Slices(this.#parts.clock)
+    const slices = new Slices(this.#deps.clock)
     for (const [id, hosted] of this.#byId) {
       for (let index = 0; index < hosted.partitionCount; index++) {
         const partition = topicById(this.#image, id)?.partitions[index]
@@ -360,7 +360,7 @@ export class Partitions implements DataPort {
         if (this.#evidence.isAwaited(topic, image)) awaited.add(`${topic.name}-${image.index}`)
       }
     }
-    await this.#parts.store.keepMissing(awaited)
+    await this.#deps.store.keepMissing(awaited)
     return isHeard
   }
 
@@ -371,7 +371,7 @@ export class Partitions implements DataPort {
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       const message = 'The checkpoint that names missing logs can not be written.'
-      this.#parts.logger.error(message, { error: error.message })
+      this.#deps.logger.error(message, { error: error.message })
     }
   }
 
@@ -382,7 +382,7 @@ export class Partitions implements DataPort {
     if (partition !== undefined) return endOfReplica(partition, epoch)
     const isOurs = hosted !== undefined && this.#imageOf(hosted, index) !== undefined
     if (!isOurs) return this.#disowned.endOf(topicId, index)
-    const isMissing = this.#parts.store.isMissing(hosted.name, index)
+    const isMissing = this.#deps.store.isMissing(hosted.name, index)
     return { ...NO_LOG, state: isMissing ? 'MISSING' : 'UNREADABLE' }
   }
 
@@ -399,7 +399,7 @@ export class Partitions implements DataPort {
     this.#watched.close()
     await this.settled()
     this.#disowned.close()
-    const slices = new Slices(this.#parts.clock)
+    const slices = new Slices(this.#deps.clock)
     this.#fetchers.close()
     this.#failures.close()
     this.#objections.close()
@@ -414,7 +414,7 @@ export class Partitions implements DataPort {
   }
 
   #host(topic: TopicImage): void {
-    const hosted = new HostedTopic(topic.name, topic.id, this.#parts.settingsOf(topic.name))
+    const hosted = new HostedTopic(topic.name, topic.id, this.#deps.settingsOf(topic.name))
     hosted.partitionCount = topic.partitions.length
     this.#byName.set(topic.name, hosted)
     this.#byId.set(topic.id, hosted)
@@ -423,7 +423,7 @@ export class Partitions implements DataPort {
 
   #update(hosted: HostedTopic, image: PartitionImage): void {
     const partition = hosted.partitions[image.index]
-    if (!image.replicas.includes(this.#parts.nodeId)) {
+    if (!image.replicas.includes(this.#deps.nodeId)) {
       if (partition !== undefined) this.#drop(hosted, partition)
       return
     }
@@ -452,12 +452,12 @@ export class Partitions implements DataPort {
   #imageOf(hosted: HostedTopic, index: number): PartitionImage | undefined {
     if (hosted.isRemoved || this.#isClosed) return undefined
     const image = this.#image.topics.get(hosted.name)?.partitions[index]
-    return image?.replicas.includes(this.#parts.nodeId) === true ? image : undefined
+    return image?.replicas.includes(this.#deps.nodeId) === true ? image : undefined
   }
 
   async #open(hosted: HostedTopic, index: number): Promise<void> {
     await this.#starts.wait()
-    const { store, nodeId } = this.#parts
+    const { store, nodeId } = this.#deps
     if (hosted.partitions[index] !== undefined) return
     if (this.#imageOf(hosted, index) === undefined) return
     // A later image will show which of the two topics was deleted.
@@ -480,7 +480,7 @@ export class Partitions implements DataPort {
       log,
       highWatermark: store.checkpointedWatermark(hosted.name, index),
       minInsyncReplicas: hosted.settings.minInsyncReplicas,
-      parts: this.#partitionParts,
+      deps: this.#partitionDeps,
     })
     hosted.partitions[index] = partition
     partition.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
@@ -489,7 +489,7 @@ export class Partitions implements DataPort {
   }
 
   async #logOf(hosted: HostedTopic, index: number): Promise<PartitionLog | undefined> {
-    const { store, logger } = this.#parts
+    const { store, logger } = this.#deps
     const topic = hosted.name
     const found = store.get(topic, index)
     if (found !== undefined) return found
@@ -525,7 +525,7 @@ export class Partitions implements DataPort {
     const before = this.#uncreated.get(key)
     this.#uncreated.set(key, { hosted, index, epoch })
     if (before === undefined) {
-      this.#parts.logger.warn(`Log creation is waiting for ${shortageOf(error)}`, {
+      this.#deps.logger.warn(`Log creation is waiting for ${shortageOf(error)}`, {
         event: 'replica.creation_delayed',
         topic: hosted.name,
         partition: index,
@@ -536,7 +536,7 @@ export class Partitions implements DataPort {
       const where = { topicId: hosted.id, partitionIndex: index, leaderEpoch: epoch }
       void this.#failures.report({ ...where, reason: 'full' })
     }
-    this.#createRetry ??= this.#parts.clock.after(CREATE_RETRY_MS, () => this.#createAgain())
+    this.#createRetry ??= this.#deps.clock.after(CREATE_RETRY_MS, () => this.#createAgain())
   }
 
   #createAgain(): void {
@@ -603,7 +603,7 @@ export class Partitions implements DataPort {
       isr,
       eligibleLeaderReplicas: eligible,
     } = image
-    if (leader === this.#parts.nodeId && !this.#mayLead(partition, image)) {
+    if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return
     }
@@ -661,7 +661,7 @@ export class Partitions implements DataPort {
       const partition = hosted.partitions[index]
       if (partition !== undefined) this.#retire(partition)
       // A log that could not be opened still has a directory to remove.
-      else if (!replicas.includes(this.#parts.nodeId) && !this.#hasLog(hosted, index)) continue
+      else if (!replicas.includes(this.#deps.nodeId) && !this.#hasLog(hosted, index)) continue
       else if (this.#disowned.isOfAnother(hosted, index)) continue
       this.#queue(hosted, index, async () => {
         await this.#starts.wait()
@@ -686,7 +686,7 @@ export class Partitions implements DataPort {
   #configure(name: string): void {
     const hosted = this.#byName.get(name)
     if (hosted === undefined) return
-    const settings = this.#parts.settingsOf(name)
+    const settings = this.#deps.settingsOf(name)
     hosted.settings = settings
     for (const partition of hosted.partitions) {
       if (partition === undefined) continue

@@ -50,7 +50,7 @@ export interface DirectoryFacts {
   readonly suspectIds: ReadonlySet<string>
 }
 
-export interface ReplicaEvidenceParts {
+export interface ReplicaEvidenceDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
@@ -85,7 +85,7 @@ const AT_ONCE = 64
 const NAMED_MAX = 20
 
 export class ReplicaEvidence {
-  readonly #parts: ReplicaEvidenceParts
+  readonly #deps: ReplicaEvidenceDeps
   readonly #directoryIds: ReadonlySet<string>
   /** Maps each missing replica that has been reported to its leader epoch at that time. */
   readonly #told = new Map<string, number>()
@@ -94,19 +94,19 @@ export class ReplicaEvidence {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(parts: ReplicaEvidenceParts) {
-    this.#parts = parts
-    this.#directoryIds = new Set(parts.directories.ids.values())
+  constructor(deps: ReplicaEvidenceDeps) {
+    this.#deps = deps
+    this.#directoryIds = new Set(deps.directories.ids.values())
   }
 
   get #facts(): NodeFacts {
-    const { nodeId, directories } = this.#parts
+    const { nodeId, directories } = this.#deps
     return { nodeId, directoryIds: this.#directoryIds, suspectIds: directories.suspectIds }
   }
 
   /** Whether the log is missing while the metadata relies on its records. */
   isAwaited(topic: { readonly id: string; readonly name: string }, image: PartitionImage): boolean {
-    const { nodeId, store } = this.#parts
+    const { nodeId, store } = this.#deps
     if (store.get(topic.name, image.index) !== undefined) return false
     const toldIn = this.#told.get(`${topic.id}/${image.index}`)
     const isRemembered = toldIn !== undefined || store.isMissing(topic.name, image.index)
@@ -121,7 +121,7 @@ export class ReplicaEvidence {
    * fenced. Returns false if the controller did not accept the report in time.
    */
   async tell(): Promise<boolean> {
-    const { clock, logger } = this.#parts
+    const { clock, logger } = this.#deps
     const findings = this.#findings()
     if (findings.length === 0) return true
     for (let tries = 1; ; tries++) {
@@ -141,13 +141,13 @@ export class ReplicaEvidence {
 
   /** Whether the metadata places this node's replica in the directory. */
   #isIn(image: PartitionImage, directoryId: string): boolean {
-    return knownDirectory(image, this.#parts.nodeId) === directoryId
+    return knownDirectory(image, this.#deps.nodeId) === directoryId
   }
 
   #findings(): Finding[] {
-    const { nodeId, find } = this.#parts
+    const { nodeId, find } = this.#deps
     const findings: Finding[] = []
-    for (const topic of this.#parts.image().topics.values()) {
+    for (const topic of this.#deps.image().topics.values()) {
       for (const image of topic.partitions) {
         if (!image.replicas.includes(nodeId)) continue
         const replica = find(topic.id, image.index)
@@ -162,14 +162,14 @@ export class ReplicaEvidence {
   /** A log that could not be opened is not missing; that failure is reported where it occurs. */
   #absence(topic: TopicImage, image: PartitionImage): Finding | undefined {
     if (!this.isAwaited(topic, image)) return undefined
-    const [gone = ''] = this.#parts.directories.goneIds
-    const directoryId = this.#parts.store.isMissing(topic.name, image.index) ? '' : gone
+    const [gone = ''] = this.#deps.directories.goneIds
+    const directoryId = this.#deps.store.isMissing(topic.name, image.index) ? '' : gone
     return { topic, image, replica: undefined, state: 'missing', directoryId }
   }
 
   #flawOf(topic: TopicImage, image: PartitionImage, replica: Partition): Finding | undefined {
     const path = parentOf(replica.log.directory)
-    const directoryId = this.#parts.directories.ids.get(path) ?? ''
+    const directoryId = this.#deps.directories.ids.get(path) ?? ''
     const isPlaced = directoryId === '' || this.#isIn(image, directoryId)
     const state = this.#stateOf(image, replica)
     if (state === 'whole' && isPlaced && replica.log.cutBytes === 0) return undefined
@@ -177,7 +177,7 @@ export class ReplicaEvidence {
   }
 
   #stateOf(image: PartitionImage, { topic, index, log }: Partition): ReplicaState {
-    const { store, directories } = this.#parts
+    const { store, directories } = this.#deps
     const path = parentOf(log.directory)
     return stateOfLog(image, this.#facts, {
       directoryId: directories.ids.get(path) ?? '',
@@ -190,8 +190,8 @@ export class ReplicaEvidence {
 
   /** Returns the reason for a retry, or undefined if the controller accepted the report. */
   async #tryTelling(findings: readonly Finding[]): Promise<string | undefined> {
-    const { controller, nodeId: brokerId } = this.#parts
-    const brokerEpoch = this.#parts.brokerEpoch()
+    const { controller, nodeId: brokerId } = this.#deps
+    const brokerEpoch = this.#deps.brokerEpoch()
     try {
       for (const groups of inReports(findings)) {
         const report = { brokerId, brokerEpoch, groups }
@@ -227,19 +227,19 @@ export class ReplicaEvidence {
   }
 
   async #tellOne({ topic, image }: Finding, reason: Failure['reason']): Promise<void> {
-    const { controller, nodeId: brokerId } = this.#parts
+    const { controller, nodeId: brokerId } = this.#deps
     const failure = { topicId: topic.id, partitionIndex: image.index, leaderEpoch: -1, reason }
-    const brokerEpoch = this.#parts.brokerEpoch()
+    const brokerEpoch = this.#deps.brokerEpoch()
     await controller.ask(reportFailedReplica, failureReport(failure, brokerId, brokerEpoch))
   }
 
   #latest({ topic, image }: Finding): PartitionImage | undefined {
-    return topicById(this.#parts.image(), topic.id)?.partitions[image.index]
+    return topicById(this.#deps.image(), topic.id)?.partitions[image.index]
   }
 
   #isStillCounted(finding: Finding): boolean {
     const latest = this.#latest(finding)
-    return latest !== undefined && isCounted(latest, this.#parts.nodeId)
+    return latest !== undefined && isCounted(latest, this.#deps.nodeId)
   }
 
   async #onHeard(findings: readonly Finding[]): Promise<void> {
@@ -276,12 +276,12 @@ export class ReplicaEvidence {
     const names = findings
       .slice(0, NAMED_MAX)
       .map(({ topic, image }) => `${topic.name}:${image.index}`)
-    this.#parts.logger[level](message, { count: findings.length, partitions: names.join(',') })
+    this.#deps.logger[level](message, { count: findings.length, partitions: names.join(',') })
   }
 
   /** Schedules a directory report for a log that was created or found after the first report. */
   place(replica: Partition, image: PartitionImage): void {
-    const id = this.#parts.directories.ids.get(parentOf(replica.log.directory))
+    const id = this.#deps.directories.ids.get(parentOf(replica.log.directory))
     if (id === undefined || this.#isIn(image, id)) return
     this.#unplaced.add(replica)
     this.#tellPlacesLater()
@@ -289,7 +289,7 @@ export class ReplicaEvidence {
 
   #tellPlacesLater(): void {
     if (this.#isClosed) return
-    this.#timer ??= this.#parts.clock.after(PLACES_AFTER_MS, () => {
+    this.#timer ??= this.#deps.clock.after(PLACES_AFTER_MS, () => {
       void this.#tellPlaces().finally(() => {
         this.#timer = undefined
         if (this.#unplaced.size > 0) this.#tellPlacesLater()
@@ -302,15 +302,15 @@ export class ReplicaEvidence {
     const replicas = [...this.#unplaced].filter(({ state }) => state !== 'closed')
     this.#unplaced.clear()
     const findings = replicas.flatMap((replica): Finding[] => {
-      const topic = topicById(this.#parts.image(), replica.topicId)
+      const topic = topicById(this.#deps.image(), replica.topicId)
       const image = topic?.partitions[replica.index]
-      const directoryId = this.#parts.directories.ids.get(parentOf(replica.log.directory))
+      const directoryId = this.#deps.directories.ids.get(parentOf(replica.log.directory))
       if (topic === undefined || image === undefined || directoryId === undefined) return []
       return [{ topic, image, replica, state: 'whole', directoryId }]
     })
     const reason = await this.#tryTelling(findings)
     if (reason === undefined || this.#isClosed) return
-    this.#parts.logger.info('The controller did not hear where new logs lie.', { reason })
+    this.#deps.logger.info('The controller did not hear where new logs lie.', { reason })
   }
 
   close(): void {

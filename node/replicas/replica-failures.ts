@@ -39,7 +39,7 @@ interface Waiting {
   readonly resolve: (isHeard: boolean) => void
 }
 
-export interface ReplicaFailuresParts {
+export interface ReplicaFailuresDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
@@ -49,7 +49,7 @@ export interface ReplicaFailuresParts {
 }
 
 export class ReplicaFailures {
-  readonly #parts: ReplicaFailuresParts
+  readonly #deps: ReplicaFailuresDeps
   /** The latest report of each replica. */
   readonly #waiting = new Map<string, Waiting>()
   #timer: Timer | undefined
@@ -57,8 +57,8 @@ export class ReplicaFailures {
   #isTelling = false
   #isClosed = false
 
-  constructor(parts: ReplicaFailuresParts) {
-    this.#parts = parts
+  constructor(deps: ReplicaFailuresDeps) {
+    this.#deps = deps
   }
 
   /**
@@ -77,7 +77,7 @@ export class ReplicaFailures {
   /** Sends pending reports immediately, for example after this node has registered. */
   tell(): void {
     if (this.#isTelling || this.#isClosed || this.#waiting.size === 0) return
-    if (this.#parts.brokerEpoch() < 0) return
+    if (this.#deps.brokerEpoch() < 0) return
     this.#timer?.cancel()
     this.#timer = undefined
     this.#isTelling = true
@@ -86,7 +86,7 @@ export class ReplicaFailures {
       if (isAllHeard) this.#backoff.reset()
       const delayMs = isAllHeard ? 0 : this.#backoff.next()
       if (this.#waiting.size === 0 || this.#isClosed) return
-      this.#timer = this.#parts.clock.after(delayMs, () => this.tell())
+      this.#timer = this.#deps.clock.after(delayMs, () => this.tell())
     })
   }
 
@@ -110,8 +110,8 @@ export class ReplicaFailures {
   }
 
   async #tellOne(failure: Failure): Promise<number> {
-    const { nodeId: brokerId, controller, logger } = this.#parts
-    const brokerEpoch = this.#parts.brokerEpoch()
+    const { nodeId: brokerId, controller, logger } = this.#deps
+    const brokerEpoch = this.#deps.brokerEpoch()
     try {
       const report = failureReport(failure, brokerId, brokerEpoch)
       return (await controller.ask(reportFailedReplica, report)).errorCode

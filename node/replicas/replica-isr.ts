@@ -20,7 +20,7 @@ import { REQUEST_TIMED_OUT } from '../../wire/errors.ts'
 const CHANGES_PER_REQUEST = 250
 const RECOVERED = 0
 
-export interface ControllerIsrParts {
+export interface ControllerIsrDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
@@ -35,13 +35,13 @@ interface Waiting {
 }
 
 export class ControllerIsr implements IsrPort {
-  readonly #parts: ControllerIsrParts
+  readonly #deps: ControllerIsrDeps
   #waiting: Waiting[] = []
   #isScheduled = false
   #isAsking = false
 
-  constructor(parts: ControllerIsrParts) {
-    this.#parts = parts
+  constructor(deps: ControllerIsrDeps) {
+    this.#deps = deps
   }
 
   alterPartition(change: IsrChange): Promise<IsrVerdict> {
@@ -54,7 +54,7 @@ export class ControllerIsr implements IsrPort {
   #schedule(): void {
     if (this.#isScheduled || this.#isAsking || this.#waiting.length === 0) return
     this.#isScheduled = true
-    this.#parts.clock.soon(() => {
+    this.#deps.clock.soon(() => {
       this.#isScheduled = false
       void this.#ask(this.#waiting.splice(0, CHANGES_PER_REQUEST))
     })
@@ -65,7 +65,7 @@ export class ControllerIsr implements IsrPort {
     this.#isAsking = true
     const changes = asked.map(({ change }) => change)
     const verdicts = await this.#verdicts(changes)
-    sayLeaving(this.#parts.logger, changes, verdicts)
+    sayLeaving(this.#deps.logger, changes, verdicts)
     this.#isAsking = false
     asked.forEach(({ resolve }, i) => {
       resolve(verdicts[i]!)
@@ -75,7 +75,7 @@ export class ControllerIsr implements IsrPort {
 
   async #verdicts(changes: readonly IsrChange[]): Promise<IsrVerdict[]> {
     try {
-      const answer = await this.#parts.controller.ask(alterPartition, this.#request(changes))
+      const answer = await this.#deps.controller.ask(alterPartition, this.#request(changes))
       if (answer.errorCode !== 0) {
         // For example a stale broker epoch, which the next image corrects.
         return changes.map(() => refused(REQUEST_TIMED_OUT))
@@ -93,7 +93,7 @@ export class ControllerIsr implements IsrPort {
       )
     } catch (error) {
       // Without a response the outcome is unknown, so the change is retried.
-      this.#parts.logger.debug('The controller did not answer a change of in-sync sets.', {
+      this.#deps.logger.debug('The controller did not answer a change of in-sync sets.', {
         error: error instanceof Error ? error.message : String(error),
       })
       return changes.map(() => refused(REQUEST_TIMED_OUT))
@@ -121,8 +121,8 @@ export class ControllerIsr implements IsrPort {
       })
     }
     return {
-      brokerId: this.#parts.nodeId,
-      brokerEpoch: this.#parts.brokerEpoch(),
+      brokerId: this.#deps.nodeId,
+      brokerEpoch: this.#deps.brokerEpoch(),
       topics: [...topics].map(([topicId, partitions]) => ({ topicId, partitions })),
     }
   }

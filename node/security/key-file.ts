@@ -5,10 +5,10 @@ import { UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Vault } from '../../security/vault.ts'
 
-const LOOK_AGAIN_MS = 10_000
+const POLL_AGAIN_MS = 10_000
 
 export class KeyFile {
-  readonly #parts: { readonly disk: Disk; readonly clock: Clock; readonly logger: Logger }
+  readonly #deps: { readonly disk: Disk; readonly clock: Clock; readonly logger: Logger }
   readonly #path: string
   #vault: Vault
   #modifiedMs: number
@@ -17,23 +17,23 @@ export class KeyFile {
   /** Throws UserError if the file is missing or invalid. */
   constructor(
     path: string,
-    parts: { readonly disk: Disk; readonly clock: Clock; readonly logger: Logger },
+    deps: { readonly disk: Disk; readonly clock: Clock; readonly logger: Logger },
   ) {
-    this.#parts = parts
+    this.#deps = deps
     this.#path = path
-    if (!parts.disk.exists(path)) {
+    if (!deps.disk.exists(path)) {
       throw new UserError(`secrets.key.file: there is no file ${path}: openssl rand -base64 32`)
     }
-    this.#modifiedMs = parts.disk.modifiedMs(path)
+    this.#modifiedMs = deps.disk.modifiedMs(path)
     this.#vault = this.#read()
-    this.#lookedAtMs = parts.clock.monotonicMs()
+    this.#lookedAtMs = deps.clock.monotonicMs()
   }
 
   /** Keeps the previous keys if the file cannot be read. */
   current(): Vault {
-    const { clock, disk, logger } = this.#parts
+    const { clock, disk, logger } = this.#deps
     const nowMs = clock.monotonicMs()
-    if (nowMs - this.#lookedAtMs < LOOK_AGAIN_MS) return this.#vault
+    if (nowMs - this.#lookedAtMs < POLL_AGAIN_MS) return this.#vault
     this.#lookedAtMs = nowMs
     try {
       const modifiedMs = disk.modifiedMs(this.#path)
@@ -50,6 +50,6 @@ export class KeyFile {
   }
 
   #read(): Vault {
-    return new Vault(this.#parts.disk.readFile(this.#path).toString())
+    return new Vault(this.#deps.disk.readFile(this.#path).toString())
   }
 }

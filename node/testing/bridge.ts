@@ -4,7 +4,7 @@
  */
 import type { Connection, ConnectionHandler, Listener, Network } from '../../base/network.ts'
 
-export interface BridgeParts {
+export interface BridgeDeps {
   readonly real: Network
   /** The network of a simulated host outside the cluster. */
   readonly inside: Network
@@ -20,13 +20,13 @@ const CONNECT_TIMEOUT_MS = 5000
 const QUEUED_BYTES_MAX = 1024 * 1024
 
 export class Bridge {
-  readonly #parts: BridgeParts
+  readonly #deps: BridgeDeps
   readonly #pipes = new Set<Pipe>()
   #listener: Listener | undefined
   #port = 0
 
-  constructor(parts: BridgeParts) {
-    this.#parts = parts
+  constructor(deps: BridgeDeps) {
+    this.#deps = deps
   }
 
   /** Stays the same after the first `open`. */
@@ -35,8 +35,8 @@ export class Bridge {
   }
 
   async open(): Promise<void> {
-    this.#listener = await this.#parts.real.listen({ host: HOST, port: this.#port }, (outside) => {
-      const pipe = new Pipe(this.#parts, outside, () => this.#pipes.delete(pipe))
+    this.#listener = await this.#deps.real.listen({ host: HOST, port: this.#port }, (outside) => {
+      const pipe = new Pipe(this.#deps, outside, () => this.#pipes.delete(pipe))
       this.#pipes.add(pipe)
       return pipe.outer
     })
@@ -54,7 +54,7 @@ export class Bridge {
 class Pipe {
   /** The handler of the real connection. */
   readonly outer: ConnectionHandler
-  readonly #parts: BridgeParts
+  readonly #deps: BridgeDeps
   readonly #outside: Connection
   readonly #onEnd: () => void
   #inside: Connection | undefined
@@ -62,8 +62,8 @@ class Pipe {
   #early: Buffer[] = []
   #isOver = false
 
-  constructor(parts: BridgeParts, outside: Connection, onEnd: () => void) {
-    this.#parts = parts
+  constructor(deps: BridgeDeps, outside: Connection, onEnd: () => void) {
+    this.#deps = deps
     this.#outside = outside
     this.#onEnd = onEnd
     this.outer = {
@@ -71,10 +71,10 @@ class Pipe {
       onDrain: () => this.#inside?.resume(),
       onClose: () => this.#end(),
     }
-    const { host, port } = parts.target
+    const { host, port } = deps.target
     const options = { host, port, timeoutMs: CONNECT_TIMEOUT_MS }
-    parts.inside.connect(options, (inside) => this.#connected(inside)).catch(() => this.break())
-    parts.wake()
+    deps.inside.connect(options, (inside) => this.#connected(inside)).catch(() => this.break())
+    deps.wake()
   }
 
   break(): void {
@@ -103,7 +103,7 @@ class Pipe {
       this.#inside.write([bytes])
       if (this.#inside.queuedBytes() > QUEUED_BYTES_MAX) this.#outside.pause()
     }
-    this.#parts.wake()
+    this.#deps.wake()
   }
 
   #fromInside(bytes: Buffer): void {
@@ -116,6 +116,6 @@ class Pipe {
     this.#isOver = true
     this.#inside?.destroy()
     this.#onEnd()
-    this.#parts.wake()
+    this.#deps.wake()
   }
 }

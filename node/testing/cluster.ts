@@ -97,8 +97,8 @@ export class TestCluster {
       settings[name] = String(value)
     }
     this.nodes = names.map((name, at) => {
-      const parts = { id: at + 1, name, world: this.#world, pump: this.#pump, settings }
-      return new TestNode({ ...parts, folder: directory && `${directory}/${name}` })
+      const deps = { id: at + 1, name, world: this.#world, pump: this.#pump, settings }
+      return new TestNode({ ...deps, folder: directory && `${directory}/${name}` })
     })
   }
 
@@ -149,7 +149,7 @@ export class TestCluster {
   }
 }
 
-interface TestNodeParts {
+interface TestNodeDeps {
   readonly id: number
   readonly name: string
   readonly world: SimWorld
@@ -162,18 +162,18 @@ interface TestNodeParts {
 export class TestNode {
   readonly id: number
   readonly name: string
-  readonly #parts: TestNodeParts
+  readonly #deps: TestNodeDeps
   readonly #host: SimHost
   readonly #bridge: Bridge
   /** The disk of the running process. */
   #folderDisk: FolderDisk | undefined
   #failure: unknown
 
-  constructor(parts: TestNodeParts) {
-    const { id, name, world, pump } = parts
+  constructor(deps: TestNodeDeps) {
+    const { id, name, world, pump } = deps
     this.id = id
     this.name = name
-    this.#parts = parts
+    this.#deps = deps
     this.#host = world.host(name)
     this.#bridge = new Bridge({
       real: realNetwork,
@@ -202,7 +202,7 @@ export class TestNode {
     this.#folderDisk = undefined
     await disk?.end()
     await this.#bridge.close()
-    this.#parts.pump.wake()
+    this.#deps.pump.wake()
   }
 
   /** Restarts a killed node from its disk. Resolves when it serves clients. */
@@ -210,7 +210,7 @@ export class TestNode {
     assert(!this.isRunning, 'a node runs once')
     await this.#bridge.open()
     const serves = this.boot()
-    this.#parts.pump.wake()
+    this.#deps.pump.wake()
     await serves
   }
 
@@ -221,7 +221,7 @@ export class TestNode {
 
   resume(): void {
     this.#host.thaw()
-    this.#parts.pump.wake()
+    this.#deps.pump.wake()
   }
 
   /** Returns the node's log lines so far. */
@@ -261,7 +261,7 @@ export class TestNode {
   }
 
   #makeDisk(): FolderDisk | undefined {
-    const { folder, pump } = this.#parts
+    const { folder, pump } = this.#deps
     if (folder === undefined) return undefined
     const tell = (settle: () => void) => {
       this.#host.disk.tell(settle) // deferred while the process is paused
@@ -271,7 +271,7 @@ export class TestNode {
   }
 
   #settings() {
-    const { id, name, settings } = this.#parts
+    const { id, name, settings } = this.#deps
     return loadSettings({
       profile: 'test',
       flags: {

@@ -12,7 +12,7 @@ import type {
   RemovalOptions,
 } from '../../base/disk.ts'
 
-export interface FolderDiskParts {
+export interface FolderDiskDeps {
   readonly disk: Disk
   /** The absolute path that serves as the machine's '/'. */
   readonly folder: string
@@ -21,14 +21,14 @@ export interface FolderDiskParts {
 }
 
 export class FolderDisk implements Disk {
-  readonly #parts: FolderDiskParts
+  readonly #deps: FolderDiskDeps
   readonly #calls = new Set<Promise<unknown>>()
   readonly #files = new Set<DiskFile>()
   readonly #locks = new Set<DiskLock>()
   #hasEnded = false
 
-  constructor(parts: FolderDiskParts) {
-    this.#parts = parts
+  constructor(deps: FolderDiskDeps) {
+    this.#deps = deps
   }
 
   /** Closes the files and releases the locks of a process that has ended. */
@@ -42,53 +42,53 @@ export class FolderDisk implements Disk {
   }
 
   open(path: string, mode: 'read' | 'write' | 'new'): DiskFile {
-    const file = this.#parts.disk.open(this.#at(path), mode)
+    const file = this.#deps.disk.open(this.#at(path), mode)
     this.#files.add(file)
     return this.#wrapped(path, file)
   }
 
   exists(path: string): boolean {
-    return this.#parts.disk.exists(this.#at(path))
+    return this.#deps.disk.exists(this.#at(path))
   }
 
   sizeOf(path: string): number {
-    return this.#parts.disk.sizeOf(this.#at(path))
+    return this.#deps.disk.sizeOf(this.#at(path))
   }
 
   modifiedMs(path: string): number {
-    return this.#parts.disk.modifiedMs(this.#at(path))
+    return this.#deps.disk.modifiedMs(this.#at(path))
   }
 
   list(directory: string): DiskEntry[] {
-    return this.#parts.disk.list(this.#at(directory))
+    return this.#deps.disk.list(this.#at(directory))
   }
 
   makeDirectory(path: string): void {
-    if (!this.#hasEnded) this.#parts.disk.makeDirectory(this.#at(path))
+    if (!this.#hasEnded) this.#deps.disk.makeDirectory(this.#at(path))
   }
 
   rename(from: string, to: string): void {
-    if (!this.#hasEnded) this.#parts.disk.rename(this.#at(from), this.#at(to))
+    if (!this.#hasEnded) this.#deps.disk.rename(this.#at(from), this.#at(to))
   }
 
   remove(path: string, options?: RemovalOptions): Promise<void> {
-    return this.#call(() => this.#parts.disk.remove(this.#at(path), options))
+    return this.#call(() => this.#deps.disk.remove(this.#at(path), options))
   }
 
   removeDirectory(path: string): Promise<void> {
-    return this.#call(() => this.#parts.disk.removeDirectory(this.#at(path)))
+    return this.#call(() => this.#deps.disk.removeDirectory(this.#at(path)))
   }
 
   syncDirectory(path: string): Promise<void> {
-    return this.#call(() => this.#parts.disk.syncDirectory(this.#at(path)))
+    return this.#call(() => this.#deps.disk.syncDirectory(this.#at(path)))
   }
 
   space(path: string): Promise<DiskSpace> {
-    return this.#call(() => this.#parts.disk.space(this.#at(path)))
+    return this.#call(() => this.#deps.disk.space(this.#at(path)))
   }
 
   lock(path: string): DiskLock | undefined {
-    const lock = this.#parts.disk.lock(this.#at(path))
+    const lock = this.#deps.disk.lock(this.#at(path))
     if (lock === undefined) return undefined
     this.#locks.add(lock)
     return {
@@ -99,15 +99,15 @@ export class FolderDisk implements Disk {
   }
 
   readFile(path: string): Buffer {
-    return this.#parts.disk.readFile(this.#at(path))
+    return this.#deps.disk.readFile(this.#at(path))
   }
 
   replaceFile(path: string, content: Uint8Array): Promise<void> {
-    return this.#call(() => this.#parts.disk.replaceFile(this.#at(path), content))
+    return this.#call(() => this.#deps.disk.replaceFile(this.#at(path), content))
   }
 
   #at(path: string): string {
-    return `${this.#parts.folder}/${path}`
+    return `${this.#deps.folder}/${path}`
   }
 
   /** Never settles if the process ends in the meantime. */
@@ -118,7 +118,7 @@ export class FolderDisk implements Disk {
       this.#calls.add(call)
       const back = (settle: () => void) => {
         this.#calls.delete(call)
-        if (!this.#hasEnded) this.#parts.tell(settle)
+        if (!this.#hasEnded) this.#deps.tell(settle)
       }
       call.then(
         (value) => back(() => resolve(value)),

@@ -1,16 +1,16 @@
 /** The fetchers of a node: one for each leader from which it replicates partitions. */
 import { assert } from '../../base/assert.ts'
 import type { Partition } from '../partition.ts'
-import { Fetcher, type FetcherParts } from './fetcher.ts'
+import { Fetcher, type FetcherDeps } from './fetcher.ts'
 
 export class Fetchers {
-  readonly #parts: FetcherParts
+  readonly #deps: FetcherDeps
   /** Keyed by the leader's node ID. */
   readonly #fetchers = new Map<number, Fetcher>()
   readonly #of = new Map<Partition, Fetcher>()
 
-  constructor(parts: FetcherParts) {
-    this.#parts = parts
+  constructor(deps: FetcherDeps) {
+    this.#deps = deps
   }
 
   /** Follows the present leader of the partition, if that is another node. */
@@ -18,8 +18,8 @@ export class Fetchers {
     const { leaderId, state } = partition
     const isFollower =
       leaderId >= 0 &&
-      leaderId !== this.#parts.nodeId &&
-      partition.replicas.includes(this.#parts.nodeId) &&
+      leaderId !== this.#deps.nodeId &&
+      partition.replicas.includes(this.#deps.nodeId) &&
       state !== 'failed' &&
       state !== 'closed'
     const before = this.#of.get(partition)
@@ -30,7 +30,7 @@ export class Fetchers {
     if (!isFollower) return
     let fetcher = this.#fetchers.get(leaderId)
     if (fetcher === undefined) {
-      fetcher = new Fetcher(leaderId, this.#parts)
+      fetcher = new Fetcher(leaderId, this.#deps)
       this.#fetchers.set(leaderId, fetcher)
     }
     assert(fetcher.leaderId === partition.leaderId, 'a partition follows its leader')

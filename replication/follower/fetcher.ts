@@ -30,7 +30,7 @@ const RETRY_MS = 500
 /** Limits the work per message, because the leader handles each message synchronously. */
 const SUBSCRIPTIONS_PER_MESSAGE = 250
 
-export interface FetcherParts {
+export interface FetcherDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly turn: Turn
@@ -65,7 +65,7 @@ class FetchStream implements RpcStreamHandler {
 export class Fetcher implements LeaderSink, Flushable {
   queued = false
   readonly leaderId: number
-  readonly #parts: FetcherParts
+  readonly #deps: FetcherDeps
   readonly #followed = new Map<Partition, Followed>()
   readonly #byHandle = new Map<number, Followed>()
   readonly #writer = new MessageWriter()
@@ -83,10 +83,10 @@ export class Fetcher implements LeaderSink, Flushable {
   #retryTimer: Timer | undefined
   #isClosed = false
 
-  constructor(leaderId: number, parts: FetcherParts) {
-    assert(leaderId >= 0 && leaderId !== parts.nodeId, 'a node follows others')
+  constructor(leaderId: number, deps: FetcherDeps) {
+    assert(leaderId >= 0 && leaderId !== deps.nodeId, 'a node follows others')
     this.leaderId = leaderId
-    this.#parts = parts
+    this.#deps = deps
   }
 
   get size(): number {
@@ -149,7 +149,7 @@ export class Fetcher implements LeaderSink, Flushable {
   retryLater(followed: Followed): void {
     this.#retries.add(followed)
     if (this.#retryTimer !== undefined || this.#isClosed) return
-    this.#retryTimer = this.#parts.clock.after(RETRY_MS, () => {
+    this.#retryTimer = this.#deps.clock.after(RETRY_MS, () => {
       this.#retryTimer = undefined
       const due = [...this.#retries]
       this.#retries.clear()
@@ -167,7 +167,7 @@ export class Fetcher implements LeaderSink, Flushable {
   }
 
   #wake(): void {
-    if (!this.queued && !this.#isClosed) this.#parts.turn.connections(this)
+    if (!this.queued && !this.#isClosed) this.#deps.turn.connections(this)
   }
 
   #connect(): void {
@@ -176,9 +176,9 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#dealtWithBytes = 0
     this.#toldBytes = 0
     // Without a broker epoch, the leader could not tell this process from its predecessor.
-    const isKnown = this.#parts.brokerEpoch() >= 0
+    const isKnown = this.#deps.brokerEpoch() >= 0
     const handler = new FetchStream(this)
-    handler.stream = isKnown ? this.#parts.transport.open(this.leaderId, handler) : undefined
+    handler.stream = isKnown ? this.#deps.transport.open(this.leaderId, handler) : undefined
     if (handler.stream === undefined) {
       this.#connectLater()
       return
@@ -192,14 +192,14 @@ export class Fetcher implements LeaderSink, Flushable {
   }
 
   #sayHello(): void {
-    const brokerEpoch = this.#parts.brokerEpoch()
+    const brokerEpoch = this.#deps.brokerEpoch()
     this.#toldBrokerEpoch = brokerEpoch
-    this.#writer.hello(this.#parts.nodeId, brokerEpoch, this.#streamCount)
+    this.#writer.hello(this.#deps.nodeId, brokerEpoch, this.#streamCount)
   }
 
   #connectLater(): void {
     if (this.#isClosed || this.#timer !== undefined) return
-    this.#timer = this.#parts.clock.after(this.#backoff.next(), () => {
+    this.#timer = this.#deps.clock.after(this.#backoff.next(), () => {
       this.#timer = undefined
       this.#connect()
     })
@@ -226,7 +226,7 @@ export class Fetcher implements LeaderSink, Flushable {
   onStreamClose(stream: FetchStream, error: RpcError | undefined): void {
     if (this.#stream !== stream) return // this end has ended it
     this.#stream = undefined
-    this.#parts.logger.debug('The stream to a leader has ended.', {
+    this.#deps.logger.debug('The stream to a leader has ended.', {
       leader: this.leaderId,
       error: error?.message,
     })
@@ -237,7 +237,7 @@ export class Fetcher implements LeaderSink, Flushable {
 
   onStreamMessage(stream: FetchStream, message: Buffer): void {
     if (this.#stream !== stream) return
-    const { probe, logger } = this.#parts
+    const { probe, logger } = this.#deps
     probe.received(this.leaderId, message.length)
     this.#backoff.reset()
     try {
@@ -290,9 +290,9 @@ export class Fetcher implements LeaderSink, Flushable {
   #onAppendError(followed: Followed, error: unknown): void {
     if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
     const { topic, index, state } = followed.partition
-    this.#parts.probe.fetchErrors++
+    this.#deps.probe.fetchErrors++
     if (state === 'failed') return // reported, and removed from here
-    this.#parts.logger.warn('Records of a leader were not taken; they are fetched again.', {
+    this.#deps.logger.warn('Records of a leader were not taken; they are fetched again.', {
       topic,
       partition: index,
       leader: this.leaderId,
@@ -313,7 +313,7 @@ export class Fetcher implements LeaderSink, Flushable {
       followed.onOutOfRange(logStartOffset, logEndOffset)
       return
     }
-    this.#parts.probe.fetchErrors++
+    this.#deps.probe.fetchErrors++
     this.retryLater(followed)
   }
 
@@ -342,7 +342,7 @@ export class Fetcher implements LeaderSink, Flushable {
     const stream = this.#stream?.stream
     if (stream === undefined || this.#isClosed) return
     // There is no broker epoch while an unregistered broker is registering again.
-    const brokerEpoch = this.#parts.brokerEpoch()
+    const brokerEpoch = this.#deps.brokerEpoch()
     if (brokerEpoch >= 0 && brokerEpoch !== this.#toldBrokerEpoch) this.#sayHello()
     let subscriptionsLeft = SUBSCRIPTIONS_PER_MESSAGE
     for (const followed of listed) {
@@ -358,12 +358,12 @@ export class Fetcher implements LeaderSink, Flushable {
       else if (followed.handle === 0) this.#subscribe(followed)
       else if (!isToBeMended) {
         const { position, log } = partition
-        this.#parts.probe.acknowledgements++
+        this.#deps.probe.acknowledgements++
         this.#writer.position(followed.handle, position, log.savedLogStart)
       }
     }
     // Send the rest later, so that the event loops of both nodes get a turn in between.
-    if (this.#listed.length > 0) this.#parts.clock.soon(() => this.#wake())
+    if (this.#listed.length > 0) this.#deps.clock.soon(() => this.#wake())
     const isDue = this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES
     if (this.#writer.isEmpty && !isDue) return
     assert(this.#dealtWithBytes >= this.#toldBytes, 'no more is told than was dealt with')

@@ -8,7 +8,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { PartitionParts } from '../role.ts'
+import type { PartitionDeps } from '../role.ts'
 import type { EndOwner } from './truncation.ts'
 
 /** Delay between attempts to copy the records. */
@@ -16,7 +16,7 @@ const COPY_AGAIN_MS = 5000
 
 export class Objection {
   readonly #owner: EndOwner
-  readonly #parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>
+  readonly #deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>
   /** The epoch for which an objection is in flight. */
   #askedEpoch = -1
   /** The epoch for which the controller has no better leader. */
@@ -27,9 +27,9 @@ export class Objection {
   /** The epoch in which there was no disk space for a copy. */
   #fullEpoch = -1
 
-  constructor(owner: EndOwner, parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>) {
+  constructor(owner: EndOwner, deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>) {
     this.#owner = owner
-    this.#parts = parts
+    this.#deps = deps
   }
 
   /** The records could not be copied, so the replica stays offline. */
@@ -63,9 +63,9 @@ export class Objection {
     const { leaderEpoch } = this.#owner
     if (this.#askedEpoch === leaderEpoch) return false
     this.#askedEpoch = leaderEpoch
-    this.#parts.probe.objections++
+    this.#deps.probe.objections++
     const message = 'A leader lacks committed records: the controller is asked for another one.'
-    this.#parts.logger.warn(message, this.#fields(offset))
+    this.#deps.logger.warn(message, this.#fields(offset))
     const isRefused = await this.#owner.objectToLeader()
     if (this.#askedEpoch === leaderEpoch) this.#askedEpoch = -1
     if (isRefused) this.#refusedEpoch = leaderEpoch
@@ -76,17 +76,17 @@ export class Objection {
     const { log, leaderEpoch } = this.#owner
     const from = Math.max(offset, log.logStartOffset)
     if (from >= log.logEndOffset) return true
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs < this.#copyAtMs) return false
     const fields = { ...this.#fields(offset), endOffset: log.logEndOffset }
     try {
-      const copy = await log.copyAside(from, () => this.#isStill(leaderEpoch))
+      const copy = await log.copyToQuarantine(from, () => this.#isStill(leaderEpoch))
       if (copy === undefined) return false
       this.#fullEpoch = -1
       this.#copyAtMs = Number.NEGATIVE_INFINITY
-      this.#parts.probe.copiesAside++
+      this.#deps.probe.copiesAside++
       const message = 'Committed records that the leader lacks are cut here; a copy is set aside.'
-      this.#parts.logger.error(message, { ...fields, folder: copy.directory })
+      this.#deps.logger.error(message, { ...fields, folder: copy.directory })
       return this.#isStill(leaderEpoch)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
@@ -102,7 +102,7 @@ export class Objection {
     const message =
       'A replica is out of service: committed records that its leader lacks can not be copied ' +
       'before they are cut. Make room on the disk; it goes on by itself.'
-    this.#parts.logger.error(message, { ...fields, error: error.message })
+    this.#deps.logger.error(message, { ...fields, error: error.message })
   }
 
   #fields(offset: number) {

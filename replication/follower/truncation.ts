@@ -10,7 +10,7 @@ import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { Impairment } from '../impairment.ts'
-import type { PartitionParts, ReplicaState } from '../role.ts'
+import type { PartitionDeps, ReplicaState } from '../role.ts'
 import type { Watermark } from '../watermark.ts'
 import { Objection } from './objection.ts'
 
@@ -43,7 +43,7 @@ export interface EndOwner {
 export class LogEnd {
   readonly #owner: EndOwner
   readonly #impairment: Impairment
-  readonly #parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>
+  readonly #deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>
   readonly #objection: Objection
   /** Number of truncations in progress. */
   #changes = 0
@@ -52,12 +52,12 @@ export class LogEnd {
   constructor(
     owner: EndOwner,
     impairment: Impairment,
-    parts: Pick<PartitionParts, 'logger' | 'probe' | 'clock'>,
+    deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>,
   ) {
     this.#owner = owner
     this.#impairment = impairment
-    this.#parts = parts
-    this.#objection = new Objection(owner, parts)
+    this.#deps = deps
+    this.#objection = new Objection(owner, deps)
   }
 
   /** Truncation is blocked, because there is no disk space to quarantine committed records. */
@@ -114,14 +114,14 @@ export class LogEnd {
     const message =
       'A replica begins anew: it was away for longer than deletions are kept, and may have ' +
       'records that are deleted.'
-    this.#parts.logger.info(message, { topic, partition, endOffset: log.logEndOffset })
+    this.#deps.logger.info(message, { topic, partition, endOffset: log.logEndOffset })
     return this.restartAt(log.logStartOffset)
   }
 
   /** Empties the log and restarts it at `offset`. */
   async restartAt(offset: number): Promise<boolean> {
     assert(offset >= 0, 'an offset of the leader')
-    this.#parts.probe.truncations++
+    this.#deps.probe.truncations++
     this.#say('A log begins anew where that of its leader starts.', offset)
     this.#owner.watermark.cut(offset)
     await this.#change(() => this.#owner.log.truncateFullyAndStartAt(offset))
@@ -130,7 +130,7 @@ export class LogEnd {
 
   #cutAt(offset: number): Promise<void> {
     const { log, watermark } = this.#owner
-    this.#parts.probe.truncations++
+    this.#deps.probe.truncations++
     watermark.cut(offset)
     return this.#change(() => log.truncateTo(Math.max(offset, log.logStartOffset)))
   }
@@ -138,7 +138,7 @@ export class LogEnd {
   #say(message: string, offset: number): void {
     const { topic, index: partition, leaderEpoch, log } = this.#owner
     const { logEndOffset: endOffset } = log
-    this.#parts.logger.info(message, { topic, partition, endOffset, offset, leaderEpoch })
+    this.#deps.logger.info(message, { topic, partition, endOffset, offset, leaderEpoch })
   }
 
   async #change(change: () => Promise<void>): Promise<void> {
@@ -191,7 +191,7 @@ export class LogEnd {
     if (leaderCopy === 'unknown' || !isStill()) return false
     if (leaderCopy === 'corrupt') {
       // A doubtful end is better than none, and the leader may need it for its own repair.
-      if (impairment.damagedFrom !== undefined || impairment.isFrontLost) return false
+      if (impairment.corruptFrom !== undefined || impairment.isFrontLost) return false
       impairment.isEndUncertain = false
       await owner.log.forgetCut()
       return false
@@ -204,10 +204,10 @@ export class LogEnd {
   /** Where the log has to be truncated. Undefined if it cannot be read at the moment. */
   #keptTo(): number | undefined {
     const { log } = this.#owner
-    const { damagedFrom = log.logEndOffset, isFrontLost } = this.#impairment
-    if (isFrontLost || damagedFrom < log.logStartOffset) return NOTHING
+    const { corruptFrom = log.logEndOffset, isFrontLost } = this.#impairment
+    if (isFrontLost || corruptFrom < log.logStartOffset) return NOTHING
     try {
-      const offset = log.trustedEnd(Math.min(damagedFrom, log.logEndOffset))
+      const offset = log.trustedEnd(Math.min(corruptFrom, log.logEndOffset))
       // The leader may have dropped the tombstones and markers that follow the kept records.
       return offset < Math.min(log.tombstonesFrom, log.logEndOffset) ? NOTHING : offset
     } catch (error) {
@@ -219,10 +219,10 @@ export class LogEnd {
   async #dropFrom(offset: number): Promise<void> {
     const impairment = this.#impairment
     const { log, watermark } = this.#owner
-    if (impairment.damagedFrom !== undefined) this.#sayMended(impairment.damagedFrom)
+    if (impairment.corruptFrom !== undefined) this.#sayMended(impairment.corruptFrom)
     await log.truncateTo(Math.max(offset, log.logStartOffset))
     watermark.cut(log.logEndOffset)
-    impairment.damagedFrom = undefined
+    impairment.corruptFrom = undefined
     impairment.isEndUncertain = false
     await log.forgetCut()
   }
@@ -236,14 +236,14 @@ export class LogEnd {
     watermark.cut(0)
     const impairment = this.#impairment
     impairment.isFrontLost = impairment.isEndUncertain = false
-    impairment.damagedFrom = undefined
+    impairment.corruptFrom = undefined
     await log.forgetCut()
   }
 
   #sayMended(offset: number): void {
     const { topic, index: partition, leaderId: leader } = this.#owner
     const message = 'Truncating a corrupt log to fetch it from the leader again'
-    this.#parts.logger.warn(message, { event: 'replica.refetch', topic, partition, leader, offset })
-    this.#parts.probe.repairs++
+    this.#deps.logger.warn(message, { event: 'replica.refetch', topic, partition, leader, offset })
+    this.#deps.probe.repairs++
   }
 }

@@ -48,7 +48,7 @@ export class FormerLeaders {
 }
 
 /** The dependencies of a Hold. */
-export interface HoldParts {
+export interface HoldDeps {
   readonly clock: Clock
   /** How long a former leader may keep serving after this node has learned of its successor. */
   leaseMs?(): number
@@ -62,7 +62,7 @@ export interface HoldParts {
  */
 export class Hold {
   readonly #nodeId: number
-  readonly #parts: HoldParts
+  readonly #deps: HoldDeps
   #predecessors: FormerLeaders | undefined
   /** Former leaders that may still serve deleted records, and until when. */
   #sources: FormerLeaders | undefined
@@ -71,9 +71,9 @@ export class Hold {
   /** The last epoch whose leader this replica knows but in which it had no role. */
   #passedOver = -1
 
-  constructor(nodeId: number, parts: HoldParts) {
+  constructor(nodeId: number, deps: HoldDeps) {
     this.#nodeId = nodeId
-    this.#parts = parts
+    this.#deps = deps
   }
 
   /** The result of the last `check`. */
@@ -102,7 +102,7 @@ export class Hold {
   }
 
   #add(nodeId: number): void {
-    const { leaseMs, clock } = this.#parts
+    const { leaseMs, clock } = this.#deps
     if (leaseMs === undefined) return
     const untilMs = clock.monotonicMs() + leaseMs()
     this.#predecessors ??= new FormerLeaders()
@@ -113,7 +113,7 @@ export class Hold {
 
   /** Called when this process first learns of the partition. */
   begin({ leaderEpoch, replicas }: Pick<Leadership, 'leaderEpoch' | 'replicas'>): void {
-    const { leaseMs, clock } = this.#parts
+    const { leaseMs, clock } = this.#deps
     if (leaseMs === undefined || leaderEpoch === 0 || replicas.length === 1) return
     this.#strangersUntilMs = clock.monotonicMs() + leaseMs() + SURELY_FORGOTTEN_MS
   }
@@ -129,7 +129,7 @@ export class Hold {
    * keeps doing so for a while after its lease expires, even if it is fenced.
    */
   get mayBeRead(): boolean {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs < this.#strangersUntilMs) return true
     if (this.#sources?.mayAnswer(nowMs, () => true) === true) return true
     this.#sources = undefined
@@ -140,8 +140,8 @@ export class Hold {
   check(): boolean {
     const predecessors = this.#predecessors
     if (predecessors === undefined) return false
-    const isServing = (id: number) => id !== this.#nodeId && this.#parts.isServing?.(id) === true
-    if (predecessors.mayAnswer(this.#parts.clock.monotonicMs(), isServing)) return true
+    const isServing = (id: number) => id !== this.#nodeId && this.#deps.isServing?.(id) === true
+    if (predecessors.mayAnswer(this.#deps.clock.monotonicMs(), isServing)) return true
     this.#predecessors = undefined
     return false
   }

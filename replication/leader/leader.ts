@@ -26,7 +26,7 @@ const AWAY_MAX_MS = 1500
 /** Minimum ISR after removing disconnected followers: the leader and one more copy. */
 const TWO = 2
 
-export interface LeaderParts {
+export interface LeaderDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly probe: ReplicationProbe
@@ -73,7 +73,7 @@ export class Leader {
   isUnderMin = false
   readonly #nodeId: number
   readonly #led: Led
-  readonly #parts: LeaderParts
+  readonly #deps: LeaderDeps
   #remotes: readonly RemoteReplica[]
   #isOver = false
   /** The earliest monotonic time for the next proposal or retry. */
@@ -83,7 +83,7 @@ export class Leader {
   #isWatched = false
   #leavers: { readonly nodeId: number; readonly tell: () => void }[] = []
 
-  constructor(term: LeaderTerm, led: Led, parts: LeaderParts) {
+  constructor(term: LeaderTerm, led: Led, deps: LeaderDeps) {
     assert(term.isr.includes(term.nodeId), 'a leader is in its ISR')
     assert(term.replicas.includes(term.nodeId), 'a leader is a replica')
     assert(term.epoch >= 0 && term.startOffset >= 0, 'a term has an epoch and a start')
@@ -93,7 +93,7 @@ export class Leader {
     this.isr = new Isr(term.isr, term.partitionEpoch)
     this.#nodeId = term.nodeId
     this.#led = led
-    this.#parts = parts
+    this.#deps = deps
     this.#remotes = this.#remotesOf(term.replicas, [])
     this.#watchIfNeeded()
   }
@@ -135,7 +135,7 @@ export class Leader {
     replicas: readonly number[],
     known: readonly RemoteReplica[],
   ): readonly RemoteReplica[] {
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     return replicas
       .filter((nodeId) => nodeId !== this.#nodeId)
       .map(
@@ -160,7 +160,7 @@ export class Leader {
     const endOffset = this.#led.logEndOffset
     for (const remote of this.#remotes) {
       if (remote.isAtEnd && remote.position < endOffset) {
-        remote.fallBehind(endOffset, this.#parts.clock.monotonicMs())
+        remote.fallBehind(endOffset, this.#deps.clock.monotonicMs())
         this.#watchIfNeeded()
       }
       remote.feed?.onWritten()
@@ -185,10 +185,10 @@ export class Leader {
 
   detach(remote: RemoteReplica, feed: Feed, isFailed: boolean): void {
     if (remote.feed !== feed) return
-    remote.detach(this.#parts.clock.monotonicMs())
+    remote.detach(this.#deps.clock.monotonicMs())
     remote.isFailed = isFailed
     if (this.#isOver) return
-    if (isFailed) this.#propose(this.#parts.clock.monotonicMs())
+    if (isFailed) this.#propose(this.#deps.clock.monotonicMs())
     this.#watchIfNeeded()
   }
 
@@ -201,7 +201,7 @@ export class Leader {
     if (remote !== undefined) {
       remote.feed?.end(0)
       remote.isFailed = true
-      this.#propose(this.#parts.clock.monotonicMs())
+      this.#propose(this.#deps.clock.monotonicMs())
       this.#watchIfNeeded()
     }
     this.#leavers.push({ nodeId, tell })
@@ -217,7 +217,7 @@ export class Leader {
 
   onPosition(remote: RemoteReplica, position: number, logStartOffset: number): void {
     assert(this.#remotes.includes(remote), 'a replica of now')
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     remote.onPosition(position, logStartOffset, this.#led.logEndOffset, nowMs)
     this.#led.onIsrOrPosition()
     if (!this.isr.counts(remote.nodeId)) {
@@ -257,7 +257,7 @@ export class Leader {
       remote.position >= this.#led.highWatermark &&
       // Deleted records must not reappear if this replica becomes the leader.
       remote.logStartOffset >= this.#led.logStartOffset &&
-      this.#parts.isEligible(remote.nodeId)
+      this.#deps.isEligible(remote.nodeId)
     )
   }
 
@@ -306,7 +306,7 @@ export class Leader {
 
   /** The ISR to propose, or undefined if no change is needed. */
   #wanted(nowMs: number): readonly number[] | undefined {
-    const lagMaxMs = this.#parts.lagMaxMs()
+    const lagMaxMs = this.#deps.lagMaxMs()
     const { committed } = this.isr
     const inSync = committed.filter((nodeId) => {
       const remote = this.remote(nodeId)
@@ -318,7 +318,7 @@ export class Leader {
       .map(({ nodeId }) => nodeId)
     assert(kept.includes(this.#nodeId), 'a leader stays in its ISR')
     if (kept.length === committed.length && joining.length === 0) return undefined
-    const { logger, probe } = this.#parts
+    const { logger, probe } = this.#deps
     if (kept.length < committed.length) probe.isrShrinks++
     if (joining.length > 0) probe.isrExpansions++
     const wanted = [...kept, ...joining]
@@ -349,7 +349,7 @@ export class Leader {
     assert(isr.includes(this.#nodeId), 'a leader asks for an ISR with itself')
     this.#isAsking = true
     const { partitionEpoch, committed } = this.isr
-    const asked = this.#parts.isr.alterPartition({
+    const asked = this.#deps.isr.alterPartition({
       topicId: this.#led.topicId,
       index: this.#led.index,
       leaderEpoch: this.epoch,
@@ -381,8 +381,8 @@ export class Leader {
       this.#watchIfNeeded()
       return
     }
-    this.#parts.probe.isrUpdatesFailed++
-    this.#proposeAtMs = this.#parts.clock.monotonicMs() + PROPOSE_AGAIN_MS
+    this.#deps.probe.isrUpdatesFailed++
+    this.#proposeAtMs = this.#deps.clock.monotonicMs() + PROPOSE_AGAIN_MS
     const next = this.isr.refused(error)
     if (next === 'image') this.#proposeAtMs = Number.POSITIVE_INFINITY
     if (next === 'dropped') {

@@ -14,7 +14,7 @@ import { type Subscribe, TOMBSTONES_SINCE } from '../stream/messages.ts'
 import { FollowerSession } from './session.ts'
 import { Throttle } from './throttle.ts'
 
-export interface ReplicaServiceParts {
+export interface ReplicaServiceDeps {
   readonly clock: Clock
   readonly turn: Turn
   readonly logger: Logger
@@ -41,7 +41,7 @@ export interface Parked {
 const NO_THROTTLES: readonly Throttle[] = []
 
 export class ReplicaService {
-  readonly #parts: ReplicaServiceParts
+  readonly #deps: ReplicaServiceDeps
   /** Total bytes sent to in-sync followers, and the time of the last send. */
   readonly live = { bytes: 0, atMs: Number.NEGATIVE_INFINITY }
   /** Recent reads, shared by the streams to all followers. */
@@ -55,15 +55,15 @@ export class ReplicaService {
   /** Keyed by topic ID and partition index. */
   readonly #parked = new Map<string, Set<Parked>>()
 
-  constructor(parts: ReplicaServiceParts) {
-    this.#parts = parts
-    const rate = () => parts.throttleRate?.() ?? Number.MAX_SAFE_INTEGER
-    this.throttle = new Throttle(parts.clock, rate)
+  constructor(deps: ReplicaServiceDeps) {
+    this.#deps = deps
+    const rate = () => deps.throttleRate?.() ?? Number.MAX_SAFE_INTEGER
+    this.throttle = new Throttle(deps.clock, rate)
   }
 
   /** The throttles that apply to a follower catching up on this partition (KIP-73), if any. */
   throttlesOf(partition: Partition, followerId: number): readonly Throttle[] {
-    const { isThrottled, followerThrottles, clock } = this.#parts
+    const { isThrottled, followerThrottles, clock } = this.#deps
     const isOurs = isThrottled?.(partition) === true
     const { topic, index } = partition
     if (followerThrottles?.isThrottled(topic, index, followerId) !== true) {
@@ -77,8 +77,8 @@ export class ReplicaService {
     return isOurs ? [this.throttle, own] : [own]
   }
 
-  get parts(): ReplicaServiceParts {
-    return this.#parts
+  get deps(): ReplicaServiceDeps {
+    return this.#deps
   }
 
   /**

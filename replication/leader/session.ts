@@ -29,7 +29,7 @@ import {
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
-import type { Parked, ReplicaService, ReplicaServiceParts } from './service.ts'
+import type { Parked, ReplicaService, ReplicaServiceDeps } from './service.ts'
 import { type FeedStream, Row, Subscription } from './subscription.ts'
 
 /** Maximum bytes in flight to one follower. */
@@ -51,7 +51,7 @@ const WATERMARK_MS = 5
 export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStream, Flushable {
   queued = false
   readonly #service: ReplicaService
-  readonly #parts: ReplicaServiceParts
+  readonly #deps: ReplicaServiceDeps
   readonly #stream: RpcStream
   readonly #provenId: number | undefined
   readonly #knowsTombstones: boolean
@@ -91,7 +91,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   ) {
     this.#service = service
     this.#knowsTombstones = protocol >= TOMBSTONES_SINCE
-    this.#parts = service.parts
+    this.#deps = service.deps
     this.#stream = stream
     this.#provenId = provenId
   }
@@ -102,7 +102,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       readFollowerMessage(message, this)
     } catch (error) {
       if (!(error instanceof RangeError)) throw error
-      this.#parts.logger.warn('A follower sent bytes that are no message of ours.', {
+      this.#deps.logger.warn('A follower sent bytes that are no message of ours.', {
         follower: this.#followerId,
         remote: this.#stream.remote,
         error: error.message,
@@ -173,7 +173,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   /** Handles a new subscription, or retries a parked one. */
   subscribe(subscribe: Subscribe): void {
     this.#parked.delete(subscribe.handle)
-    const partition = this.#parts.find(subscribe.topicId, subscribe.index)
+    const partition = this.#deps.find(subscribe.topicId, subscribe.index)
     const admission = partition?.admit(this.#followerId, subscribe) ?? { kind: 'later' as const }
     switch (admission.kind) {
       case 'later':
@@ -244,7 +244,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       this.#writer.ended(handle, error, 0, 0)
       this.#wake()
     }
-    const partition = this.#parts.find(topicId, index)
+    const partition = this.#deps.find(topicId, index)
     const leader = partition?.leaderEpoch === leaderEpoch ? partition.leader : undefined
     if (leader === undefined) answer(NOT_LEADER_OR_FOLLOWER)
     else leader.leave(this.#followerId, () => answer(0))
@@ -255,7 +255,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     subscription.isQueued = true
     if (subscription.isLive) {
       this.#live.push(subscription)
-      this.#liveMs = this.#parts.clock.monotonicMs()
+      this.#liveMs = this.#deps.clock.monotonicMs()
     } else this.#behind.push(subscription)
     this.#wake()
   }
@@ -265,7 +265,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     subscription.isWatermarkQueued = true
     this.#watermarks.push(subscription)
     if (this.#watermarkTimer !== undefined) return
-    this.#watermarkTimer = this.#parts.clock.after(WATERMARK_MS, () => {
+    this.#watermarkTimer = this.#deps.clock.after(WATERMARK_MS, () => {
       this.#watermarkTimer = undefined
       this.#writeWatermarks()
       if (!this.#writer.isEmpty) this.#wake()
@@ -290,7 +290,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   #wake(): void {
-    if (!this.queued && !this.#isClosed) this.#parts.turn.connections(this)
+    if (!this.queued && !this.#isClosed) this.#deps.turn.connections(this)
   }
 
   /** Sends the pending messages at the end of the turn. */
@@ -299,12 +299,12 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#hasSentBehind = false
     while (!this.#isBlocked && this.#makeMessage()) {}
     // Yield to the event loop before the next catch-up message.
-    if (this.#hasSentBehind && this.#behind.size > 0) this.#parts.clock.soon(() => this.#wake())
+    if (this.#hasSentBehind && this.#behind.size > 0) this.#deps.clock.soon(() => this.#wake())
   }
 
   /** No producer waits for what this follower is sent. */
   get #isQuiet(): boolean {
-    return this.#parts.clock.monotonicMs() - this.#liveMs > QUIET_MS
+    return this.#deps.clock.monotonicMs() - this.#liveMs > QUIET_MS
   }
 
   get #underWayBytes(): number {
@@ -374,7 +374,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const closed = throttles.find((throttle) => !throttle.isOpen())
     if (closed === undefined) return false
     this.#putBack(subscription, this.#behind)
-    this.#throttleTimer ??= this.#parts.clock.after(closed.waitMs(), () => {
+    this.#throttleTimer ??= this.#deps.clock.after(closed.waitMs(), () => {
       this.#throttleTimer = undefined
       this.#wake()
     })
@@ -492,7 +492,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     }
     const { partition, plan, nextOffset } = subscription
     plan.nextOffset = partition.tail.copy(nextOffset, wantedBytes, message, start)
-    this.#parts.probe.sentTailBytes += wantedBytes
+    this.#deps.probe.sentTailBytes += wantedBytes
     return wantedBytes
   }
 
@@ -517,7 +517,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     subscription.toldLogStart = logStartOffset
     if (subscription.isLive) {
       this.#service.live.bytes += recordBytes
-      this.#service.live.atMs = this.#parts.clock.monotonicMs()
+      this.#service.live.atMs = this.#deps.clock.monotonicMs()
     } else {
       const throttles = this.#service.throttlesOf(partition, this.#followerId)
       for (const throttle of throttles) throttle.spend(recordBytes)
@@ -558,7 +558,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const { bytes, atMs } = this.#service.live
     const gainingBytes = CATCH_UP_TIMES * (bytes - this.#liveBytesAtRead)
     this.#liveBytesAtRead = bytes
-    if (this.#parts.clock.monotonicMs() - atMs > QUIET_MS) return MESSAGE_BYTES
+    if (this.#deps.clock.monotonicMs() - atMs > QUIET_MS) return MESSAGE_BYTES
     return Math.min(Math.max(SHARE_BYTES, gainingBytes), MESSAGE_BYTES)
   }
 
@@ -597,7 +597,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #send(message: Buffer): void {
     assert(this.#followerId >= 0, 'nothing is said to a stranger')
     assert(message.length > HEADER_BYTES, 'a message says something')
-    this.#parts.probe.sent(this.#followerId, message.length)
+    this.#deps.probe.sent(this.#followerId, message.length)
     this.#sentBytes += message.length
     if (this.#isQuiet) this.#quietBytes = this.#sentBytes
     if (!this.#stream.send(message)) this.#isBlocked = true

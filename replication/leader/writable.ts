@@ -9,7 +9,7 @@ import { type AppendContext, type AppendOutcome, refuse } from '../../log/append
 import { attributesAt, CODEC_MASK } from '../../log/format/batch-layout.ts'
 import { DUPLICATE_SEQUENCE_NUMBER, KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import { ReadableReplica, type ReplicaIdentity } from '../readable.ts'
-import type { PartitionParts, ProduceOptions } from '../role.ts'
+import type { PartitionDeps, ProduceOptions } from '../role.ts'
 import { type AckWaiter, AckWaiters } from './delayed-produce.ts'
 
 export abstract class WritableReplica extends ReadableReplica implements Flushable {
@@ -18,12 +18,12 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
   abstract readonly replicas: readonly number[]
   protected readonly replicated = new AckWaiters()
   protected readonly written = new AckWaiters()
-  readonly #parts: Pick<PartitionParts, 'clock' | 'turn'>
+  readonly #deps: Pick<PartitionDeps, 'clock' | 'turn'>
   readonly #context: AppendContext
 
-  constructor(identity: ReplicaIdentity, parts: Pick<PartitionParts, 'clock' | 'turn'>) {
+  constructor(identity: ReplicaIdentity, deps: Pick<PartitionDeps, 'clock' | 'turn'>) {
     super(identity)
-    this.#parts = parts
+    this.#deps = deps
     this.#context = { leaderEpoch: -1, nowMs: 0, origin: 'client', allowsZstd: true }
   }
 
@@ -46,7 +46,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
 
   /** Schedules `flush` for the end of this turn. */
   protected wake(): void {
-    if (!this.queued) this.#parts.turn.stores(this)
+    if (!this.queued) this.#deps.turn.stores(this)
   }
 
   get waitingProduces(): number {
@@ -81,7 +81,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
       return
     }
     const context = this.#context
-    context.nowMs = this.#parts.clock.nowMs()
+    context.nowMs = this.#deps.clock.nowMs()
     context.allowsZstd = true
     context.origin = 'coordinator'
     this.#append(batch, 0, batch.length, outcome)
@@ -131,7 +131,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
   /** Resolves when all records below `offset` are committed, or on an error or timeout. */
   committed(offset: number, timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const deadlineMs = this.#parts.clock.monotonicMs() + timeoutMs
+      const deadlineMs = this.#deps.clock.monotonicMs() + timeoutMs
       this.awaitReplication(offset - 1, deadlineMs, { onAck: () => resolve() }, 0)
     })
   }

@@ -96,16 +96,16 @@ export class TestNode {
     this.#tails = new TailMemory(options.hasSmallTail === true ? small : {})
     this.store = await LogStore.open({
       directories: ['data'],
-      parts: { disk, clock, random, logger, maybe: () => false },
+      deps: { disk, clock, random, logger, maybe: () => false },
       checkpointMs: options.checkpointMs ?? 200,
     })
     await this.store.openLogs(() => this.#cluster.config)
     if (!this.isRunning || this.boots !== boots) return
     const find = (topicId: string, index: number) =>
       topicId === TOPIC_ID ? this.partitions[index] : undefined
-    const parts = { clock, turn: this.#turn, logger, probe: this.probe }
+    const deps = { clock, turn: this.#turn, logger, probe: this.probe }
     this.service = new ReplicaService({
-      ...parts,
+      ...deps,
       find,
       throttleRate: () => this.#cluster.throttleRate,
       isThrottled: () => this.#cluster.throttleRate !== undefined,
@@ -115,7 +115,7 @@ export class TestNode {
       },
     })
     this.fetchers = new Fetchers({
-      ...parts,
+      ...deps,
       nodeId: this.nodeId,
       transport: new RpcReplicaTransport((nodeId) => this.peerOf(nodeId)),
       brokerEpoch: () => this.brokerEpoch,
@@ -204,7 +204,7 @@ export class TestNode {
       log,
       highWatermark: this.store.checkpointedWatermark(TOPIC, index),
       minInsyncReplicas: this.#cluster.options.minInsyncReplicas ?? 1,
-      parts: {
+      deps: {
         clock,
         turn: this.#turn,
         logger,

@@ -17,7 +17,7 @@ import type { Node, Part, Store } from './graph.ts'
 import { Input } from './input.ts'
 import { type Failure, type Taken, Task } from './task.ts'
 
-export interface TasksParts {
+export interface TasksDeps {
   readonly clock: Clock
   readonly activity: Activity
   /** Emit every update of a row, instead of only the last one before each commit. */
@@ -35,7 +35,7 @@ export interface TasksParts {
 }
 
 /** The interval between checks for idle partitions. */
-const LOOK_EVERY_MS = 1000
+const POLL_EVERY_MS = 1000
 /** The processing time allowed in one turn of the event loop. */
 const TURN_MS = 10
 const RECORDS_BETWEEN_LOOKS = 32
@@ -55,7 +55,7 @@ const hasMoved = ({ nextOffset, committedTo }: Input): boolean => nextOffset !==
 export class Tasks {
   readonly #app: string
   readonly #graph: readonly Part[]
-  readonly #parts: TasksParts
+  readonly #deps: TasksDeps
   readonly #slots = new Map<string, Slot>()
   readonly #inputs = new PlaceMap<Input>()
   #watch: Timer | undefined
@@ -66,10 +66,10 @@ export class Tasks {
   #isClosed = false
   #idle: (() => void)[] = []
 
-  constructor(app: string, graph: readonly Part[], parts: TasksParts) {
+  constructor(app: string, graph: readonly Part[], deps: TasksDeps) {
     this.#app = app
     this.#graph = graph
-    this.#parts = parts
+    this.#deps = deps
     const sources = graph.flatMap((part) => part.sources)
     if (sources.some(({ source }) => source!.idleMs !== undefined)) this.#look()
   }
@@ -84,7 +84,7 @@ export class Tasks {
 
   open(place: Place & { readonly offset: number }, loaded: ReadonlyMap<string, LoadedStore>): void {
     const { slot, node } = this.#slotOf(place)
-    const reader = this.#parts.activity.numberOf({ name: this.#app, topic: place.topic })
+    const reader = this.#deps.activity.numberOf({ name: this.#app, topic: place.topic })
     const input = new Input(node, place, reader)
     this.#inputs.set(place.topic, place.partition, input)
     slot.inputs.push(input)
@@ -95,12 +95,12 @@ export class Tasks {
       (a, b) => slot.part.sources.indexOf(a.node) - slot.part.sources.indexOf(b.node),
     )
     slot.task = new Task(slot.part, slot.inputs, slot.loaded, {
-      activity: this.#parts.activity,
-      isEager: this.#parts.isEager,
-      nowMs: () => this.#parts.clock.nowMs(),
-      monotonicMs: () => this.#parts.clock.monotonicMs(),
-      onDrop: this.#parts.onDrop,
-      partitionCount: this.#parts.partitionCount,
+      activity: this.#deps.activity,
+      isEager: this.#deps.isEager,
+      nowMs: () => this.#deps.clock.nowMs(),
+      monotonicMs: () => this.#deps.clock.monotonicMs(),
+      onDrop: this.#deps.onDrop,
+      partitionCount: this.#deps.partitionCount,
     })
   }
 
@@ -205,8 +205,8 @@ export class Tasks {
 
   /** Periodically advances the stream time of idle tasks. */
   #look(): void {
-    this.#watch = this.#parts.clock.after(LOOK_EVERY_MS, () => this.#look())
-    const { clock, onFinished } = this.#parts
+    this.#watch = this.#deps.clock.after(POLL_EVERY_MS, () => this.#look())
+    const { clock, onFinished } = this.#deps
     for (const slot of this.#slots.values()) {
       if (slot.task === undefined || slot.state !== 'running' || this.#isPaused) continue
       try {
@@ -236,7 +236,7 @@ export class Tasks {
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#parts.clock.soon(() => {
+    this.#deps.clock.soon(() => {
       this.#isScheduled = false
       if (this.#isClosed || this.#turn()) this.#tellIdle()
       else this.#schedule()
@@ -246,7 +246,7 @@ export class Tasks {
   /** Processes records for one time slice. Returns false if work remains. */
   #turn(): boolean {
     if (this.#isPaused) return true
-    const untilMs = this.#parts.clock.monotonicMs() + TURN_MS
+    const untilMs = this.#deps.clock.monotonicMs() + TURN_MS
     const before = this.#stepCount
     let isDone = true
     for (const slot of this.#slots.values()) {
@@ -258,7 +258,7 @@ export class Tasks {
       }
       if (!isDone) break
     }
-    if (this.#stepCount > before) this.#parts.onFinished()
+    if (this.#stepCount > before) this.#deps.onFinished()
     return isDone
   }
 
@@ -270,7 +270,7 @@ export class Tasks {
       if (done !== true) this.#giveUp(slot, done)
       this.#stepCount++
       if (this.#stepCount % RECORDS_BETWEEN_LOOKS > 0) continue
-      if (this.#parts.clock.monotonicMs() > untilMs) return false
+      if (this.#deps.clock.monotonicMs() > untilMs) return false
     }
     return true
   }
@@ -280,16 +280,16 @@ export class Tasks {
     const error = new RecordError({ name: this.#app, from }, record, 1, cause)
     if (cause instanceof UserError) {
       slot.state = 'stopped'
-      this.#parts.onFailure(new UserError(`${this.#app}: ${cause.message}`, 1, { cause }))
+      this.#deps.onFailure(new UserError(`${this.#app}: ${cause.message}`, 1, { cause }))
       return
     }
     if (dead === undefined) {
       slot.state = 'stopped'
       const text = `${error.message}. ${whatToDo(error)}`
-      this.#parts.onFailure(new Error(text, { cause }))
+      this.#deps.onFailure(new Error(text, { cause }))
       return
     }
-    this.#parts.say(`${error.message}; it is in ${dead} now`)
+    this.#deps.say(`${error.message}; it is in ${dead} now`)
     const { topic, record: letter } = deadLetter(dead, record, error)
     slot.task!.send(topic, letter)
     input.shift()
@@ -298,7 +298,7 @@ export class Tasks {
   #break(slot: Slot, cause: unknown): void {
     slot.state = 'broken'
     const reason = cause instanceof Error ? cause.message : String(cause)
-    this.#parts.onFailure(
+    this.#deps.onFailure(
       new Error(`${this.#app} failed at results that it was about to write: ${reason}`, { cause }),
     )
   }
@@ -315,7 +315,7 @@ export class Tasks {
         const rows = new Map<string, Kept | null>()
         for (const { storeKey, kept } of changes) rows.set(storeKey, kept)
         slot.loaded.get(store.name)!.committed.write(rows, end)
-        if (changes.length > 0) this.#parts.onChange(store, changes)
+        if (changes.length > 0) this.#deps.onChange(store, changes)
       }
       slot.task!.onCommitted()
     }

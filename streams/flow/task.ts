@@ -21,7 +21,7 @@ import { UndoLog } from './undo.ts'
 const HOUR_MS = 3_600_000
 const NO_HEADERS: ConsumedRecord['headers'] = []
 
-export interface TaskParts {
+export interface TaskDeps {
   readonly activity: Activity
   readonly isEager: boolean
   readonly nowMs: () => number
@@ -49,7 +49,7 @@ export class Task implements TaskContext {
   readonly inputs: readonly Input[]
   readonly undo = new UndoLog()
   readonly isEager: boolean
-  readonly #parts: TaskParts
+  readonly #deps: TaskDeps
   readonly #loaded: ReadonlyMap<string, LoadedStore>
   readonly #storing: readonly Node[]
   readonly #keepers = new Map<Node, Keeper>()
@@ -65,13 +65,13 @@ export class Task implements TaskContext {
     part: Part,
     inputs: readonly Input[],
     loaded: ReadonlyMap<string, LoadedStore>,
-    parts: TaskParts,
+    deps: TaskDeps,
   ) {
     this.partition = inputs[0]!.index
     this.inputs = inputs
-    this.isEager = parts.isEager
-    this.#parts = parts
-    this.#restingSinceMs = parts.monotonicMs()
+    this.isEager = deps.isEager
+    this.#deps = deps
+    this.#restingSinceMs = deps.monotonicMs()
     this.#loaded = loaded
     this.#storing = part.stores
     this.#formHeaders = new Map(part.stores.map(({ store }) => [store!, formHeaders(store!)]))
@@ -110,7 +110,7 @@ export class Task implements TaskContext {
   }
 
   drop(node: Node, reason: DropReason): void {
-    this.#parts.onDrop(node, reason)
+    this.#deps.onDrop(node, reason)
   }
 
   send(topic: string, record: ProducerRecord): void {
@@ -121,13 +121,13 @@ export class Task implements TaskContext {
   step(): boolean | Failure {
     const input = this.#next()
     if (input === undefined) {
-      this.#restingSinceMs ??= this.#parts.monotonicMs()
+      this.#restingSinceMs ??= this.#deps.monotonicMs()
       return false
     }
     this.#restingSinceMs = undefined
     const written = this.#outputs.length
     this.undo.begin()
-    this.#parts.activity.enter(input.reader, this.partition, input.offset)
+    this.#deps.activity.enter(input.reader, this.partition, input.offset)
     try {
       this.#process(input)
     } catch (cause) {
@@ -135,7 +135,7 @@ export class Task implements TaskContext {
       this.#outputs.length = written
       return { input, record: input.record(), cause }
     } finally {
-      this.#parts.activity.leave()
+      this.#deps.activity.leave()
     }
     input.shift()
     return true
@@ -222,7 +222,7 @@ export class Task implements TaskContext {
     const value = input.value(topic.value)
     if (timestampMs < 0) throw new BadTime('it has no time')
     if (timestampMs > this.#nowMs + maxAheadMs) {
-      this.#nowMs = this.#parts.nowMs()
+      this.#nowMs = this.#deps.nowMs()
       const aheadMs = timestampMs - this.#nowMs
       if (aheadMs > maxAheadMs) {
         const hours = Math.floor(aheadMs / HOUR_MS)
@@ -236,7 +236,7 @@ export class Task implements TaskContext {
   #checkRules(input: Input): void {
     const key = input.keyBytes
     if (input.source.isOwn || key === null) return
-    input.rules.look(key, this.partition, this.#parts.partitionCount(input.topic))
+    input.rules.look(key, this.partition, this.#deps.partitionCount(input.topic))
     const other = this.inputs.find((one) => !one.rules.agreesWith(input.rules))
     if (other === undefined) return
     const [one, two] = [other, input].map(({ topic, rules }) => {

@@ -27,14 +27,14 @@ async function all(store: CommittedStore, range?: KeyRange): Promise<[string, Ke
 async function openDisk(stores: KvStores, directory: string): Promise<DiskStore> {
   const kv = await stores.open(directory)
   const position = (await readPosition(kv)) ?? { changelog: CHANGELOG, offset: 0 }
-  const parts = {
+  const deps = {
     kv,
     clock: new VirtualClock(0),
     memory: new MemoryLimit(MEMORY_BYTES),
     onLost: (error: unknown) => assert.fail(String(error)),
     onClosed: () => {},
   }
-  return new DiskStore(parts, position)
+  return new DiskStore(deps, position)
 }
 
 class Model {
@@ -164,8 +164,8 @@ describe('streams/state', () => {
     const sim = new SimKvStores(new SimRandom('rest'))
     const [kv, clock] = [await sim.open('/rest'), new VirtualClock(0)]
     const onLost = (error: unknown) => assert.fail(String(error))
-    const parts = { kv, clock, memory: new MemoryLimit(1e7), onLost, onClosed: () => {} }
-    const store = new DiskStore(parts, { changelog: CHANGELOG, offset: 0 })
+    const deps = { kv, clock, memory: new MemoryLimit(1e7), onLost, onClosed: () => {} }
+    const store = new DiskStore(deps, { changelog: CHANGELOG, offset: 0 })
     const changes = new Map(Array.from({ length: 500 }, (_, key) => [`${key}`, kept('')]))
     const onDisk: unknown[] = []
     for (let commit = 1; commit <= 5; commit++) {

@@ -44,7 +44,7 @@ export class MemoryLimit {
   }
 }
 
-export interface DiskStoreParts {
+export interface DiskStoreDeps {
   readonly kv: Kv
   readonly clock: Clock
   readonly memory: MemoryLimit
@@ -79,7 +79,7 @@ export async function readPosition(kv: Kv): Promise<DiskPosition | undefined> {
 }
 
 export class DiskStore implements CommittedStore {
-  readonly #parts: DiskStoreParts
+  readonly #deps: DiskStoreDeps
   readonly #changelog: string
   readonly #hot: HotKeys
   /** The changes not yet written to disk. Null marks a deletion. */
@@ -100,12 +100,12 @@ export class DiskStore implements CommittedStore {
   #touch: Timer | undefined
   #closing: Promise<void> | undefined
 
-  constructor(parts: DiskStoreParts, { changelog, offset }: Omit<DiskPosition, 'atMs'>) {
-    this.#parts = parts
+  constructor(deps: DiskStoreDeps, { changelog, offset }: Omit<DiskPosition, 'atMs'>) {
+    this.#deps = deps
     this.#changelog = changelog
     this.#offset = offset
-    this.#hot = new HotKeys(parts.memory.share)
-    parts.memory.add(this)
+    this.#hot = new HotKeys(deps.memory.share)
+    deps.memory.add(this)
     this.#scheduleTouch()
   }
 
@@ -129,7 +129,7 @@ export class DiskStore implements CommittedStore {
 
   #read(key: string): Kept | undefined {
     try {
-      const stored = this.#parts.kv.getSync(bytesOf(ENTRY + key))
+      const stored = this.#deps.kv.getSync(bytesOf(ENTRY + key))
       return stored === undefined ? undefined : unpack(stored)
     } catch (error) {
       this.#lose(error)
@@ -184,7 +184,7 @@ export class DiskStore implements CommittedStore {
       isReversed,
     }
     try {
-      for await (const [storedKey, stored] of this.#parts.kv.entries(range)) {
+      for await (const [storedKey, stored] of this.#deps.kv.entries(range)) {
         const key = textOf(storedKey.subarray(ENTRY.length))
         if (!fresh.has(key)) yield [key, unpack(stored)]
       }
@@ -233,18 +233,18 @@ export class DiskStore implements CommittedStore {
     while (this.#writing !== undefined) await this.#writing
     this.#rest?.cancel()
     this.#isLost = true
-    this.#parts.memory.delete(this)
+    this.#deps.memory.delete(this)
     try {
-      await this.#parts.kv.close()
+      await this.#deps.kv.close()
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
     } finally {
-      this.#parts.onClosed()
+      this.#deps.onClosed()
     }
   }
 
   #scheduleTouch(): void {
-    this.#touch = this.#parts.clock.after(TOUCH_MS, () => {
+    this.#touch = this.#deps.clock.after(TOUCH_MS, () => {
       this.#mustWrite = true
       this.#start()
       this.#scheduleTouch()
@@ -252,7 +252,7 @@ export class DiskStore implements CommittedStore {
   }
 
   get #isRoomy(): boolean {
-    return this.#isLost || this.#waitingBytes <= this.#parts.memory.share()
+    return this.#isLost || this.#waitingBytes <= this.#deps.memory.share()
   }
 
   /** Whether a key is in the expired range that has not yet been deleted from disk. */
@@ -269,7 +269,7 @@ export class DiskStore implements CommittedStore {
 
   #beginRest(): void {
     this.#rest?.cancel()
-    this.#rest = this.#parts.clock.after(REST_MS, () => {
+    this.#rest = this.#deps.clock.after(REST_MS, () => {
       this.#rest = undefined
       this.#start()
     })
@@ -296,7 +296,7 @@ export class DiskStore implements CommittedStore {
   }
 
   async #drop(before: string): Promise<void> {
-    await this.#parts.kv.clear({ from: bytesOf(ENTRY), to: bytesOf(ENTRY + before) })
+    await this.#deps.kv.clear({ from: bytesOf(ENTRY), to: bytesOf(ENTRY + before) })
     if (this.#dropTo === before) this.#dropTo = undefined
   }
 
@@ -312,11 +312,11 @@ export class DiskStore implements CommittedStore {
       if (kept === null) writes.push({ type: 'delete', key: stored })
       else writes.push({ type: 'put', key: stored, value: pack(kept) })
     }
-    const atMs = this.#parts.clock.nowMs()
+    const atMs = this.#deps.clock.nowMs()
     const position = { changelog: this.#changelog, offset: this.#offset, atMs }
     const value = Buffer.from(JSON.stringify({ format: FORMAT, ...position }))
     writes.push({ type: 'put', key: POSITION_KEY, value })
-    await this.#parts.kv.batch(writes)
+    await this.#deps.kv.batch(writes)
     this.#leaving = new Map()
     this.#tellRoomy()
   }
@@ -332,7 +332,7 @@ export class DiskStore implements CommittedStore {
     if (this.#isLost) return
     this.#isLost = true
     this.#tellRoomy()
-    this.#parts.onLost(error)
+    this.#deps.onLost(error)
   }
 }
 

@@ -10,7 +10,7 @@ import type { Disk, DiskLock } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 
-export interface PlacesParts {
+export interface PlacesDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
@@ -28,28 +28,28 @@ export interface Place {
 
 /** How long to wait for a process that has just lost a partition to close its store. */
 const HANDOVER_MS = 1000
-const LOOK_AGAIN_MS = 20
+const POLL_AGAIN_MS = 20
 const ID_BYTES = 6
 
 export class Places {
   readonly root: string
-  readonly #parts: PlacesParts
+  readonly #deps: PlacesDeps
 
-  constructor(parts: PlacesParts) {
-    this.root = parts.root
-    this.#parts = parts
+  constructor(deps: PlacesDeps) {
+    this.root = deps.root
+    this.#deps = deps
   }
 
   /** Locks a directory for a store partition. Throws StorageError. */
   async take(store: string): Promise<Place> {
-    const { disk, clock } = this.#parts
-    const folder = `${this.root}/${this.#parts.app}/${store}`
+    const { disk, clock } = this.#deps
+    const folder = `${this.root}/${this.#deps.app}/${store}`
     const untilMs = clock.monotonicMs() + HANDOVER_MS
     disk.makeDirectory(folder)
     let number = 1
     let lock = disk.lock(`${folder}/1.lock`)
     while (lock === undefined) {
-      if (clock.monotonicMs() < untilMs) await delay(clock, LOOK_AGAIN_MS)
+      if (clock.monotonicMs() < untilMs) await delay(clock, POLL_AGAIN_MS)
       else number++
       lock = disk.lock(`${folder}/${number}.lock`)
     }
@@ -57,7 +57,7 @@ export class Places {
   }
 
   #placeOf(folder: string, number: number, lock: DiskLock): Place {
-    const { disk, random } = this.#parts
+    const { disk, random } = this.#deps
     const left = disk.list(folder).filter(({ name }) => name.startsWith(`${number}-`))
     const found = left.map(({ name }) => `${folder}/${name}`)
     return {

@@ -13,7 +13,7 @@ import { type DiskPosition, DiskStore, MemoryLimit, readPosition } from './disk-
 import { MemoryStore } from './memory-store.ts'
 import type { Place, Places } from './places.ts'
 
-export interface StoreOpenerParts {
+export interface StoreOpenerDeps {
   readonly clock: Clock
   readonly kv: KvStores
   readonly places: Places
@@ -48,15 +48,15 @@ interface Found {
 }
 
 export class StoreOpener {
-  readonly #parts: StoreOpenerParts
+  readonly #deps: StoreOpenerDeps
   readonly #memory = new MemoryLimit(MEMORY_BYTES)
   readonly #losses = new Map<string, number>()
   readonly #said = new Set<string>()
   /** The open stores, by name. */
   readonly #open = new Map<string, DiskStore>()
 
-  constructor(parts: StoreOpenerParts) {
-    this.#parts = parts
+  constructor(deps: StoreOpenerDeps) {
+    this.#deps = deps
   }
 
   /**
@@ -64,7 +64,7 @@ export class StoreOpener {
    * errors are thrown. A disk failure is not: it only costs time and memory.
    */
   async open(source: StoreSource, partition: number, end?: number): Promise<CommittedStore> {
-    const changelog = await this.#parts.changelog(source, partition)
+    const changelog = await this.#deps.changelog(source, partition)
     const name = `${source.name}-${partition}`
     const ends = await Promise.all([changelog.start(), end ?? changelog.end()])
     const opening = { name, source, changelog, start: ends[0], end: ends[1] }
@@ -91,7 +91,7 @@ export class StoreOpener {
 
   /** Opens the store on disk, or returns undefined if no usable disk is available. */
   async #onDisk(opening: Opening): Promise<DiskStore | undefined> {
-    const lack = this.#parts.kv.missing()
+    const lack = this.#deps.kv.missing()
     if (lack !== undefined) {
       this.#say('lack', `${lack}. State is not kept on disk: ${IN_MEMORY}`)
       return undefined
@@ -107,7 +107,7 @@ export class StoreOpener {
 
   async #take({ name }: Opening): Promise<Place | undefined> {
     try {
-      return await this.#parts.places.take(name)
+      return await this.#deps.places.take(name)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       this.#say(error.code, `${this.#reasonOf(error)}. ${IN_MEMORY}`)
@@ -125,11 +125,11 @@ export class StoreOpener {
       store = new DiskStore(
         {
           kv,
-          clock: this.#parts.clock,
+          clock: this.#deps.clock,
           memory: this.#memory,
           onLost: (error) => {
             this.#lose(opening, error)
-            if (isOpen) this.#parts.onLost()
+            if (isOpen) this.#deps.onLost()
           },
           onClosed: () => {
             this.#open.delete(opening.name)
@@ -166,7 +166,7 @@ export class StoreOpener {
     let kv: Kv | undefined
     let why: string | undefined
     try {
-      kv = await this.#parts.kv.open(place.found, { isChecked: true })
+      kv = await this.#deps.kv.open(place.found, { isChecked: true })
       const position = await readPosition(kv)
       if (position !== undefined) {
         why = this.#whyNot(position, opening)
@@ -197,13 +197,13 @@ export class StoreOpener {
     if (id !== changelog.id) return 'is that of an earlier topic or form'
     if (offset > end) return 'is ahead of its changelog, which has lost records'
     if (offset < start) return 'is older than what its changelog still has'
-    if (this.#parts.clock.nowMs() - atMs < AGE_MS_MAX) return undefined
+    if (this.#deps.clock.nowMs() - atMs < AGE_MS_MAX) return undefined
     return 'is a day old, and since then its changelog may have forgotten which keys were deleted'
   }
 
   async #make(place: Place, { changelog, start: offset }: Opening): Promise<Found> {
-    const kv = await this.#parts.kv.open(await place.renew(), { isChecked: true })
-    const atMs = this.#parts.clock.nowMs()
+    const kv = await this.#deps.kv.open(await place.renew(), { isChecked: true })
+    const atMs = this.#deps.clock.nowMs()
     return { kv, position: { changelog: changelog.id, offset, atMs } }
   }
 
@@ -223,7 +223,7 @@ export class StoreOpener {
   }
 
   #reasonOf(error: unknown): string {
-    const { root } = this.#parts.places
+    const { root } = this.#deps.places
     const code = error instanceof StorageError ? error.code : undefined
     const orElse = "or name another directory ({ state: 'DIRECTORY' })"
     if (code === 'ENOSPC') return `the disk of ${root} is full: make room, ${orElse}`
@@ -240,6 +240,6 @@ export class StoreOpener {
   #say(about: string, line: string): void {
     if (this.#said.has(about)) return
     this.#said.add(about)
-    this.#parts.say(line)
+    this.#deps.say(line)
   }
 }

@@ -55,8 +55,8 @@ describe('tools/deploy/live-metrics', () => {
 
   function connect(): Cluster {
     const bootstrap = plans.map(({ kafka }) => kafka)
-    const parts = { network: realNetwork, clock: realClock }
-    return new Cluster(parts, { bootstrap, clientId: 'live-metrics', timeoutMs: 20_000 })
+    const deps = { network: realNetwork, clock: realClock }
+    return new Cluster(deps, { bootstrap, clientId: 'live-metrics', timeoutMs: 20_000 })
   }
 
   before(async () => {

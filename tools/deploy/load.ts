@@ -53,10 +53,10 @@ export class Load {
 
   constructor(bootstrap: readonly string[], topic: string) {
     this.#topic = topic
-    const parts = { network: realNetwork, clock: realClock }
+    const deps = { network: realNetwork, clock: realClock }
     const options = { bootstrap, clientId: 'deploy-check', timeoutMs: 30_000 }
-    this.#cluster = new Cluster(parts, options)
-    this.#group = new Cluster(parts, options)
+    this.#cluster = new Cluster(deps, options)
+    this.#group = new Cluster(deps, options)
   }
 
   async start(): Promise<void> {

@@ -4,8 +4,8 @@
  */
 import { readdirSync, readlinkSync } from 'node:fs'
 
-const PATIENCE_MS = 20_000
-const LOOK_AGAIN_MS = 20
+const WAIT_LIMIT_MS = 20_000
+const POLL_AGAIN_MS = 20
 
 let before = new Map<string, number>()
 
@@ -22,8 +22,12 @@ export const mochaHooks = {
   async afterAll(): Promise<void> {
     await turn()
     let leaks = leaked()
-    for (let waitedMs = 0; leaks.length > 0 && waitedMs < PATIENCE_MS; waitedMs += LOOK_AGAIN_MS) {
-      await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS))
+    for (
+      let waitedMs = 0;
+      leaks.length > 0 && waitedMs < WAIT_LIMIT_MS;
+      waitedMs += POLL_AGAIN_MS
+    ) {
+      await new Promise((resolve) => setTimeout(resolve, POLL_AGAIN_MS))
       await turn()
       leaks = leaked()
     }

@@ -51,10 +51,10 @@ async function onNode<T>(
   run: (options: Parameters<typeof readStored>[0]) => Promise<T>,
 ): Promise<T> {
   const { disk, clock, logger } = host.boot()
-  const parts = { disk, clock, logger, probe: new LogProbe(), maybe: () => false }
+  const deps = { disk, clock, logger, probe: new LogProbe(), maybe: () => false }
   const place = { nodeId, directories, wanted, topicIds: () => new Set<string>() }
-  const directory = await findMetadataLog({ ...parts, ...place })
-  const result = await run({ ...parts, directory })
+  const directory = await findMetadataLog({ ...deps, ...place })
+  const result = await run({ ...deps, directory })
   host.kill()
   return result
 }

@@ -25,7 +25,7 @@ export interface ClientMachines {
   vanish(name: string): void
 }
 
-export interface FaultParts {
+export interface FaultDeps {
   readonly cluster: SimCluster
   readonly clients: ClientMachines
   readonly random: SimRandom
@@ -65,10 +65,10 @@ export class Faults {
   /** Nodes with flipped bits. */
   readonly #damaged = new Set<SimNode>()
 
-  constructor(parts: FaultParts) {
-    this.#cluster = parts.cluster
-    this.#clients = parts.clients
-    this.#random = parts.random
+  constructor(deps: FaultDeps) {
+    this.#cluster = deps.cluster
+    this.#clients = deps.clients
+    this.#random = deps.random
   }
 
   /** Begins a fault now; it ends by itself. Returns whom it hit, for the history. */

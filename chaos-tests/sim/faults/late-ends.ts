@@ -21,9 +21,9 @@ export class LateEnds extends WrappedNetwork {
   /** Given up by their client. */
   readonly late = new Set<LateConnection>()
 
-  constructor(parts: { network: Network; clock: Clock }, random: SimRandom) {
-    super(parts.network)
-    this.clock = parts.clock
+  constructor(deps: { network: Network; clock: Clock }, random: SimRandom) {
+    super(deps.network)
+    this.clock = deps.clock
     this.random = random
   }
 

@@ -19,11 +19,11 @@ export class LateMarkers implements Rpc {
   readonly #clock: Clock
   readonly #random: SimRandom
 
-  constructor(parts: { rpc: Rpc; clock: Clock }, random: SimRandom) {
-    this.#rpc = parts.rpc
-    this.#clock = parts.clock
+  constructor(deps: { rpc: Rpc; clock: Clock }, random: SimRandom) {
+    this.#rpc = deps.rpc
+    this.#clock = deps.clock
     this.#random = random
-    this.peer = (options) => parts.rpc.peer(options)
+    this.peer = (options) => deps.rpc.peer(options)
   }
 
   async serve(options: Parameters<Rpc['serve']>[0], service: RpcService): Promise<RpcServer> {

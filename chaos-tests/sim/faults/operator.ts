@@ -26,7 +26,7 @@ import type {
 } from './operator-actions.ts'
 import type { Cover } from './surviving-copies.ts'
 
-export interface OperatorParts {
+export interface OperatorDeps {
   readonly cluster: SimCluster
   readonly cover: Cover
   readonly voterIds: readonly number[]
@@ -50,7 +50,7 @@ const SHORTLY_MS = 300
 export class Operator {
   readonly #cluster: SimCluster
   readonly #context: ClientContext
-  readonly #parts: OperatorParts
+  readonly #deps: OperatorDeps
   readonly #client: Cluster
   readonly #work: DiskWork
   readonly #underWay = new Set<Promise<void>>()
@@ -61,14 +61,14 @@ export class Operator {
   #isEnded = false
   #isHealed = false
 
-  constructor(parts: OperatorParts) {
-    this.#parts = parts
-    this.#cluster = parts.cluster
-    this.#context = parts.context
-    this.#client = parts.context.connect(REQUEST_MS)
-    this.#work = new DiskWork(parts.cover, () => this.#cluster.nowMs)
-    this.#voterIds = parts.voterIds
-    parts.untilHealed(() => {
+  constructor(deps: OperatorDeps) {
+    this.#deps = deps
+    this.#cluster = deps.cluster
+    this.#context = deps.context
+    this.#client = deps.context.connect(REQUEST_MS)
+    this.#work = new DiskWork(deps.cover, () => this.#cluster.nowMs)
+    this.#voterIds = deps.voterIds
+    deps.untilHealed(() => {
       this.#isHealed = true
     })
   }
@@ -120,7 +120,7 @@ export class Operator {
     const { nodes } = this.#cluster
     const lost = ids.map((id) => this.#cluster.node(id))
     if (this.#isHealed || nodes.some(({ isInRepair }) => isInRepair)) return
-    if (!this.#parts.cover.admitDisaster(lost)) return
+    if (!this.#deps.cover.admitDisaster(lost)) return
     for (const node of nodes) {
       node.isInRepair = true
       this.#cluster.kill(node)
@@ -131,7 +131,7 @@ export class Operator {
     const votersBefore = this.#voterIds
     this.#track(async () => {
       const leader = await this.#recover(left, lost)
-      this.#parts.cover.onRecovered(leader.id)
+      this.#deps.cover.onRecovered(leader.id)
       this.#voterIds = [...new Set([...votersBefore, leader.id])]
       for (const node of nodes) {
         node.voterIds = lost.includes(node) ? [leader.id, node.id] : this.#voterIds
@@ -191,7 +191,7 @@ export class Operator {
   }
 
   #removeVoter(id: number): void {
-    if (!this.#parts.cover.mayRemoveVoter(id)) return
+    if (!this.#deps.cover.mayRemoveVoter(id)) return
     this.#ask('remove-voter', `n${id}`, async () => {
       const { currentVoters } = await quorumOf(this.#client)
       const voter = currentVoters.find(({ replicaId }) => replicaId === id)
@@ -240,7 +240,7 @@ export class Operator {
     host.setClock(offsetMs)
     const setRight = () => host.setClock(0)
     this.#after(forMs, setRight)
-    this.#parts.untilHealed(setRight)
+    this.#deps.untilHealed(setRight)
   }
 
   #repair(act: DiskAct, saved: SavedFiles | undefined): void {
@@ -255,7 +255,7 @@ export class Operator {
         return comesBack()
       }
       if (isNeeded === true) {
-        this.#parts.untilHealed(() => {
+        this.#deps.untilHealed(() => {
           if (isBack) return
           this.#cluster.kill(nodes[0]!)
           comesBackOnce()
@@ -292,7 +292,7 @@ export class Operator {
         this.#cluster.start(node)
       }
     }
-    this.#parts.untilHealed(start)
+    this.#deps.untilHealed(start)
     for (const node of nodes) {
       node.isInRepair = true
       if (isKilled) this.#cluster.kill(node)

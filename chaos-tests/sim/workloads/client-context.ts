@@ -3,7 +3,7 @@ import { delay } from '../../../base/clock.ts'
 import type { Network } from '../../../base/network.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import { Cluster } from '../../../kafka/client/cluster.ts'
-import type { ClientParts } from '../../../kafka/client/connection.ts'
+import type { ClientDeps } from '../../../kafka/client/connection.ts'
 import type { Recorder } from '../observers/recorder.ts'
 import { RELEASES, type Release } from './client-releases.ts'
 
@@ -14,7 +14,7 @@ const HEALED_REST_MS_MAX = 10_000
 export class ClientContext {
   /** Unique in a run, also over restarts of the client: it begins the values that it writes. */
   readonly name: string
-  readonly world: ClientParts
+  readonly world: ClientDeps
   readonly random: SimRandom
   readonly recorder: Recorder
   readonly bootstrap: readonly string[]
@@ -29,7 +29,7 @@ export class ClientContext {
 
   constructor(options: {
     name: string
-    world: ClientParts
+    world: ClientDeps
     random: SimRandom
     recorder: Recorder
     bootstrap: readonly string[]

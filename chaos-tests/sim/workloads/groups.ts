@@ -53,10 +53,10 @@ const instanceOf = ({ name }: ClientContext): string => name.replace(/\..*/, '')
 async function live(
   context: ClientContext,
   spec: MemberSpec,
-  parts: { cluster: Cluster; member: GroupMember; life: number },
+  deps: { cluster: Cluster; member: GroupMember; life: number },
 ): Promise<void> {
   const { recorder, random } = context
-  const { cluster, member } = parts
+  const { cluster, member } = deps
   const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   let reading: Reading | undefined
   let lossCount = 0
@@ -77,7 +77,7 @@ async function live(
     if (member.lossCount > lossCount) reading = undefined
     lossCount = member.lossCount
     const { memberId, generation } = member.identity
-    const session = `${context.name}/${parts.life}/${round}`
+    const session = `${context.name}/${deps.life}/${round}`
     recorder.add({
       op: 'assign',
       client: context.name,
@@ -114,14 +114,14 @@ async function live(
 async function readMeanwhile(
   context: ClientContext,
   spec: MemberSpec,
-  parts: {
+  deps: {
     member: GroupMember
     reading: Reading
     joining: Promise<unknown>
     isLost: () => boolean
   },
 ): Promise<void> {
-  const { member, reading, joining, isLost } = parts
+  const { member, reading, joining, isLost } = deps
   let isJoining = true
   const joined = () => {
     isJoining = false
@@ -139,10 +139,10 @@ async function readMeanwhile(
 async function giveUp(
   context: ClientContext,
   spec: MemberSpec,
-  parts: { member: GroupMember; before: readonly Place[]; share: readonly CommittedPosition[] },
+  deps: { member: GroupMember; before: readonly Place[]; share: readonly CommittedPosition[] },
 ): Promise<void> {
-  const lost = parts.before.filter((one) => samePlace(parts.share, one) === undefined)
-  await commit(context, spec, parts.member, lost)
+  const lost = deps.before.filter((one) => samePlace(deps.share, one) === undefined)
+  await commit(context, spec, deps.member, lost)
 }
 
 function samePlace<T extends Pick<Place, 'topic' | 'partition'>>(

@@ -58,10 +58,10 @@ export async function runPlainProducer(
 async function attempt(
   context: ClientContext,
   spec: PlainProducerSpec,
-  parts: { cluster: Cluster; send: Send },
+  deps: { cluster: Cluster; send: Send },
 ): Promise<void> {
   const { random, recorder } = context
-  const { cluster, send } = parts
+  const { cluster, send } = deps
   const timestampMs = context.world.clock.nowMs()
   const records = encodeBatch(
     send.values.map((value) => {

@@ -50,10 +50,10 @@ export async function runProducer(context: ClientContext, spec: ProducerSpec): P
 async function sendOne(
   context: ClientContext,
   spec: ProducerSpec,
-  parts: { producer: Producer; partition: number; values: readonly string[] },
+  deps: { producer: Producer; partition: number; values: readonly string[] },
 ): Promise<void> {
   const { random, recorder } = context
-  const { producer, partition, values } = parts
+  const { producer, partition, values } = deps
   const send = recorder.begin<Send>({
     op: 'send',
     client: context.name,

@@ -15,7 +15,7 @@ export const SESSION_MS = 3000
 const COMMIT_EVERY_MS = 20
 const SEND_EVERY_MS = 40
 /** Of the client beside it. */
-const PATIENCE_MS = 400_000
+const WAIT_LIMIT_MS = 400_000
 
 interface Result {
   readonly count: number
@@ -140,7 +140,7 @@ export class Shop {
   }
 
   async #send(): Promise<void> {
-    const producer = new Producer(this.#client, { deliveryTimeoutMs: PATIENCE_MS })
+    const producer = new Producer(this.#client, { deliveryTimeoutMs: WAIT_LIMIT_MS })
     while (!this.#isOver) {
       const value = Buffer.from(String(Math.round(this.nowMs)))
       const records = KEYS.map((key) => ({ key: Buffer.from(key), value }))
@@ -153,7 +153,7 @@ export class Shop {
 
   async #read(): Promise<void> {
     const options = { startAt: 'earliest', isolation: 'committed', maxWaitMs: 10 } as const
-    const consumer = new Consumer(this.#client, { ...options, patienceMs: PATIENCE_MS })
+    const consumer = new Consumer(this.#client, { ...options, patienceMs: WAIT_LIMIT_MS })
     await consumer.assign(KEYS.map((_, partition) => ({ topic: 'totals', partition })))
     while (!this.#isAllSent || this.seen.length < this.#sent * KEYS.length) {
       for (const { key, value } of await consumer.poll()) {

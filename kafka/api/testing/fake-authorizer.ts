@@ -1,8 +1,8 @@
 /** Fake authorization for tests. Records every check. */
 import { CLUSTER_NAME, type Operation, type Resource } from '../../../security/acls.ts'
-import type { ClientRights } from '../../client-permissions.ts'
+import type { ClientPermissions } from '../../client-permissions.ts'
 
-export class FakeRights implements ClientRights {
+export class FakeAuthorizer implements ClientPermissions {
   readonly #allows: (to: Operation, on: Resource, name: string) => boolean
   readonly #topics: Readonly<Record<string, string>>
   /** Every check as `operation resource name`, including those made with `allows`. */

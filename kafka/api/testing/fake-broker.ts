@@ -4,7 +4,7 @@
  */
 import type { Infer, Struct, Written } from '../../../wire/schema.ts'
 import type { Broker, DataPort, PartitionPort, TopicPort } from '../../broker.ts'
-import { ALL_RIGHTS } from '../../client-permissions.ts'
+import { ALLOW_ALL } from '../../client-permissions.ts'
 import type {
   BrokerDescription,
   ClusterPort,
@@ -34,7 +34,7 @@ function only<T extends object>(kind: string, given: Partial<T> = {}): T {
   }) as T
 }
 
-export interface FakeParts {
+export interface FakeDeps {
   data?: Partial<DataPort>
   cluster?: Partial<ClusterPort>
   topics?: Partial<TopicsPort>
@@ -47,7 +47,7 @@ export interface FakeParts {
   users?: Partial<UsersPort>
 }
 
-export function fakeBroker(parts: FakeParts): Broker {
+export function fakeBroker(parts: FakeDeps): Broker {
   return {
     data: only('data', parts.data),
     cluster: only('cluster', parts.cluster),
@@ -142,7 +142,7 @@ export async function ask<Q extends Struct, S extends Struct>(
     nowMs: () => 1_000,
     broker,
     apis: registry,
-    rights: ALL_RIGHTS,
+    rights: ALLOW_ALL,
     ...given,
   }
   const codec = api.requestCodec(version)

@@ -7,7 +7,7 @@ import { fetch } from '../../api/01-fetch.ts'
 import { type ListOffsetsResponse, listOffsets } from '../../api/02-list-offsets.ts'
 import { deleteGroups } from '../../api/42-delete-groups.ts'
 import type { Api } from '../../api/define.ts'
-import type { RightsPort } from '../../control.ts'
+import type { AuthorizerPort } from '../../control.ts'
 import { Unavailable } from '../../unavailable.ts'
 import { batchOf, type Client, Fixture, topicId } from '../testing/fixture.ts'
 
@@ -15,7 +15,7 @@ const produceApi = produce as unknown as Api
 const fetchApi = fetch as unknown as Api
 const [OPEN, HIDDEN, MISSING] = [1, 2, 9]
 
-class FakePort implements RightsPort {
+class FakePort implements AuthorizerPort {
   /** Entries have the form `operation resource name`. */
   readonly granted = new Set<string>()
   changes = 0

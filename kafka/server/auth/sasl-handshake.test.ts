@@ -17,7 +17,7 @@ import { alterUserScramCredentials } from '../../api/51-alter-user-scram-credent
 import type { Api } from '../../api/define.ts'
 import { registry } from '../../api/registry.ts'
 import type { ServerOptions } from '../options.ts'
-import { type Client, decodeAnswer, Fixture, frame } from '../testing/fixture.ts'
+import { type Client, decodeResponse, Fixture, frame } from '../testing/fixture.ts'
 
 const saslHandshake = saslHandshakeApi as unknown as Api
 const saslAuthenticate = saslAuthenticateApi as unknown as Api
@@ -345,7 +345,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     const shake = frame(saslHandshake, 1, 1, { mechanism: MECHANISM })
     const first = frame(saslAuthenticate, 2, 2, { authBytes: scram.first() })
     client.connection.send(Buffer.concat([shake, first]))
-    const { body } = decodeAnswer(saslAuthenticate, 2, client.connection.answers()[1]!)
+    const { body } = decodeResponse(saslAuthenticate, 2, client.connection.answers()[1]!)
     const last = await scram.last((body as { authBytes: Buffer }).authBytes)
     // The frames of an authentication that would have succeeded.
     const frames = [shake, first, frame(saslAuthenticate, 2, 3, { authBytes: last })]

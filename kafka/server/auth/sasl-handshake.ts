@@ -27,10 +27,10 @@ import type { Api } from '../../api/define.ts'
 import { ANONYMOUS, NO_RIGHTS } from '../../client-permissions.ts'
 import { API_VERSIONS, encode, type Peer } from '../api-dispatch.ts'
 import { guessProtocol, KafkaConnection } from '../connection.ts'
-import type { ServerParts } from '../deps.ts'
+import type { ServerDeps } from '../deps.ts'
 import type { CloseReason } from '../probe.ts'
 import { Ticket } from '../ticket.ts'
-import { LoginSession, type Logins } from './sasl-session.ts'
+import { type SaslListener, SaslSession } from './sasl-session.ts'
 
 /** The operations that the server performs on each connection. */
 export interface Served {
@@ -45,8 +45,8 @@ export interface LoginOptions {
   readonly connectionId: number
   readonly listener: string
   readonly connection: Connection
-  readonly parts: ServerParts
-  readonly logins: Logins
+  readonly deps: ServerDeps
+  readonly logins: SaslListener
   onGone(connection: Served): void
 }
 
@@ -59,7 +59,7 @@ const LOGIN_MS = 30_000
 /** Delays the close: kafka-python drops an error response that arrives together with it. */
 const LINGER_MS = 1000
 
-export class LoginConnection implements ConnectionHandler, Served, Peer {
+export class SaslConnection implements ConnectionHandler, Served, Peer {
   readonly connectionId: number
   readonly listener: string
   readonly clientHost: string
@@ -89,7 +89,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     this.connectionId = options.connectionId
     this.listener = options.listener
     this.clientHost = options.connection.remoteAddress
-    this.#deadline = options.parts.clock.after(LOGIN_MS, () => {
+    this.#deadline = options.deps.clock.after(LOGIN_MS, () => {
       this.#refuse('denied', 'A client did not log in in time.')
     })
   }
@@ -102,7 +102,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
       return
     }
     if (this.#closeReason !== undefined) return
-    this.#options.parts.probe.bytesIn += end - start
+    this.#options.deps.probe.bytesIn += end - start
     if (this.#heldBytes + end - start > HELD_BYTES_MAX) {
       this.#refuse('malformed', this.#guess(slab, start) ?? 'Too much was sent before a login.')
       return
@@ -124,7 +124,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
       return
     }
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
-    this.#options.parts.probe.onRefused(this.listener, this.#closeReason)
+    this.#options.deps.probe.onRefused(this.listener, this.#closeReason)
     this.#options.onGone(this)
   }
 
@@ -185,7 +185,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   }
 
   #onRequest(frame: Buffer): void {
-    const { clock, slow } = this.#options.parts
+    const { clock, slow } = this.#options.deps
     const header = new FrameHeader()
     header.parse(frame, 0, frame.length)
     const { apiKey, apiVersion } = header
@@ -215,7 +215,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
 
   #begin(ticket: Ticket, name: string): void {
     const { logins } = this.#options
-    const { mechanisms } = logins.parts
+    const { mechanisms } = logins.deps
     if (!isMechanism(name) || !mechanisms.includes(name)) {
       encode(saslHandshake, ticket, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms })
       this.#send(ticket)
@@ -253,7 +253,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
       this.#sayRefused(step.reason)
       this.#isBusy = true
       // Delay each failure to slow down password guessing.
-      this.#options.parts.clock.after(this.#options.parts.options.failedLoginDelayMs, () => {
+      this.#options.deps.clock.after(this.#options.deps.options.failedLoginDelayMs, () => {
         if (this.#closeReason !== undefined) return
         answer(step)
         this.#end()
@@ -264,7 +264,7 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
       answer(step)
       return
     }
-    const session = new LoginSession(this.#options.logins, this.#mechanism!, step)
+    const session = new SaslSession(this.#options.logins, this.#mechanism!, step)
     this.#lifetimeMs = session.lifetimeMs
     answer(step)
     this.#goOn(session)
@@ -291,14 +291,14 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
     this.#options.connection.write([size, step.answer])
   }
 
-  #goOn(session: LoginSession): void {
+  #goOn(session: SaslSession): void {
     this.#deadline.cancel()
-    const { connectionId, listener, connection, parts } = this.#options
+    const { connectionId, listener, connection, deps } = this.#options
     const client = new KafkaConnection({
       connectionId,
       listener,
       connection,
-      parts,
+      deps,
       principal: `User:${session.user}`,
       session,
       onGone: () => this.#options.onGone(this),
@@ -312,18 +312,18 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   }
 
   #send(ticket: Ticket): void {
-    const { connection, parts } = this.#options
+    const { connection, deps } = this.#options
     const { buffer } = ticket.chunk!
-    parts.probe.inFlight++
-    parts.probe.bytesOut += ticket.end - ticket.start
-    parts.probe.onAnswered(ticket, parts.clock.monotonicMs())
+    deps.probe.inFlight++
+    deps.probe.bytesOut += ticket.end - ticket.start
+    deps.probe.onAnswered(ticket, deps.clock.monotonicMs())
     connection.write([buffer.subarray(ticket.start, ticket.end)])
   }
 
   // Closing
 
   #sayRefused(reason: string): void {
-    this.#options.parts.logger.warn('A client could not log in.', {
+    this.#options.deps.logger.warn('A client could not log in.', {
       audit: 'login',
       remote: this.#options.connection.remote,
       listener: this.listener,
@@ -335,15 +335,15 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   /** Closes gracefully after flushing. The deadline still applies if the client does not leave. */
   #end(): void {
     this.#closeReason = 'denied'
-    const { connection, parts } = this.#options
-    this.#linger = parts.clock.after(LINGER_MS, () => connection.end())
+    const { connection, deps } = this.#options
+    this.#linger = deps.clock.after(LINGER_MS, () => connection.end())
   }
 
   #refuse(reason: CloseReason, message: string, fields: Record<string, unknown> = {}): void {
     if (this.#closeReason === undefined) {
       const { remote } = this.#options.connection
       const { listener } = this
-      this.#options.parts.logger.warn(`Connection closed: ${message}`, {
+      this.#options.deps.logger.warn(`Connection closed: ${message}`, {
         remote,
         listener,
         ...fields,
@@ -353,10 +353,10 @@ export class LoginConnection implements ConnectionHandler, Served, Peer {
   }
 
   throttle(waitMs: number): void {
-    const { connection, parts } = this.#options
+    const { connection, deps } = this.#options
     this.#isBusy = true
     connection.pause()
-    this.#throttle = parts.clock.after(waitMs, () => {
+    this.#throttle = deps.clock.after(waitMs, () => {
       if (this.#closeReason !== undefined) return
       this.#isBusy = false
       connection.resume()

@@ -29,11 +29,11 @@ import {
   SASL_AUTHENTICATION_FAILED,
   UNSUPPORTED_SASL_MECHANISM,
 } from '../../../wire/errors.ts'
-import type { Relogin, ReloginAnswer } from '../../api/reauthentication.ts'
+import type { Reauthentication, ReauthenticationResult } from '../../api/reauthentication.ts'
 import type { UsersPort } from '../../control.ts'
 import { API_VERSIONS } from '../api-dispatch.ts'
 
-export interface LoginsParts {
+export interface SaslListenerDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly random: Random
@@ -53,15 +53,15 @@ const SASL_HANDSHAKE = 17
 const SASL_AUTHENTICATE = 36
 const REFUSED = 'user or password is wrong'
 
-export class Logins {
-  readonly parts: LoginsParts
+export class SaslListener {
+  readonly deps: SaslListenerDeps
 
-  constructor(parts: LoginsParts) {
-    this.parts = parts
+  constructor(deps: SaslListenerDeps) {
+    this.deps = deps
   }
 
   exchangeOf(mechanism: Mechanism): Exchange {
-    const { users, random, checks, tokens } = this.parts
+    const { users, random, checks, tokens } = this.deps
     const { secret } = users
     const randomBytes = (count: number) => random.bytes(count)
     if (mechanism === 'OAUTHBEARER') return new TokenExchange(tokens ?? NO_TOKENS)
@@ -76,7 +76,7 @@ export class Logins {
 
   /** Derives a SCRAM credential for a delegation token, whose password is its HMAC. */
   async #tokenLogin(mechanism: ScramMechanism, id: string): Promise<TokenLogin | undefined> {
-    const { users, clock, random } = this.parts
+    const { users, clock, random } = this.deps
     const token = users.token(id, clock.nowMs())
     if (token === undefined) return undefined
     const salted = { salt: random.bytes(SALT_BYTES), iterations: ITERATIONS_MIN }
@@ -86,7 +86,7 @@ export class Logins {
 
   /** Returns the session lifetime from now, or 0 if it does not expire. */
   lifetimeMs({ endsAtMs }: LoggedIn): number {
-    const { clock, sessionMsMax } = this.parts
+    const { clock, sessionMsMax } = this.deps
     const mostMs = sessionMsMax > 0 ? sessionMsMax : Number.POSITIVE_INFINITY
     const leftMs = endsAtMs === undefined ? mostMs : Math.max(1, endsAtMs - clock.nowMs())
     const lifetimeMs = Math.min(mostMs, leftMs)
@@ -99,18 +99,18 @@ const NO_TOKENS: Pick<TokenVerifier, 'verify'> = {
 }
 
 /** The SASL session of an authenticated connection. */
-export class LoginSession implements Relogin {
+export class SaslSession implements Reauthentication {
   readonly user: string
   readonly isByToken: boolean
   readonly #mechanism: Mechanism
-  readonly #logins: Logins
+  readonly #logins: SaslListener
   /** The lifetime last sent to the client, or 0 if the session does not expire. */
   lifetimeMs = 0
   /** Expiry time on the monotonic clock. */
   #endsAtMs = Number.POSITIVE_INFINITY
   #exchange: Exchange | undefined
 
-  constructor(logins: Logins, mechanism: Mechanism, login: LoggedIn) {
+  constructor(logins: SaslListener, mechanism: Mechanism, login: LoggedIn) {
     this.#logins = logins
     this.#mechanism = mechanism
     this.user = login.user
@@ -125,7 +125,7 @@ export class LoginSession implements Relogin {
   }
 
   begin(name: string): { errorCode: number; mechanisms: readonly Mechanism[] } {
-    const { mechanisms } = this.#logins.parts
+    const { mechanisms } = this.#logins.deps
     this.#exchange = undefined
     if (!isMechanism(name) || !mechanisms.includes(name)) {
       return { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms }
@@ -136,7 +136,7 @@ export class LoginSession implements Relogin {
     return { errorCode: NONE, mechanisms }
   }
 
-  async step(message: Buffer): Promise<ReloginAnswer> {
+  async step(message: Buffer): Promise<ReauthenticationResult> {
     const exchange = this.#exchange
     if (exchange === undefined) {
       const errorMessage = 'This connection is logged in already.'
@@ -153,8 +153,8 @@ export class LoginSession implements Relogin {
   }
 
   /** Fails a re-authentication, which also ends the current session. */
-  async #refuse(reason: string): Promise<ReloginAnswer> {
-    const { clock, logger, failedLoginDelayMs } = this.#logins.parts
+  async #refuse(reason: string): Promise<ReauthenticationResult> {
+    const { clock, logger, failedLoginDelayMs } = this.#logins.deps
     this.#endsAtMs = Number.NEGATIVE_INFINITY
     const { user } = this
     logger.warn('A client could not renew its login.', { audit: 'login', user, reason })
@@ -165,14 +165,14 @@ export class LoginSession implements Relogin {
   #last(login: LoggedIn): number {
     const lifetimeMs = this.#logins.lifetimeMs(login)
     this.lifetimeMs = lifetimeMs
-    const nowMs = this.#logins.parts.clock.monotonicMs()
+    const nowMs = this.#logins.deps.clock.monotonicMs()
     this.#endsAtMs = lifetimeMs === 0 ? Number.POSITIVE_INFINITY : nowMs + lifetimeMs
     return lifetimeMs
   }
 }
 
 /** A delegation token grants less than its owner has, so the kind of credential must match too. */
-const isSame = (login: LoggedIn, { user, isByToken }: LoginSession) =>
+const isSame = (login: LoggedIn, { user, isByToken }: SaslSession) =>
   login.user === user && (login.isByToken === true) === isByToken
 
 const GOOD = { errorCode: NONE, errorMessage: null, sessionLifetimeMs: 0 } as const

@@ -13,7 +13,7 @@ import { writeInt32 } from '../../../log/format/batch-layout.ts'
 import type { PartitionPort } from '../../broker.ts'
 import type { BufferPool } from '../memory.ts'
 import { Chunk } from '../response-writer.ts'
-import type { AnswerPart, Ticket } from '../ticket.ts'
+import type { ResponseChunk, Ticket } from '../ticket.ts'
 import type { ColdRead, ColdReads, RecordRange } from './cold-reads.ts'
 import { countRecords, reportUnreadable } from './fetch-response.ts'
 import { placeOf, type SharedReads } from './shared-reads.ts'
@@ -28,7 +28,7 @@ const PARTS_MIN = 3
 /** Concurrent disk reads per response, which keep the disk busy while earlier parts are sent. */
 const COLD_PARTS_AHEAD = 3
 /** After this wait for a slow client, read the rest before retention or compaction removes it. */
-const PATIENCE_MS = 1000
+const WAIT_LIMIT_MS = 1000
 
 /** One partition's records and their position in the response. */
 export interface PartedRecords extends RecordRange {
@@ -69,12 +69,12 @@ interface Slice {
 }
 
 interface Part {
-  readonly pieces: readonly AnswerPart[]
+  readonly pieces: readonly ResponseChunk[]
   /** A disk read whose records follow `pieces`. */
   readonly cold: { readonly read: ColdRead; readonly records: PartedRecords } | undefined
 }
 
-export class PartedAnswer {
+export class ChunkedResponse {
   readonly sizeBytes: number
   readonly #options: PartedOptions
   readonly #partBytes: number
@@ -125,7 +125,7 @@ export class PartedAnswer {
     else if (this.#leftBytes === 0 && this.#parts.length === 0) this.#end(true)
     else if (this.#mayRead) this.#schedule()
     else if (this.#parts.length === 0) {
-      this.#patience ??= clock.after(PATIENCE_MS, () => {
+      this.#patience ??= clock.after(WAIT_LIMIT_MS, () => {
         this.#waitsForClient = false
         this.proceed()
       })
@@ -193,7 +193,7 @@ export class PartedAnswer {
   /** Builds a part from records just read for another client, or returns undefined. */
   #sharedPart(): Part | undefined {
     const { records: all, sharedReads } = this.#options
-    const pieces: AnswerPart[] = []
+    const pieces: ResponseChunk[] = []
     const untilBytes = this.#leftBytes - PART_BYTES_MAX
     while (this.#index < all.length && this.#leftBytes > untilBytes) {
       const records = all[this.#index]!
@@ -224,7 +224,7 @@ export class PartedAnswer {
   }
 
   /** Returns the unsent non-record bytes before `at`, as zero or one pieces. */
-  #fieldsUpTo(at: number): AnswerPart[] {
+  #fieldsUpTo(at: number): ResponseChunk[] {
     if (at === this.#fieldsAt) return []
     const { chunk, start } = this.#options.ticket
     const piece = { chunk: chunk!, start: start + this.#fieldsAt, end: start + at }
@@ -346,7 +346,7 @@ export class PartedAnswer {
   }
 }
 
-function count(partition: PartitionPort, { chunk, start, end }: AnswerPart): void {
+function count(partition: PartitionPort, { chunk, start, end }: ResponseChunk): void {
   partition.recordsOut += countRecords(chunk.buffer, start, end)
   partition.bytesOut += end - start
 }

@@ -23,7 +23,7 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../wire/errors.ts'
 import type { DataPort, Isolation, PartitionPort, TopicPort } from '../../broker.ts'
-import type { ClientRights } from '../../client-permissions.ts'
+import type { ClientPermissions } from '../../client-permissions.ts'
 import { type FetchEntries, FetchEntry, IncludedEntries, NO_ROW } from './fetch-entries.ts'
 
 /** Maximum size of a partition's response fields, excluding records and aborted transactions. */
@@ -44,7 +44,7 @@ export interface PlanLimits {
   /** An error code to return for every partition, or 0. */
   readonly refusal: number
   /** The consumer's permissions. */
-  readonly rights: ClientRights
+  readonly rights: ClientPermissions
 }
 
 /**
@@ -58,7 +58,7 @@ export class FetchPlanner {
   /** Total size of the planned records. */
   recordBytes = 0
   /** An upper bound on the response size, excluding aborted transactions. */
-  answerBytes = 0
+  responseBytes = 0
   /** True if the response must not be delayed: an error, a diverging epoch or a redirect. */
   isUrgent = false
   isCold = false
@@ -76,7 +76,7 @@ export class FetchPlanner {
     const { included } = this
     included.begin(entries)
     this.recordBytes = 0
-    this.answerBytes = ANSWER_BYTES
+    this.responseBytes = ANSWER_BYTES
     this.isUrgent = false
     this.isCold = false
     this.#lastKey = ''
@@ -88,7 +88,7 @@ export class FetchPlanner {
       if (isUrgent(entry.error) || isSentAway(entry)) this.isUrgent = true
       if (limits.isIncremental && !hasNews(entry)) continue
       included.add(row, entry.topicKey, entry.wantedBytes)
-      this.answerBytes += PARTITION_BYTES + entry.wantedBytes + 3 * entry.topicKey.length
+      this.responseBytes += PARTITION_BYTES + entry.wantedBytes + 3 * entry.topicKey.length
     }
     this.#lastTopic = undefined
   }

@@ -15,7 +15,7 @@ import {
 } from '../../../wire/errors.ts'
 import type { Isolation, PartitionPort } from '../../broker.ts'
 import type { LeaderHints } from '../leader-hints.ts'
-import { type AnswerWriter, putUvarint, uvarintBytes } from '../response-writer.ts'
+import { putUvarint, type ResponseWriter, uvarintBytes } from '../response-writer.ts'
 import type { FetchEntry, IncludedEntries } from './fetch-entries.ts'
 import { FLEXIBLE_SINCE, TOPIC_IDS_SINCE } from './fetch-request.ts'
 
@@ -28,7 +28,7 @@ const CURRENT_LEADER_TAG = 1
 const DIVERGING_EPOCH_BYTES = 13
 
 /** The response-level fields and the request's context. */
-export interface AnswerFrame {
+export interface ResponseFrame {
   readonly version: number
   readonly correlationId: number
   readonly listener: string
@@ -44,18 +44,18 @@ export interface AnswerFrame {
 }
 
 export class FetchEncoder {
-  readonly writer: AnswerWriter
+  readonly writer: ResponseWriter
   readonly #hints: LeaderHints
   #version = 0
   #isFlexible = false
 
-  constructor(writer: AnswerWriter, hints: LeaderHints) {
+  constructor(writer: ResponseWriter, hints: LeaderHints) {
     this.writer = writer
     this.#hints = hints
   }
 
   /** Writes the fields that precede the topics. */
-  begin(frame: AnswerFrame, topicCount: number): void {
+  begin(frame: ResponseFrame, topicCount: number): void {
     const { writer } = this
     this.#version = frame.version
     this.#isFlexible = frame.version >= FLEXIBLE_SINCE
@@ -87,13 +87,13 @@ export class FetchEncoder {
     if (this.#isFlexible) this.writer.int8(0)
   }
 
-  end(frame: AnswerFrame): void {
+  end(frame: ResponseFrame): void {
     if (this.#version >= LEADER_HINTS_SINCE) this.#hints.writeEndpoints(this.writer, frame.listener)
     else if (this.#isFlexible) this.writer.int8(0)
   }
 
   /** Writes one partition and its records. Returns the number of record bytes. */
-  partition(frame: AnswerFrame, entry: FetchEntry): number {
+  partition(frame: ResponseFrame, entry: FetchEntry): number {
     const lengthAt = this.#openPartition(frame, entry)
     if (lengthAt === -1) return 0
     const { writer } = this
@@ -112,7 +112,7 @@ export class FetchEncoder {
    * Like `partition`, but leaves out the `recordBytes` of records. Returns the offset in the
    * response at which they belong, or -1 if there are none.
    */
-  withoutRecords(frame: AnswerFrame, entry: FetchEntry, recordBytes: number): number {
+  withoutRecords(frame: ResponseFrame, entry: FetchEntry, recordBytes: number): number {
     if (this.#openPartition(frame, entry) === -1) return -1
     const { writer } = this
     writer.length(recordBytes, this.#isFlexible)
@@ -123,7 +123,7 @@ export class FetchEncoder {
 
   /** Like `partition`, for records that may not be in the page cache. */
   async partitionCold(
-    frame: AnswerFrame,
+    frame: ResponseFrame,
     entry: FetchEntry,
     stillWanted: () => boolean,
   ): Promise<number> {
@@ -153,7 +153,7 @@ export class FetchEncoder {
    * Writes the fields before the records. Returns the response offset of the records' length, or -1
    * if there is nothing to read and the partition is complete.
    */
-  #openPartition(frame: AnswerFrame, entry: FetchEntry): number {
+  #openPartition(frame: ResponseFrame, entry: FetchEntry): number {
     const { writer } = this
     this.#partitionAt = writer.offset
     if (entry.error !== 0) {
@@ -191,7 +191,7 @@ export class FetchEncoder {
     writer.int8(0)
   }
 
-  #writeError(frame: AnswerFrame, entry: FetchEntry): void {
+  #writeError(frame: ResponseFrame, entry: FetchEntry): void {
     const { writer } = this
     if (frame.partitionError === 0) frame.partitionError = entry.error
     // Make the session report the partition again once the error clears.
@@ -216,7 +216,7 @@ export class FetchEncoder {
   }
 
   /** Replaces what was written for the partition with an error. */
-  #rewrite(frame: AnswerFrame, entry: FetchEntry, error: number): number {
+  #rewrite(frame: ResponseFrame, entry: FetchEntry, error: number): number {
     const { writer } = this
     writer.position -= writer.offset - this.#partitionAt
     entry.error = error
@@ -224,7 +224,7 @@ export class FetchEncoder {
     return 0
   }
 
-  #onUnreadable(frame: AnswerFrame, entry: FetchEntry, error: unknown): number {
+  #onUnreadable(frame: ResponseFrame, entry: FetchEntry, error: unknown): number {
     reportUnreadable(entry.partition!, error)
     return this.#rewrite(frame, entry, KAFKA_STORAGE_ERROR)
   }
@@ -242,7 +242,12 @@ export class FetchEncoder {
   }
 
   /** Writes the length before the records, moving them if it is shorter than was reserved. */
-  #closePartition(frame: AnswerFrame, entry: FetchEntry, lengthAt: number, copied: number): number {
+  #closePartition(
+    frame: ResponseFrame,
+    entry: FetchEntry,
+    lengthAt: number,
+    copied: number,
+  ): number {
     const { writer } = this
     const expected = this.#lengthBytes(entry.wantedBytes)
     const actual = this.#lengthBytes(copied)

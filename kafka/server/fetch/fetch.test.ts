@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { fetch as api } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'
-import { batchOf, type Client, decodeAnswer, Fixture, topicId } from '../testing/fixture.ts'
+import { batchOf, type Client, decodeResponse, Fixture, topicId } from '../testing/fixture.ts'
 import { countRecords } from './fetch-response.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: decoded answers are looked at field by field
@@ -338,7 +338,7 @@ describe('kafka/server/fetch/fetch', () => {
   })
 
   it('holds few requests of a client that asks for many partitions again and again', async () => {
-    fixture = new Fixture({ waitingAnswerBytesMax: 1900 })
+    fixture = new Fixture({ waitingResponseBytesMax: 1900 })
     fixture.data.add('orders', 3)
     await fixture.start()
     client = fixture.client()
@@ -391,7 +391,7 @@ describe('kafka/server/fetch/fetch', () => {
         assert.ok(client.connection.writes > 4)
         const [large, small] = client.connection.answers()
         assert.equal(small!.readInt32BE(0), next, 'answers are in order')
-        const parts = partsOf(decodeAnswer(fetch, version, large!).body)
+        const parts = partsOf(decodeResponse(fetch, version, large!).body)
         for (const [index, { records, highWatermark }] of parts.entries()) {
           const { batches, recordsOut } = partition(index)
           const whole = Buffer.concat(batches.slice(0, 19))

@@ -17,18 +17,18 @@ import {
 } from '../../../wire/errors.ts'
 import { EMPTY_ARRAY, type Reader } from '../../../wire/reader.ts'
 import type { DataPort, DataWaiter, Isolation, PartitionPort } from '../../broker.ts'
-import { type ClientRights, NO_RIGHTS } from '../../client-permissions.ts'
+import { type ClientPermissions, NO_RIGHTS } from '../../client-permissions.ts'
 import type { DeadlineWheel } from '../deadlines.ts'
 import { LeaderHints } from '../leader-hints.ts'
 import type { BufferPool, MemoryWaiter } from '../memory.ts'
 import type { ServerProbe } from '../probe.ts'
 import type { HotRequest } from '../produce/produce.ts'
 import type { ClientAccount } from '../quotas.ts'
-import { AnswerWriter } from '../response-writer.ts'
+import { ResponseWriter } from '../response-writer.ts'
 import { Ticket, type TicketOwner } from '../ticket.ts'
 import {
+  ChunkedResponse,
   PARTED_FROM_BYTES,
-  PartedAnswer,
   type PartedOwner,
   type PartedRecords,
 } from './chunked-response.ts'
@@ -36,7 +36,7 @@ import type { ColdReads } from './cold-reads.ts'
 import { FetchEntries, FetchEntry } from './fetch-entries.ts'
 import { FetchPlanner, KEPT_ENTRIES, type PlanLimits } from './fetch-plan.ts'
 import { FetchRequest, type PartitionSink } from './fetch-request.ts'
-import { type AnswerFrame, FetchEncoder } from './fetch-response.ts'
+import { FetchEncoder, type ResponseFrame } from './fetch-response.ts'
 import {
   type FetchSession,
   type FetchSessionCache,
@@ -91,7 +91,7 @@ export class FetchTicket
   /** True while asynchronous reads for the response are in progress. */
   isReading = false
   /** Set while the response is streamed in parts. */
-  parted: PartedAnswer | undefined = undefined
+  parted: ChunkedResponse | undefined = undefined
   /** True once the fetch must stop waiting and return whatever is available. */
   isDue = false
   partitionError = 0
@@ -180,7 +180,7 @@ const FREE_TICKETS_MAX = 1024
 const ENTRY_BYTES = 96
 
 export interface FetchOwner extends TicketOwner, PartedOwner {
-  readonly rights: ClientRights
+  readonly rights: ClientPermissions
   accept(ticket: Ticket): void
   /** Mutes the connection for the throttle time. */
   throttle(waitMs: number): void
@@ -188,7 +188,7 @@ export interface FetchOwner extends TicketOwner, PartedOwner {
   onTorn(): void
 }
 
-export interface FetchParts {
+export interface FetchDeps {
   readonly data: DataPort
   readonly clock: Clock
   readonly turn: Turn
@@ -199,14 +199,14 @@ export interface FetchParts {
   readonly wheel: DeadlineWheel
   readonly sessions: FetchSessionCache
   /** The shared writer for small responses. */
-  readonly writer: AnswerWriter
-  readonly answerBytesMax: number
+  readonly writer: ResponseWriter
+  readonly responseBytesMax: number
   readonly fetchBytesMax: number
 }
 
 export class FetchHandler implements Flushable, FetchLooker {
   queued = false
-  readonly #parts: FetchParts
+  readonly #deps: FetchDeps
   readonly #request = new FetchRequest()
   readonly #planner: FetchPlanner
   readonly #encoder: FetchEncoder
@@ -216,10 +216,10 @@ export class FetchHandler implements Flushable, FetchLooker {
   /** Number of fetches waiting for memory. */
   #hungry = 0
 
-  constructor(parts: FetchParts) {
-    this.#parts = parts
-    this.#planner = new FetchPlanner(parts.data)
-    this.#encoder = new FetchEncoder(parts.writer, new LeaderHints(parts.data))
+  constructor(deps: FetchDeps) {
+    this.#deps = deps
+    this.#planner = new FetchPlanner(deps.data)
+    this.#encoder = new FetchEncoder(deps.writer, new LeaderHints(deps.data))
   }
 
   /** `reader` must be positioned after the header. Throws WireError before changing any state. */
@@ -236,7 +236,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     ticket.usesTopicIds = request.usesTopicIds
     ticket.isolation = request.isCommitted ? 'committed' : 'uncommitted'
     ticket.rack = request.rack
-    ticket.maxBytes = Math.min(Math.max(0, request.maxBytes), this.#parts.fetchBytesMax)
+    ticket.maxBytes = Math.min(Math.max(0, request.maxBytes), this.#deps.fetchBytesMax)
     ticket.account = hot.account
     if (hot.account !== undefined) {
       ticket.maxBytes = Math.min(ticket.maxBytes, hot.account.fetchBytesMax)
@@ -252,7 +252,7 @@ export class FetchHandler implements Flushable, FetchLooker {
       ticket.refusal === 0 ? this.#openSession(ticket, reader) : this.#noSession(ticket, reader)
     if (error !== 0) this.#answerError(ticket, error)
     else this.#look(ticket)
-    if (this.#parts.probe.timesPhases()) ticket.localMs = this.#parts.clock.monotonicMs()
+    if (this.#deps.probe.timesPhases()) ticket.localMs = this.#deps.clock.monotonicMs()
   }
 
   #noSession(ticket: FetchTicket, reader: Reader): number {
@@ -264,7 +264,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   /** Finds the request's session or prepares a new one (KIP-227). Returns a top-level error. */
   #openSession(ticket: FetchTicket, reader: Reader): number {
     const request = this.#request
-    const { sessions } = this.#parts
+    const { sessions } = this.#deps
     const { sessionId, sessionEpoch } = request
     if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
       if (sessionId !== NO_SESSION) this.#endSession(sessionId)
@@ -301,9 +301,9 @@ export class FetchHandler implements Flushable, FetchLooker {
   }
 
   #endSession(sessionId: number): void {
-    const session = this.#parts.sessions.get(sessionId)
+    const session = this.#deps.sessions.get(sessionId)
     if (session === undefined) return
-    this.#parts.sessions.remove(sessionId)
+    this.#deps.sessions.remove(sessionId)
     session.user?.onSuperseded()
   }
 
@@ -312,7 +312,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     if (ticket.isListed || ticket.isDone || ticket.isReading) return
     ticket.isListed = true
     this.#listed.push(ticket)
-    if (!this.queued) this.#parts.turn.connections(this)
+    if (!this.queued) this.#deps.turn.connections(this)
   }
 
   flush(): void {
@@ -370,16 +370,16 @@ export class FetchHandler implements Flushable, FetchLooker {
       this.#wait(ticket)
       return
     }
-    const { memory } = this.#parts.pool
+    const { memory } = this.#deps.pool
     // Keep responses small while other fetches are waiting for memory.
     const isCrowded = this.#hungry > (ticket.waitsForMemory ? 1 : 0)
-    const isTooMuch = () => isCrowded || !memory.hasRoomForWholeAnswer(planner.answerBytes)
+    const isTooMuch = () => isCrowded || !memory.hasRoomForWholeAnswer(planner.responseBytes)
     while (limits.maxBytes > SHORT_BYTES && isTooMuch()) {
       limits.maxBytes = Math.max(SHORT_BYTES, Math.floor(limits.maxBytes / 2))
       planner.plan(ticket.entries, limits)
     }
     this.#stopWaiting(ticket)
-    if (planner.answerBytes > SMALL_BYTES && !memory.hasRoomForAnswer(planner.answerBytes)) {
+    if (planner.responseBytes > SMALL_BYTES && !memory.hasRoomForAnswer(planner.responseBytes)) {
       ticket.waitsForMemory = true
       this.#hungry++
       memory.wait(ticket)
@@ -395,7 +395,7 @@ export class FetchHandler implements Flushable, FetchLooker {
 
   /** Sends an empty response with a throttle time if the fetch exceeds the quota (KIP-219). */
   #isThrottled(ticket: FetchTicket, account: ClientAccount): boolean {
-    const waitMs = account.fetch(this.#planner.answerBytes)
+    const waitMs = account.fetch(this.#planner.responseBytes)
     if (waitMs === 0) return false
     this.#answerEmpty(ticket, { ...this.#frame(ticket), throttleMs: waitMs })
     ;(ticket.owner as FetchOwner).throttle(waitMs)
@@ -405,7 +405,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   /** Creates the session for a full fetch. Returns true if that removed duplicate partitions. */
   #beginSession(ticket: FetchTicket): boolean {
     if (!ticket.isFull || ticket.session !== undefined) return false
-    const { sessions, clock } = this.#parts
+    const { sessions, clock } = this.#deps
     const { size } = ticket.own
     const session = sessions.create(ticket.own, ticket.usesTopicIds, clock.monotonicMs())
     if (session === undefined) return false
@@ -416,29 +416,29 @@ export class FetchHandler implements Flushable, FetchLooker {
   #wait(ticket: FetchTicket): void {
     if (ticket.isWaiting) return
     ticket.isWaiting = true
-    this.#parts.probe.waitingFetches++
+    this.#deps.probe.waitingFetches++
     const partitions = this.#planner.partitionsOf(ticket.entries, ticket.usesTopicIds)
     // An indexed loop avoids an iterator allocation per element.
     for (let i = 0; i < partitions.length; i++) partitions[i]!.addDataWaiter(ticket)
     ticket.waitsOn = partitions
-    this.#parts.wheel.add(ticket, ticket.waitsUntilMs)
+    this.#deps.wheel.add(ticket, ticket.waitsUntilMs)
   }
 
   #stopWaiting(ticket: FetchTicket): void {
-    this.#parts.pool.memory.forget(ticket)
+    this.#deps.pool.memory.forget(ticket)
     if (ticket.waitsForMemory) this.#hungry--
     ticket.waitsForMemory = false
     if (!ticket.isWaiting) return
     ticket.isWaiting = false
-    this.#parts.probe.waitingFetches--
+    this.#deps.probe.waitingFetches--
     const { waitsOn } = ticket
     for (let i = 0; i < waitsOn.length; i++) waitsOn[i]!.removeDataWaiter(ticket)
     ticket.waitsOn = EMPTY_ARRAY
-    this.#parts.wheel.remove(ticket)
+    this.#deps.wheel.remove(ticket)
   }
 
   /** `error` is the top-level error code. */
-  #frame(ticket: FetchTicket, error = 0): AnswerFrame {
+  #frame(ticket: FetchTicket, error = 0): ResponseFrame {
     return {
       version: ticket.apiVersion,
       correlationId: ticket.correlationId,
@@ -454,9 +454,9 @@ export class FetchHandler implements Flushable, FetchLooker {
 
   #answer(ticket: FetchTicket, limits: PlanLimits): void {
     const planner = this.#planner
-    const { included, answerBytes } = planner
-    const isSmall = answerBytes <= SMALL_BYTES
-    const encoder = isSmall ? this.#encoder : this.#largeEncoder(answerBytes)
+    const { included, responseBytes } = planner
+    const isSmall = responseBytes <= SMALL_BYTES
+    const encoder = isSmall ? this.#encoder : this.#largeEncoder(responseBytes)
     const frame = this.#frame(ticket)
     encoder.begin(frame, included.topicCount)
     for (let i = 0; i < included.count; i++) {
@@ -483,8 +483,8 @@ export class FetchHandler implements Flushable, FetchLooker {
     const promised = this.#promises(ticket, limits)
     if (promised === undefined) return false
     const records = this.#encodeWithoutRecords(ticket, limits, promised)
-    const { clock, pool, coldReads, sharedReads } = this.#parts
-    const parted = new PartedAnswer({
+    const { clock, pool, coldReads, sharedReads } = this.#deps
+    const parted = new ChunkedResponse({
       clock,
       pool,
       coldReads,
@@ -532,7 +532,7 @@ export class FetchHandler implements Flushable, FetchLooker {
         limitOffset,
         sizeBytes: promised[i]!,
       }
-      const ahead = range.sizeBytes > 0 ? this.#parts.coldReads.take(range) : undefined
+      const ahead = range.sizeBytes > 0 ? this.#deps.coldReads.take(range) : undefined
       if (ahead !== undefined) range.sizeBytes = ahead.range.sizeBytes
       const at = encoder.withoutRecords(frame, entry, range.sizeBytes)
       included.entries.remember(row, entry)
@@ -565,7 +565,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   /** Returns the size of the whole batches to send, or 0 if it is unknown before reading. */
   #wholeBytes({ partition, plan, limitOffset, wantedBytes }: FetchEntry): number {
     const tornAtMs = this.#tornAtMs.get(partition!)
-    if (tornAtMs !== undefined && this.#parts.clock.monotonicMs() - tornAtMs < TORN_MS) return 0
+    if (tornAtMs !== undefined && this.#deps.clock.monotonicMs() - tornAtMs < TORN_MS) return 0
     return Math.max(0, partition!.wholeBytes(plan!, limitOffset, wantedBytes))
   }
 
@@ -578,10 +578,10 @@ export class FetchHandler implements Flushable, FetchLooker {
     else (ticket.owner as FetchOwner).onTorn()
   }
 
-  #largeEncoder(answerBytes: number): FetchEncoder {
-    const { pool, data, answerBytesMax } = this.#parts
+  #largeEncoder(responseBytes: number): FetchEncoder {
+    const { pool, data, responseBytesMax } = this.#deps
     return new FetchEncoder(
-      new AnswerWriter(pool, answerBytesMax, answerBytes),
+      new ResponseWriter(pool, responseBytesMax, responseBytes),
       new LeaderHints(data),
     )
   }
@@ -589,7 +589,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   /** Builds a response asynchronously, because some records are not in the page cache. */
   #answerCold(ticket: FetchTicket, limits: PlanLimits): void {
     ticket.isReading = true
-    ticket.plannedBytes = this.#planner.answerBytes
+    ticket.plannedBytes = this.#planner.responseBytes
     ticket.owner!.onPlanned(ticket)
     // A rejection here is a bug, and is left unhandled so that it terminates the process.
     void this.#read(ticket, limits)
@@ -597,7 +597,7 @@ export class FetchHandler implements Flushable, FetchLooker {
 
   async #read(ticket: FetchTicket, limits: PlanLimits): Promise<void> {
     const included = this.#planner.included.copy()
-    const encoder = this.#largeEncoder(this.#planner.answerBytes)
+    const encoder = this.#largeEncoder(this.#planner.responseBytes)
     const frame = this.#frame(ticket)
     const { session } = ticket
     const isWanted = () =>
@@ -636,7 +636,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     this.#answerEmpty(ticket, this.#frame(ticket, error))
   }
 
-  #answerEmpty(ticket: FetchTicket, frame: AnswerFrame): void {
+  #answerEmpty(ticket: FetchTicket, frame: ResponseFrame): void {
     this.#stopWaiting(ticket)
     this.#encoder.begin(frame, 0)
     this.#encoder.end(frame)

@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../../base/clock.ts'
 import { baseOffsetAt, batchSizeAt, lastOffsetDeltaAt } from '../../../log/format/batch-layout.ts'
 import type { ReadPlan } from '../../../log/partition-log.ts'
 import type { PartitionPort } from '../../broker.ts'
-import type { AnswerPart } from '../ticket.ts'
+import type { ResponseChunk } from '../ticket.ts'
 
 const KEPT_BYTES_MAX = 16 * 1024 * 1024
 /** Maximum number of remembered reads, with or without their bytes. */
@@ -34,7 +34,7 @@ interface Read {
   readonly place: Place
   readonly sizeBytes: number
   readonly reader: object
-  readonly kept: AnswerPart | undefined
+  readonly kept: ResponseChunk | undefined
 }
 
 /** The recent reads of one partition, oldest first. */
@@ -64,7 +64,7 @@ export class SharedReads {
   }
 
   /** Records a read. `records` must be whole, verified batches starting at `place`. */
-  note(partition: PartitionPort, place: Place, records: AnswerPart, reader: object): void {
+  note(partition: PartitionPort, place: Place, records: ResponseChunk, reader: object): void {
     const sizeBytes = records.end - records.start
     if (sizeBytes < SMALLEST_BYTES || sizeBytes > this.#keptBytesMax) return
     const of = this.#byPartition.get(partition) ?? { list: [], isShared: false }
@@ -86,7 +86,7 @@ export class SharedReads {
    * Returns cached batches at the position of `plan`, and advances `plan` past them. `mostBytes`
    * must end on a batch boundary. The caller must release the chunk.
    */
-  take(partition: PartitionPort, plan: ReadPlan, mostBytes: number): AnswerPart | undefined {
+  take(partition: PartitionPort, plan: ReadPlan, mostBytes: number): ResponseChunk | undefined {
     const of = this.#byPartition.get(partition)
     if (of?.isShared !== true) return undefined
     const read = of.list.findLast((one) => one.kept !== undefined && holds(one, plan))
@@ -124,7 +124,7 @@ function holds({ place, sizeBytes }: Read, { segment, cuts, position }: Place): 
 }
 
 /** Returns the next offset, or undefined if a bad index put `start` or `end` inside a batch. */
-function offsetBehind(records: AnswerPart, start: number, end: number): number | undefined {
+function offsetBehind(records: ResponseChunk, start: number, end: number): number | undefined {
   const { buffer } = records.chunk
   let at = records.start
   while (at < start) at += batchSizeAt(buffer, at)

@@ -63,7 +63,7 @@ describe('kafka/server and slow readers', () => {
   })
 
   it('reads no further while a large answer comes from the device', async () => {
-    await prepare({ waitingAnswerBytesMax: 5000 })
+    await prepare({ waitingResponseBytesMax: 5000 })
     for (let i = 0; i < 8; i++) partition().store(batchOf(1, 2000))
     partition().commit()
     partition().isCold = true

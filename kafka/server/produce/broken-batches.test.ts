@@ -62,14 +62,14 @@ class LoggedPartition extends FakePartition {
   static async create(config: Partial<LogConfig>): Promise<LoggedPartition> {
     const { clock, logger } = new SimWorld('broken').host('one').world
     const disk = new SimDisk({ random: new SimRandom('broken') })
-    const parts = { clock, disk, logger, probe: new LogProbe(), maybe: () => false }
+    const deps = { clock, disk, logger, probe: new LogProbe(), maybe: () => false }
     await disk.makeDirectory('/data/orders-0')
     const log = PartitionLog.create({
       directory: '/data/orders-0',
       topic: 'orders',
       partition: 0,
       config: { ...DEFAULT_LOG_CONFIG, timestampAfterMaxMs: 3_600_000, ...config },
-      parts,
+      deps,
       makeDurable: async () => {},
     })
     return new LoggedPartition(log)

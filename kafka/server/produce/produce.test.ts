@@ -3,7 +3,7 @@ import { encodeBatch } from '../../../log/format/records.ts'
 import { produce as api, type ProduceResponse } from '../../api/00-produce.ts'
 import type { Api } from '../../api/define.ts'
 import type { Admission } from '../../control.ts'
-import { batchOf, decodeAnswer, Fixture, frame } from '../testing/fixture.ts'
+import { batchOf, decodeResponse, Fixture, frame } from '../testing/fixture.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: decoded answers are looked at field by field
 type Json = any
@@ -219,7 +219,7 @@ describe('kafka/server/produce/produce', () => {
     partition().commit()
     fixture.clock.endTurn()
     const answers = client.connection.answers().map((answer) => {
-      const { body } = decodeAnswer(api as unknown as Api, 9, answer)
+      const { body } = decodeResponse(api as unknown as Api, 9, answer)
       return (body as ProduceResponse).responses[0]!.partitionResponses[0]!
     })
     assert.deepEqual(
@@ -257,7 +257,7 @@ describe('kafka/server/produce/produce', () => {
       partition().commit()
       fixture.clock.endTurn()
       return client.connection.answers().map((answer) => {
-        const { body } = decodeAnswer(api as unknown as Api, 12, answer)
+        const { body } = decodeResponse(api as unknown as Api, 12, answer)
         return (body as ProduceResponse).responses[0]!.partitionResponses[0]!.errorCode
       })
     }

@@ -32,13 +32,13 @@ import {
 } from '../../../wire/errors.ts'
 import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../../wire/reader.ts'
 import type { AckWaiter, DataPort, PartitionPort, ProduceOptions, TopicPort } from '../../broker.ts'
-import type { ClientRights } from '../../client-permissions.ts'
+import type { ClientPermissions } from '../../client-permissions.ts'
 import type { TransactionsPort } from '../../control.ts'
 import { IdTable, TextTable } from '../interned.ts'
 import { LeaderHints } from '../leader-hints.ts'
 import type { ServerProbe } from '../probe.ts'
 import type { ClientAccount } from '../quotas.ts'
-import { AnswerTooLarge, type AnswerWriter } from '../response-writer.ts'
+import { ResponseTooLarge, type ResponseWriter } from '../response-writer.ts'
 import { Ticket, type TicketOwner } from '../ticket.ts'
 import { TransactionalAppends } from './transactional-appends.ts'
 
@@ -55,7 +55,7 @@ const UUID_BYTES = 16
 const ERROR_MESSAGE_CHARACTERS_MAX = 1000
 
 export interface ProduceOwner extends TicketOwner {
-  readonly rights: ClientRights
+  readonly rights: ClientPermissions
   accept(ticket: Ticket): void
   /** Closes the connection, which is the only way to report an error with acks=0. */
   closeAfterProduceError(): void
@@ -114,7 +114,7 @@ const NOWHERE = new AppendOutcome()
 export class ProduceHandler {
   readonly #data: DataPort
   readonly #clock: Clock
-  readonly #writer: AnswerWriter
+  readonly #writer: ResponseWriter
   readonly #probe: ServerProbe
   readonly #hints: LeaderHints
   readonly #transactional: TransactionalAppends
@@ -137,19 +137,19 @@ export class ProduceHandler {
   #idEnd = -1
   #ticket: ProduceTicket | undefined
 
-  constructor(parts: {
+  constructor(deps: {
     data: DataPort
     transactions: Pick<TransactionsPort, 'admit'>
     clock: Clock
-    writer: AnswerWriter
+    writer: ResponseWriter
     probe: ServerProbe
   }) {
-    this.#data = parts.data
-    this.#clock = parts.clock
-    this.#writer = parts.writer
-    this.#probe = parts.probe
-    this.#hints = new LeaderHints(parts.data)
-    this.#transactional = new TransactionalAppends(parts.transactions)
+    this.#data = deps.data
+    this.#clock = deps.clock
+    this.#writer = deps.writer
+    this.#probe = deps.probe
+    this.#hints = new LeaderHints(deps.data)
+    this.#transactional = new TransactionalAppends(deps.transactions)
   }
 
   /** `reader` must be positioned after the header. Throws WireError before appending anything. */
@@ -174,7 +174,7 @@ export class ProduceHandler {
     try {
       this.#answer(owner, reader, request)
     } catch (error) {
-      if (!(error instanceof AnswerTooLarge)) throw error
+      if (!(error instanceof ResponseTooLarge)) throw error
       writer.abandon()
       ticket.isAbandoned = true
       if (ticket.pending === 0) ticket.done()
@@ -254,13 +254,13 @@ export class ProduceHandler {
     else if (isFlexible) writer.int8(0)
   }
 
-  #denialOfId(rights: ClientRights, buffer: Buffer): number {
+  #denialOfId(rights: ClientPermissions, buffer: Buffer): number {
     const id = buffer.toString('utf8', this.#idStart, this.#idEnd)
     const isAllowed = rights.check('write', 'transactionalId', id)
     return isAllowed ? 0 : TRANSACTIONAL_ID_AUTHORIZATION_FAILED
   }
 
-  #topic(rights: ClientRights, reader: Reader): void {
+  #topic(rights: ClientPermissions, reader: Reader): void {
     const isFlexible = this.#isFlexible
     const writer = this.#writer
     const { buffer } = reader

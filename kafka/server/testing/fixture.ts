@@ -143,7 +143,7 @@ export class Client {
   answer(api: Api, version: number): { correlationId: number; body: unknown } {
     const answers = this.connection.answers()
     assert.equal(answers.length, 1, 'one answer')
-    return decodeAnswer(api, version, answers[0]!)
+    return decodeResponse(api, version, answers[0]!)
   }
 
   correlationIds(): number[] {
@@ -183,7 +183,7 @@ export function frame(api: Api, version: number, correlationId: number, request:
 }
 
 /** Decodes a response and checks that the schema re-encodes it to the same bytes. */
-export function decodeAnswer(
+export function decodeResponse(
   api: Api,
   version: number,
   answer: Buffer,

@@ -217,11 +217,11 @@ export class TableModel {
     const clock = this.#clock
     this.#stores.fault = () => undefined
     const random = this.#random.split(`life ${life}`)
-    const parts = { disk: this.#disk, clock, random, logger: SILENT, maybe: () => false }
+    const deps = { disk: this.#disk, clock, random, logger: SILENT, maybe: () => false }
     const checkpointMs = this.#random.pick([60, 5000])
     const times = { checkpointMs, maintenanceMs: 150, cleaning: { intervalMs: 50 } }
     this.#store = await this.#scheduler.complete(
-      LogStore.open({ directories: ['/data'], parts, ...times }),
+      LogStore.open({ directories: ['/data'], deps, ...times }),
     )
     await this.#scheduler.complete(this.#store.openLogs(() => CONFIG))
     const found = this.#store.get(TOPIC, 0)

@@ -11,7 +11,7 @@ import { ControlCluster, ControlNode } from './control-cluster.ts'
 const IDS: readonly number[] = [1, 2, 3]
 const STEPS = 25
 const STEP_MS_MAX = 900
-const LOOK_EVERY_MS = 10
+const POLL_EVERY_MS = 10
 const HEALED_WITHIN_MS = 20_000
 const LOSS_PROBABILITY = 0.003
 
@@ -35,7 +35,7 @@ export class ControlStorm {
     for (let step = 0; step < STEPS; step++) {
       const untilMs = this.#world.scheduler.nowMs + this.#random.below(STEP_MS_MAX)
       while (this.#world.scheduler.nowMs < untilMs) {
-        await this.#world.runFor(LOOK_EVERY_MS)
+        await this.#world.runFor(POLL_EVERY_MS)
         this.#checkLeases()
       }
       this.#fault()
