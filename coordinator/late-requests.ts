@@ -125,6 +125,7 @@ export class LateRequestGuard {
     const known = this.#producers.get(key)
     const overtaken = known === undefined ? this.#assumedAbsence(partition, name) : known.overtaken
     const newestId = known?.origin.connectionId ?? this.#evictedId
+    // Mutation test: accept-late-request, accept-after-move
     if (connectionId < newestId || mayPredate(connection, overtaken)) {
       this.rejected++
       connection?.closeAfterLateRequest()

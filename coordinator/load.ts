@@ -74,6 +74,7 @@ async function replayFrom(
   isWhole: boolean,
 ): Promise<number | undefined> {
   const { log, clock, isWanted } = options
+  // Mutation test: load-skips-last-commit
   const endOffset = log.logEndOffset
   let offset = startOffset
   let records = 0

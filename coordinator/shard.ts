@@ -397,6 +397,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     assert(lastOffset + 1 === log.logEndOffset, 'nobody else appends')
     const { probe } = this.#deps
     probe.batchesAppended++
+    // Mutation test: ack-unreplicated-commit
     probe.recordsAppended += batch.records
     this.#await(batch, lastOffset, log)
   }

@@ -177,6 +177,7 @@ export class Appender {
     batch.lastOffsetDelta = verdict.lastOffsetDelta
     batch.maxTimestampMs = verdict.maxTimestampMs
     batch.isTransactional = verdict.isTransactional
+    // Mutation test: no-deduplication
     const duplicate = isClient ? producers.findDuplicate(batch) : undefined
     if (duplicate !== undefined) {
       outcome.isDuplicate = true

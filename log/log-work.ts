@@ -320,6 +320,7 @@ export class LogWork {
       try {
         // Compaction must not turn a hole into a gap.
         const mayReplace = isRepair || this.#state.corruption.suspects.length === 0
+        // Mutation test: compact-truncated-log
         const isAsRead = this.#state.cuts === cuts && mayReplace
         const isOpen = !this.#isClosed && this.#failure === undefined
         const isFree = isOpen && this.#copying === undefined

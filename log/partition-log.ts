@@ -143,6 +143,7 @@ export class PartitionLog implements CleanableLog {
 
   /** The durable log start offset, which survives a crash. `logStartOffset` may be ahead of it. */
   get savedLogStart(): number {
+    // Mutation test: ack-volatile-deletion
     return this.#state.savedLogStart
   }
 

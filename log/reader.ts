@@ -356,6 +356,7 @@ export class LogReader {
     isFirst: boolean,
   ): string | undefined {
     if (!segment.isPlausible(source, at, position)) return 'a batch header is impossible'
+    // Mutation test: serve-corrupt-batch
     if (crc32c(source, at + ATTRIBUTES_AT, at + size) !== crcAt(source, at)) {
       return 'a batch has a wrong CRC'
     }

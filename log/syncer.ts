@@ -95,6 +95,7 @@ export class Syncer {
           if (areGapsNews) work.push(makeGapsDurable(state, segment))
         } else if (segment.nextOffset <= state.syncedOffset) break
       }
+      // Mutation test: skip-directory-fsync
       if (!state.areNamesDurable) work.push(state.settleNames())
       if (!tombstones.isSaved) work.push(tombstones.save())
       await Promise.all(work)
@@ -115,6 +116,7 @@ async function syncSegment(segment: Segment): Promise<void> {
   const bytes = segment.writtenBytes
   const file = segment.file.pin()
   try {
+    // Mutation test: ignore-fsync-error
     await file.sync()
   } finally {
     segment.file.unpin()

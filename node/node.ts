@@ -395,6 +395,7 @@ export class Node {
     this.#diskGenerations.start()
     this.#producerExpiration.start()
     store.startMaintenance((log) => partitions.find(log.topic, log.partition)?.watermark.sure, {
+      // Mutation test: retention-by-local-clock
       expiryTimeMs: () => member.mesh.time.nowMs(),
       areAllInSync: (...log) => partitions.find(...log)?.areAllInSync === true,
       scrubbing: {

@@ -439,6 +439,7 @@ export class RaftCore {
   /** Holds messages back until the term and vote that they imply are durable. */
   #takeMessages(): Message[] {
     const { state } = this
+    // Mutation test: send-before-vote-durable
     if (!state.isVoteDurable) return []
     const { messages } = state
     state.messages = []

@@ -106,6 +106,7 @@ export class Election {
     return countVotes(log.membership, (voter) => {
       if (voter.nodeId === self.nodeId) {
         if (!isSameMember(voter, self)) return undefined
+        // Mutation test: count-volatile-vote
         return this.isPreVote || isVoteDurable ? true : undefined
       }
       const answer = this.#answers.get(voter.nodeId)
@@ -118,18 +119,22 @@ export class Election {
 /** Returns the reason to reject a vote request, or '' to grant it. Has no side effects. */
 export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boolean): VoteRefusal {
   if (message.term < state.term || (message.isPreVote && message.term === state.term)) return 'term'
+  // Mutation test: ignore-leader-lease
   if (!message.isTransfer && (isLeading || state.isInLease)) return 'lease'
   // The group has had a leader before, even though this member has lost its records.
+  // Mutation test: wiped-voter-bootstraps
   if (state.hadRecords && message.endOffset === 0) return 'log'
   // A replaced log must not vote in place of the old one. If the candidate lists its new directory
   // ID, it has been added as a voter, and may need to vote before it can receive that change.
   if (state.isMute && message.voterDirectoryId !== state.self.directoryId) return 'mute'
   const { log, voted } = state
   const candidate: Member = { nodeId: message.from, directoryId: message.directoryId }
+  // Mutation test: vote-for-shorter-log
   if (!isAtLeastAsLong(message, log.lastTerm, log.endOffset)) return 'log'
   const hasVoted = message.term === state.term && voted !== undefined
   if (!message.isPreVote && hasVoted) {
     const isSame = voted.nodeId === candidate.nodeId && voted.directoryId === candidate.directoryId
+    // Mutation test: vote-twice
     if (!isSame) return 'voted'
   }
   return ''

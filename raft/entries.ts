@@ -151,6 +151,7 @@ export class EntryLog {
   accept(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const end = endOf(entry)
+      // Mutation test: keep-conflicting-entries
       if (end <= this.endOffset && this.termAt(end) === entry.term) continue
       if (entry.baseOffset < this.endOffset) this.truncate(entry.baseOffset)
       this.append(entry)

@@ -108,6 +108,7 @@ export class Follower {
     this.#commit()
     const { log, leaderId } = this.#state
     if (!this.#isAnswerDue || leaderId < 0) return
+    // Mutation test: ack-volatile-metadata
     const match = Math.min(this.#verifiedEnd, log.durableEnd)
     const isWhole = match === this.#verifiedEnd
     if (!isWhole && match <= this.#acknowledged) return

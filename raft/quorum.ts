@@ -86,6 +86,7 @@ function countMajority(
     else if (vote === false) refused++
   }
   const needed = majority(voters.length)
+  // Mutation test: one-vote-wins
   if (granted >= needed) return 'won'
   return voters.length - refused < needed ? 'lost' : 'open'
 }

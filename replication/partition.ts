@@ -227,6 +227,7 @@ export class Partition
     assert(this.#leader === undefined, 'a term begins after the one before')
     assert(!this.end.isChanging, 'a leader knows where its log ends')
     // Committed records missing here were lost to an unclean election or to corruption.
+    // Mutation test: new-leader-exposes-tail
     this.watermark.lead(this.log.logEndOffset)
     const isUnfit = this.log.latestEpoch > leaderEpoch
     if (isUnfit) this.#impairment.note(this.log.endOffsetForEpoch(leaderEpoch).endOffset)
@@ -270,6 +271,7 @@ export class Partition
   get holdsLease(): boolean {
     const { leaseUntilMs, clock } = this.#deps
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return true
+    // Mutation test: lease-never-expires
     return clock.monotonicMs() < leaseUntilMs()
   }
 
@@ -291,6 +293,7 @@ export class Partition
     const hasParted = admission.kind === 'diverged' || admission.kind === 'refused'
     const isFollower = hasParted && canServe && this.#leader?.remote(followerId) !== undefined
     if (!isFollower || subscribe.leaderEpoch !== this.leaderEpoch) return admission
+    // Mutation test: never-hand-over
     return this.#yielding.mustWait(followerId, subscribe) ? { kind: 'later' } : admission
   }
 
@@ -384,6 +387,7 @@ export class Partition
   }
 
   isReplicated(lastOffset: number): boolean {
+    // Mutation test: ack-without-followers
     return lastOffset < this.highWatermark
   }
 
@@ -439,6 +443,7 @@ export class Partition
 
   /** The offset this replica can acknowledge: fsynced with `flush=group`, otherwise written. */
   get position(): number {
+    // Mutation test: ack-before-fsync
     return this.log.config.flush === 'group' ? this.log.syncedOffset : this.log.writtenOffset
   }
 
@@ -565,6 +570,7 @@ export class Partition
   }
 
   readLimit(isolation: Isolation): number {
+    // Mutation test: read-uncommitted-tail
     return isolation === 'committed' ? this.lastStableOffset : this.highWatermark
   }
 

@@ -1,13 +1,52 @@
-/** Each deliberate bug has its line in the product still; `npm run chaos:bugs` looks for them all. */
+/** Checks that the deliberate bugs still fit the product. `npm run chaos:bugs` runs them. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { transformSync } from 'esbuild'
 import { BUGS } from './bugs.ts'
+import { MARKER, mutate, never, OutOfDate, rewrite } from './mutations.ts'
+
+const compiled = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
+const wordsOf = (text: string) => new Set(text.match(/#?[a-z]\w*/gi))
+
+/** Names that a mutation may introduce although its module does not use them. */
+const NEW_NAMES = new Set(
+  'try catch true false undefined Math min max filter includes some splice one id exists nowMs'.split(
+    ' ',
+  ),
+)
 
 describe('chaos-tests/sim/bugs', () => {
-  it('stand each at one place of the compiled product', () => {
-    for (const { name, file, find } of BUGS) {
-      const text = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
-      assert.equal(text.split(find).length - 1, 1, `${name}: ${file}`)
+  it('applies each bug to its marked statement, and the result is valid code', () => {
+    for (const { id, file, mutation } of BUGS) {
+      transformSync(mutate(compiled(file), id, mutation))
     }
+  })
+
+  // A mutant that throws because of a renamed variable would count as a bug that was found.
+  it('introduces no names that the module lacks', () => {
+    const unknown = BUGS.flatMap(({ id, file, mutation }) => {
+      const known = wordsOf(compiled(file))
+      return [...wordsOf(mutate(compiled(file), id, mutation))]
+        .filter((word) => !known.has(word) && !NEW_NAMES.has(word))
+        .map((word) => `${id}: ${word}`)
+    })
+    assert.deepEqual(unknown, [])
+  })
+
+  it('has a bug for each marker in the mutated modules', () => {
+    const marked = [...new Set(BUGS.map(({ file }) => file))].flatMap((file) =>
+      [...compiled(file).matchAll(MARKER)].flatMap((match) => match[1]!.split(', ')),
+    )
+    assert.deepEqual(marked.sort(), BUGS.map(({ id }) => id).sort())
+  })
+
+  it('is not affected by renaming, and reports a statement of another shape', () => {
+    const code = (name: string) => `// Mutation test: a\nif (f(${name}) < 2)\n  return 1;\n`
+    for (const name of ['end', 'this.#logEnd']) {
+      assert.equal(mutate(code(name), 'a', never), '// Mutation test: a\nif (false)\n  return 1;\n')
+      assert.ok(mutate(code(name), 'a', rewrite('@(@) <', '$2 <')).includes(`if (${name} < 2)`))
+    }
+    assert.throws(() => mutate(code('end'), 'a', rewrite('@ > @', '$1')), OutOfDate)
+    assert.throws(() => mutate(code('end'), 'b', never), OutOfDate)
   })
 })

@@ -1,7 +1,9 @@
-/*
- * The tests are tested: `npm run chaos:bugs -- [--seeds N] [--bug PART-OF-NAME,...] [--pace NAME]`
- * makes each deliberate bug in a copy of dist/, runs seeds until one fails that passes without it, or the
- * test that the bug names, and prints the table for docs/testing.md. Runs are crowded and short when no pace is named.
+/**
+ * Mutation testing: `npm run chaos:bugs -- [--seeds N] [--bug ID-OR-NAME,...] [--pace NAME]`.
+ *
+ * Applies each deliberate bug to a copy of dist/, and runs either the test that the bug names or
+ * seeds until one fails that passes without the bug. Without `--pace`, the runs are short and
+ * crowded. Prints the results as a Markdown table.
  */
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -11,6 +13,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import { BUGS, type Bug } from './bugs.ts'
+import { mutate, OutOfDate } from './mutations.ts'
 import { paceNamed } from './runner/paces.ts'
 import type { PlanOptions } from './runner/plan.ts'
 import { planOfSeed } from './runner/run-seed.ts'
@@ -18,7 +21,7 @@ import { SimThread } from './runner/threads.ts'
 
 const DIST = join(dirname(fileURLToPath(import.meta.url)), '../..')
 const SAFETY_MS = 8000
-/** Short: what is looked for happens under faults. */
+/** The liveness phase is short, because the bugs show while faults are injected. */
 const LIVENESS_MS = 2000
 
 const { values } = parseArgs({
@@ -34,18 +37,17 @@ const LENGTH: PlanOptions =
     ? { safetyMs: SAFETY_MS, livenessMs: LIVENESS_MS }
     : { pace: paceNamed(values.pace) }
 
-/** The product has changed under the table of bugs. */
-class OutOfDate extends Error {
-  override readonly name = 'OutOfDate'
-}
-
 interface Finding {
   readonly seed: number
   readonly checker: string
 }
 
-/** The checker that complains of a seed first; undefined: all promises were kept. */
-async function complaint(thread: SimThread, bug: Bug, seed: number): Promise<string | undefined> {
+/** Runs a seed, and returns the first checker that reports a violation, if any. */
+async function firstViolation(
+  thread: SimThread,
+  bug: Bug,
+  seed: number,
+): Promise<string | undefined> {
   const { nodes = 3, faults } = bug
   const options = { nodes, ...LENGTH }
   const plan = planOfSeed(seed, faults === undefined ? options : { ...options, faults })
@@ -53,29 +55,24 @@ async function complaint(thread: SimThread, bug: Bug, seed: number): Promise<str
   return violations[0]?.checker
 }
 
-/** Throws OutOfDate. Returns the text of the file without the bug. */
-function plant(path: string, { file, find, replace }: Bug): string {
+/** Applies a bug to the file, and returns the original text. Throws OutOfDate. */
+function plant(path: string, { id, mutation }: Bug): string {
   const text = readFileSync(path, 'utf8')
-  const count = text.split(find).length - 1
-  if (count !== 1) throw new OutOfDate(`its line is ${count} times in ${file}`)
-  writeFileSync(
-    path,
-    text.replace(find, () => replace),
-  )
+  writeFileSync(path, mutate(text, id, mutation))
   return text
 }
 
-/** Seeds that fail anyway prove nothing: `sound` is the product as it is. */
-async function find(copy: string, bug: Bug, sound: SimThread): Promise<Finding | undefined> {
+/** Finds a seed that fails with the bug and passes on `original`, the unchanged build. */
+async function find(copy: string, bug: Bug, original: SimThread): Promise<Finding | undefined> {
   const path = join(copy, 'dist', bug.file)
   const text = plant(path, bug)
   const thread = new SimThread(pathToFileURL(join(copy, 'dist/chaos-tests/sim/runner/threads.js')))
   try {
     const from = Number(values.from)
     for (let seed = from; seed < from + Number(values.seeds); seed++) {
-      const checker = await complaint(thread, bug, seed)
+      const checker = await firstViolation(thread, bug, seed)
       if (checker === undefined) continue
-      const without = await complaint(sound, bug, seed)
+      const without = await firstViolation(original, bug, seed)
       if (without === undefined) return { seed, checker }
       process.stderr.write(`${bug.name}: seed ${seed} fails without it too: ${without}\n`)
     }
@@ -86,7 +83,7 @@ async function find(copy: string, bug: Bug, sound: SimThread): Promise<Finding |
   }
 }
 
-/** Does the test of the bug fail with it, and only with it? */
+/** Returns whether the test fails with the bug and passes without it. */
 function isCaught(copy: string, bug: Bug, test: string): boolean {
   const passes = () => {
     const options = [
@@ -111,7 +108,7 @@ function isCaught(copy: string, bug: Bug, test: string): boolean {
 async function rowOf(
   copy: string,
   bug: Bug,
-  sound: SimThread,
+  original: SimThread,
 ): Promise<{ by: string; seeds: string }> {
   try {
     if (bug.test !== undefined) {
@@ -120,7 +117,7 @@ async function rowOf(
         ? { by: `\`${name}\``, seeds: '' }
         : { by: `${name} does not find it`, seeds: '-' }
     }
-    const finding = await find(copy, bug, sound)
+    const finding = await find(copy, bug, original)
     if (finding === undefined) return { by: `nothing within ${values.seeds} seeds`, seeds: '-' }
     return { by: `\`${finding.checker}\``, seeds: `${finding.seed - Number(values.from) + 1}` }
   } catch (error) {
@@ -130,12 +127,13 @@ async function rowOf(
 }
 
 async function main(): Promise<number> {
-  // Each bug has a thread of its own for a few seeds, and V8 would compile for longer than it saves:
-  // of functions that take little over from others, a new thread's first seeds cost 15 % less.
+  // Each bug runs only a few seeds on a new thread, so heavy inlining costs more than it saves.
+  // This limit makes the first seeds of a thread 15 % cheaper.
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=100')
   const copy = mkdtempSync(join(tmpdir(), 'odradek-bugs-'))
-  const parts = values.bug.split(',')
-  const sound = new SimThread()
+  const isSelected = ({ id, name }: Bug) =>
+    values.bug.split(',').some((part) => id.includes(part) || name.includes(part))
+  const original = new SimThread()
   let missed = 0
   try {
     cpSync(DIST, join(copy, 'dist'), { recursive: true })
@@ -143,16 +141,16 @@ async function main(): Promise<number> {
     cpSync(join(DIST, '../proto'), join(copy, 'proto'), { recursive: true })
     writeFileSync(join(copy, 'package.json'), '{"type":"module"}\n')
     process.stdout.write('| bug | found by | seeds | core s |\n|---|---|---|---|\n')
-    for (const bug of BUGS.filter(({ name }) => parts.some((part) => name.includes(part)))) {
+    for (const bug of BUGS.filter(isSelected)) {
       const before = process.cpuUsage()
-      const row = await rowOf(copy, bug, sound)
+      const row = await rowOf(copy, bug, original)
       const { user, system } = process.cpuUsage(before)
       if (row.seeds === '-') missed++
       const coreSeconds = bug.test === undefined ? ((user + system) / 1e6).toFixed(0) : ''
       process.stdout.write(`| ${bug.name} | ${row.by} | ${row.seeds} | ${coreSeconds} |\n`)
     }
   } finally {
-    await sound.close()
+    await original.close()
     rmSync(copy, { recursive: true, force: true })
   }
   return missed

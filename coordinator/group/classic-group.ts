@@ -356,6 +356,7 @@ export class ClassicGroup {
   }
 
   nextGeneration(nowMs: number): void {
+    // Mutation test: reuse-generation
     this.generation++
     this.pendingSync.clear()
     if (this.members.size > 0) {

@@ -116,6 +116,7 @@ export class Membership {
     const isMember =
       claim.generationId >= 0 || claim.memberId !== '' || claim.groupInstanceId !== null
     if (!isMember) return UNKNOWN_MEMBER_ID
+    // Mutation test: stale-member-commits
     const error = checkClaim(group, claim)
     if (error !== NONE) return error
     // The member knows the new generation but has not received its assignment yet.

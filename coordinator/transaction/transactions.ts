@@ -161,6 +161,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       if (isClaimed && !isCurrent) return refuse(PRODUCER_FENCED)
       // The producer retries, and then gets the epoch after the one used for the abort.
       const reason = isClaimed ? 'client' : 'fenced'
+      // Mutation test: forget-open-transaction
       return { ...this.#fence(transactionalId, found, reason), response: CONCURRENT }
     }
     if (isClaimed && !isCurrent) {
@@ -472,6 +473,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       return isNext ? CONCURRENT_TRANSACTIONS : INVALID_PRODUCER_ID_MAPPING
     }
     // A transaction in the highest epoch could not be aborted: no epoch is left to fence it.
+    // Mutation test: fenced-producer-ends
     if (found.epoch !== claim.producerEpoch || found.epoch === EPOCH_MAX) return PRODUCER_FENCED
     return claim.isLate?.() === true ? NOT_COORDINATOR : NONE
   }

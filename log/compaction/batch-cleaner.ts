@@ -206,9 +206,11 @@ export class BatchCleaner {
     // A record without a key dates from before the topic was compacted, and is removed.
     if (cursor.keyLength < 0) return false
     const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
+    // Mutation test: compact-newest-record
     if (offset < map.get(key)) return false
     if (cursor.valueLength >= 0) return true
     const horizon = deleteHorizonAt(source, position)
+    // Mutation test: drop-fresh-tombstone
     if (horizon === undefined || deletionsNowMs < horizon) return true
     this.#noteGone(offset)
     return false

@@ -363,6 +363,7 @@ class Pass {
       startOffset: start,
       endOffset: end,
       nowMs,
+      // Mutation test: drop-tombstones-early
       deletionsNowMs: this.#dropsTombstones ? nowMs : nowMs - HELD_MS_MAX,
       deleteRetentionMs: this.#log.config.deleteRetentionMs,
       tally: this.#tally,

@@ -139,6 +139,7 @@ export async function prepareReplacement(
   await syncFiles(state, segment.stem, CLEANED_SUFFIX)
   // Compaction may remove a producer's last five batches, so a snapshot must preserve them.
   await ensureSnapshots(state, [segment.nextOffset])
+  // Mutation test: forget-removed-tombstones
   await state.tombstones.raise(cleaned.deletionsGoneTo)
   segment.file.isDirty = false
   segment.file.close()

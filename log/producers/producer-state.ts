@@ -176,6 +176,7 @@ export class Producers {
         if (batch.baseSequence !== 0) return OUT_OF_ORDER_SEQUENCE_NUMBER
       } else {
         const expected = advanceSequence(producer.lastSequence, 1)
+        // Mutation test: accept-sequence-gap
         if (batch.baseSequence !== expected) return OUT_OF_ORDER_SEQUENCE_NUMBER
       }
     }

@@ -39,6 +39,7 @@ export function writeAgain(state: LogState, first: number, position: number): vo
   let bytes = 0
   const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
   for (const { file, writtenBytes } of state.segments.slice(first)) {
+    // Mutation test: forget-failed-fsync
     if (disk.exists(file.path)) {
       const opened = disk.open(file.path, 'write')
       try {

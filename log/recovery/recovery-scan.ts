@@ -66,6 +66,7 @@ export async function recoverTail(
   // The epochs of lost records are needed to recognize another replica's copy of them.
   state.epochs.truncateFromEnd(Math.max(end, recoveryPoint))
   state.active.nextOffset = end
+  // Mutation test: reuse-offsets
   state.logEndOffset = end
   if (end < recoveryPoint) goOnBehind(state, recoveryPoint, end)
   for (const offset of listing.snapshots) {
@@ -276,8 +277,10 @@ class Tail {
     segment.nextOffset = nextOffset
     if (baseOffset > this.#expected) segment.hasGaps = true
     this.#expected = lastOffset + 1
+    // Mutation test: forget-epochs
     epochs.assign(leaderEpochAt(buffer, at), baseOffset)
     if (baseOffset < this.#replayFrom) return
+    // Mutation test: forget-sequences
     const aborted = replayBatch(producers, buffer, at, end, baseOffset, deps.clock.nowMs())
     if (aborted !== undefined && baseOffset >= this.#savedOffset) segment.aborted!.push(aborted)
   }

@@ -131,6 +131,7 @@ export class LogRepair {
     const repaired = state.segments[state.segmentIndexOf(segment.baseOffset)]!
     this.#report(holes, rewrite, donors)
     if (rewrite.unavailable.length > 0) await state.corruption.verify(repaired)
+    // Mutation test: keep-stale-producer-state
     if (isStale)
       await this.#work.changeEnd(
         async () => () => state.retries.run(() => rederiveAfter(state, repaired)),

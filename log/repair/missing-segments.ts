@@ -32,6 +32,7 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
     if (sums.logBytes > segment.writtenBytes) state.corruption.suspect(segment)
     const isComplete = sums.logBytes === segment.writtenBytes
     if (!isComplete || sums.nextOffset <= segment.baseOffset) continue
+    // Mutation test: missing-segment-is-gap
     if (sums.nextOffset >= nextOffset) continue
     segment.nextOffset = sums.nextOffset
     segments.push(placeholder(state, sums.nextOffset, nextOffset))

@@ -27,6 +27,7 @@ export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boole
   // A corrupt epoch before this position makes all later batches look wrong.
   if (next !== undefined && leaderEpochAt(bytes, length) < end.epoch) return true
   if (next === undefined && (isLastSegment || batchSizeAt(bytes, 0) !== length)) return true
+  // Mutation test: corruption-is-torn-write
   return hasUnwrittenSector(bytes.subarray(0, length), end)
 }
 

@@ -45,6 +45,7 @@ export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: Cop
 
 function newestOf(disk: Disk, copies: readonly ListedLog[], rank: CopyRank): ListedLog {
   const ranked = copies.map((copy) => ({ copy, ranks: [...rank(copy), ...endOf(disk, copy)] }))
+  // Mutation test: first-copy-wins
   return ranked.reduce((best, one) => (isAbove(one.ranks, best.ranks) ? one : best)).copy
 }
 

@@ -90,6 +90,7 @@ export class Removals {
   #parentOf(name: string, log: PartitionLog | undefined): LogDirectory | undefined {
     const { disk, directories } = this.#deps
     // List the directory: on a case-insensitive disk, `exists` could match another topic's log.
+    // Mutation test: case-insensitive-removal
     const isIn = (path: string) => disk.list(path).some((entry) => entry.name === name)
     return directories.find((parent) => {
       if (log !== undefined) return parentOf(log.directory) === parent.path

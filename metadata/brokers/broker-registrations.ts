@@ -228,6 +228,7 @@ class Leaving {
     // The disk may have been replaced. The broker will report where the replica is, if it exists.
     const directories = new Map([[this.#id, isFailed && this.#reports ? ZERO_UUID : this.#only]])
     const isAwaited = isKnown && !rules.isUncleanAllowed && isLastWithAll(partition, this.#id)
+    // Mutation test: empty-disk-stays-in-isr
     if (isGone && !isAwaited) return { lost: self, directories }
     if (isFailed) return rules.isDurable ? { directories } : { uncertain: self, directories }
     return this.#isClean || rules.isDurable ? undefined : { uncertain: self }

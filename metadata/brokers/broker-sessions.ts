@@ -298,6 +298,7 @@ export class BrokerSessions {
       if (broker.isFenced || goneIds.includes(broker.id)) continue
       if (!this.#isSureOf(broker, gone)) unsure.add(broker.id)
     }
+    // Mutation test: fence-one-by-one
     if (unsure.size === 0) return false
     for (const { partitions } of topics.values()) {
       for (const { isr } of partitions) {

@@ -419,6 +419,7 @@ export class Controller implements ControllerPort {
   }
 
   async #reassign(request: AlterPartitionReassignmentsRequest) {
+    // Mutation test: reassign-to-silent-node
     await this.#sessions.confirm(remainingNodes(this.#deps.quorum.image, request))
     const answer = await this.#decisions.add((view) => decideReassignments(view, request))
     const nodes = absentNodes(this.#deps.quorum.image, request)

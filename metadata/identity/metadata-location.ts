@@ -51,6 +51,7 @@ export async function findMetadataLog(options: PlaceOptions): Promise<string> {
   const places = [wanted, ...directories.filter((directory) => directory !== wanted)].filter(
     (directory) => hasMetadataLog(disk, directory),
   )
+  // Mutation test: search-one-directory
   const [first = wanted] = places
   const found = places.length > 1 ? await newestOf(places, options) : first
   const others = places.filter((directory) => directory !== found)

@@ -40,6 +40,7 @@ export function decideObjection(view: View, objection: LeaderObjection): Decisio
   const { leader } = partition
   if (leader === NO_LEADER || leader === brokerId) return nothing(FENCED_LEADER_EPOCH)
   const refusal = refusalOf(view.image, partition, brokerId, rules)
+  // Mutation test: trust-stale-objection
   if (refusal !== NONE) return nothing(refusal)
   const record = changePartition(topicId, partition, { lost: new Set([leader]) }, clean)
   const isLed = record !== undefined && changedPartition(partition, record).leader !== NO_LEADER

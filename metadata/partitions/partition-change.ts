@@ -238,6 +238,7 @@ class PartitionChange {
     const useless = this.#target.isCancel === true ? this.#halfCopies(wanted) : []
     const others = this.#before.replicas.filter((id) => !wanted.includes(id))
     this.#removing = others.filter((id) => !useless.includes(id)).sort(byId)
+    // Mutation test: redirect-drops-replicas
     this.#replicas = [...wanted, ...this.#removing]
     this.#adding = this.#replicas.filter((id) => !settled.includes(id)).sort(byId)
   }
@@ -258,8 +259,10 @@ class PartitionChange {
   #halfCopies(wanted: readonly number[]): number[] {
     const { addingReplicas, eligibleLeaderReplicas, isr, lastKnownElr } = this.#before
     const inSync = isr.filter((id) => wanted.includes(id) && this.#isActive(id))
+    // Mutation test: cancel-below-min-isr
     if (inSync.length < Math.min(this.#rules.minInsyncReplicas, wanted.length)) return []
     const whole = new Set([...wanted, ...isr, ...eligibleLeaderReplicas, ...lastKnownElr])
+    // Mutation test: cancel-drops-complete
     return addingReplicas.filter((id) => !whole.has(id) && this.#isActive(id))
   }
 
@@ -268,6 +271,7 @@ class PartitionChange {
     const replicas = this.#replicas
     const moving = { replicas, addingReplicas: this.#adding, removingReplicas: this.#removing }
     const isInSync = (id: number) => this.#isr.includes(id) && this.#isActive(id)
+    // Mutation test: early-reassignment-end
     if (!awaitedReplicas(moving).every(isInSync)) return
     this.#replicas = wantedReplicas(moving)
     this.#isr = this.#isr.filter((id) => this.#replicas.includes(id))
@@ -381,12 +385,14 @@ class PartitionChange {
 
   /** Picks a leader that may be missing records, if the topic or an operator allows it. */
   #uncleanLeader(): number | undefined {
+    // Mutation test: unclean-election
     if (!this.#rules.isUncleanAllowed && this.#target.election !== 'unclean') return undefined
     const isActive = (id: number) => this.#rules.isActive(this.#seen, id)
     const known = this.#lastKnown.find(isActive)
     if (known !== undefined) return known
     const candidates = this.#replicas.filter(isActive)
     const settled = candidates.find((id) => !this.#adding.includes(id))
+    // Mutation test: adding-replica-leads
     if (settled !== undefined || this.#target.election !== 'unclean') return settled
     return candidates[0] ?? this.#emptyLeader()
   }

@@ -121,6 +121,7 @@ function cancelled(before: PartitionImage, rules: PartitionRules): PartitionTarg
   }
   const wanted = settledReplicas(before)
   const hasAll = wanted.some((id) => isr.includes(id) || eligibleLeaderReplicas.includes(id))
+  // Mutation test: cancel-without-complete
   if (!hasAll && !rules.isUncleanAllowed) {
     const message =
       'Unable to revert the partition assignment: it would require an unclean leader election, ' +

@@ -221,6 +221,7 @@ export class RecoveredPartitions {
     const elected: { readonly key: string; readonly leader: number }[] = []
     const rules = new ClusterRules(view.image, view.settings)
     for (const { topic, partition } of unverified(view.image)) {
+      // Mutation test: elect-before-reports
       if (!this.#isKnown(view.image, topic, partition)) continue
       const record = this.#change(topic, partition, rules.of(topic.name), RECOVERED)
       if (record === undefined) continue

@@ -46,6 +46,7 @@ export function isLogGone(
 ): boolean {
   if (!isCounted(partition, nodeId)) return false
   const known = knownDirectory(partition, nodeId)
+  // Mutation test: missing-log-leads
   if (isRemembered) return true
   // If the metadata does not name a directory, the log may have been in any suspect one.
   if (known === undefined) return suspectIds.size > 0
@@ -61,9 +62,12 @@ export function stateOfLog(
   const known = knownDirectory(partition, nodeId)
   // The partition had no leader while the directory was absent, so this log is complete.
   const wasAwaited = log.wasAway && known === log.directoryId
+  // Mutation test: stale-disk-leads
   if (log.isOld && !wasAwaited) return 'short'
   // The metadata expects the log in a missing directory, so this may be an outdated copy.
   const isOther = known !== undefined && !directoryIds.has(known)
+  // Mutation test: short-log-leads
   if ((isOther && partition.replicas.length > 1) || log.isShort) return 'short'
+  // Mutation test: hide-truncation
   return log.isCut ? 'cut' : 'whole'
 }

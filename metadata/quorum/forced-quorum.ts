@@ -167,6 +167,7 @@ function* recoveredRecords(
       }
     } else if (record.type !== 'ProducerIdsRecord') yield record
   }
+  // Mutation test: reuse-producer-ids
   const nextProducerId = counters.number(image.nextProducerId)
   yield { type: 'ProducerIdsRecord', brokerId: -1, brokerEpoch: -1, nextProducerId }
   yield noOpRecord({ recoveryId })

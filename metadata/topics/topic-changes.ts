@@ -287,6 +287,7 @@ function grow(
   const { image } = view
   const topic = image.topics.get(growth.name)
   if (topic === undefined) return GONE_BY_NAME
+  // Mutation test: grow-offsets-topic
   if (INTERNAL_TOPICS.has(growth.name)) return NEVER_GROWS
   const { length } = topic.partitions
   const invalid = (message: string) => ({ error: INVALID_PARTITIONS, message })

@@ -83,6 +83,7 @@ export class Coordinators {
     const { random, maybe } = world
     // Stored group and transaction state expires by cluster time.
     const clock = member.mesh.time.asClock()
+    // Mutation test: expiry-by-local-clock
     const expiryMs = () => member.mesh.time.expiryMs()
     const common = { clock, expiryMs, turn, random, logger, maybe }
     const places = ({ name }: InternalTopic) => new PlacesOfTopic(name, partitions, topics)

@@ -308,6 +308,7 @@ export class TransactionCalls implements MarkerWriter {
     const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
     const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
+    // Mutation test: accept-late-marker
     if (sequence > 0 && this.#isLate(hello!, sequence)) {
       throw new RpcError('denied', 'a later call has overtaken this one')
     }
@@ -366,6 +367,7 @@ export class TransactionCalls implements MarkerWriter {
       const [{ name, partitionIndexes } = NO_PLACE] = topics
       const topic = partitions.topic(name)
       if (topic === undefined || leaderEpochs[i] === undefined) return false
+      // Mutation test: accept-old-leader-marker
       return partitions.leader(topic, partitionIndexes[0] ?? -1).leaderEpoch !== leaderEpochs[i]
     })
     const written = await writeMarkers({ markers: markers.filter((_, i) => !isMoved[i]) })

@@ -165,6 +165,7 @@ export class ClusterTime {
     if (this.#leapedMs === undefined) this.#sayLeap(aheadMs)
     this.#leapedMs ??= nowMs
     this.#agreed = before
+    // Mutation test: trust-clock-jump
     return nowMs - this.#leapedMs >= LEAP_WAIT_MS
   }
 

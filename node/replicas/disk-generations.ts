@@ -54,6 +54,7 @@ export class DiskGenerations {
     this.#isStopping = true
     this.#timer?.cancel()
     await this.#writing
+    // Mutation test: stale-disk-generation
     await Promise.race([this.#countOn(), this.#limit()])
     this.#timer?.cancel()
     this.#isClosed = true

@@ -136,6 +136,7 @@ export class DisownedLogs {
     if (this.#deleted.list !== deletedTopicIds) {
       this.#deleted = { list: deletedTopicIds, ids: new Set(deletedTopicIds) }
     }
+    // Mutation test: unknown-topic-deleted
     return this.#deleted.ids.has(topicId)
   }
 
@@ -145,6 +146,7 @@ export class DisownedLogs {
     const { topic, partition, logStartOffset } = log
     const { committedEnd = 0, successorEpoch = -1 } = departure ?? {}
     const endOffset = Math.min(departure?.endOffset ?? log.logEndOffset, log.logEndOffset)
+    // Mutation test: delete-moved-log
     if (endOffset <= logStartOffset) {
       await this.#remove(topic, partition)
       return
@@ -314,6 +316,7 @@ export class DisownedLogs {
 /** Whether the partition has a leader, no reassignment in progress, and a full ISR. */
 function isWhole({ leader, isr, replicas, addingReplicas, removingReplicas }: PartitionImage) {
   const isSettled = addingReplicas.length === 0 && removingReplicas.length === 0
+  // Mutation test: delete-before-in-sync
   return leader >= 0 && isSettled && isr.length === replicas.length
 }
 
@@ -330,6 +333,7 @@ function compare(
   const isSame = leader.epoch === kept.epoch && leader.endOffset >= kept.endOffset
   // An in-sync successor has all committed records, so anything it lacks was uncommitted.
   const isSuccessor = leader.leaderEpoch === kept.successorEpoch
+  // Mutation test: delete-diverged-log
   if (!isSame && !(isSuccessor && leader.endOffset >= kept.committedEnd)) return 'lacking'
   const wanted = Math.min(kept.endOffset, leader.endOffset)
   return leader.highWatermark >= wanted ? 'covered' : 'unknown'

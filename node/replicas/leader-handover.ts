@@ -155,6 +155,7 @@ export class Yields {
 /** If both logs contain the epoch of the local last record, they agree up to that record. */
 function holdsAllOf({ latestEpoch, logEndOffset }: PartitionLog, other: LogEnd): boolean {
   if (other.state === 'NONE' || other.state === 'UNREADABLE') return false
+  // Mutation test: hand-over-to-diverged
   const isSameEpoch = latestEpoch < 0 || other.epoch === latestEpoch
   return isSameEpoch && other.endOffset >= logEndOffset
 }

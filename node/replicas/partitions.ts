@@ -396,6 +396,7 @@ export class Partitions implements DataPort {
     this.#isClosed = true
     this.#createRetry?.cancel()
     this.#waiting.close()
+    // Mutation test: leak-timer
     this.#watched.close()
     await this.settled()
     this.#disowned.close()

@@ -354,6 +354,7 @@ export class Fetcher implements LeaderSink, Flushable {
         continue
       }
       const { isToBeMended } = partition
+      // Mutation test: repair-before-comparing
       if (isToBeMended && followed.isCompared) this.#leave(followed)
       else if (followed.handle === 0) this.#subscribe(followed)
       else if (!isToBeMended) {

@@ -108,6 +108,7 @@ export class Followed implements FollowLink {
     const { log } = this.partition
     const own = log.endOffsetForEpoch(epoch)
     const target = own.epoch < 0 ? log.logStartOffset : Math.min(own.endOffset, endOffset)
+    // Mutation test: truncate-to-watermark
     this.#cut(() => this.partition.end.cut(target))
   }
 
@@ -121,6 +122,7 @@ export class Followed implements FollowLink {
       log.adoptTombstonesFrom(from)
       return
     }
+    // Mutation test: resume-past-tombstones
     if (log.logEndOffset >= from || log.tombstonesFrom >= from) return
     this.#stream.unsubscribe(this, true)
     this.#cut(() => end.beginAnew())

@@ -75,6 +75,7 @@ export class Objection {
   async #copy(offset: number): Promise<boolean> {
     const { log, leaderEpoch } = this.#owner
     const from = Math.max(offset, log.logStartOffset)
+    // Mutation test: truncate-without-copy
     if (from >= log.logEndOffset) return true
     const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs < this.#copyAtMs) return false

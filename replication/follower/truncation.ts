@@ -80,8 +80,10 @@ export class LogEnd {
     const { log, watermark } = this.#owner
     const isCommitted = offset < watermark.sure
     // Compaction may have removed records that the truncated ones superseded, so refetch all.
+    // Mutation test: truncate-compacted-log
     const isAllOutdated = isCommitted && log.config.isCompacted
     const from = isAllOutdated ? log.logStartOffset : offset
+    // Mutation test: truncate-without-objection
     if (isCommitted && !(await this.#objection.allowsCut(from))) return false
     if (isAllOutdated) return this.restartAt(from)
     if (offset < log.logEndOffset) {

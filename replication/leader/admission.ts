@@ -36,6 +36,7 @@ export interface Admitting {
 export function admit(asked: Admitting, followerId: number, subscribe: Subscribe): Admission {
   const { log, leader, leaderEpoch } = asked
   if (subscribe.leaderEpoch > leaderEpoch) return { kind: 'later' }
+  // Mutation test: admit-stale-epoch
   if (subscribe.leaderEpoch < leaderEpoch) return refused(FENCED_LEADER_EPOCH)
   if (leader === undefined) {
     return asked.isLeading ? { kind: 'later' } : refused(NOT_LEADER_OR_FOLLOWER)
@@ -48,6 +49,7 @@ export function admit(asked: Admitting, followerId: number, subscribe: Subscribe
   if (isBeforeAll(log, fetchOffset)) return refused(OFFSET_OUT_OF_RANGE)
   if (lastEpoch >= 0) {
     const { epoch, endOffset } = endOfEpoch(log, leaderEpoch, lastEpoch)
+    // Mutation test: skip-epoch-check
     if (epoch < lastEpoch || endOffset < fetchOffset) return { kind: 'diverged', epoch, endOffset }
   }
   if (fetchOffset > log.logEndOffset) return refused(OFFSET_OUT_OF_RANGE)

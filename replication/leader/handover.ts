@@ -90,6 +90,7 @@ export class Yielding {
   holdsWrites(clock: Clock): boolean {
     const awaited = this.#awaited
     if (awaited !== undefined) {
+      // Mutation test: ack-before-replicas-return
       if (awaited.ids.size > 0 && clock.monotonicMs() < awaited.untilMs) return true
       this.#awaited = undefined
     }

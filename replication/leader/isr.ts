@@ -102,6 +102,7 @@ export class Isr {
 
   /** Whether the node is in the maximal ISR: the committed or the proposed one. */
   counts(nodeId: number): boolean {
+    // Mutation test: shrink-isr-early
     return this.#committed.includes(nodeId) || this.#proposed?.includes(nodeId) === true
   }
 

@@ -147,9 +147,11 @@ export class Leader {
   /** Computes the high watermark. `ownPosition` is the leader's own position. */
   watermark(ownPosition: number, minIsr: number, current: number): number {
     assert(minIsr >= 1, 'a leader counts itself')
+    // Mutation test: ignore-min-isr
     if (this.isr.committed.length < minIsr) return current
     let lowest = ownPosition
     for (const remote of this.#remotes) {
+      // Mutation test: watermark-ignores-followers
       if (remote.position < lowest && this.isr.counts(remote.nodeId)) lowest = remote.position
     }
     return Math.max(current, lowest)
@@ -254,6 +256,7 @@ export class Leader {
       !remote.isFailed &&
       remote.brokerEpoch >= 0 &&
       remote.position >= this.startOffset &&
+      // Mutation test: early-isr-join
       remote.position >= this.#led.highWatermark &&
       // Deleted records must not reappear if this replica becomes the leader.
       remote.logStartOffset >= this.#led.logStartOffset &&

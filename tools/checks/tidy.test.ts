@@ -149,7 +149,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@platformatic/kafka': ['compat/pasted.ts'],
   mocha: ['tools/test/worker.ts'],
   publint: ['tools/deploy/package.ts'],
-  esbuild: ['tools/release/program.ts'],
+  esbuild: ['tools/release/program.ts', 'chaos-tests/sim/bugs.test.ts'],
 }
 
 /** Which folder may import which others: each tsconfig.json says the same. */

@@ -278,6 +278,7 @@ export class FetchEncoder {
   /** Inserts the aborted transactions that overlap the records that were read. */
   #insertAborted(entry: FetchEntry): void {
     const { nextOffset } = entry.plan!
+    // Mutation test: hide-aborted-transactions
     const aborted = entry.partition!.abortedTransactions(entry.fetchOffset, nextOffset)
     if (aborted.length === 0) return
     const { writer } = this
