@@ -191,5 +191,5 @@ describe('a node whose clients ask what they like', () => {
       await cluster.close()
       await node.stop()
     }
-  }).timeout(60_000 + 2 * MINUTES * 60_000)
+  }).timeout(120_000 + 2 * MINUTES * 60_000)
 })

@@ -91,6 +91,6 @@ async function repeat(apis: readonly Api[], count: number): Promise<void> {
 }
 
 describe('kafka/server under fuzzed requests', () => {
-  it('produce and fetch', () => repeat(HOT, 8000)).timeout(30_000 + 2 * SHARE_MS)
-  it('all APIs', () => repeat(ALL, 3000)).timeout(30_000 + 2 * SHARE_MS)
+  it('produce and fetch', () => repeat(HOT, 8000)).timeout(120_000 + 2 * SHARE_MS)
+  it('all APIs', () => repeat(ALL, 3000)).timeout(120_000 + 2 * SHARE_MS)
 })

@@ -4,11 +4,6 @@
  */
 import { skipReasonOf } from '../../base/testing/skip.ts'
 
-/**
- * The minimum timeout for every test and hook, which overrides shorter ones. Timeouts are only
- * meant to catch hangs, and a busy machine is many times slower than an idle one.
- */
-const LIMIT_MS = 300_000
 const SLOW_TESTS_SHOWN = 3
 const SLOW_TEST_MS = 1000
 
@@ -27,12 +22,12 @@ export interface Summary {
   readonly slow: readonly { readonly path: string; readonly tookMs: number }[]
 }
 
-export const NOTHING: Summary = { passed: 0, failures: [], skipped: [], slow: [] }
+export const EMPTY_SUMMARY: Summary = { passed: 0, failures: [], skipped: [], slow: [] }
 
 interface Options {
   readonly reporterOptions?: {
     /** If set, receives the summary, which is then not printed. */
-    readonly told?: (summary: Summary) => void
+    readonly onSummary?: (summary: Summary) => void
   }
 }
 
@@ -40,19 +35,16 @@ class MochaReporter {
   readonly #failures: Summary['failures'][number][] = []
   readonly #skipped: Mocha.Test[] = []
   readonly #slow: Summary['slow'][number][] = []
-  readonly #told: (summary: Summary) => void
+  readonly #onSummary: (summary: Summary) => void
   #tally: SuiteTally = { passed: 0, failed: 0, skipped: 0, startedMs: 0 }
   #passed = 0
 
   constructor(runner: Mocha.Runner, options?: Options) {
-    this.#told = options?.reporterOptions?.told ?? printSummary
+    this.#onSummary = options?.reporterOptions?.onSummary ?? printSummary
     runner.on('suite', (suite) => {
       if (!isTopLevel(suite)) return
       this.#tally = { passed: 0, failed: 0, skipped: 0, startedMs: performance.now() }
     })
-    const letRun = (one: Mocha.Runnable) => one.timeout(Math.max(one.timeout(), LIMIT_MS))
-    runner.on('test', letRun)
-    runner.on('hook', letRun)
     runner.on('pass', (test) => {
       this.#passed++
       this.#tally.passed++
@@ -83,7 +75,7 @@ class MochaReporter {
   }
 
   #ended(): void {
-    this.#told({
+    this.#onSummary({
       passed: this.#passed,
       failures: this.#failures,
       skipped: this.#skipped.map(

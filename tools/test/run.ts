@@ -6,17 +6,23 @@ import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { NOTHING, printSummary, type Summary } from './reporter.ts'
-import type { Order } from './worker.ts'
+import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
+import type { Job } from './worker.ts'
 
-const HELP = `npm test -- [FILE | FOLDER]... [--grep TEXT] [--jobs N]
-  FILE         tests as they are written: log/compaction/cleaner.test.ts
-  FOLDER       all tests below it; without any: below all folders
-  -g, --grep   only tests with this in their names (a regular expression)
-  -j, --jobs   files at once (one more than there are cores)`
+/** The default timeouts only catch hangs, so they allow for a busy machine. */
+const TEST_TIMEOUT_S = 120
+const SUITE_TIMEOUT_S = 300
+
+const HELP = `npm test -- [FILE | FOLDER]... [--grep PATTERN] [--jobs N] [--timeout SECONDS]
+  FILE         a test source file, such as log/compaction/cleaner.test.ts
+  FOLDER       all *.test.ts files below a folder (default: the whole repository)
+  -g, --grep   run only the tests whose titles match this regular expression
+  -j, --jobs   number of files to run concurrently (default: the number of cores plus one)
+  --timeout    timeout of tests that do not set their own
+               (default: ${TEST_TIMEOUT_S}, or ${SUITE_TIMEOUT_S} in *.suite.ts files)`
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const LANE = fileURLToPath(new URL('./worker.js', import.meta.url))
+const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 const TICKS_PER_SECOND = 100
 const NO_SOURCES = ['node_modules', 'dist', 'coverage']
 
@@ -38,44 +44,47 @@ function testsOf(name: string): string[] {
     if (statSync(path).isDirectory()) return testsBelow(path)
     if (/\.(test|suite)\.ts$/.test(path)) return [path]
   }
-  process.stderr.write(`${name} is no file of tests (*.test.ts), and no folder.\n\n${HELP}\n`)
+  process.stderr.write(`${name} is neither a test file nor a folder.\n\n${HELP}\n`)
   process.exit(2)
 }
 
 /** Runs files sequentially in one worker. If the worker dies, its current file fails. */
-async function runLane(
+async function runWorker(
   next: () => string | undefined,
   grep: string | undefined,
+  timeoutS: number | undefined,
 ): Promise<Summary[]> {
   const summaries: Summary[] = []
-  let lane: ChildProcess | undefined
+  let worker: ChildProcess | undefined
   for (let source = next(); source !== undefined; source = next()) {
-    if (lane?.connected !== true) lane = fork(LANE, { execArgv: ['--enable-source-maps'] })
+    if (worker?.connected !== true) worker = fork(WORKER, { execArgv: ['--enable-source-maps'] })
     const name = relative(ROOT, source)
     const file = join(ROOT, 'dist', name.replace(/\.ts$/, '.js'))
-    const { failures, ...others } = await answerOf(lane, { file, grep })
+    const defaultS = source.endsWith('.suite.ts') ? SUITE_TIMEOUT_S : TEST_TIMEOUT_S
+    const timeoutMs = (timeoutS ?? defaultS) * 1000
+    const { failures, ...others } = await runInWorker(worker, { file, grep, timeoutMs })
     const named = failures.map(({ path, error }) => ({ path: `${name}: ${path}`, error }))
     summaries.push({ ...others, failures: named })
   }
-  if (lane?.connected === true) {
-    lane.disconnect()
-    await once(lane, 'exit')
+  if (worker?.connected === true) {
+    worker.disconnect()
+    await once(worker, 'exit')
   }
   return summaries
 }
 
-function answerOf(lane: ChildProcess, order: Order): Promise<Summary> {
+function runInWorker(worker: ChildProcess, job: Job): Promise<Summary> {
   return new Promise((resolve) => {
     const died = (code: number | null, signal: string | null) => {
-      const error = `the process of the tests ended with ${code ?? signal}`
-      resolve({ ...NOTHING, failures: [{ path: 'it runs to its end', error }] })
+      const error = `The test worker exited with ${code ?? signal}`
+      resolve({ ...EMPTY_SUMMARY, failures: [{ path: 'running the file', error }] })
     }
-    lane.once('exit', died)
-    lane.once('message', (summary: Summary) => {
-      lane.off('exit', died)
+    worker.once('exit', died)
+    worker.once('message', (summary: Summary) => {
+      worker.off('exit', died)
       resolve(summary)
     })
-    lane.send(order)
+    worker.send(job)
   })
 }
 
@@ -103,7 +112,7 @@ function workOfChildren(): string {
   if (process.platform !== 'linux') return ''
   const text = readFileSync('/proc/self/stat', 'utf8')
   const [user, system] = text.slice(text.lastIndexOf(')')).split(' ').slice(14, 16)
-  return `; ${Math.round((Number(user) + Number(system)) / TICKS_PER_SECOND)} s of computing`
+  return `; ${Math.round((Number(user) + Number(system)) / TICKS_PER_SECOND)} s of CPU time`
 }
 
 async function main(): Promise<void> {
@@ -112,12 +121,18 @@ async function main(): Promise<void> {
     options: {
       grep: { type: 'string', short: 'g' },
       jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 1}` },
+      timeout: { type: 'string' },
       help: { type: 'boolean', short: 'h' },
     },
   })
   if (values.help === true) {
     process.stdout.write(`${HELP}\n`)
     return
+  }
+  const timeoutS = values.timeout === undefined ? undefined : Number(values.timeout)
+  if (timeoutS !== undefined && !(timeoutS > 0)) {
+    process.stderr.write(`--timeout must be a positive number of seconds, not ${values.timeout}\n`)
+    process.exit(2)
   }
   const named = positionals.length === 0 ? [ROOT] : positionals
   const queue = [...new Set(named.flatMap(testsOf))]
@@ -126,11 +141,11 @@ async function main(): Promise<void> {
   const cache = mkdtempSync(join(tmpdir(), 'odradek-cache-'))
   process.env['XDG_CACHE_HOME'] = cache
   // Tests of real processes, which mostly wait, sort first (chaos-tests, cli), and CPU-bound tests
-  // sort last. Lanes take files from both ends, so that the two kinds run side by side.
-  const lanes = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, lane) =>
-    runLane(() => (lane === 0 ? queue.shift() : queue.pop()), values.grep),
+  // sort last. Workers take files from both ends, so that the two kinds run side by side.
+  const workers = Array.from({ length: Math.min(Number(values.jobs), length) }, (_, worker) =>
+    runWorker(() => (worker === 0 ? queue.shift() : queue.pop()), values.grep, timeoutS),
   )
-  const summary = sumOf((await Promise.all(lanes)).flat())
+  const summary = sumOf((await Promise.all(workers)).flat())
   rmSync(cache, { recursive: true, force: true })
   printSummary(summary, durationOf(length))
   process.exitCode = summary.failures.length === 0 && summary.passed > 0 ? 0 : 1

@@ -4,39 +4,42 @@
  */
 import Mocha from 'mocha'
 import { mochaHooks } from './leak-check.ts'
-import MochaReporter, { errorText, NOTHING, type Summary } from './reporter.ts'
+import MochaReporter, { EMPTY_SUMMARY, errorText, type Summary } from './reporter.ts'
 
-export interface Order {
+export interface Job {
   /** The path of the compiled test file. */
   readonly file: string
   /** Runs only the tests whose names match this pattern. */
   readonly grep?: string | undefined
+  /** The timeout of each test and hook that does not set its own. */
+  readonly timeoutMs: number
 }
 
-async function run({ file, grep }: Order): Promise<Summary> {
-  let summary: Summary = NOTHING
-  const told = (found: Summary) => {
+async function run({ file, grep, timeoutMs }: Job): Promise<Summary> {
+  let summary: Summary = EMPTY_SUMMARY
+  const onSummary = (found: Summary) => {
     summary = found
   }
   const mocha = new Mocha({
+    timeout: timeoutMs,
     rootHooks: mochaHooks,
     // The types require a subclass of mocha's base reporter, but mocha only calls the constructor.
     reporter: MochaReporter as unknown as Mocha.ReporterConstructor,
-    reporterOptions: { told },
+    reporterOptions: { onSummary },
     ...(grep === undefined ? {} : { grep }),
   })
   mocha.cleanReferencesAfterRun(false).addFile(file)
   try {
     await mocha.loadFilesAsync()
   } catch (error) {
-    return { ...NOTHING, failures: [{ path: 'it can be loaded', error: errorText(error) }] }
+    return { ...EMPTY_SUMMARY, failures: [{ path: 'loading the file', error: errorText(error) }] }
   }
   await new Promise((resolve) => mocha.run(resolve))
   mocha.dispose()
   return summary
 }
 
-process.on('message', async (order: Order) => {
-  process.send!(await run(order))
+process.on('message', async (job: Job) => {
+  process.send!(await run(job))
 })
 process.on('disconnect', () => process.exit())

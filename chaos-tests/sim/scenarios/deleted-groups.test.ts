@@ -58,5 +58,5 @@ describe('chaos-tests/sim: deleted groups', () => {
       assert.equal(await all.committed('kept'), 1)
     }
     await Operated.play('deleted groups', play, { nodes: 3, settingsOf: () => HASTY })
-  }).timeout(60_000)
+  })
 })
