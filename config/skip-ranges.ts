@@ -1,7 +1,7 @@
 /**
  * The topic setting that lists corrupt offset ranges to skip when no replica has an intact copy.
  */
-import type { CorruptRange } from '../log/log-state.ts'
+import type { CorruptRange } from '../log/segment/stretches.ts'
 import type { Validator } from './validators.ts'
 
 export const SKIP_RANGES = 'corrupt.skip.ranges'

@@ -1,6 +1,6 @@
 /** Queries that need no record reads: producers, aborted transactions and the recovery point. */
 import { CorruptionError } from '../base/errors.ts'
-import type { AbortedRange, LastOfProducer } from './compaction/cleaner.ts'
+import type { AbortedRange, LastOfProducer } from './compaction/batch-cleaner.ts'
 import type { LogState } from './log-state.ts'
 
 export interface AbortedTransaction {

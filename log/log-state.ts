@@ -5,6 +5,7 @@
  * Invariants: segments are in offset order and the last one is active; logStartOffset <=
  * syncedOffset, unless the log has just begun there; syncedOffset <= writtenOffset <= logEndOffset.
  */
+
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
@@ -15,8 +16,8 @@ import type { LogConfig } from './config.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import type { LogProbe } from './probe.ts'
 import { Producers } from './producers/producer-state.ts'
-import { Corruption } from './repair/corruption.ts'
 import { Segment } from './segment/segment.ts'
+import type { CorruptRange, Verification } from './segment/stretches.ts'
 import { type FullDiskGate, ShortageRetries } from './shortage.ts'
 import type { LogFile, LogShared } from './store/shared-resources.ts'
 
@@ -78,13 +79,15 @@ export interface NewLogOptions {
   makeDurable(): Promise<void>
 }
 
-/**
- * Records in [fromOffset, toOffset) that were durable but are now lost or unreadable. An empty
- * range means that there are garbage bytes between two batches.
- */
-export interface CorruptRange {
-  readonly fromOffset: number
-  readonly toOffset: number
+/** Tracks a log's corrupt segments. Implemented and documented in `repair/corruption.ts`. */
+export interface CorruptionTracker {
+  onSuspect: (() => void) | undefined
+  readonly suspects: Segment[]
+  readonly ranges: readonly CorruptRange[]
+  suspect(segment: Segment): void
+  readLimit(offset: number): number
+  hasUndecided(fromOffset: number, toOffset: number): boolean
+  verify(segment: Segment): Promise<Verification | undefined>
 }
 
 export class LogState {
@@ -109,7 +112,7 @@ export class LogState {
   savedLogStart = 0
   /** Recovery found no segment that contains the first records. */
   isFrontLost = false
-  readonly corruption = new Corruption(this)
+  readonly corruption: CorruptionTracker
   /** The cleaner's checkpoint had an offset for this log when it was opened. */
   wasCompacted = false
   /** Replacement segments that are being written, by compaction or by a repair. */
@@ -131,7 +134,12 @@ export class LogState {
   /** The most recent directory fsync in flight. */
   #nameSync: Promise<void> | undefined = undefined
 
-  constructor(options: Omit<NewLogOptions, 'makeDurable'>, shared: LogShared) {
+  constructor(
+    options: Omit<NewLogOptions, 'makeDurable'>,
+    shared: LogShared,
+    Tracker: new (state: LogState) => CorruptionTracker,
+  ) {
+    this.corruption = new Tracker(this)
     this.topic = options.topic
     this.partition = options.partition
     this.directory = options.directory

@@ -10,13 +10,8 @@ import { isShortage, StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
 import { type AppendContext, type AppendOutcome, refuse } from './append-outcome.ts'
 import { storageErrorCode } from './appender.ts'
-import type {
-  AbortedRange,
-  CleanableLog,
-  CleanableSegment,
-  CleanedSegment,
-  LastOfProducer,
-} from './compaction/cleaner.ts'
+import type { AbortedRange, LastOfProducer } from './compaction/batch-cleaner.ts'
+import type { CleanableLog, CleanableSegment, CleanedSegment } from './compaction/cleaner.ts'
 import { discard, Replacement } from './compaction/replacement.ts'
 import type { LogConfig } from './config.ts'
 import {
@@ -28,7 +23,7 @@ import {
   recoveryPointOf,
 } from './inspection.ts'
 import type { EpochEnd } from './leader-epochs.ts'
-import type { CorruptRange, LogOptions, LogState, NewLogOptions } from './log-state.ts'
+import type { LogOptions, LogState, NewLogOptions } from './log-state.ts'
 import { LogWork } from './log-work.ts'
 import { LogReader, type ReadPlan } from './reader.ts'
 import type { QuarantineCopy } from './recovery/quarantine.ts'
@@ -37,6 +32,7 @@ import { removeNote } from './recovery/truncated-end.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
 import { type ScrubPace, scrubSegments } from './repair/scrubber.ts'
 import { isPossibleGap } from './repair/verification.ts'
+import type { CorruptRange } from './segment/stretches.ts'
 import { type FoundOffset, searchMaxTimestamp, searchTime } from './segment/time-search.ts'
 import type { ShortageRetries } from './shortage.ts'
 import {
@@ -50,9 +46,10 @@ export { type AppendContext, AppendOutcome } from './append-outcome.ts'
 export { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
 export type { AbortedTransaction, ActiveProducer } from './inspection.ts'
 export type { EpochEnd } from './leader-epochs.ts'
-export type { CorruptRange, LogDeps, LogOptions } from './log-state.ts'
+export type { LogDeps, LogOptions } from './log-state.ts'
 export { ReadPlan } from './reader.ts'
 export type { QuarantineCopy } from './recovery/quarantine.ts'
+export type { CorruptRange } from './segment/stretches.ts'
 export type { FoundOffset } from './segment/time-search.ts'
 
 export class PartitionLog implements CleanableLog {

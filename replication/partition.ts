@@ -8,10 +8,12 @@
  * watermark has passed its records, and an acks=1 response after they are in the page cache. A
  * replica whose storage has failed accepts no more writes.
  */
+
 import { assert } from '../base/assert.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
 import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
-import { copyRange, noCopy, type RangeCopy } from '../log/repair/range-copy.ts'
+import type { RangeCopy, RangeRequest } from '../log/repair/donation.ts'
+import { copyRange, noCopy } from '../log/repair/range-copy.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
@@ -22,8 +24,9 @@ import {
   UNKNOWN_LEADER_EPOCH,
 } from '../wire/errors.ts'
 import { Deletions } from './deletions.ts'
-import { FollowerRole } from './follower/follower.ts'
-import { type EndOwner, LogEnd } from './follower/truncation.ts'
+import type { EndOwner } from './follower/end-owner.ts'
+import { FollowerRole } from './follower/follower-role.ts'
+import { LogEnd } from './follower/truncation.ts'
 import { Impairment } from './impairment.ts'
 import {
   type Admission,
@@ -40,20 +43,44 @@ import { LogTail } from './leader/tail.ts'
 import { WritableReplica } from './leader/writable.ts'
 import { offsetForListing } from './list-offsets.ts'
 import type { Isolation } from './readable.ts'
-import { type RangeRequest, Repair, type RepairOwner } from './repair.ts'
-import {
-  type FollowLink,
-  type Leadership,
-  NOBODY,
-  type PartitionDeps,
-  type ReplicaState,
-} from './role.ts'
+import { Repair, type RepairOwner } from './repair.ts'
+import type { ReplicaDeps } from './role.ts'
+import { type FollowLink, type Leadership, NOBODY, type ReplicaState } from './role.ts'
 import type { Subscribe } from './stream/messages.ts'
 import { SyncLoop, type SyncOwner } from './sync-loop.ts'
 import { Watermark } from './watermark.ts'
 
 /** Bytes per fsync while a follower catches up. A larger fsync would delay other partitions. */
 const CATCH_UP_SYNC_BYTES = 200_000
+
+/** The dependencies of a replica, plus the callbacks through which it notifies its node. */
+export interface PartitionDeps extends ReplicaDeps {
+  /** The replica went offline. The node reports its directory and gives up the leadership. */
+  onFailure(partition: Partition, error: unknown): void
+  /**
+   * Asks the controller to move leadership away and remove this replica from the ISR, because
+   * records are corrupt, are about to be refetched, or the disk is full. The replica keeps running
+   * meanwhile. Resolves with true if the controller confirms, in this epoch, that it will not elect
+   * this replica.
+   */
+  onImpairment(partition: Partition, reason: 'damaged' | 'dropping' | 'full'): Promise<boolean>
+  /**
+   * Reports that this epoch's leader lacks committed records, waiting for a controller if needed.
+   * Resolves with true if there is no better leader, and false if the epoch has ended.
+   */
+  onLeaderLacks(partition: Partition): Promise<boolean>
+  /**
+   * Offers leadership to a replica that appears to have all of this leader's records and more.
+   * Resolves with false if it does not have them or cannot lead in this epoch.
+   */
+  onYield(partition: Partition, nodeId: number): Promise<boolean>
+  /** A request is delayed, so the owner must call `expire` periodically. */
+  onWaiting(partition: Partition): void
+  /** The ISR may need to change, so the owner must call `watch` periodically. */
+  onWatch(partition: Partition): void
+  /** The leader, epoch or replicas changed. `ledEpoch` is the epoch this replica led, or -1. */
+  onRole(partition: Partition, ledEpoch: number): void
+}
 
 export class Partition
   extends WritableReplica

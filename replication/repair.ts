@@ -1,31 +1,14 @@
-/**
- * Repairs the corrupt ranges of one replica from the others, whatever its role, and retries until
- * the log is intact. The replica keeps leading or following meanwhile.
- *
- * If a range cannot be patched in (the other nodes run an older release, or have compacted
- * differently), a leader hands over and a follower falls back on truncating and fetching again.
- * The follower does so only after the leader has verified its own copy of what it would drop.
- */
 import { Backoff } from '../base/backoff.ts'
 import type { Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
-import type { RangeCopy } from '../log/repair/range-copy.ts'
-import type { PartitionDeps, ReplicaState } from './role.ts'
+import type { RangeCopy } from '../log/repair/donation.ts'
+import type { ReplicaDeps, ReplicaState } from './role.ts'
 
 const RETRY_MS = 100
 const RETRY_MAX_MS = 5000
 /** Keeps replicas with the same problem from passing leadership around. */
 const HANDOVER_INTERVAL_MS = 20_000
-
-export interface RangeRequest {
-  readonly topicId: string
-  readonly partition: number
-  readonly fromOffset: number
-  readonly toOffset: number
-  /** The range is read and checked, but the response has no records. */
-  readonly isVerifyOnly: boolean
-}
 
 export interface RepairOwner {
   readonly topic: string
@@ -46,7 +29,7 @@ export interface RepairOwner {
   onRepaired(): void
 }
 
-type RepairDeps = Pick<PartitionDeps, 'clock' | 'logger' | 'probe' | 'readRange' | 'brokerIds'>
+type RepairDeps = Pick<ReplicaDeps, 'clock' | 'logger' | 'probe' | 'readRange' | 'brokerIds'>
 
 export class Repair {
   readonly #owner: RepairOwner

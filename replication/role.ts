@@ -1,13 +1,11 @@
-/** The states and roles of a replica, and what it needs of its node (`PartitionDeps`). */
+/** The states and roles of a replica, and what it needs of its node (`ReplicaDeps`). */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
-import type { RangeCopy } from '../log/repair/range-copy.ts'
+import type { RangeCopy, RangeRequest } from '../log/repair/donation.ts'
 import type { IsrPort } from './leader/isr.ts'
 import type { TailMemory } from './leader/tail.ts'
-import type { Partition } from './partition.ts'
 import type { ReplicationProbe } from './probe.ts'
-import type { RangeRequest } from './repair.ts'
 
 /**
  * The state of a replica:
@@ -55,7 +53,7 @@ export const NOBODY: Leadership = {
   isr: [],
 }
 
-export interface PartitionDeps {
+export interface ReplicaDeps {
   readonly clock: Clock
   readonly turn: Turn
   readonly logger: Logger
@@ -80,35 +78,10 @@ export interface PartitionDeps {
   rackOf?(nodeId: number): string | undefined
   /** Whether the controller would accept the node into an ISR. */
   isEligible(nodeId: number): boolean
-  /** The replica went offline. The node reports its directory and gives up the leadership. */
-  onFailure(partition: Partition, error: unknown): void
-  /**
-   * Asks the controller to move leadership away and remove this replica from the ISR, because
-   * records are corrupt, are about to be refetched, or the disk is full. The replica keeps running
-   * meanwhile. Resolves with true if the controller confirms, in this epoch, that it will not elect
-   * this replica.
-   */
-  onImpairment(partition: Partition, reason: 'damaged' | 'dropping' | 'full'): Promise<boolean>
-  /**
-   * Reports that this epoch's leader lacks committed records, waiting for a controller if needed.
-   * Resolves with true if there is no better leader, and false if the epoch has ended.
-   */
-  onLeaderLacks(partition: Partition): Promise<boolean>
-  /**
-   * Offers leadership to a replica that appears to have all of this leader's records and more.
-   * Resolves with false if it does not have them or cannot lead in this epoch.
-   */
-  onYield(partition: Partition, nodeId: number): Promise<boolean>
   /** Reads a range from another node's replica. Never rejects. */
   readRange(nodeId: number, request: RangeRequest): Promise<RangeCopy>
   /** All brokers that are not fenced. */
   brokerIds?(): readonly number[]
-  /** A request is delayed, so the owner must call `expire` periodically. */
-  onWaiting(partition: Partition): void
-  /** The ISR may need to change, so the owner must call `watch` periodically. */
-  onWatch(partition: Partition): void
-  /** The leader, epoch or replicas changed. `ledEpoch` is the epoch this replica led, or -1. */
-  onRole(partition: Partition, ledEpoch: number): void
 }
 
 export interface ProduceOptions {

@@ -2,9 +2,11 @@
  * One end of a simulated TCP connection. Written data is sent when the receiver's window has space.
  * Sent data arrives in order even if this end closes, unless its machine loses power.
  */
+
 import type { Connection, ConnectionHandler } from '../network.ts'
+import type { Links } from './machine.ts'
 import { type Machine, type ProcessEnd, type SimProcess, Wire } from './machine.ts'
-import type { Fabric } from './network.ts'
+import type { Scheduler } from './scheduler.ts'
 
 /** The limit on bytes that are in flight or buffered at a receiver that is not reading. */
 const WINDOW_BYTES = 256 * 1024
@@ -18,11 +20,18 @@ const slab = Buffer.alloc(SEGMENT_BYTES_MAX)
 
 const UNREACHED: ConnectionHandler = { onBytes() {}, onDrain() {}, onClose() {} }
 
+/** The part of the simulated network that an endpoint uses. */
+interface EndpointFabric {
+  readonly scheduler: Scheduler
+  readonly links: Links
+  readonly endpoints: Set<Endpoint>
+}
+
 export class Endpoint implements Connection {
   readonly localPort: number
   remote = ''
   remoteAddress = ''
-  readonly #fabric: Fabric
+  readonly #fabric: EndpointFabric
   readonly #process: SimProcess
   #peer: Endpoint | undefined
   #wire: Wire | undefined
@@ -42,7 +51,7 @@ export class Endpoint implements Connection {
   #isDelivering = false
   readonly #forget: () => void
 
-  constructor(fabric: Fabric, process: SimProcess, localPort: number) {
+  constructor(fabric: EndpointFabric, process: SimProcess, localPort: number) {
     this.#fabric = fabric
     this.#process = process
     this.localPort = localPort

@@ -12,7 +12,7 @@
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Kv, KvWrite } from '../../base/kv.ts'
-import type { AbortedRange } from '../../log/compaction/cleaner.ts'
+import type { AbortedRange } from '../../log/compaction/batch-cleaner.ts'
 import {
   baseOffsetAt,
   batchSizeAt,

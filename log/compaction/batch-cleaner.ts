@@ -47,7 +47,6 @@ import {
 import { CODECS, type Codec, canCompress, compress } from '../format/compression.ts'
 import { RecordCursor } from '../format/record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from '../format/records.ts'
-import type { AbortedRange, LastOfProducer } from './cleaner.ts'
 import type { KeyMap } from './key-map.ts'
 
 /** Number of records between checks of the time slice. */
@@ -407,4 +406,18 @@ function frame(
   writeInt32(batch, RECORD_COUNT_AT, fields.count)
   sealBatch(batch, 0, batch.length)
   return batch
+}
+
+/** An entry of the aborted transaction index. */
+export interface AbortedRange {
+  readonly producerId: number
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly lastStableOffset: number
+}
+
+export interface LastOfProducer {
+  readonly producerEpoch: number
+  /** Last offset of the producer's last data batch, or -1 if only a marker is known. */
+  readonly lastDataOffset: number
 }

@@ -10,6 +10,7 @@
  * of sync and may still hold the deleted record. Nothing at or above the end of the map is removed.
  * The work runs in 2 ms slices so that it does not block the event loop.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError } from '../../base/errors.ts'
@@ -23,6 +24,7 @@ import {
 } from '../format/batch-layout.ts'
 import { verifyBatch } from '../format/records.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
+import type { AbortedRange, LastOfProducer } from './batch-cleaner.ts'
 import { BatchCleaner, CleanedTransactions, type CleaningTally } from './batch-cleaner.ts'
 import { KEY_MAP_PLACE_BYTES, KeyMap } from './key-map.ts'
 
@@ -51,14 +53,6 @@ export interface CleanableSegment {
   isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean
 }
 
-/** An entry of the aborted transaction index. */
-export interface AbortedRange {
-  readonly producerId: number
-  readonly firstOffset: number
-  readonly lastOffset: number
-  readonly lastStableOffset: number
-}
-
 /** A replacement segment that is being written: a `.log.cleaned` file and its indexes. */
 export interface CleanedSegment {
   readonly baseOffset: number
@@ -72,12 +66,6 @@ export interface CleanedSegment {
   sync(): Promise<void>
   /** Adds to the aborted transaction index. Entries must be in order of their last offsets. */
   appendAborted(range: AbortedRange): void
-}
-
-export interface LastOfProducer {
-  readonly producerEpoch: number
-  /** Last offset of the producer's last data batch, or -1 if only a marker is known. */
-  readonly lastDataOffset: number
 }
 
 export interface CleanableLog {

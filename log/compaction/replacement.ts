@@ -25,7 +25,8 @@ import { LOG_SUFFIX, type Segment } from '../segment/segment.ts'
 import { removeIfThere, snapshotPath, syncFile } from '../segment/segment-files.ts'
 import { forgetSums, INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
 import { isForeignEntry } from '../store/foreign-files.ts'
-import type { AbortedRange, CleanableSegment, CleanedSegment } from './cleaner.ts'
+import type { AbortedRange } from './batch-cleaner.ts'
+import type { CleanableSegment, CleanedSegment } from './cleaner.ts'
 
 /** Indexes every batch. A compacted segment has gaps, so only the index can confirm its offsets. */
 const EVERY_BATCH = -1

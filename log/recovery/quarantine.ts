@@ -12,7 +12,7 @@ import { StorageError } from '../../base/errors.ts'
 import type { LogState } from '../log-state.ts'
 import { Found, LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
 import { PARTITION_METADATA, readIfThere } from '../store/checkpoints.ts'
-import { awayStem } from '../store/removals.ts'
+import { removedStem } from '../store/removed-name.ts'
 
 /** Each chunk is read on the thread pool and written synchronously, which takes about 0.2 ms. */
 const PIECE_BYTES = 256 * 1024
@@ -92,7 +92,7 @@ function partsFrom(state: LogState, offset: number): Part[] {
 /** Returns unused temporary and final directory names. Only the final one names the log. */
 function freeNames({ directory, deps }: LogState, offset: number): [string, string] {
   const parent = parentOf(directory)
-  const stem = awayStem(directory.slice(parent.length + 1))
+  const stem = removedStem(directory.slice(parent.length + 1))
   const hex = (value: number) => value.toString(16).padStart(16, '0')
   for (let stamp = deps.clock.nowMs(); ; stamp++) {
     const id = hex(offset) + hex(stamp)

@@ -29,7 +29,6 @@ import {
 import { forgetIndexes, forgetSaved, loadSaved, mayHaveGaps } from '../segment/segment-indexes.ts'
 import { forgetFailedSync, hasFailedSync, writeAgain } from './failed-sync.ts'
 import { producersAt } from './rebuild.ts'
-import type { Listing } from './recovery.ts'
 import { noteCut } from './truncated-end.ts'
 
 interface TailStart {
@@ -384,4 +383,12 @@ async function syncAll(state: LogState, first: number): Promise<void> {
     segment.syncedBytes = segment.writtenBytes
   }
   await state.syncNames()
+}
+
+export interface Listing {
+  readonly segmentBases: number[]
+  readonly snapshots: number[]
+  /** Base offsets of the segments that have a `.sums` file. */
+  readonly summed: Set<number>
+  readonly orphans: string[]
 }

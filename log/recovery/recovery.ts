@@ -5,12 +5,14 @@
  * Invariants: nothing below the recovery point is truncated. Past it, the log is truncated at the
  * first torn write. Once the log is open, all of it is durable.
  */
+
 import { assert } from '../../base/assert.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
 import { finishSwaps } from '../compaction/replacement.ts'
 import { TOMBSTONES_FROM } from '../compaction/tombstones.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../log-state.ts'
+import { Corruption } from '../repair/corruption.ts'
 import { findMissingSegments } from '../repair/missing-segments.ts'
 import type { Segment } from '../segment/segment.ts'
 import {
@@ -26,24 +28,17 @@ import { LEADER_EPOCHS, readChecked } from '../store/checkpoints.ts'
 import { LogShared } from '../store/shared-resources.ts'
 import { hasFailedSync, noteFailedSync } from './failed-sync.ts'
 import { rebuildEpochs, rebuildSegment } from './rebuild.ts'
+import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
 import { CUT_NOTE, notedBytes } from './truncated-end.ts'
 
 const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
 
-export interface Listing {
-  readonly segmentBases: number[]
-  readonly snapshots: number[]
-  /** Base offsets of the segments that have a `.sums` file. */
-  readonly summed: Set<number>
-  readonly orphans: string[]
-}
-
 /** Throws StorageError, also if opening would lose durable data. No file is left open then. */
 export async function openState(options: LogOptions): Promise<LogState> {
   const { disk, probe } = options.deps
   const shared = options.deps.shared ?? new LogShared(disk, probe)
-  const state = new LogState(options, shared)
+  const state = new LogState(options, shared, Corruption)
   try {
     await open(state, options)
     return state
@@ -101,7 +96,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
 /** Creates the state of a new log without any I/O. The first fsync makes the log durable. */
 export function newState(options: NewLogOptions): LogState {
   const { disk, probe, clock } = options.deps
-  const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe))
+  const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe), Corruption)
   const first = state.newSegment(0)
   first.startEmpty(clock.nowMs())
   state.segments.push(first)

@@ -3,10 +3,11 @@
  * compaction, recovery and the scrubber) reports a bad segment with `suspect`. A verification then
  * finds the exact offset ranges, and the segment stays listed until it is repaired or removed.
  */
-import type { CorruptRange, LogState } from '../log-state.ts'
+import type { LogState } from '../log-state.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { CorruptRange, Verification } from '../segment/stretches.ts'
 import { replayTransactions } from './transaction-state.ts'
-import { type Verification, verifySegment } from './verification.ts'
+import { verifySegment } from './verification.ts'
 
 const NO_RANGES: readonly CorruptRange[] = []
 

@@ -2,6 +2,7 @@
  * Obtains a range of offsets from the other replicas of a partition, and accepts it only if it
  * belongs to the same history as this log.
  */
+
 import { crc32c } from '../../base/crc32c.ts'
 import {
   ATTRIBUTES_AT,
@@ -16,9 +17,9 @@ import {
 } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { Stretch } from '../segment/stretches.ts'
+import type { Donation, RangeCopy } from './donation.ts'
 import { exactCopy } from './exact-copy.ts'
-import type { RangeCopy } from './range-copy.ts'
-import type { Stretch } from './verification.ts'
 
 /** Another node that may have a copy of the partition. */
 export interface Donor {
@@ -27,12 +28,6 @@ export interface Donor {
   readonly isReplica: boolean
   /** Never rejects: a failure is a state of the copy. */
   read(fromOffset: number, toOffset: number): Promise<RangeCopy>
-}
-
-/** Verified batches that cover the requested offset up to `nextOffset`. */
-export interface Donation {
-  readonly records: Buffer
-  readonly nextOffset: number
 }
 
 /** No donor has the requested offset. Asking again before `retryOffset` is pointless. */

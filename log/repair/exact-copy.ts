@@ -4,8 +4,8 @@
  */
 import { baseOffsetAt, batchSizeAt, lastOffsetAt, recordCountAt } from '../format/batch-layout.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { Donation } from './donors.ts'
-import type { Stretch } from './verification.ts'
+import type { Stretch } from '../segment/stretches.ts'
+import type { Donation } from './donation.ts'
 
 /** Undefined unless it is certain what the hole held from `fromOffset` on, and the copy has it. */
 export function exactCopy(

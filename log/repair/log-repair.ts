@@ -4,9 +4,10 @@
  */
 
 import { discard, Replacement } from '../compaction/replacement.ts'
-import type { CorruptRange, LogState } from '../log-state.ts'
+import type { LogState } from '../log-state.ts'
 import type { LogWork } from '../log-work.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { CorruptRange, Verification } from '../segment/stretches.ts'
 import { type Donor, Donors } from './donors.ts'
 import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 import {
@@ -15,7 +16,6 @@ import {
   replayTransactions,
   withLostMarkers,
 } from './transaction-state.ts'
-import type { Verification } from './verification.ts'
 
 export interface RepairOptions {
   readonly donors: readonly Donor[]

@@ -1,39 +1,14 @@
 /** Reads a range of offsets for another replica that is repairing its own copy. */
+
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { CORRUPT_MESSAGE } from '../../wire/errors.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { ReadPlan } from '../reader.ts'
+import type { RangeCopy, RangeState } from './donation.ts'
 
 /** Size of one response, unless a single batch is larger. */
 const COPY_BYTES = 1_048_576
 const NO_RECORDS = Buffer.alloc(0)
-
-/**
- * - INTACT: `records` holds every batch from the requested offset up to `nextOffset`.
- * - CORRUPT, DELETED: the replica has no usable records before `nextOffset`.
- * - UNPROVEN: the replica has no records before `nextOffset`, and cannot tell if it ever had.
- * - ABSENT: the replica's log ends before the requested offset.
- * - UNAVAILABLE: the replica did not respond, or cannot read its log at the moment.
- * - UNSUPPORTED: the node runs a release without range repair.
- */
-export type RangeState =
-  | 'INTACT'
-  | 'CORRUPT'
-  | 'UNPROVEN'
-  | 'DELETED'
-  | 'ABSENT'
-  | 'UNAVAILABLE'
-  | 'UNSUPPORTED'
-
-export interface RangeCopy {
-  readonly state: RangeState
-  readonly records: Buffer
-  readonly nextOffset: number
-  /** Leader epoch of the offset before `nextOffset`. Logs that agree on it agree up to there. */
-  readonly epoch: number
-  /** As `PartitionLog.tombstonesFrom`. */
-  readonly tombstonesFrom: number
-}
 
 export function noCopy(state: RangeState, nextOffset = -1): RangeCopy {
   return { state, records: NO_RECORDS, nextOffset, epoch: -1, tombstonesFrom: 0 }

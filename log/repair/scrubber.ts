@@ -9,7 +9,6 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { LogState } from '../log-state.ts'
-import type { PartitionLog } from '../partition-log.ts'
 import type { LogProbe } from '../probe.ts'
 import { verifySegment } from './verification.ts'
 
@@ -53,11 +52,20 @@ export interface ScrubbingOptions {
   intervalMs(): number
 }
 
+/** The part of `PartitionLog` that the scrubber uses. */
+export interface ScrubbedLog {
+  readonly topic: string
+  readonly partition: number
+  readonly isFailed: boolean
+  readonly isClosed: boolean
+  scrub(pace: ScrubPace): AsyncGenerator<number>
+}
+
 export interface ScrubbingDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly probe: LogProbe
-  logs(): Iterable<PartitionLog>
+  logs(): Iterable<ScrubbedLog>
 }
 
 /** Pause between rounds. Each round picks up newly closed or corrupt segments. */

@@ -6,14 +6,16 @@
 
 import type { Replacement } from '../compaction/replacement.ts'
 import { baseOffsetAt } from '../format/batch-layout.ts'
-import type { CorruptRange, LogState } from '../log-state.ts'
+import type { LogState } from '../log-state.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { CorruptRange, Stretch, Verification } from '../segment/stretches.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
-import type { Donation, Donors, Refusal } from './donors.ts'
+import type { Donation } from './donation.ts'
+import type { Donors, Refusal } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
 import { replayTransactions } from './transaction-state.ts'
-import { isPossibleGap, type Stretch, type Verification } from './verification.ts'
+import { isPossibleGap } from './verification.ts'
 
 /** Positions in the offset index have 31 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31 - 2 ** 27

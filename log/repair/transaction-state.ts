@@ -4,7 +4,7 @@
  */
 
 import { producerIdAt } from '../format/batch-layout.ts'
-import type { CorruptRange, LogState } from '../log-state.ts'
+import type { LogState } from '../log-state.ts'
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
 import { type AbortedEntry, encodeAborted } from '../producers/transaction-index.ts'
@@ -20,6 +20,7 @@ import {
   syncFile,
 } from '../segment/segment-files.ts'
 import { forgetSaved, INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
+import type { CorruptRange } from '../segment/stretches.ts'
 
 export interface Replayed {
   /** The state at the end of the segment. */

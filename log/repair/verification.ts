@@ -2,34 +2,19 @@
  * Verifies a whole segment and maps it into intact stretches and holes. The result is what the
  * log knows about its corruption: readers stop at a hole, and a repair fills it.
  */
+
 import { leaderEpochAt } from '../format/batch-layout.ts'
-import type { CorruptRange, LogState } from '../log-state.ts'
+import type { LogState } from '../log-state.ts'
 import { resync } from '../segment/resync.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { storedSums } from '../segment/segment-indexes.ts'
+import type { Stretch, Verification } from '../segment/stretches.ts'
 
 /** Intact data is split into stretches of about this size, which a repair can replace singly. */
 const STRETCH_BYTES = 16_384
 /** Bytes that are read between two calls of `rest`. */
 const READ_BYTES = 262_144
-
-/** The bytes [fromPosition, toPosition) of a segment, which should hold the given offsets. */
-export interface Stretch extends CorruptRange {
-  readonly fromPosition: number
-  readonly toPosition: number
-  /** The records are corrupt or missing. A hole may have no bytes, or no offsets. */
-  readonly isHole: boolean
-}
-
-export interface Verification {
-  /** In order, covering the segment as it was when the verification began. */
-  readonly stretches: readonly Stretch[]
-  readonly holes: readonly Stretch[]
-  /** The result is void once the segment has been truncated again. */
-  readonly cuts: number
-  readonly isSealed: boolean
-}
 
 /** Called after each read with its size. Resolves with false to abandon the verification. */
 export type Rest = (bytes: number) => Promise<boolean>

@@ -26,9 +26,9 @@ import {
   encodeAborted,
 } from '../producers/transaction-index.ts'
 import { readIfThere } from '../store/checkpoints.ts'
+import type { IndexedSegment, SegmentDeps } from './indexed-segment.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex } from './offset-index.ts'
 import { resync } from './resync.ts'
-import type { Segment, SegmentDeps } from './segment.ts'
 import { TIME_ENTRY_BYTES, TimeIndex } from './time-index.ts'
 
 const INDEX_SUFFIX = '.index'
@@ -54,7 +54,7 @@ const SUMS_OF_NOTHING: Sums = {
 const REBUILD_INTERVAL_BYTES = 4096
 
 /** Appends the unsaved index entries and writes `.sums`, without an fsync. Throws StorageError. */
-export function saveIndexes(segment: Segment, disk: Disk, suffix: string): void {
+export function saveIndexes(segment: IndexedSegment, disk: Disk, suffix: string): void {
   const { index, timeIndex, saved } = segment
   assert(index !== undefined && timeIndex !== undefined, 'only loaded indexes are saved')
   const isSaved =
@@ -93,7 +93,7 @@ export function saveIndexes(segment: Segment, disk: Disk, suffix: string): void 
   saved.logBytes = segment.writtenBytes
 }
 
-function writeSums(segment: Segment, disk: Disk, sums: Sums, suffix = ''): void {
+function writeSums(segment: IndexedSegment, disk: Disk, sums: Sums, suffix = ''): void {
   const file = disk.open(segment.stem + SUMS_SUFFIX + suffix, 'write')
   const bytes = encodeSums(sums)
   try {
@@ -105,19 +105,19 @@ function writeSums(segment: Segment, disk: Disk, sums: Sums, suffix = ''): void 
 }
 
 /** Sets the gaps flag in the `.sums` file, keeping its other fields. Does not fsync. */
-export function saveGaps(segment: Segment, disk: Disk): void {
+export function saveGaps(segment: IndexedSegment, disk: Disk): void {
   if (segment.areGapsSaid) return
   const before = readSums(segment, disk)
   writeSums(segment, disk, before === undefined ? SUMS_OF_NOTHING : { ...before, gaps: 1 })
 }
 
 /** Invalidates the saved indexes by overwriting the `.sums` file. */
-export function forgetSums(segment: Segment, disk: Disk): void {
+export function forgetSums(segment: IndexedSegment, disk: Disk): void {
   writeSums(segment, disk, SUMS_OF_NOTHING)
 }
 
 /** Whether the `.sums` file allows offset gaps, so that recovery must not truncate at one. */
-export function mayHaveGaps(segment: Segment, disk: Disk): boolean {
+export function mayHaveGaps(segment: IndexedSegment, disk: Disk): boolean {
   const bytes = readIfThere(disk, segment.stem + SUMS_SUFFIX)
   return bytes !== undefined && decodeSums(bytes)?.gaps !== 0
 }
@@ -131,7 +131,7 @@ function writeTail(disk: Disk, path: string, tail: Buffer, position: number): vo
   }
 }
 
-function sumsOf(segment: Segment): Sums {
+function sumsOf(segment: IndexedSegment): Sums {
   const { saved } = segment
   return {
     logBytes: segment.writtenBytes,
@@ -158,12 +158,12 @@ function prefix(disk: Disk, path: string, bytes: number, crc: number): Buffer | 
 }
 
 /** The contents of the `.sums` file, even if the segment has since become shorter. */
-export function storedSums(segment: Segment, disk: Disk): Sums | undefined {
+export function storedSums(segment: IndexedSegment, disk: Disk): Sums | undefined {
   const bytes = readIfThere(disk, segment.stem + SUMS_SUFFIX)
   return bytes === undefined ? undefined : decodeSums(bytes)
 }
 
-export function readSums(segment: Segment, disk: Disk): Sums | undefined {
+export function readSums(segment: IndexedSegment, disk: Disk): Sums | undefined {
   const sums = storedSums(segment, disk)
   if (sums === undefined || sums.logBytes > segment.writtenBytes) return undefined
   return sums
@@ -174,7 +174,11 @@ export function readSums(segment: Segment, disk: Disk): Sums | undefined {
  * segment. Returns undefined, without loading the offset and time indexes, if verification fails,
  * or if coverage is partial and `isPartWanted` is false.
  */
-export function loadSaved(segment: Segment, disk: Disk, isPartWanted = true): Sums | undefined {
+export function loadSaved(
+  segment: IndexedSegment,
+  disk: Disk,
+  isPartWanted = true,
+): Sums | undefined {
   const sums = readSums(segment, disk)
   if (sums === undefined) return undefined
   if (!isPartWanted && sums.logBytes !== segment.writtenBytes) return undefined
@@ -200,7 +204,7 @@ export function loadSaved(segment: Segment, disk: Disk, isPartWanted = true): Su
   return sums
 }
 
-function loadAborted(segment: Segment, disk: Disk, sums: Sums): boolean {
+function loadAborted(segment: IndexedSegment, disk: Disk, sums: Sums): boolean {
   if (segment.aborted !== undefined) return false
   const path = segment.stem + ABORTED_SUFFIX
   const bytes = prefix(disk, path, sums.abortedBytes, sums.abortedCrc)
@@ -210,7 +214,7 @@ function loadAborted(segment: Segment, disk: Disk, sums: Sums): boolean {
 }
 
 /** Loads the indexes from their files, or else rebuilds them from the batch headers (slow). */
-export function loadIndexes(segment: Segment, deps: SegmentDeps): void {
+export function loadIndexes(segment: IndexedSegment, deps: SegmentDeps): void {
   if (loadSaved(segment, deps.disk, false) !== undefined) {
     segment.countSinceLastEntry()
     return
@@ -221,7 +225,7 @@ export function loadIndexes(segment: Segment, deps: SegmentDeps): void {
 }
 
 /** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
-function rebuildFromHeaders(segment: Segment, deps: SegmentDeps): void {
+function rebuildFromHeaders(segment: IndexedSegment, deps: SegmentDeps): void {
   const { window } = deps.shared
   const end = segment.nextOffset
   forgetIndexes(segment)
@@ -251,7 +255,7 @@ function rebuildFromHeaders(segment: Segment, deps: SegmentDeps): void {
   }
 }
 
-export function forgetIndexes(segment: Segment): void {
+export function forgetIndexes(segment: IndexedSegment): void {
   const { saved } = segment
   segment.index = new OffsetIndex()
   segment.timeIndex = new TimeIndex()
@@ -263,7 +267,7 @@ export function forgetIndexes(segment: Segment): void {
 }
 
 /** Marks all indexes as unsaved, because their files are gone or invalid. */
-export function forgetSaved(segment: Segment): void {
+export function forgetSaved(segment: IndexedSegment): void {
   const { saved } = segment
   saved.index = saved.time = saved.aborted = 0
   saved.indexCrc = saved.timeCrc = saved.abortedCrc = 0

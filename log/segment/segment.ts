@@ -5,8 +5,8 @@
  * the gathered batches in the active segment. A batch header is used only if it follows the
  * previous batch, and no part of a batch is served before its CRC has been verified.
  */
+
 import { assert } from '../../base/assert.ts'
-import type { Disk } from '../../base/disk.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -16,14 +16,13 @@ import {
   maxTimestampAt,
   RECORDS_AT,
 } from '../format/batch-layout.ts'
-import type { CorruptRange } from '../log-state.ts'
-import type { LogProbe } from '../probe.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
-import type { Stretch, Verification } from '../repair/verification.ts'
-import type { LogFile, LogShared } from '../store/shared-resources.ts'
+import type { LogFile } from '../store/shared-resources.ts'
+import type { IndexedSegment, SegmentDeps } from './indexed-segment.ts'
 import { OffsetIndex } from './offset-index.ts'
 import { resync } from './resync.ts'
 import { loadIndexes, readSums, saveIndexes } from './segment-indexes.ts'
+import type { CorruptRange, Stretch, Verification } from './stretches.ts'
 import { TimeIndex } from './time-index.ts'
 
 export const LOG_SUFFIX = '.log'
@@ -52,16 +51,9 @@ export class Found {
   endBefore = -1
 }
 
-export interface SegmentDeps {
-  readonly disk: Disk
-  readonly probe: LogProbe
-  readonly shared: LogShared
-  readonly log: { readonly mayHaveGaps: boolean }
-}
-
 const NONE: readonly never[] = []
 
-export class Segment {
+export class Segment implements IndexedSegment {
   readonly baseOffset: number
   /** The path of the segment's files, without a suffix. */
   readonly stem: string

@@ -12,7 +12,7 @@ import { LeaderEpochs } from '../leader-epochs.ts'
 import { LEADER_EPOCHS, PARTITION_METADATA, readChecked, readIfThere } from './checkpoints.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog, LogPlace } from './openings.ts'
-import { awayStem } from './removals.ts'
+import { removedStem } from './removed-name.ts'
 
 /** Ranks a copy of a log. The numbers are compared in order, and the larger one wins. */
 export type CopyRank = (copy: ListedLog) => readonly number[]
@@ -94,7 +94,7 @@ export class MissingLogs {
     for (const directory of directories) {
       const remembered = directory.rememberedLogs
       if (remembered === undefined) this.#found = found
-      const isMissing = (name: string) => !found.has(name) && !takenOut.has(awayStem(name))
+      const isMissing = (name: string) => !found.has(name) && !takenOut.has(removedStem(name))
       const missing = new Set(remembered?.filter(isMissing))
       for (const name of missing) this.#names.add(name)
       for (const name of directory.names()) {

@@ -6,6 +6,7 @@
  * in flight in it. While the checkpoints may still list a removed log, evidence of the removal
  * stays on disk; otherwise startup would report it as missing (found-logs.ts).
  */
+
 import type { Clock } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
@@ -18,10 +19,9 @@ import { ShortageRetries } from '../shortage.ts'
 import { LOG_STARTS, renderOffsets, writeChecked } from './checkpoints.ts'
 import { foreignEvidenceIn, isForeignEntry } from './foreign-files.ts'
 import type { LogDirectory } from './log-directory.ts'
+import { removedStem } from './removed-name.ts'
 
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
-/** A directory name is limited to 255 bytes, and a topic name can be almost that long. */
-const STEM_LENGTH_MAX = 255 - '.'.length - 32 - '-delete'.length
 
 export interface RemovalDeps {
   readonly disk: Disk
@@ -118,7 +118,7 @@ export class Removals {
   async #rename(parent: LogDirectory, name: string, suffix: 'delete' | 'stray'): Promise<string> {
     const { disk, random } = this.#deps
     const id = random.bytes(16).toString('hex')
-    const away = `${parent.path}/${awayStem(name)}.${id}-${suffix}`
+    const away = `${parent.path}/${removedStem(name)}.${id}-${suffix}`
     await parent.withRoom(async () => disk.rename(`${parent.path}/${name}`, away))
     try {
       await parent.syncNames()
@@ -197,10 +197,3 @@ export class Removals {
 
 /** Ignores case, because on some disks a new log's name may collide in everything but case. */
 const keyOf = (name: string): string => name.toLowerCase()
-
-/** The part of a log's name that a removed directory keeps. Long topic names are shortened. */
-export function awayStem(name: string): string {
-  const dash = name.lastIndexOf('-')
-  const partition = name.slice(dash)
-  return name.slice(0, Math.min(dash, STEM_LENGTH_MAX - partition.length)) + partition
-}

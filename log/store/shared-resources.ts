@@ -11,7 +11,6 @@ import { Slots } from '../concurrency.ts'
 import { RECORDS_AT } from '../format/batch-layout.ts'
 import { BatchVerdict } from '../format/batch-validation.ts'
 import type { LogProbe } from '../probe.ts'
-import type { Segment } from '../segment/segment.ts'
 import type { FlushSchedule } from './flush-schedule.ts'
 
 export const OPEN_FILES_MAX = 2000
@@ -212,12 +211,17 @@ class HeaderWindow {
   }
 }
 
+interface UnloadableSegment {
+  indexBytes(): number
+  unloadIndexes(): void
+}
+
 /** Limits the memory of closed segments' indexes by unloading the oldest loaded ones. */
 class IndexMemory {
-  readonly #segments: Segment[] = []
+  readonly #segments: UnloadableSegment[] = []
   #bytes = 0
 
-  admit(segment: Segment): void {
+  admit(segment: UnloadableSegment): void {
     this.#segments.push(segment)
     this.#bytes += segment.indexBytes()
     while (this.#bytes > INDEX_MEMORY_BYTES && this.#segments.length > 1) {

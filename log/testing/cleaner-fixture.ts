@@ -3,13 +3,8 @@
  * be read back as a consumer would.
  */
 import { assert } from '../../base/assert.ts'
-import type {
-  AbortedRange,
-  CleanableLog,
-  CleanableSegment,
-  CleanedSegment,
-  LastOfProducer,
-} from '../compaction/cleaner.ts'
+import type { AbortedRange, LastOfProducer } from '../compaction/batch-cleaner.ts'
+import type { CleanableLog, CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import {
   baseOffsetAt,

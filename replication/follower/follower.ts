@@ -1,10 +1,7 @@
 /**
- * The follower side of a replica. `Followed` is its subscription to the leader of one epoch, and
- * truncates the log where it diverges. `FollowerRole` holds what the replica knows about its
- * leader.
+ * A follower's subscription to the leader of one epoch. Truncates the log where it diverges.
  *
- * Invariants: leader epochs decide where to truncate (KIP-101, KIP-279), never the high watermark.
- * A leader's high watermark is valid only in its epoch. Unchanged progress is not reported twice.
+ * Invariant: leader epochs decide where to truncate (KIP-101, KIP-279), never the high watermark.
  */
 import { assert } from '../../base/assert.ts'
 import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../log/format/batch-layout.ts'
@@ -182,56 +179,5 @@ export class Followed implements FollowLink {
         if (this.partition.failure === undefined) throw error
       },
     )
-  }
-}
-
-export class FollowerRole {
-  #link: FollowLink | undefined
-  #toldPosition = -1
-  #toldLogStart = -1
-  #leaderWatermark = 0
-
-  /** The subscription that delivers records and receives progress reports. */
-  get link(): FollowLink | undefined {
-    return this.#link
-  }
-
-  begin(link: FollowLink, position: number, logStartOffset: number): void {
-    assert(position >= 0 && logStartOffset >= 0, 'a log has a beginning')
-    this.#link = link
-    this.#toldPosition = position
-    this.#toldLogStart = logStartOffset
-  }
-
-  end(link: FollowLink | undefined): void {
-    if (this.#link === link) this.#link = undefined
-  }
-
-  /** Forgets the old leader's high watermark, since its successor may lack some of its records. */
-  forgetWatermark(): void {
-    this.#leaderWatermark = 0
-  }
-
-  onLeaderWatermark(highWatermark: number): void {
-    if (highWatermark > this.#leaderWatermark) this.#leaderWatermark = highWatermark
-  }
-
-  /** The leader's high watermark is past this log's end, so this replica is not in sync. */
-  isBehind(writtenOffset: number): boolean {
-    return this.#link !== undefined && writtenOffset < this.#leaderWatermark
-  }
-
-  /** The follower's high watermark: the leader's, limited to what is written here. */
-  watermark(writtenOffset: number): number {
-    return Math.min(this.#leaderWatermark, writtenOffset)
-  }
-
-  /** Reports any progress to the leader. Called at the end of a turn. */
-  tell(position: number, logStartOffset: number): void {
-    if (this.#link === undefined) return
-    if (position === this.#toldPosition && logStartOffset === this.#toldLogStart) return
-    this.#toldPosition = position
-    this.#toldLogStart = logStartOffset
-    this.#link.onProgress()
   }
 }

@@ -8,15 +8,15 @@
  */
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { PartitionDeps } from '../role.ts'
-import type { EndOwner } from './truncation.ts'
+import type { ReplicaDeps } from '../role.ts'
+import type { EndOwner } from './end-owner.ts'
 
 /** Delay between attempts to copy the records. */
 const COPY_AGAIN_MS = 5000
 
 export class Objection {
   readonly #owner: EndOwner
-  readonly #deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>
+  readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
   /** The epoch for which an objection is in flight. */
   #askedEpoch = -1
   /** The epoch for which the controller has no better leader. */
@@ -27,7 +27,7 @@ export class Objection {
   /** The epoch in which there was no disk space for a copy. */
   #fullEpoch = -1
 
-  constructor(owner: EndOwner, deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>) {
+  constructor(owner: EndOwner, deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>) {
     this.#owner = owner
     this.#deps = deps
   }

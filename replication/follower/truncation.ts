@@ -6,44 +6,21 @@
  * that the leader lacks are truncated only if objection.ts allows it. Records are dropped for
  * refetching only once the replica is out of the ISR and the controller will not elect it.
  */
+
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
 import type { Impairment } from '../impairment.ts'
-import type { PartitionDeps, ReplicaState } from '../role.ts'
-import type { Watermark } from '../watermark.ts'
+import type { ReplicaDeps } from '../role.ts'
+import type { EndOwner } from './end-owner.ts'
 import { Objection } from './objection.ts'
 
 /** No part of the log can be kept. */
 const NOTHING = -1
 
-/** The replica, as LogEnd sees it. */
-export interface EndOwner {
-  readonly topic: string
-  readonly index: number
-  readonly log: PartitionLog
-  readonly leaderId: number
-  readonly leaderEpoch: number
-  readonly watermark: Watermark
-  readonly state: ReplicaState
-  /** Tells the controller that records will be dropped. True if it confirms in this epoch. */
-  reportDropping(): Promise<boolean>
-  /**
-   * Tells the controller that the leader lacks committed records, waiting until one is available.
-   * Resolves with true if the leader stays in this epoch, and false if the epoch has ended.
-   */
-  objectToLeader(): Promise<boolean>
-  /** Has the leader verify its copy of this log from `fromOffset` on. */
-  checkLeader(fromOffset: number): Promise<'intact' | 'corrupt' | 'unknown'>
-  /** Called after the last pending truncation, so that a deferred role change can proceed. */
-  onEndChanged(): void
-  onStorageFailed(error: unknown): void
-}
-
 export class LogEnd {
   readonly #owner: EndOwner
   readonly #impairment: Impairment
-  readonly #deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>
+  readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
   readonly #objection: Objection
   /** Number of truncations in progress. */
   #changes = 0
@@ -52,7 +29,7 @@ export class LogEnd {
   constructor(
     owner: EndOwner,
     impairment: Impairment,
-    deps: Pick<PartitionDeps, 'logger' | 'probe' | 'clock'>,
+    deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>,
   ) {
     this.#owner = owner
     this.#impairment = impairment

@@ -2,45 +2,19 @@
  * The leader's side of replication on a node. Accepts the followers' streams, and parks
  * subscriptions that arrive before this node has the metadata that makes it the leader.
  */
+
 import { assert } from '../../base/assert.ts'
-import type { Clock } from '../../base/clock.ts'
-import type { Logger } from '../../base/logger.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
-import type { Turn } from '../../base/turn.ts'
 import type { Partition } from '../partition.ts'
-import type { ReplicationProbe } from '../probe.ts'
 import { RecentReads } from '../stream/message-buffers.ts'
 import { type Subscribe, TOMBSTONES_SINCE } from '../stream/messages.ts'
+import type { Parked, ReplicaServiceDeps, SessionHost } from './session.ts'
 import { FollowerSession } from './session.ts'
 import { Throttle } from './throttle.ts'
 
-export interface ReplicaServiceDeps {
-  readonly clock: Clock
-  readonly turn: Turn
-  readonly logger: Logger
-  readonly probe: ReplicationProbe
-  /** The replica of this node; undefined when it has none (yet). */
-  find(topicId: string, index: number): Partition | undefined
-  /** Bytes per second for catching up on throttled replicas. Undefined means unlimited. */
-  throttleRate?(): number | undefined
-  isThrottled?(partition: Partition): boolean
-  /** The throttles that each follower's own settings define. */
-  followerThrottles?: {
-    isThrottled(topic: string, index: number, followerId: number): boolean
-    rateOf(followerId: number): number
-  }
-}
-
-/** A subscription that waits for this node's metadata to catch up with the follower's. */
-export interface Parked {
-  readonly session: FollowerSession
-  /** Updated with the follower's latest reported position. */
-  subscribe: Subscribe
-}
-
 const NO_THROTTLES: readonly Throttle[] = []
 
-export class ReplicaService {
+export class ReplicaService implements SessionHost {
   readonly #deps: ReplicaServiceDeps
   /** Total bytes sent to in-sync followers, and the time of the last send. */
   readonly live = { bytes: 0, atMs: Number.NEGATIVE_INFINITY }

@@ -6,16 +6,21 @@
  * turns round-robin, and those for which the follower is in the ISR go first. The work depends on
  * the number of partitions with new data, not on the number of subscriptions.
  */
+
 import { assert } from '../../base/assert.ts'
-import type { Timer } from '../../base/clock.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
 import type { RpcError, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
-import type { Flushable } from '../../base/turn.ts'
+import type { Flushable, Turn } from '../../base/turn.ts'
 import {
   KAFKA_STORAGE_ERROR,
   NOT_LEADER_OR_FOLLOWER,
   OFFSET_OUT_OF_RANGE,
 } from '../../wire/errors.ts'
+import type { Partition } from '../partition.ts'
+import type { ReplicationProbe } from '../probe.ts'
+import type { RecentReads } from '../stream/message-buffers.ts'
 import { MessageBuffers } from '../stream/message-buffers.ts'
 import {
   DATA_HEADER_BYTES,
@@ -29,8 +34,8 @@ import {
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
-import type { Parked, ReplicaService, ReplicaServiceDeps } from './service.ts'
 import { type FeedStream, Row, Subscription } from './subscription.ts'
+import type { Throttle } from './throttle.ts'
 
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 2 * 1024 * 1024
@@ -48,9 +53,45 @@ const CATCH_UP_TIMES = 4
 /** Delay before a high watermark update is sent on its own, if no records carry it. */
 const WATERMARK_MS = 5
 
+export interface ReplicaServiceDeps {
+  readonly clock: Clock
+  readonly turn: Turn
+  readonly logger: Logger
+  readonly probe: ReplicationProbe
+  /** The replica of this node; undefined when it has none (yet). */
+  find(topicId: string, index: number): Partition | undefined
+  /** Bytes per second for catching up on throttled replicas. Undefined means unlimited. */
+  throttleRate?(): number | undefined
+  isThrottled?(partition: Partition): boolean
+  /** The throttles that each follower's own settings define. */
+  followerThrottles?: {
+    isThrottled(topic: string, index: number, followerId: number): boolean
+    rateOf(followerId: number): number
+  }
+}
+
+/** A subscription that waits for this node's metadata to catch up with the follower's. */
+export interface Parked {
+  readonly session: FollowerSession
+  /** Updated with the follower's latest reported position. */
+  subscribe: Subscribe
+}
+
+/** The state that all sessions of a node share. Implemented by `ReplicaService`. */
+export interface SessionHost {
+  readonly deps: ReplicaServiceDeps
+  readonly live: { bytes: number; atMs: number }
+  readonly recent: RecentReads
+  throttlesOf(partition: Partition, followerId: number): readonly Throttle[]
+  park(session: FollowerSession, subscribe: Subscribe): Parked
+  unpark(parked: Parked): void
+  introduce(session: FollowerSession): void
+  forget(session: FollowerSession): void
+}
+
 export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStream, Flushable {
   queued = false
-  readonly #service: ReplicaService
+  readonly #service: SessionHost
   readonly #deps: ReplicaServiceDeps
   readonly #stream: RpcStream
   readonly #provenId: number | undefined
@@ -85,7 +126,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #throttleTimer: Timer | undefined
 
   constructor(
-    service: ReplicaService,
+    service: SessionHost,
     stream: RpcStream,
     { provenId, protocol }: { readonly provenId: number | undefined; readonly protocol: number },
   ) {

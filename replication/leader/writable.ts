@@ -9,7 +9,7 @@ import { type AppendContext, type AppendOutcome, refuse } from '../../log/append
 import { attributesAt, CODEC_MASK } from '../../log/format/batch-layout.ts'
 import { DUPLICATE_SEQUENCE_NUMBER, KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import { ReadableReplica, type ReplicaIdentity } from '../readable.ts'
-import type { PartitionDeps, ProduceOptions } from '../role.ts'
+import type { ProduceOptions, ReplicaDeps } from '../role.ts'
 import { type AckWaiter, AckWaiters } from './delayed-produce.ts'
 
 export abstract class WritableReplica extends ReadableReplica implements Flushable {
@@ -18,10 +18,10 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
   abstract readonly replicas: readonly number[]
   protected readonly replicated = new AckWaiters()
   protected readonly written = new AckWaiters()
-  readonly #deps: Pick<PartitionDeps, 'clock' | 'turn'>
+  readonly #deps: Pick<ReplicaDeps, 'clock' | 'turn'>
   readonly #context: AppendContext
 
-  constructor(identity: ReplicaIdentity, deps: Pick<PartitionDeps, 'clock' | 'turn'>) {
+  constructor(identity: ReplicaIdentity, deps: Pick<ReplicaDeps, 'clock' | 'turn'>) {
     super(identity)
     this.#deps = deps
     this.#context = { leaderEpoch: -1, nowMs: 0, origin: 'client', allowsZstd: true }

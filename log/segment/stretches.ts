@@ -1,0 +1,27 @@
+/** Types that describe which parts of a segment are intact and which are corrupt. */
+
+/**
+ * Records in [fromOffset, toOffset) that were durable but are now lost or unreadable. An empty
+ * range means that there are garbage bytes between two batches.
+ */
+export interface CorruptRange {
+  readonly fromOffset: number
+  readonly toOffset: number
+}
+
+/** The bytes [fromPosition, toPosition) of a segment, which should hold the given offsets. */
+export interface Stretch extends CorruptRange {
+  readonly fromPosition: number
+  readonly toPosition: number
+  /** The records are corrupt or missing. A hole may have no bytes, or no offsets. */
+  readonly isHole: boolean
+}
+
+export interface Verification {
+  /** In order, covering the segment as it was when the verification began. */
+  readonly stretches: readonly Stretch[]
+  readonly holes: readonly Stretch[]
+  /** The result is void once the segment has been truncated again. */
+  readonly cuts: number
+  readonly isSealed: boolean
+}
