@@ -24,8 +24,8 @@ describe('chaos-tests/sim/bugs', () => {
 
   // A mutant that throws because of a renamed variable would count as a bug that was found.
   it('introduces no names that the module lacks', () => {
-    const unknown = BUGS.flatMap(({ id, file, mutation }) => {
-      const known = wordsOf(compiled(file))
+    const unknown = BUGS.flatMap(({ id, file, mutation, namesFrom = file }) => {
+      const known = wordsOf(compiled(file) + compiled(namesFrom))
       return [...wordsOf(mutate(compiled(file), id, mutation))]
         .filter((word) => !known.has(word) && !NEW_NAMES.has(word))
         .map((word) => `${id}: ${word}`)

@@ -22,6 +22,8 @@ export interface Bug {
   /** The module, relative to dist/. */
   readonly file: string
   readonly mutation: Mutation
+  /** Another module that defines names which the mutation uses. */
+  readonly namesFrom?: string
   /** The faults that expose the bug. Defaults to all faults. */
   readonly faults?: readonly FaultName[]
   /** The cluster size that exposes the bug. Defaults to three. */
@@ -241,6 +243,7 @@ export const BUGS: readonly Bug[] = [
     name: 'a follower truncates to its high watermark',
     file: 'replication/follower/follower.js',
     mutation: rewrite('(@));', '(this.partition.highWatermark));'),
+    namesFrom: 'replication/partition.js',
     faults: ['kill-all', 'power-loss-all', 'jitter'],
   },
   {
