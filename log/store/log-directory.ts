@@ -134,6 +134,16 @@ export class LogDirectory {
     }
   }
 
+  /** See `LogStore.makeRecoveryPoints`. */
+  async makeRecoveryPoints(): Promise<void> {
+    try {
+      await this.withRoom(() => this.recoveryPoints.make())
+    } catch (error) {
+      // Without the file, the next startup recovers every log in full, which is safe.
+      if (!isShortage(error)) throw error
+    }
+  }
+
   holds(directory: string): boolean {
     return parentOf(directory) === this.path
   }

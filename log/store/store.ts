@@ -697,10 +697,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /**
    * Creates the recovery point checkpoint in each directory. From then on, a missing checkpoint
-   * counts as corruption. Rejects with StorageError.
+   * counts as corruption. A shortage leaves it to the next checkpoint. Rejects with StorageError.
    */
   async makeRecoveryPoints(): Promise<void> {
-    await Promise.all(this.#directories.map((one) => one.withRoom(() => one.recoveryPoints.make())))
+    await Promise.all(this.#directories.map((one) => one.makeRecoveryPoints()))
   }
 
   /**

@@ -74,6 +74,22 @@ describe('chaos-tests/sim: shortages', () => {
     })
   })
 
+  it('starts although there is no space for the recovery point checkpoint', async () => {
+    await BadDay.play('no checkpoint', async (day) => {
+      const node = day.cluster.nodes[2]!
+      const { disk } = node.host
+      const path = '/data/recovery-point-offset-checkpoint'
+      disk.fault = (operation, file) =>
+        operation === 'write' && file.startsWith(path) ? 'ENOSPC' : undefined
+      await day.ask(disk.remove(path))
+      day.restart(node)
+      await day.until('the node serves', () => node.running !== undefined)
+      assert.deepEqual(day.cluster.crashes, [])
+      disk.fault = () => undefined
+      await day.until('the checkpoint is written', () => disk.exists(path))
+    })
+  })
+
   it('keeps no memory for replicated transactions on any replica', async () => {
     await BadDay.play('ended transactions', async (day) => {
       await createTopic(day, 'tx')
