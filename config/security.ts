@@ -28,7 +28,7 @@ export const protectsFromStart = (name: string): boolean =>
 export const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 
 /** Returns the authorizer options, or undefined if authorization is disabled. Throws UserError. */
-export function rightsIn(
+export function authorizerOptionsOf(
   settings: Pick<Settings, 'text' | 'boolean' | 'isSet'>,
 ): AuthorizerOptions | undefined {
   const name = settings.text('authorizer.class.name').trim()

@@ -18,7 +18,7 @@ import {
   parseVoters,
   type VoterAddress,
 } from './listeners.ts'
-import { checkSecurity, rightsIn } from './security.ts'
+import { authorizerOptionsOf, checkSecurity } from './security.ts'
 import { type ParsedValue, parseValue } from './validators.ts'
 
 type Overrides = ReadonlyMap<string, string>
@@ -247,7 +247,7 @@ export class Settings {
     const listeners = this.#listeners()
     for (const listener of listeners) checkProtocol(listener.name, protocols, controllers)
     checkPorts(listeners)
-    rightsIn(this)
+    authorizerOptionsOf(this)
     checkSecurity(this, new Set(this.clientListeners.map(({ name }) => protocols.get(name))))
     const names = new Set(listeners.map((listener) => listener.name))
     for (const { name, host } of this.advertisedListeners) {

@@ -7,8 +7,8 @@ import { INTERNAL_TOPICS } from '../metadata/topics/topic-names.ts'
 import type { Node } from '../node/node.ts'
 import { tokensOf } from '../node/security/oauth-verifier.ts'
 import { VERSION } from '../node/version.ts'
+import { HttpAccessControl, type HttpCaller, type HttpDenial } from './access-control.ts'
 import type { AdminSource, Readiness } from './admin.ts'
-import { Doorman, type HttpRefusal, type Visitor } from './doorman.ts'
 import { FAMILIES, registerFamilies, sourceOf } from './metrics/all.ts'
 import { KAFKA_FAMILIES } from './metrics/kafka.ts'
 import type { Source } from './metrics/source.ts'
@@ -20,7 +20,7 @@ export class NodeAdmin implements AdminSource {
   readonly #metrics: PrometheusMetrics
   readonly #kafkaMetrics: PrometheusMetrics
   /** Undefined if HTTP authentication is disabled. */
-  readonly #doorman: Doorman | undefined
+  readonly #accessControl: HttpAccessControl | undefined
 
   /**
    * `metrics` is the registry shared with other components. The node's families are added to it.
@@ -29,15 +29,15 @@ export class NodeAdmin implements AdminSource {
     this.#node = node
     this.#metrics = metrics
     this.#kafkaMetrics = new PrometheusMetrics(world.clock, { hasProcess: false })
-    if (node.settings.boolean('http.login')) this.#doorman = doormanOf(node, world)
+    if (node.settings.boolean('http.login')) this.#accessControl = accessControlOf(node, world)
     const source = sourceOf(node, world)
     this.#source = source
     registerFamilies(metrics, FAMILIES, source)
     registerFamilies(this.#kafkaMetrics, KAFKA_FAMILIES, source)
   }
 
-  async refusalOf(visitor: Visitor): Promise<HttpRefusal | undefined> {
-    return this.#doorman?.refusalOf(visitor)
+  async denialOf(caller: HttpCaller): Promise<HttpDenial | undefined> {
+    return this.#accessControl?.denialOf(caller)
   }
 
   readiness(): Readiness {
@@ -170,13 +170,13 @@ export class NodeAdmin implements AdminSource {
 const SECRET = /password|secret|\.key$|jaas|credential/i
 const isSecret = (name: string) => SECRET.test(name) || brokerSetting(name)?.type === 'PASSWORD'
 
-function doormanOf({ settings, member }: Node, world: World): Doorman {
+function accessControlOf({ settings, member }: Node, world: World): HttpAccessControl {
   const { clock, logger, random } = world
-  return new Doorman({
+  return new HttpAccessControl({
     clock,
     logger,
     users: member.users,
-    rights: member.rights,
+    authorizer: member.authorizer,
     tokens: tokensOf(settings, world),
     failedLoginDelayMs: settings.number('connection.failed.authentication.delay.ms'),
     randomBytes: (count) => random.bytes(count),

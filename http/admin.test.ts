@@ -2,18 +2,18 @@ import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { UserError } from '../base/errors.ts'
 import { SILENT } from '../base/logger.ts'
+import type { HttpCaller, HttpDenial } from './access-control.ts'
 import { AdminServer, type AdminSource, isReachable, type Readiness } from './admin.ts'
-import type { HttpRefusal, Visitor } from './doorman.ts'
 
 class Pages implements AdminSource {
   isReady = true
   metricsBytes = 10
   failure: Error | undefined
   readonly asked: string[] = []
-  refusal: HttpRefusal | undefined
-  readonly visitors: Visitor[] = []
-  refusalOf(visitor: Visitor) {
-    this.visitors.push(visitor)
+  refusal: HttpDenial | undefined
+  readonly visitors: HttpCaller[] = []
+  denialOf(caller: HttpCaller) {
+    this.visitors.push(caller)
     return Promise.resolve(this.refusal)
   }
   readiness(): Readiness {

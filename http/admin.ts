@@ -12,7 +12,7 @@ import { listenError, TakenPortError } from '../base/address.ts'
 import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { CONTENT_TYPES, type Exposition } from '../base/real/exposition.ts'
-import type { HttpRefusal, Visitor } from './doorman.ts'
+import type { HttpCaller, HttpDenial } from './access-control.ts'
 
 export interface Readiness {
   readonly isReady: boolean
@@ -23,7 +23,7 @@ export interface Readiness {
 /** The data behind the endpoints. Everything except `drain` is read-only. */
 export interface AdminSource {
   /** Returns the reason to deny access, or undefined to allow it. Health checks are public. */
-  refusalOf(visitor: Visitor): Promise<HttpRefusal | undefined>
+  denialOf(caller: HttpCaller): Promise<HttpDenial | undefined>
   readiness(): Readiness
   metrics(exposition: Exposition): Promise<readonly Buffer[]>
   kafkaMetrics(exposition: Exposition): Promise<readonly Buffer[]>
@@ -82,7 +82,7 @@ const refusal = (
   headers,
 })
 
-const REFUSED: Readonly<Record<HttpRefusal, Answer>> = {
+const REFUSED: Readonly<Record<HttpDenial, Answer>> = {
   unknown: refusal(401, 'log in as a user of the brokers, or with a token', {
     'www-authenticate': 'Basic realm="odradek", charset="UTF-8"',
   }),
@@ -230,7 +230,7 @@ export class AdminServer {
   async #knownPage(path: string, { headers, socket }: IncomingMessage): Promise<Answer> {
     const source = this.#source
     if (source === undefined) return refusal(503, 'the node is starting')
-    const reason = await source.refusalOf({
+    const reason = await source.denialOf({
       authorization: headers.authorization,
       fetchSite: headers['sec-fetch-site']?.toString(),
       address: (socket.remoteAddress ?? '').replace(/^::ffff:/, ''),

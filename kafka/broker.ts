@@ -195,5 +195,5 @@ export interface Broker {
   readonly quotas: QuotasPort
   readonly users: UsersPort
   /** Undefined if authorization is disabled. */
-  readonly rights?: AuthorizerPort | undefined
+  readonly authorizer?: AuthorizerPort | undefined
 }

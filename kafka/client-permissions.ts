@@ -40,7 +40,7 @@ export const ALLOW_ALL: ClientPermissions = {
 }
 
 /** Used for a client that has not authenticated yet. */
-export const NO_RIGHTS: ClientPermissions = {
+export const DENY_ALL: ClientPermissions = {
   topicOf: () => undefined,
   hasTopic: () => false,
   allows: () => false,

@@ -29,7 +29,7 @@ const ERRORS: Readonly<Record<Resource, number>> = {
 
 export interface Asking {
   readonly apiVersion: number
-  readonly rights: ClientPermissions
+  readonly permissions: ClientPermissions
 }
 
 type Message = Readonly<Record<PropertyKey, unknown>>
@@ -41,20 +41,20 @@ export function pass(
   request: unknown,
   handle: (allowed: unknown) => unknown,
 ): unknown {
-  const { rights: declared } = api
-  if (declared === 'anybody' || asking.rights === ALLOW_ALL) return handle(request)
+  const { requiredAcls: declared } = api
+  if (declared === 'anybody' || asking.permissions === ALLOW_ALL) return handle(request)
   assert(declared !== 'nodes', `${api.name} is for nodes alone`)
   const { whole = [], parts = [] } = declared
-  const { topicOf, hasTopic } = asking.rights
+  const { topicOf, hasTopic } = asking.permissions
   const naming = { apiVersion: asking.apiVersion, topicOf, hasTopic }
-  const lacking = whole.find((need) => !has(asking.rights, need, request, naming))
+  const lacking = whole.find((need) => !has(asking.permissions, need, request, naming))
   if (lacking !== undefined) return refusal(api, asking, request, ERRORS[lacking.on])
   let allowed = request as Message
   const refused: { readonly answers: PropertyKey; readonly answer: Message }[] = []
   for (const { list, answers, needs, othersGet } of parts) {
     const all = (allowed[list] ?? []) as readonly unknown[]
     const errorOf = (part: unknown) => {
-      const need = needs.find((one) => !has(asking.rights, one, part, naming))
+      const need = needs.find((one) => !has(asking.permissions, one, part, naming))
       return need === undefined ? 0 : ERRORS[need.on]
     }
     // Lazy lists (wire/lazy-array.ts) are left as they are unless something must be removed.
@@ -81,27 +81,28 @@ export function pass(
 }
 
 function has(
-  rights: ClientPermissions,
+  permissions: ClientPermissions,
   need: Need<never>,
   asked: unknown,
   naming: Naming,
 ): boolean {
   const { to, on, or = [] } = need
   const named = nameOf(need, asked, naming)
-  if (named === undefined || or.some((one) => hasQuietly(rights, one, asked, naming))) return true
-  return rights.check(to, on, named)
+  if (named === undefined || or.some((one) => hasQuietly(permissions, one, asked, naming)))
+    return true
+  return permissions.check(to, on, named)
 }
 
 function hasQuietly(
-  rights: ClientPermissions,
+  permissions: ClientPermissions,
   need: Need<never>,
   asked: unknown,
   naming: Naming,
 ): boolean {
   const { to, on, name } = need
-  if (name === 'any') return rights.allowsAny(to, on)
+  if (name === 'any') return permissions.allowsAny(to, on)
   const named = nameOf(need, asked, naming)
-  return named !== undefined && rights.allows(to, on, named)
+  return named !== undefined && permissions.allows(to, on, named)
 }
 
 function nameOf({ name }: Need<never>, asked: unknown, naming: Naming): string | undefined {
@@ -134,10 +135,13 @@ function joined(
 const CHANGING: ReadonlySet<string> = new Set(['create', 'delete', 'alter', 'alterConfigs'])
 
 /** Whether the API makes administrative changes. */
-function isAdministrative({ rights, names }: Api): boolean {
+function isAdministrative({ requiredAcls, names }: Api): boolean {
   if (names !== undefined) return true
-  if (typeof rights === 'string') return false
-  const needs = [...(rights.whole ?? []), ...(rights.parts ?? []).flatMap((part) => part.needs)]
+  if (typeof requiredAcls === 'string') return false
+  const needs = [
+    ...(requiredAcls.whole ?? []),
+    ...(requiredAcls.parts ?? []).flatMap((part) => part.needs),
+  ]
   return needs.some(({ to, or = [] }) =>
     [to, ...or.map((one) => one.to)].some((one) => CHANGING.has(one)),
   )
@@ -149,12 +153,12 @@ function isAdministrative({ rights, names }: Api): boolean {
  */
 export function changeIn(
   api: Api,
-  { apiVersion, rights }: Asking,
+  { apiVersion, permissions }: Asking,
   request: unknown,
 ): Omit<AdminChange, 'errors'> | undefined {
-  if (rights === ALLOW_ALL || !isAdministrative(api)) return undefined
+  if (permissions === ALLOW_ALL || !isAdministrative(api)) return undefined
   if ((request as { validateOnly?: unknown }).validateOnly === true) return undefined
-  const naming = { apiVersion, topicOf: rights.topicOf, hasTopic: rights.hasTopic }
+  const naming = { apiVersion, topicOf: permissions.topicOf, hasTopic: permissions.hasTopic }
   const names = api.names?.(request) ?? namesIn(api, request as Message, naming)
   return { request: api.name, names }
 }
@@ -166,9 +170,9 @@ export function errorsIn(answer: unknown): string[] {
   return [...errors].map(errorName)
 }
 
-function namesIn({ rights }: Api, request: Message, naming: Naming): string[] {
-  if (typeof rights === 'string') return []
-  const { whole = [], parts = [] } = rights
+function namesIn({ requiredAcls }: Api, request: Message, naming: Naming): string[] {
+  if (typeof requiredAcls === 'string') return []
+  const { whole = [], parts = [] } = requiredAcls
   const named = (need: Need<never>, asked: unknown) => nameOf(need, asked, naming) ?? []
   return [
     ...whole.flatMap((need) => named(need, request)),

@@ -31,7 +31,7 @@ export class NodeBroker implements Broker {
   readonly controller: ControllerPort
   readonly quotas: NodeQuotas
   readonly users: NodeUsers
-  readonly rights: AuthorizerPort | undefined
+  readonly authorizer: AuthorizerPort | undefined
 
   constructor(deps: {
     nodeId: number
@@ -47,7 +47,7 @@ export class NodeBroker implements Broker {
     store: LogStore
     disk: Disk
     health: HealthMonitor
-    rights: AuthorizerPort | undefined
+    authorizer: AuthorizerPort | undefined
     users: NodeUsers
   }) {
     this.data = deps.partitions
@@ -58,7 +58,7 @@ export class NodeBroker implements Broker {
     this.transactions = deps.transactions
     this.controller = deps.controller
     this.quotas = new NodeQuotas(deps.quorum)
-    this.rights = deps.rights
+    this.authorizer = deps.authorizer
     this.users = deps.users
     this.producers = new NodeProducers(deps.partitions, deps.producerIds)
   }

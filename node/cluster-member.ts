@@ -5,7 +5,7 @@
  */
 import type { Logger } from '../base/logger.ts'
 import type { World } from '../base/world.ts'
-import { rightsIn } from '../config/security.ts'
+import { authorizerOptionsOf } from '../config/security.ts'
 import type { Settings } from '../config/settings.ts'
 import { registrationRequest } from '../metadata/brokers/broker-registrations.ts'
 import { Controller } from '../metadata/controller/controller.ts'
@@ -72,7 +72,7 @@ export class ClusterMember {
   /** Active while this node leads the quorum. */
   readonly controller: Controller
   /** Undefined if authorization is disabled. */
-  readonly rights: ImageAuthorizer | undefined
+  readonly authorizer: ImageAuthorizer | undefined
   readonly users: NodeUsers
   /** This broker's registration and heartbeats. */
   readonly session: BrokerSession
@@ -119,8 +119,8 @@ export class ClusterMember {
     const vault = keys && (() => keys.current())
     this.#vault = vault
     this.users = new NodeUsers(this.quorum, vault, settings)
-    const rights = rightsIn(settings)
-    this.rights = rights && new ImageAuthorizer(this.quorum, rights)
+    const aclOptions = authorizerOptionsOf(settings)
+    this.authorizer = aclOptions && new ImageAuthorizer(this.quorum, aclOptions)
     this.controller = new Controller({
       nodeId: self.nodeId,
       quorum: this.quorum,
@@ -130,7 +130,7 @@ export class ClusterMember {
       settings: () => this.settings(),
       clusterId: claim.clusterId,
       firstUsers: deps.firstUsers,
-      rights: this.rights,
+      authorizer: this.authorizer,
       vault,
       ignoresCase: deps.ignoresCase,
       silentFor: () => this.mesh.peers.silentFor(),

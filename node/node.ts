@@ -217,7 +217,7 @@ export class Node {
       producerIds,
       store,
       disk: world.disk,
-      rights: member.rights,
+      authorizer: member.authorizer,
       users: member.users,
     })
     this.server = new KafkaServer(

@@ -79,7 +79,7 @@ export const produce = defineApi({
   flexibleSince: 9,
   request,
   response,
-  rights: {
+  requiredAcls: {
     within: [
       { to: 'write', on: 'transactionalId' },
       { to: 'write', on: 'topic' },

@@ -132,5 +132,5 @@ export const fetch = defineApi({
   flexibleSince: 12,
   request,
   response,
-  rights: { within: [{ to: 'read', on: 'topic' }] },
+  requiredAcls: { within: [{ to: 'read', on: 'topic' }] },
 })

@@ -61,7 +61,7 @@ export const listOffsets = defineApi({
   flexibleSince: 6,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'topics',

@@ -92,7 +92,7 @@ export const metadata = defineApi({
   flexibleSince: 9,
   request,
   response,
-  rights: {
+  requiredAcls: {
     within: [
       { to: 'describe', on: 'topic' },
       { to: 'create', on: 'cluster' },
@@ -116,7 +116,7 @@ export const metadata = defineApi({
       controllerId: controllerAnswer(context.broker.cluster, liveness),
       topics,
       clusterAuthorizedOperations: clusterOperations(
-        context.rights,
+        context.permissions,
         request.includeClusterAuthorizedOperations,
       ),
       errorCode: hasNoAnswer === true ? INVALID_REQUEST : NONE,
@@ -135,12 +135,12 @@ function answerTopics(
   liveness: Liveness,
 ): TopicResult[] {
   const { topics: asked } = request
-  const { rights } = context
+  const { permissions } = context
   const port = context.broker.topics
   // v0 has no null: an empty list means all topics.
   if (asked === null || (context.apiVersion === 0 && asked.length === 0)) {
     return port.names().flatMap((name) => {
-      const topic = rights.allows('describe', 'topic', name) ? port.describe(name) : undefined
+      const topic = permissions.allows('describe', 'topic', name) ? port.describe(name) : undefined
       return topic === undefined ? [] : [described(context, request, topic, liveness)]
     })
   }
@@ -153,7 +153,7 @@ function answerTopics(
     if (isRefused(context, topic)) return refused(context, request, topic, INVALID_REQUEST)
     const name = topic.topicId === ZERO_UUID ? topic.name : found?.name
     // Do not reveal whether the topic exists.
-    if (typeof name === 'string' && !rights.check('describe', 'topic', name)) {
+    if (typeof name === 'string' && !permissions.check('describe', 'topic', name)) {
       return refused(context, request, topic, TOPIC_AUTHORIZATION_FAILED)
     }
     if (found !== undefined) return described(context, request, found, liveness)
@@ -178,7 +178,7 @@ async function createMissing(
   context: HandlerContext,
   request: MetadataRequest,
 ): Promise<ReadonlyMap<string, number>> {
-  const { rights, broker } = context
+  const { permissions, broker } = context
   const { topics } = broker
   if (!request.allowAutoTopicCreation) return new Map()
   const names = (request.topics ?? []).flatMap(({ name, topicId }) => {
@@ -187,12 +187,12 @@ async function createMissing(
       topicId === ZERO_UUID &&
       topics.describe(name) === undefined &&
       topicNameFault(name) === undefined &&
-      rights.allows('describe', 'topic', name)
+      permissions.allows('describe', 'topic', name)
     return isMissing ? [name] : []
   })
   if (names.length === 0 || !topics.isAutoCreating()) return new Map()
-  const mayAll = rights.allows('create', 'cluster')
-  const mayCreate = (name: string) => mayAll || rights.check('create', 'topic', name)
+  const mayAll = permissions.allows('create', 'cluster')
+  const mayCreate = (name: string) => mayAll || permissions.check('create', 'topic', name)
   const refused = new Set(names.filter((name) => !mayCreate(name)))
   const wanted = new Set(names.filter((name) => !refused.has(name)))
   const errors = new Map(
@@ -223,7 +223,7 @@ async function created(
 }
 
 function refused(
-  { rights }: HandlerContext,
+  { permissions }: HandlerContext,
   request: MetadataRequest,
   { name, topicId }: AskedTopic,
   errorCode: number,
@@ -239,7 +239,7 @@ function refused(
       request.includeTopicAuthorizedOperations &&
       name !== null &&
       errorCode !== TOPIC_AUTHORIZATION_FAILED
-        ? operationsOn(rights, 'topic', name)
+        ? operationsOn(permissions, 'topic', name)
         : NOT_REQUESTED,
   }
 }
@@ -259,7 +259,7 @@ function described(
       partitionAnswer(context.apiVersion, partition, liveness),
     ),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
-      ? operationsOn(context.rights, 'topic', topic.name)
+      ? operationsOn(context.permissions, 'topic', topic.name)
       : NOT_REQUESTED,
   }
 }

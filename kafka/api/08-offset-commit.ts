@@ -65,7 +65,7 @@ export const offsetCommit = defineApi({
   flexibleSince: 8,
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }],
     parts: [
       {

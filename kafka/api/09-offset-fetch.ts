@@ -94,7 +94,7 @@ export const offsetFetch = defineApi({
   flexibleSince: 6,
   request,
   response,
-  rights: {
+  requiredAcls: {
     // Up to v7, a request has a single group.
     whole: [
       {
@@ -149,15 +149,16 @@ async function offsetsOf(
   context: HandlerContext,
   request: OffsetFetchRequest,
 ): Promise<OffsetFetchResponse> {
-  const { rights, broker } = context
-  if (rights === ALLOW_ALL) return broker.groups.offsetFetch(context, request)
+  const { permissions, broker } = context
+  if (permissions === ALLOW_ALL) return broker.groups.offsetFetch(context, request)
   const groups = request.groups.map((group) => ({
     ...group,
-    topics: group.topics?.filter(({ name }) => rights.check('describe', 'topic', name)) ?? null,
+    topics:
+      group.topics?.filter(({ name }) => permissions.check('describe', 'topic', name)) ?? null,
   }))
   const answer = await broker.groups.offsetFetch(context, { ...request, groups })
   const isHidden = (topic: { readonly name?: string | undefined }) =>
-    !rights.allows('describe', 'topic', topic.name ?? '')
+    !permissions.allows('describe', 'topic', topic.name ?? '')
   return {
     ...answer,
     groups: (answer.groups ?? []).map((group, index) => {

@@ -71,7 +71,7 @@ export const findCoordinator = defineApi({
   flexibleSince: 3,
   request,
   response,
-  rights: {
+  requiredAcls: {
     within: [
       { to: 'describe', on: 'group' },
       { to: 'describe', on: 'transactionalId' },
@@ -106,10 +106,10 @@ async function find(
   request: FindCoordinatorRequest,
 ): Promise<FindCoordinatorResponse> {
   const { coordinatorKeys: keys, keyType } = request
-  const { rights, broker } = context
+  const { permissions, broker } = context
   const kind = KINDS[keyType]
   if (kind === undefined) return { coordinators: keys.map((key) => refusal(key, keyType)) }
-  const allowed = keys.filter((key) => rights.check('describe', kind.resource, key))
+  const allowed = keys.filter((key) => permissions.check('describe', kind.resource, key))
   const coordinators = keys
     .filter((key) => !allowed.includes(key))
     .map((key) => ({ key, ...nowhere(kind.denial, 'The right for it is missing: see the ACLs.') }))

@@ -55,7 +55,7 @@ export const joinGroup = defineApi({
   flexibleSince: 6,
   request,
   response,
-  rights: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
+  requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   async handle(context, request) {
     const { apiVersion } = context
     // v0 has no rebalance timeout, so the session timeout is used for both.

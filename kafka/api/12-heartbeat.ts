@@ -33,7 +33,7 @@ export const heartbeat = defineApi({
   flexibleSince: 4,
   request,
   response,
-  rights: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
+  requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   handle: (context, request) => context.broker.groups.heartbeat(context, request),
   refuse: (_context, _request, { errorCode }) => ({ errorCode }),
 })

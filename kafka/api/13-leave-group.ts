@@ -49,7 +49,7 @@ export const leaveGroup = defineApi({
   flexibleSince: 4,
   request,
   response,
-  rights: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
+  requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   async handle(context, request) {
     if (context.apiVersion >= 3) return context.broker.groups.leaveGroup(context, request)
     const { throttleTimeMs, errorCode, members } = await context.broker.groups.leaveGroup(context, {

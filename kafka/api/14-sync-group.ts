@@ -46,7 +46,7 @@ export const syncGroup = defineApi({
   flexibleSince: 4,
   request,
   response,
-  rights: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
+  requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   handle(context, request) {
     // From v5 on, members must send the protocol type and name (KIP-559).
     const isSilent = request.protocolType === null || request.protocolName === null

@@ -53,7 +53,7 @@ export const describeGroups = defineApi({
   flexibleSince: 5,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'groups',
@@ -76,7 +76,7 @@ export const describeGroups = defineApi({
           errorCode,
           errorMessage: hasMissingError ? group.errorMessage : null,
           authorizedOperations: isAllowed
-            ? operationsOn(context.rights, 'group', group.groupId)
+            ? operationsOn(context.permissions, 'group', group.groupId)
             : NOT_REQUESTED,
         }
       }),

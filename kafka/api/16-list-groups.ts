@@ -29,7 +29,7 @@ export const listGroups = defineApi({
   flexibleSince: 3,
   request,
   response,
-  rights: {
+  requiredAcls: {
     within: [
       { to: 'describe', on: 'cluster' },
       { to: 'describe', on: 'group' },
@@ -37,10 +37,10 @@ export const listGroups = defineApi({
   },
   async handle(context, request) {
     const answer = await context.broker.groups.listGroups(context, request)
-    const { rights } = context
-    if (rights.allows('describe', 'cluster')) return answer
+    const { permissions } = context
+    if (permissions.allows('describe', 'cluster')) return answer
     const groups = answer.groups.filter(({ groupId }) => {
-      return rights.allows('describe', 'group', groupId)
+      return permissions.allows('describe', 'group', groupId)
     })
     return { ...answer, groups }
   },

@@ -17,7 +17,7 @@ export const saslHandshake = defineApi({
   versions: [0, 1],
   request,
   response,
-  rights: 'anybody',
+  requiredAcls: 'anybody',
   handle: ({ reauthentication, apiVersion }, { mechanism }) => {
     if (reauthentication === undefined || apiVersion === 0) {
       return { errorCode: ILLEGAL_SASL_STATE, mechanisms: [] }

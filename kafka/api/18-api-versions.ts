@@ -41,7 +41,7 @@ export const apiVersions = defineApi({
   hasPlainResponseHeader: true,
   request,
   response,
-  rights: 'anybody',
+  requiredAcls: 'anybody',
   handle(context, request) {
     const { apiVersion } = context
     const { clientSoftwareName, clientSoftwareVersion } = request

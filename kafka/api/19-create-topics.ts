@@ -68,7 +68,7 @@ export const createTopics: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 5,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'topics',
@@ -88,7 +88,7 @@ export const createTopics: Api<typeof request, typeof response> = defineApi({
   async handle(context, request) {
     const answer = await context.broker.controller.ask(createTopics, request, context)
     const seesSettings = ({ name }: { readonly name: string }) =>
-      context.rights.allows('describeConfigs', 'topic', name)
+      context.permissions.allows('describeConfigs', 'topic', name)
     return {
       ...answer,
       topics: answer.topics.map((topic) =>

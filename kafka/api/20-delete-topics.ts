@@ -48,7 +48,7 @@ export const deleteTopics: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 4,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       { list: 'topics', answers: 'responses', needs: deletion(topicName) },
       // Used up to v5.
@@ -96,9 +96,12 @@ function deletion<T>(nameOf: (topic: T, naming: Naming) => string | undefined): 
   return [{ to: 'delete', on: 'topic', name: nameOf, or }]
 }
 
-function visibleName({ rights }: Pick<HandlerContext, 'rights'>, topicId: string): string | null {
-  const name = rights.topicOf(topicId)
-  return name !== undefined && rights.allows('describe', 'topic', name) ? name : null
+function visibleName(
+  { permissions }: Pick<HandlerContext, 'permissions'>,
+  topicId: string,
+): string | null {
+  const name = permissions.topicOf(topicId)
+  return name !== undefined && permissions.allows('describe', 'topic', name) ? name : null
 }
 
 function topicsOf(

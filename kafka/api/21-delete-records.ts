@@ -45,7 +45,7 @@ export const deleteRecords = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'topics',

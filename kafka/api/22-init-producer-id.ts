@@ -41,7 +41,7 @@ export const initProducerId = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [
       {
         to: 'write',

@@ -37,7 +37,7 @@ export const offsetForLeaderEpoch = defineApi({
   flexibleSince: 4,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'topics',

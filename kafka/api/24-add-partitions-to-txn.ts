@@ -59,7 +59,7 @@ export const addPartitionsToTxn = defineApi({
   flexibleSince: 3,
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [
       {
         to: 'clusterAction',

@@ -25,7 +25,7 @@ export const addOffsetsToTxn = defineApi({
   flexibleSince: 3,
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [
       { to: 'write', on: 'transactionalId', name: ({ transactionalId }) => transactionalId },
       { to: 'read', on: 'group', name: ({ groupId }) => groupId },

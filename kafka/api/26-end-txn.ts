@@ -37,7 +37,7 @@ export const endTxn = defineApi({
   flexibleSince: 3,
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [{ to: 'write', on: 'transactionalId', name: ({ transactionalId }) => transactionalId }],
   },
   handle: (context, request) => context.broker.transactions.endTxn(context, request),

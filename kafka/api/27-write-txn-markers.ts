@@ -53,7 +53,7 @@ export const writeTxnMarkers = defineApi({
   flexibleSince: 1,
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [{ to: 'clusterAction', on: 'cluster', or: [{ to: 'alter', on: 'cluster' }] }],
   },
   names: ({ markers }) => markers.map(({ producerId }) => `producer ${producerId}`),

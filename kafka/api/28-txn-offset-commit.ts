@@ -54,7 +54,7 @@ export const txnOffsetCommit = defineApi({
   flexibleSince: 3,
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [
       { to: 'write', on: 'transactionalId', name: ({ transactionalId }) => transactionalId },
       { to: 'read', on: 'group', name: ({ groupId }) => groupId },

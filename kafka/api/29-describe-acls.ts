@@ -51,10 +51,10 @@ export const describeAcls = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: { whole: [{ to: 'describe', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle(context, request) {
-    const { rights } = context.broker
-    if (rights !== undefined) return rights.describe(request)
+    const { authorizer } = context.broker
+    if (authorizer !== undefined) return authorizer.describe(request)
     return { errorCode: SECURITY_DISABLED, errorMessage: WITHOUT_AUTHORIZER, resources: [] }
   },
   refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
@@ -64,4 +64,4 @@ export const describeAcls = defineApi({
   }),
 })
 
-export const WITHOUT_AUTHORIZER = 'No rights are checked here: authorizer.class.name is not set.'
+export const WITHOUT_AUTHORIZER = 'No Authorizer is configured: set authorizer.class.name.'

@@ -43,14 +43,14 @@ export const createAcls: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ creations }) =>
     creations.map(({ resourcePatternType: patternType, ...acl }) => {
       return Object.values(aclWords({ ...acl, patternType })).join(' ')
     }),
   handle(context, request) {
-    const { rights, controller } = context.broker
-    if (rights !== undefined) return controller.ask(createAcls, request, context)
+    const { authorizer, controller } = context.broker
+    if (authorizer !== undefined) return controller.ask(createAcls, request, context)
     return refuse(request, { errorCode: SECURITY_DISABLED, message: WITHOUT_AUTHORIZER })
   },
   refuse: (_context, request, failure) => refuse(request, failure),

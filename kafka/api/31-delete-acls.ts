@@ -57,12 +57,12 @@ export const deleteAcls: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ filters }) =>
     filters.map((filter) => Object.values(aclWords(filterOf(filter))).join(' ')),
   handle(context, request) {
-    const { rights, controller } = context.broker
-    if (rights !== undefined) return controller.ask(deleteAcls, request, context)
+    const { authorizer, controller } = context.broker
+    if (authorizer !== undefined) return controller.ask(deleteAcls, request, context)
     return refuse(request, { errorCode: SECURITY_DISABLED, message: WITHOUT_AUTHORIZER })
   },
   refuse: (_context, request, failure) => refuse(request, failure),

@@ -62,7 +62,7 @@ export const describeConfigs = defineApi({
   flexibleSince: 4,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [{ list: 'resources', answers: 'results', needs: configNeeds('describeConfigs') }],
   },
   async handle(context, request) {

@@ -47,7 +47,7 @@ export const alterConfigs: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [{ list: 'resources', answers: 'responses', needs: configNeeds('alterConfigs') }],
   },
   names: settingNames,

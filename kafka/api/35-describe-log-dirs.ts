@@ -54,7 +54,7 @@ export const describeLogDirs = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: { whole: [{ to: 'describe', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle: (context, request) => context.broker.cluster.describeLogDirs(context, request),
   refuse: ({ apiVersion }, _request, { errorCode }) => ({
     ...(apiVersion >= 3 && { errorCode }),

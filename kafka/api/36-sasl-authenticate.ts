@@ -20,7 +20,7 @@ export const saslAuthenticate = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: 'anybody',
+  requiredAcls: 'anybody',
   handle: ({ reauthentication }, { authBytes }) =>
     reauthentication?.step(Buffer.from(authBytes)) ?? {
       errorCode: ILLEGAL_SASL_STATE,

@@ -47,7 +47,7 @@ export const createPartitions: Api<typeof request, typeof response> = defineApi(
   flexibleSince: 2,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'topics',

@@ -50,16 +50,16 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
   flexibleSince: 2,
   request,
   response,
-  rights: { within: [{ to: 'createTokens', on: 'user' }] },
+  requiredAcls: { within: [{ to: 'createTokens', on: 'user' }] },
   names: (request) => [`a token of ${ownerOf(request) ?? 'the sender'}`],
   handle(context, request) {
-    const { principal, reauthentication, rights, broker } = context
+    const { principal, reauthentication, permissions, broker } = context
     // A token must not create another token, or its expiry would be meaningless.
     if (reauthentication?.isByToken === true || principal === ANONYMOUS) {
       return noToken(DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
     }
     const owner = ownerOf(request) ?? principal
-    if (owner !== principal && !rights.check('createTokens', 'user', owner)) {
+    if (owner !== principal && !permissions.check('createTokens', 'user', owner)) {
       return noToken(DELEGATION_TOKEN_AUTHORIZATION_FAILED)
     }
     return broker.controller.ask(createDelegationToken, request, context)

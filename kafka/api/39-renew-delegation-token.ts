@@ -22,7 +22,7 @@ export const renewDelegationToken: Api<typeof request, typeof response> = define
   flexibleSince: 2,
   request,
   response,
-  rights: {},
+  requiredAcls: {},
   // The request identifies the token only by its HMAC, which is a secret.
   names: () => ['a token'],
   handle(context, request) {

@@ -21,7 +21,7 @@ export const expireDelegationToken: Api<typeof request, typeof response> = defin
   flexibleSince: 2,
   request,
   response,
-  rights: {},
+  requiredAcls: {},
   // The request identifies the token only by its HMAC, which is a secret.
   names: () => ['a token'],
   handle(context, request) {

@@ -40,13 +40,13 @@ export const describeDelegationToken = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: {
+  requiredAcls: {
     within: [
       { to: 'describe', on: 'delegationToken' },
       { to: 'describeTokens', on: 'user' },
     ],
   },
-  handle({ broker, principal, reauthentication, rights, nowMs }, { owners }) {
+  handle({ broker, principal, reauthentication, permissions, nowMs }, { owners }) {
     if (reauthentication?.isByToken === true) {
       return { errorCode: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, tokens: [] }
     }
@@ -61,8 +61,8 @@ export const describeDelegationToken = defineApi({
       return (
         owner === principal ||
         [...token.renewers].some((renewer) => nameOf(renewer) === principal) ||
-        rights.allows('describe', 'delegationToken', token.tokenId) ||
-        rights.allows('describeTokens', 'user', owner)
+        permissions.allows('describe', 'delegationToken', token.tokenId) ||
+        permissions.allows('describeTokens', 'user', owner)
       )
     })
     return { errorCode: NONE, tokens }

@@ -25,7 +25,7 @@ export const deleteGroups = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'groupsNames',

@@ -47,7 +47,7 @@ export const electLeaders: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 2,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ topicPartitions }) => topicPartitions?.map(({ topic }) => topic) ?? [],
   async handle(context, request) {
     const { electionType } = request

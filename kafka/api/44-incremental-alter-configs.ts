@@ -48,7 +48,7 @@ export const incrementalAlterConfigs: Api<typeof request, typeof response> = def
   flexibleSince: 1,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [{ list: 'resources', answers: 'responses', needs: configNeeds('alterConfigs') }],
   },
   names: settingNames,

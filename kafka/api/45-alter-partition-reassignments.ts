@@ -51,7 +51,7 @@ export const alterPartitionReassignments: Api<typeof request, typeof response> =
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ topics }) => topics.map(({ name }) => name),
   async handle(context, request) {
     const { allowReplicationFactorChange } = request

@@ -45,7 +45,7 @@ export const listPartitionReassignments: Api<typeof request, typeof response> = 
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'describe', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle: (context, request) =>
     context.broker.controller.ask(listPartitionReassignments, request, context),
   refuse: (_context, _request, { errorCode, message: errorMessage }) => ({

@@ -35,7 +35,7 @@ export const offsetDelete = defineApi({
   versions: [0, 0],
   request,
   response,
-  rights: {
+  requiredAcls: {
     whole: [{ to: 'delete', on: 'group', name: ({ groupId }) => groupId }],
     parts: [
       {

@@ -43,7 +43,7 @@ export const describeClientQuotas: Api<typeof request, typeof response> = define
   flexibleSince: 1,
   request,
   response,
-  rights: { whole: [{ to: 'describeConfigs', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'describeConfigs', on: 'cluster' }] },
   handle: ({ broker }, request) => broker.quotas.describe(request),
   refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,

@@ -39,7 +39,7 @@ export const alterClientQuotas: Api<typeof request, typeof response> = defineApi
   flexibleSince: 1,
   request,
   response,
-  rights: { whole: [{ to: 'alterConfigs', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alterConfigs', on: 'cluster' }] },
   names: ({ entries }) =>
     entries.flatMap(({ entity, ops }) => {
       const whose = entity.map((one) => `${one.entityType} ${one.entityName ?? 'default'}`)

@@ -53,7 +53,7 @@ export const describeUserScramCredentials = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'describe', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle: ({ broker, apis }, request) =>
     apis.some(({ key }) => key === alterUserScramCredentials.key)
       ? broker.users.describe(request)

@@ -39,7 +39,7 @@ export const alterUserScramCredentials: Api<typeof request, typeof response> = d
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: (request) => usersOf(request),
   handle: (context, request) =>
     context.broker.controller.ask(alterUserScramCredentials, request, context),

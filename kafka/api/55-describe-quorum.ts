@@ -70,7 +70,7 @@ export const describeQuorum: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'describe', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   async handle(context, request) {
     if (!asksQuorum(request)) return unknown(request)
     const answer = await context.broker.controller.ask(describeQuorum, request, context)

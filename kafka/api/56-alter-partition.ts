@@ -50,5 +50,5 @@ export const alterPartition = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })

@@ -57,7 +57,7 @@ export const updateFeatures: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ featureUpdates }) => featureUpdates.map(({ feature }) => feature),
   async handle(context, request) {
     const featureUpdates = request.featureUpdates.map((update) => inLatestShape(update, context))

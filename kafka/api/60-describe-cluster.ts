@@ -79,7 +79,7 @@ export const describeCluster = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { within: [{ to: 'describe', on: 'cluster' }] },
+  requiredAcls: { within: [{ to: 'describe', on: 'cluster' }] },
   handle(context, request) {
     const { cluster } = context.broker
     const { endpointType } = request
@@ -111,7 +111,7 @@ export const describeCluster = defineApi({
           isFenced,
         })),
       clusterAuthorizedOperations: clusterOperations(
-        context.rights,
+        context.permissions,
         request.includeClusterAuthorizedOperations,
       ),
       ...(request.includeUnlistedNodes && {
@@ -123,8 +123,8 @@ export const describeCluster = defineApi({
 })
 
 /** Findings name topics and directories, so they need the same ACL as DescribeLogDirs. */
-function healthOf({ broker: { cluster }, rights }: HandlerContext) {
+function healthOf({ broker: { cluster }, permissions }: HandlerContext) {
   const { nodeId } = cluster
-  if (rights.check('describe', 'cluster')) return { nodeId, ...cluster.health() }
+  if (permissions.check('describe', 'cluster')) return { nodeId, ...cluster.health() }
   return { nodeId, errorCode: CLUSTER_AUTHORIZATION_FAILED, findings: [] }
 }

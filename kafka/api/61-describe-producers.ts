@@ -52,7 +52,7 @@ export const describeProducers = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'topics',

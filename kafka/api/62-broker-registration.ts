@@ -54,5 +54,5 @@ export const brokerRegistration = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })

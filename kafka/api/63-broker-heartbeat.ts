@@ -41,5 +41,5 @@ export const brokerHeartbeat = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })

@@ -27,7 +27,7 @@ export const unregisterBroker: Api<typeof request, typeof response> = defineApi(
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ brokerId }) => [`node ${brokerId}`],
   handle: (context, request) => context.broker.controller.ask(unregisterBroker, request, context),
   refuse: (_context, _request, { errorCode, message: errorMessage }) => ({

@@ -39,7 +39,7 @@ export const describeTransactions = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: {
+  requiredAcls: {
     parts: [
       {
         list: 'transactionalIds',
@@ -56,7 +56,7 @@ export const describeTransactions = defineApi({
       transactionStates: answer.transactionStates.map((state) => ({
         ...state,
         topics: state.topics.filter(({ topic }) => {
-          return context.rights.allows('describe', 'topic', topic)
+          return context.permissions.allows('describe', 'topic', topic)
         }),
       })),
     }

@@ -41,11 +41,11 @@ export const listTransactions = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { within: [{ to: 'describe', on: 'transactionalId' }] },
+  requiredAcls: { within: [{ to: 'describe', on: 'transactionalId' }] },
   async handle(context, request) {
     const answer = await context.broker.transactions.list(context, request)
     const transactionStates = answer.transactionStates.filter(({ transactionalId }) => {
-      return context.rights.allows('describe', 'transactionalId', transactionalId)
+      return context.permissions.allows('describe', 'transactionalId', transactionalId)
     })
     return { ...answer, transactionStates }
   },

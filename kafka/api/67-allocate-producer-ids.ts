@@ -24,5 +24,5 @@ export const allocateProducerIds = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })

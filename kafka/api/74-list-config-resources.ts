@@ -40,7 +40,7 @@ export const listConfigResources = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'describeConfigs', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'describeConfigs', on: 'cluster' }] },
   handle(context, request) {
     const resourceTypes = context.apiVersion === 0 ? [CLIENT_METRICS] : request.resourceTypes
     if (!resourceTypes.every((type) => KNOWN_TYPES.has(type))) {

@@ -82,7 +82,7 @@ export const describeTopicPartitions = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { within: [{ to: 'describe', on: 'topic' }] },
+  requiredAcls: { within: [{ to: 'describe', on: 'topic' }] },
   handle(context, request) {
     const { cursor } = request
     const names = namesFrom(context, request)
@@ -95,11 +95,11 @@ export const describeTopicPartitions = defineApi({
     let left = Math.min(Math.max(request.responsePartitionLimit, 1), PARTITIONS_MAX)
     for (const name of names) {
       if (left === 0) return { topics, nextCursor: { topicName: name, partitionIndex: 0 } }
-      if (!context.rights.check('describe', 'topic', name)) {
+      if (!context.permissions.check('describe', 'topic', name)) {
         topics.push(refused(name, TOPIC_AUTHORIZATION_FAILED))
         continue
       }
-      const operations = operationsOn(context.rights, 'topic', name)
+      const operations = operationsOn(context.permissions, 'topic', name)
       const topic = context.broker.topics.describe(name)
       if (topic === undefined) {
         // A topic deleted since the listing began is omitted, unless the request named it.
@@ -130,10 +130,10 @@ function namesFrom(
   context: HandlerContext,
   { topics, cursor }: DescribeTopicPartitionsRequest,
 ): readonly string[] | undefined {
-  const { rights, broker } = context
+  const { permissions, broker } = context
   const names =
     topics.length === 0
-      ? broker.topics.names().filter((name) => rights.allows('describe', 'topic', name))
+      ? broker.topics.names().filter((name) => permissions.allows('describe', 'topic', name))
       : topics.map(({ name }) => name)
   if (cursor === null) return sorted(names)
   const isNamed = topics.length === 0 || names.includes(cursor.topicName)

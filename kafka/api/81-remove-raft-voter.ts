@@ -32,7 +32,7 @@ export const removeRaftVoter: Api<typeof request, typeof response> = defineApi({
   flexibleSince: 0,
   request,
   response,
-  rights: { whole: [{ to: 'alter', on: 'cluster' }] },
+  requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ voterId }) => [`node ${voterId}`],
   handle: (context, request) => context.broker.controller.ask(removeRaftVoter, request, context),
   refuse: (_context, _request, { errorCode, message: errorMessage }) => ({

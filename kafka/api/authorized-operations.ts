@@ -33,19 +33,19 @@ const SUPPORTED = {
 
 /** Returns the operations that the client may perform on the resource. */
 export function operationsOn(
-  rights: ClientPermissions,
+  permissions: ClientPermissions,
   on: keyof typeof SUPPORTED,
   name = CLUSTER_NAME,
 ): number {
   let field = 0
   for (const operation of SUPPORTED[on]) {
-    if (rights.allows(operation, on, name)) field |= 1 << OPERATIONS[operation]
+    if (permissions.allows(operation, on, name)) field |= 1 << OPERATIONS[operation]
   }
   return field
 }
 
 /** Cluster operations are returned only to clients with Describe on the cluster. */
-export function clusterOperations(rights: ClientPermissions, isRequested: boolean): number {
+export function clusterOperations(permissions: ClientPermissions, isRequested: boolean): number {
   if (!isRequested) return NOT_REQUESTED
-  return rights.check('describe', 'cluster') ? operationsOn(rights, 'cluster') : 0
+  return permissions.check('describe', 'cluster') ? operationsOn(permissions, 'cluster') : 0
 }

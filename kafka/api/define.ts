@@ -8,7 +8,7 @@ import type { Field, Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Broker } from '../broker.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import type { Reauthentication } from './reauthentication.ts'
-import type { Rights, RightsOf } from './required-acls.ts'
+import type { RequiredAcls, RequiredAclsOf } from './required-acls.ts'
 
 /** The connection on which a request arrived. */
 export interface RequestConnection {
@@ -41,7 +41,7 @@ export interface HandlerContext extends RequestContext {
   readonly broker: Broker
   readonly apis: readonly Api[]
   /** The client's authorization checks. */
-  readonly rights: ClientPermissions
+  readonly permissions: ClientPermissions
   /** SASL re-authentication; undefined if the connection did not authenticate with SASL. */
   readonly reauthentication?: Reauthentication | undefined
 }
@@ -75,12 +75,12 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
    * is absent, either case is a bug.
    */
   readonly refuse?: (
-    context: Pick<HandlerContext, 'apiVersion' | 'rights'>,
+    context: Pick<HandlerContext, 'apiVersion' | 'permissions'>,
     request: Infer<Q>,
     failure: Failure,
   ) => Written<S>
   /**
-   * Returns the changed resources for the audit log, if `rights` does not name them. Must return
+   * Returns the changed resources for the audit log, if `requiredAcls` does not name them. Must return
    * only names, because values may be secrets.
    */
   readonly names?: (request: Infer<Q>) => readonly string[]
@@ -90,7 +90,7 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
 
 export interface Api<Q extends Struct = Struct, S extends Struct = Struct>
   extends ApiDefinition<Q, S> {
-  readonly rights: Rights
+  readonly requiredAcls: RequiredAcls
   readonly advertised: readonly [first: number, last: number]
   serves(version: number): boolean
   isFlexible(version: number): boolean
@@ -102,7 +102,7 @@ export interface Api<Q extends Struct = Struct, S extends Struct = Struct>
 
 /** Creates an Api from its definition. */
 export function defineApi<Q extends Struct, S extends Struct>(
-  definition: ApiDefinition<Q, S> & { readonly rights: RightsOf<Infer<Q>, Written<S>> },
+  definition: ApiDefinition<Q, S> & { readonly requiredAcls: RequiredAclsOf<Infer<Q>, Written<S>> },
 ): Api<Q, S> {
   const { versions, flexibleSince = Number.POSITIVE_INFINITY } = definition
   const requests = new Map<number, Codec<Infer<Q>, Written<Q>>>()
@@ -110,7 +110,7 @@ export function defineApi<Q extends Struct, S extends Struct>(
   const isFlexible = (version: number) => version >= flexibleSince
   return {
     ...definition,
-    rights: definition.rights as Rights,
+    requiredAcls: definition.requiredAcls as RequiredAcls,
     advertised: definition.advertised ?? versions,
     serves: (version) => version >= versions[0] && version <= versions[1],
     isFlexible,

@@ -44,7 +44,7 @@ describe('kafka/api delegation tokens', () => {
   ] as unknown as [Api, never][]
   const client = (name: string, right?: string) => ({
     principal: `User:${name}`,
-    rights: new FakeAuthorizer((to) => to === right),
+    permissions: new FakeAuthorizer((to) => to === right),
   })
 
   it('are closed to who has logged in by one', async () => {

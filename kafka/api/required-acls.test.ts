@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
-import { ALLOW_ALL, type ClientPermissions, NO_RIGHTS } from '../client-permissions.ts'
+import { ALLOW_ALL, type ClientPermissions, DENY_ALL } from '../client-permissions.ts'
 import type { TopicDescription } from '../control.ts'
 import { changeIn, errorsIn, pass } from '../gate.ts'
 import { metadata } from './03-metadata.ts'
@@ -121,20 +121,22 @@ interface Taken {
   readonly isPart: boolean
 }
 
-function takenBy({ rights }: Api): Taken[] {
-  if (typeof rights === 'string') return []
+function takenBy({ requiredAcls }: Api): Taken[] {
+  if (typeof requiredAcls === 'string') return []
   return [
-    ...(rights.whole ?? []).map((need) => ({ need, isPart: false })),
-    ...(rights.parts ?? []).flatMap(({ needs }) => needs.map((need) => ({ need, isPart: true }))),
+    ...(requiredAcls.whole ?? []).map((need) => ({ need, isPart: false })),
+    ...(requiredAcls.parts ?? []).flatMap(({ needs }) =>
+      needs.map((need) => ({ need, isPart: true })),
+    ),
   ]
 }
 
 function namesOf(api: Api): string {
-  const { rights } = api
-  if (typeof rights === 'string') return rights
+  const { requiredAcls } = api
+  if (typeof requiredAcls === 'string') return requiredAcls
   const needs = [
     ...takenBy(api).flatMap(({ need }) => [need, ...(need.or ?? [])]),
-    ...(rights.within ?? []),
+    ...(requiredAcls.within ?? []),
   ]
   return [...new Set(needs.map(({ to, on }) => `${to} ${on}`))].sort().join(', ')
 }
@@ -145,7 +147,7 @@ describe('rights of each API', () => {
   it("are those of Kafka's documentation", () => {
     const clients = definitions.filter((api) => !internalApis.includes(api))
     assert.deepEqual(Object.fromEntries(clients.map((api) => [api.name, namesOf(api)])), KAFKA)
-    assert.ok(internalApis.every(({ rights }) => rights === 'nodes'))
+    assert.ok(internalApis.every(({ requiredAcls }) => requiredAcls === 'nodes'))
   })
 
   for (const api of definitions) {
@@ -155,19 +157,19 @@ describe('rights of each API', () => {
       let refused = 0
       for (let version = api.versions[0]; version <= api.versions[1]; version++) {
         for (const request of allRequestsOf(api, version)) {
-          const rights = new FakeAuthorizer(() => false)
+          const permissions = new FakeAuthorizer(() => false)
           let isHandled = false
-          const answer = pass(api, { apiVersion: version, rights }, request, () => {
+          const answer = pass(api, { apiVersion: version, permissions }, request, () => {
             isHandled = true
             return {}
           })
           if (isHandled) {
             // It names nothing that takes a right.
-            assert.deepEqual(rights.refused, [], `v${version}`)
+            assert.deepEqual(permissions.refused, [], `v${version}`)
             continue
           }
           refused++
-          assert.ok(rights.refused.length > 0)
+          assert.ok(permissions.refused.length > 0)
           const codec = api.responseCodec(version)
           const told = errorCodesOf(codec.decode(codec.encode(answer as never)))
           const known = [0, 55, ...Object.values(ERRORS)]
@@ -188,8 +190,8 @@ describe('rights of each API', () => {
         const told = new Set<number>()
         for (let version = api.versions[0]; version <= api.versions[1]; version++) {
           for (const request of allRequestsOf(api, version)) {
-            const rights = new FakeAuthorizer((to, on) => !isMeant({ to, on }))
-            const answer = pass(api, { apiVersion: version, rights }, request, () => ({}))
+            const permissions = new FakeAuthorizer((to, on) => !isMeant({ to, on }))
+            const answer = pass(api, { apiVersion: version, permissions }, request, () => ({}))
             for (const code of errorCodesOf(answer)) told.add(code)
           }
         }
@@ -228,7 +230,7 @@ describe('hidden topics', () => {
         ...(version >= 8 && { includeTopicAuthorizedOperations: true }),
       }
       if (version < 4) asked.topics.pop()
-      const answer = await ask(metadata, version, broker, asked, { rights: seesOpen() })
+      const answer = await ask(metadata, version, broker, asked, { permissions: seesOpen() })
       assert.deepEqual(codesOf(answer).slice(0, 3), [
         ['open', 0],
         ['hidden', 29],
@@ -236,16 +238,22 @@ describe('hidden topics', () => {
       ])
       const [, hidden, nothing] = answer.topics
       assert.deepEqual({ ...hidden, name: '' }, { ...nothing, name: '' })
-      const all = await ask(metadata, version, broker, { topics: null }, { rights: seesOpen() })
+      const all = await ask(
+        metadata,
+        version,
+        broker,
+        { topics: null },
+        { permissions: seesOpen() },
+      )
       assert.deepEqual(codesOf(all), [['open', 0]])
     }
-    const old = await ask(metadata, 0, broker, { topics: [] }, { rights: seesOpen() })
+    const old = await ask(metadata, 0, broker, { topics: [] }, { permissions: seesOpen() })
     assert.deepEqual(codesOf(old), [['open', 0]])
   })
 
   it('have no name in Metadata by id', async () => {
     const ids = [OPEN_ID, HIDDEN_ID].map((topicId) => ({ name: null, topicId }))
-    const answer = await ask(metadata, 12, broker, { topics: ids }, { rights: seesOpen() })
+    const answer = await ask(metadata, 12, broker, { topics: ids }, { permissions: seesOpen() })
     assert.deepEqual(codesOf(answer), [
       ['open', 0],
       [null, 29],
@@ -265,8 +273,8 @@ describe('hidden topics', () => {
       },
     })
     const asked = { topics: ['open-new', 'new'].map((name) => ({ name })) }
-    const named = async (rights: FakeAuthorizer) =>
-      codesOf(await ask(metadata, 4, making, asked, { rights }))
+    const named = async (permissions: FakeAuthorizer) =>
+      codesOf(await ask(metadata, 4, making, asked, { permissions }))
     const onlySees = new FakeAuthorizer(
       (to, _on, name) => to === 'describe' && name.startsWith('open'),
     )
@@ -294,14 +302,14 @@ describe('hidden topics', () => {
   })
 
   it('are in no page of DescribeTopicPartitions, nor the next cursor', async () => {
-    const rights = seesOpen()
-    const all = await ask(describeTopicPartitions, 0, broker, { topics: [] }, { rights })
+    const permissions = seesOpen()
+    const all = await ask(describeTopicPartitions, 0, broker, { topics: [] }, { permissions })
     assert.deepEqual(codesOf(all), [['open', 0]])
     const one = { topics: [], responsePartitionLimit: 2 }
-    const page = await ask(describeTopicPartitions, 0, broker, one, { rights })
+    const page = await ask(describeTopicPartitions, 0, broker, one, { permissions })
     assert.equal(page.nextCursor, null)
     const named = { topics: [{ name: 'hidden' }, { name: 'nothing' }, { name: 'open' }] }
-    const answer = await ask(describeTopicPartitions, 0, broker, named, { rights })
+    const answer = await ask(describeTopicPartitions, 0, broker, named, { permissions })
     assert.deepEqual(codesOf(answer), [
       ['hidden', 29],
       ['nothing', 29],
@@ -333,9 +341,9 @@ describe('hidden topics', () => {
       }),
     }
     const port = fakeBroker({ transactions })
-    const rights = seesOpen()
+    const permissions = seesOpen()
     const ids = { transactionalIds: ['open', 'hidden'] }
-    const described = await ask(describeTransactions, 0, port, ids, { rights })
+    const described = await ask(describeTransactions, 0, port, ids, { permissions })
     assert.deepEqual(
       described.transactionStates.map((one) => [one.errorCode, one.topics.length]),
       [
@@ -344,7 +352,7 @@ describe('hidden topics', () => {
       ],
     )
     const all = { stateFilters: [], producerIdFilters: [] }
-    const listed = await ask(listTransactions, 2, port, all, { rights })
+    const listed = await ask(listTransactions, 2, port, all, { permissions })
     assert.deepEqual(
       listed.transactionStates.map((one) => one.transactionalId),
       ['open'],
@@ -354,13 +362,16 @@ describe('hidden topics', () => {
 
 describe('DeleteTopics by id', () => {
   it('names a topic to who may describe it alone', async () => {
-    const rights = new FakeAuthorizer((to, _on, name) => to === 'describe' && name === 'open', {
-      [OPEN_ID]: 'open',
-      [HIDDEN_ID]: 'hidden',
-    })
+    const permissions = new FakeAuthorizer(
+      (to, _on, name) => to === 'describe' && name === 'open',
+      {
+        [OPEN_ID]: 'open',
+        [HIDDEN_ID]: 'hidden',
+      },
+    )
     const topics = [OPEN_ID, HIDDEN_ID].map((topicId) => ({ name: null, topicId }))
     const asked = { topics, timeoutMs: 1 }
-    const { responses } = await ask(deleteTopics, 6, fakeBroker({}), asked, { rights })
+    const { responses } = await ask(deleteTopics, 6, fakeBroker({}), asked, { permissions })
     assert.deepEqual(
       responses.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]),
       [
@@ -400,15 +411,21 @@ describe('rights for groups', () => {
 
   it('show offsets of topics that may be seen', async () => {
     const topics = ['open', 'hidden'].map((name) => ({ name, partitionIndexes: [0] }))
-    const rights = seesOpen()
-    const old = await ask(offsetFetch, 7, offsets, { groupId: 'open', topics }, { rights })
+    const permissions = seesOpen()
+    const old = await ask(offsetFetch, 7, offsets, { groupId: 'open', topics }, { permissions })
     const codes = (from: readonly { partitions: readonly { errorCode: number }[] }[]) =>
       from.map(({ partitions }) => partitions[0]!.errorCode)
     assert.deepEqual(codes(old.topics), [0, 29])
-    const all = await ask(offsetFetch, 7, offsets, { groupId: 'open', topics: null }, { rights })
+    const all = await ask(
+      offsetFetch,
+      7,
+      offsets,
+      { groupId: 'open', topics: null },
+      { permissions },
+    )
     assert.deepEqual(codes(all.topics), [0])
     const groups = ['open', 'hidden'].map((groupId) => ({ groupId, topics }))
-    const many = await ask(offsetFetch, 9, offsets, { groups }, { rights })
+    const many = await ask(offsetFetch, 9, offsets, { groups }, { permissions })
     assert.deepEqual(
       many.groups.map((group) => [group.groupId, group.errorCode, codes(group.topics)]),
       [
@@ -418,7 +435,7 @@ describe('rights for groups', () => {
     )
     const ids = [OPEN_ID, HIDDEN_ID].map((topicId) => ({ topicId, partitionIndexes: [0] }))
     const byId = { groups: [{ groupId: 'open', topics: ids }] }
-    const answer = await ask(offsetFetch, 10, offsets, byId, { rights })
+    const answer = await ask(offsetFetch, 10, offsets, byId, { permissions })
     assert.deepEqual(codes(answer.groups[0]!.topics), [0, 29])
     assert.deepEqual([...asked], ['open'])
   })
@@ -439,13 +456,13 @@ describe('rights for groups', () => {
       [1, 53],
     ] as const) {
       const keys = { coordinatorKeys: ['hidden', 'open'], keyType }
-      const answer = await ask(findCoordinator, 4, port, keys, { rights: seesOpen() })
+      const answer = await ask(findCoordinator, 4, port, keys, { permissions: seesOpen() })
       assert.deepEqual(
         Object.fromEntries(answer.coordinators.map((one) => [one.key, one.errorCode])),
         { hidden: code, open: 0 },
       )
       const one = { key: 'hidden', keyType }
-      const old = await ask(findCoordinator, 3, port, one, { rights: seesOpen() })
+      const old = await ask(findCoordinator, 3, port, one, { permissions: seesOpen() })
       assert.equal(old.errorCode, code)
     }
     assert.deepEqual(asked, ['open', 'open'])
@@ -460,8 +477,8 @@ describe('rights for groups', () => {
         },
       },
     })
-    const listed = async (rights: FakeAuthorizer) =>
-      (await ask(listGroups, 5, port, {}, { rights })).groups.map(({ groupId }) => groupId)
+    const listed = async (permissions: FakeAuthorizer) =>
+      (await ask(listGroups, 5, port, {}, { permissions })).groups.map(({ groupId }) => groupId)
     assert.deepEqual(await listed(seesOpen()), ['open'])
     assert.deepEqual(await listed(new FakeAuthorizer((_to, on) => on === 'cluster')), ['open', 'x'])
   })
@@ -483,32 +500,32 @@ describe('authorized operations', () => {
       topics: fakeTopics([topic('t', OPEN_ID)]),
       groups: { describeGroups: async () => ({ groups: [{ ...group, groupId: 'g' }] }) },
     })
-    const rights = may('describe', 'read')
+    const permissions = may('describe', 'read')
     const bits = (1 << 3) | (1 << 8)
     const groups = { groups: ['g'], includeAuthorizedOperations: true }
-    const described = await ask(describeGroups, 5, port, groups, { rights })
+    const described = await ask(describeGroups, 5, port, groups, { permissions })
     assert.equal(described.groups[0]!.authorizedOperations, bits)
     const topics = { topics: [{ name: 't' }], includeTopicAuthorizedOperations: true }
-    const told = await ask(metadata, 8, port, topics, { rights })
+    const told = await ask(metadata, 8, port, topics, { permissions })
     assert.equal(told.topics[0]!.topicAuthorizedOperations, bits)
     const whole = { includeClusterAuthorizedOperations: true }
-    const cluster = await ask(describeCluster, 0, port, whole, { rights })
+    const cluster = await ask(describeCluster, 0, port, whole, { permissions })
     assert.equal(cluster.clusterAuthorizedOperations, 1 << 8)
-    const blind = await ask(describeCluster, 0, port, whole, { rights: may('create') })
+    const blind = await ask(describeCluster, 0, port, whole, { permissions: may('create') })
     assert.equal(blind.clusterAuthorizedOperations, 0)
   })
 
   it('health findings need Describe on the cluster, and are sent only on request', async () => {
     const health = () => ({ findingCount: 1, findings: [] })
     const port = fakeBroker({ cluster: { ...CLUSTER, nodeId: 1, health } })
-    const healthOf = async (rights: ClientPermissions, includeHealth: boolean) => {
+    const healthOf = async (permissions: ClientPermissions, includeHealth: boolean) => {
       const request = { includeClusterAuthorizedOperations: false, includeHealth }
-      const response = await ask(describeCluster, 2, port, request, { rights })
+      const response = await ask(describeCluster, 2, port, request, { permissions })
       const { nodeId, errorCode, findingCount } = response.health
       return [nodeId, errorCode, findingCount]
     }
     assert.deepEqual(await healthOf(ALLOW_ALL, true), [1, 0, 1])
-    assert.deepEqual(await healthOf(NO_RIGHTS, true), [1, CLUSTER_AUTHORIZATION_FAILED, 0])
+    assert.deepEqual(await healthOf(DENY_ALL, true), [1, CLUSTER_AUTHORIZATION_FAILED, 0])
     assert.deepEqual(await healthOf(ALLOW_ALL, false), [-1, 0, 0])
   })
 })
@@ -539,8 +556,8 @@ describe('rights for parts of a request', () => {
       return { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
     })
     const asked = { topics, timeoutMs: 1, validateOnly: false }
-    const rights = seesOpen()
-    const answer = await ask(createTopics, 7, port, asked, { rights })
+    const permissions = seesOpen()
+    const answer = await ask(createTopics, 7, port, asked, { permissions })
     assert.deepEqual(
       answer.topics.map(({ name, errorCode, numPartitions }) => [name, errorCode, numPartitions]),
       [
@@ -550,7 +567,7 @@ describe('rights for parts of a request', () => {
     )
     assert.deepEqual(made, ['open'])
     const blind = new FakeAuthorizer((to) => to !== 'describeConfigs')
-    const withoutSettings = await ask(createTopics, 7, port, asked, { rights: blind })
+    const withoutSettings = await ask(createTopics, 7, port, asked, { permissions: blind })
     const [first] = withoutSettings.topics
     assert.deepEqual([first!.topicConfigErrorCode, first!.numPartitions], [29, -1])
     assert.deepEqual(first!.configs, [])
@@ -560,7 +577,13 @@ describe('rights for parts of a request', () => {
         version < 6
           ? { topicNames: names }
           : { topics: names.map((name) => ({ name, topicId: ZERO_UUID })) }
-      const gone = await ask(deleteTopics, version, port, { ...named, timeoutMs: 1 }, { rights })
+      const gone = await ask(
+        deleteTopics,
+        version,
+        port,
+        { ...named, timeoutMs: 1 },
+        { permissions },
+      )
       assert.deepEqual(
         gone.responses.map(({ name, errorCode }) => [name, errorCode]),
         [
@@ -586,7 +609,7 @@ describe('rights for parts of a request', () => {
           partitions: [0],
         })),
       },
-      { rights: seesOpen() },
+      { permissions: seesOpen() },
     )
     const codes = answer.resultsByTopicV3AndBelow.map((one) => [
       one.name,
@@ -599,8 +622,8 @@ describe('rights for parts of a request', () => {
     const given = { errorCode: 0, producerId: 5, producerEpoch: 0 }
     const port = fakeBroker({ producers: { initProducerId: async () => given } })
     const asked = { transactionalId: null, transactionTimeoutMs: 1 }
-    const idWith = async (rights: FakeAuthorizer) =>
-      (await ask(initProducerId, 4, port, asked, { rights })).errorCode
+    const idWith = async (permissions: FakeAuthorizer) =>
+      (await ask(initProducerId, 4, port, asked, { permissions })).errorCode
     assert.equal(await idWith(new FakeAuthorizer((to, on) => to === 'write' && on === 'topic')), 0)
     assert.equal(await idWith(new FakeAuthorizer((to) => to === 'idempotentWrite')), 0)
     assert.equal(await idWith(new FakeAuthorizer((to) => to === 'read')), 31)
@@ -608,8 +631,8 @@ describe('rights for parts of a request', () => {
 })
 
 describe('changes for the audit log', () => {
-  const rights = Object.assign(new FakeAuthorizer(() => true), { topicOf: () => 'named' })
-  const asking = { apiVersion: 1, rights }
+  const permissions = Object.assign(new FakeAuthorizer(() => true), { topicOf: () => 'named' })
+  const asking = { apiVersion: 1, permissions }
   const secret = Buffer.from('a secret')
 
   it('name what is changed, and no value', () => {
@@ -618,7 +641,7 @@ describe('changes for the audit log', () => {
       const version = api.versions[1]
       const changes = allRequestsOf(api, version).flatMap((request) => {
         const meant = { ...(request as object), validateOnly: false }
-        return changeIn(api, { rights, apiVersion: version }, meant) ?? []
+        return changeIn(api, { permissions, apiVersion: version }, meant) ?? []
       })
       if (changes.length === 0) continue
       administrative++

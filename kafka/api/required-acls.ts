@@ -46,15 +46,15 @@ interface Checked<Q, S> {
   /** Permissions for the whole request, checked in this order. */
   readonly whole?: readonly Need<Q>[]
   readonly parts?: readonly PartsOf<Q, S>[]
-  /** Permissions that the handler checks with `context.rights`, since they shape the response. */
+  /** Permissions that the handler checks with `context.permissions`, since they shape the response. */
   readonly within?: readonly Pick<Need<Q>, 'to' | 'on'>[]
 }
 
 /** 'anybody' is allowed even before authentication. 'nodes' is never allowed for clients. */
-export type RightsOf<Q, S> = 'anybody' | 'nodes' | Checked<Q, S>
+export type RequiredAclsOf<Q, S> = 'anybody' | 'nodes' | Checked<Q, S>
 
-/** The untyped form of `RightsOf` that the gate reads. */
-export type Rights =
+/** The untyped form of `RequiredAclsOf` that the gate reads. */
+export type RequiredAcls =
   | 'anybody'
   | 'nodes'
   | {

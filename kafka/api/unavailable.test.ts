@@ -39,7 +39,7 @@ describe('while nobody answers for the controller', () => {
         let told = 0
         for (const request of requests) {
           const codec = api.responseCodec(version)
-          const context = { apiVersion: version, rights: ALLOW_ALL }
+          const context = { apiVersion: version, permissions: ALLOW_ALL }
           const answer = codec.decode(codec.encode(api.refuse!(context, request as never, failure)))
           const codes = errorCodesOf(answer).filter(
             // Absent before the version that has it: its default.

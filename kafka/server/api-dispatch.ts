@@ -29,7 +29,7 @@ export interface Peer {
   readonly listener: string
   readonly clientHost: string
   readonly principal: string
-  readonly rights: ClientPermissions
+  readonly permissions: ClientPermissions
   /** Undefined if the connection has no SASL session to re-authenticate. */
   readonly reauthentication?: Reauthentication | undefined
   /** Reports the client's software name and version (KIP-511). */
@@ -86,12 +86,12 @@ export class SlowRequests {
       nowMs: () => this.#clock.nowMs(),
       broker: this.#broker,
       apis: this.#registered,
-      rights: peer.rights,
+      permissions: peer.permissions,
       reauthentication: peer.reauthentication,
     }
     const change = changeIn(api, context, request)
     const give = (value: unknown) => {
-      if (change !== undefined) peer.rights.noteChange({ ...change, errors: errorsIn(value) })
+      if (change !== undefined) peer.permissions.noteChange({ ...change, errors: errorsIn(value) })
       encode(api, ticket, value)
     }
     return () => {

@@ -23,7 +23,7 @@ function askApi() {
     flexibleSince: 1,
     request: struct({ name: string() }),
     response: struct({ errorCode: int16(), name: string() }),
-    rights: 'anybody',
+    requiredAcls: 'anybody',
     handle: (_context, { name }) => {
       if (name === 'now') return { errorCode: 0, name }
       if (name === 'throw') throw new Error('a fault')

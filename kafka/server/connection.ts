@@ -64,7 +64,7 @@ export class KafkaConnection
   readonly clientHost: string
   readonly principal: string
   readonly reauthentication: SaslSession | undefined
-  readonly rights: ClientPermissions
+  readonly permissions: ClientPermissions
   readonly requestConnection: ConnectionHandle
   /** When bytes were last received or sent. */
   activeMs: number
@@ -104,7 +104,7 @@ export class KafkaConnection
     this.listener = options.listener
     this.clientHost = options.connection.remoteAddress
     this.principal = options.principal ?? ANONYMOUS
-    this.rights = deps.rightsOf({ principal: this.principal, host: this.clientHost })
+    this.permissions = deps.permissionsOf({ principal: this.principal, host: this.clientHost })
     this.reauthentication = options.session
     this.#connection = options.connection
     this.#deps = deps

@@ -28,7 +28,7 @@ export interface ServerDeps {
   readonly fetch: FetchHandler
   readonly slow: SlowRequests
   readonly quotas: ClientQuotas
-  rightsOf(client: Subject): ClientPermissions
+  permissionsOf(client: Subject): ClientPermissions
   /** The following objects are reused for each request and must not be retained. */
   readonly header: FrameHeader
   readonly reader: Reader

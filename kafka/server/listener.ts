@@ -147,7 +147,7 @@ export class KafkaServer {
     this.#coldReads = new ColdReads(clock, this.pool)
     this.#sharedReads = new SharedReads(clock, this.options.memoryBytes)
     this.#writer = new ResponseWriter(this.pool, this.#responseBytesMax)
-    const { data, transactions, rights } = broker
+    const { data, transactions, authorizer } = broker
     const audit = new Audit(clock, logger)
     const slow = new SlowRequests(broker, clock, apis)
     for (const api of slow.apis) this.probe.register(api.key, api.name)
@@ -170,8 +170,8 @@ export class KafkaServer {
       fetch: this.#fetchHandler(),
       slow,
       quotas: this.quotas,
-      rightsOf: (client) => {
-        return rights === undefined ? ALLOW_ALL : new CheckedAcls(rights, audit, client)
+      permissionsOf: (client) => {
+        return authorizer === undefined ? ALLOW_ALL : new CheckedAcls(authorizer, audit, client)
       },
       header: new FrameHeader(),
       reader: new Reader(Buffer.alloc(0), 0, 0),

@@ -129,7 +129,7 @@ export interface ControllerDeps {
   /** Users to create if the cluster has none. */
   readonly firstUsers?: readonly NewUser[]
   /** The authorizer. If undefined, all requests are allowed. */
-  readonly rights?: AuthorizerPort | undefined
+  readonly authorizer?: AuthorizerPort | undefined
   /** Encrypts secrets. If undefined, they are stored in the metadata log unencrypted. */
   readonly vault?: (() => Vault) | undefined
   /** Returns the milliseconds since each node was last heard from. Called on becoming leader. */
@@ -259,7 +259,7 @@ export class Controller implements ControllerPort {
     assert(found !== undefined, `the controller knows ${api.name}`)
     if (caller === undefined) return (await found.answer(request, caller)) as Written<S>
     this.#sayWho(api.name, caller)
-    const asking = { apiVersion: api.versions[1], rights: this.#rightsOf(caller) }
+    const asking = { apiVersion: api.versions[1], permissions: this.#permissionsOf(caller) }
     const answer = pass(found.api, asking, request, (allowed) => found.answer(allowed, caller))
     return (await answer) as Written<S>
   }
@@ -270,11 +270,11 @@ export class Controller implements ControllerPort {
   }
 
   /** Authorizes again here, as the forwarding broker may have stale ACLs or not check them. */
-  #rightsOf({ principal, clientHost: host }: Caller): ClientPermissions {
-    const { rights } = this.#deps
-    return rights === undefined
+  #permissionsOf({ principal, clientHost: host }: Caller): ClientPermissions {
+    const { authorizer } = this.#deps
+    return authorizer === undefined
       ? ALLOW_ALL
-      : new CheckedAcls(rights, this.#audit, { principal, host })
+      : new CheckedAcls(authorizer, this.#audit, { principal, host })
   }
 
   #sayWho(request: string, { principal, clientId, clientHost }: Caller): void {

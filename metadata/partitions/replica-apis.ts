@@ -49,7 +49,7 @@ export const reportFailedReplica = defineApi({
   name: 'ReportFailedReplica',
   request: struct({ ...replica, isDamaged: bool(), isDropping: bool(), isFull: bool() }),
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })
 export type FailedReplica = Infer<typeof reportFailedReplica.request>
 
@@ -70,7 +70,7 @@ export const reportReplicas = defineApi({
     }),
   }),
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })
 export type ReplicaReport = Infer<typeof reportReplicas.request>
 /** Replicas of one topic that share a state and a directory. */
@@ -83,7 +83,7 @@ export const noteDiskGeneration = defineApi({
   name: 'NoteDiskGeneration',
   request: struct({ brokerId: int32(), brokerEpoch: int64(), diskGeneration: int32() }),
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })
 export type DiskGeneration = Infer<typeof noteDiskGeneration.request>
 
@@ -94,7 +94,7 @@ export const objectToLeader = defineApi({
   name: 'ObjectToLeader',
   request: struct(replica),
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })
 export type LeaderObjection = Infer<typeof objectToLeader.request>
 
@@ -106,6 +106,6 @@ export const yieldLeadership = defineApi({
   // `isLacking` is true if the successor knows that the leader is missing committed records.
   request: struct({ ...replica, successorId: int32(), isLacking: bool() }),
   response,
-  rights: 'nodes',
+  requiredAcls: 'nodes',
 })
 export type LeaderYield = Infer<typeof yieldLeadership.request>

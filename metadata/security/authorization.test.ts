@@ -18,7 +18,7 @@ describe('the controller', () => {
   it('checks the rights of a client again, whichever node has passed it on', async () => {
     let fixture: ControllerFixture
     const asked = new Set<string>()
-    const rights: AuthorizerPort = {
+    const authorizer: AuthorizerPort = {
       epoch: () => 0,
       allows({ principal, host }, _operation, resourceType, name) {
         asked.add(`${principal} ${host}`)
@@ -29,7 +29,7 @@ describe('the controller', () => {
       hasTopic: (name) => fixture.image.topics.has(name),
       describe: () => ({ errorCode: 0, errorMessage: null, resources: [] }),
     }
-    fixture = await ControllerFixture.start({ rights })
+    fixture = await ControllerFixture.start({ authorizer })
     const { controller } = fixture
     const topic = { numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
     const creation = (...names: string[]) => {

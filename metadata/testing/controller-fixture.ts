@@ -40,7 +40,7 @@ export interface FixtureOptions {
   readonly ignoresCase?: boolean
   readonly askLogEnds?: AskLogEnds
   readonly logger?: Logger
-  readonly rights?: AuthorizerPort
+  readonly authorizer?: AuthorizerPort
   readonly vault?: () => Vault
 }
 
@@ -72,7 +72,7 @@ export class ControllerFixture {
       runningAs: (id) => {
         return this.cutOff.has(id) ? undefined : this.image.brokers.get(id)?.incarnationId
       },
-      rights: options.rights,
+      authorizer: options.authorizer,
       vault: options.vault,
       ...(options.askLogEnds && { askLogEnds: options.askLogEnds }),
     })

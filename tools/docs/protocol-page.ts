@@ -2,7 +2,7 @@
 import type { Api } from '../../kafka/api/define.ts'
 import { loginApis } from '../../kafka/api/login-apis.ts'
 import { registry } from '../../kafka/api/registry.ts'
-import type { Need, Rights } from '../../kafka/api/required-acls.ts'
+import type { Need, RequiredAcls } from '../../kafka/api/required-acls.ts'
 
 const HEAD = `# Protocol
 
@@ -12,17 +12,17 @@ This page is generated from \`kafka/api/registry.ts\`: after a change there, run
 Each node answers these requests of Kafka's protocol on its listeners for clients, and no others: ApiVersions tells clients
 exactly this list, so a client does not use what is not here. A request with a version outside of the range is refused as Kafka
 refuses it. "Flexible" is the first version with tagged fields (KIP-482). Where ApiVersions says something else than is
-served, as Kafka does for the sake of old clients, the column "Told" has it. "Rights" are those that count for a request where ACLs are
+served, as Kafka does for the sake of old clients, the column "Told" has it. "RequiredAcls" are those that count for a request where ACLs are
 checked ([security](security.md#authorization)).
 
-| Key | API | Versions | Flexible since | Told | Rights |
+| Key | API | Versions | Flexible since | Told | RequiredAcls |
 | --- | --- | --- | --- | --- | --- |
 `
 
 const LOGIN = `
 Listeners where clients log in ([security](security.md)) have these too:
 
-| Key | API | Versions | Flexible since | Told | Rights |
+| Key | API | Versions | Flexible since | Told | RequiredAcls |
 | --- | --- | --- | --- | --- | --- |
 `
 
@@ -55,17 +55,17 @@ export function protocolPage(): string {
 }
 
 function rowsOf(apis: readonly Api[]): string {
-  const rows = apis.map(({ key, name, versions, advertised, flexibleSince, rights }) => {
+  const rows = apis.map(({ key, name, versions, advertised, flexibleSince, requiredAcls }) => {
     const told = range(advertised) === range(versions) ? '' : range(advertised)
-    return `| ${key} | ${name} | ${range(versions)} | ${flexibleSince ?? ''} | ${told} | ${wordsOf(rights)} |\n`
+    return `| ${key} | ${name} | ${range(versions)} | ${flexibleSince ?? ''} | ${told} | ${wordsOf(requiredAcls)} |\n`
   })
   return rows.join('')
 }
 
-function wordsOf(rights: Rights): string {
-  if (rights === 'anybody') return 'none'
-  if (rights === 'nodes') return 'for nodes alone'
-  const { whole = [], parts = [], within = [] } = rights
+function wordsOf(requiredAcls: RequiredAcls): string {
+  if (requiredAcls === 'anybody') return 'none'
+  if (requiredAcls === 'nodes') return 'for nodes alone'
+  const { whole = [], parts = [], within = [] } = requiredAcls
   const needs: readonly Pick<Need<never>, 'to' | 'on' | 'or'>[] = [
     ...whole,
     ...parts.flatMap((part) => part.needs),

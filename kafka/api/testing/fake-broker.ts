@@ -142,7 +142,7 @@ export async function ask<Q extends Struct, S extends Struct>(
     nowMs: () => 1_000,
     broker,
     apis: registry,
-    rights: ALLOW_ALL,
+    permissions: ALLOW_ALL,
     ...given,
   }
   const codec = api.requestCodec(version)

@@ -54,12 +54,12 @@ class FakePort implements AuthorizerPort {
 
 describe('kafka/server rights', () => {
   let fixture: Fixture
-  let rights: FakePort
+  let authorizer: FakePort
   let client: Client
 
   beforeEach(async () => {
-    rights = new FakePort()
-    fixture = new Fixture({}, undefined, { rights })
+    authorizer = new FakePort()
+    fixture = new Fixture({}, undefined, { authorizer })
     fixture.data.add('open', 1, topicId(OPEN))
     fixture.data.add('hidden', 1, topicId(HIDDEN))
     await fixture.start()
@@ -105,8 +105,8 @@ describe('kafka/server rights', () => {
 
   it('let a client write to the topics that it may, and tell of no other', () => {
     assert.deepEqual(produced(9), [29, 29, 29])
-    rights.grant('write', 'topic', 'open')
-    rights.grant('read', 'topic', 'hidden')
+    authorizer.grant('write', 'topic', 'open')
+    authorizer.grant('read', 'topic', 'hidden')
     assert.deepEqual(produced(9), [0, 29, 29])
     // As in Kafka, an unknown topic ID is reported without an authorization check.
     assert.deepEqual(produced(13), [0, 29, 100])
@@ -116,14 +116,14 @@ describe('kafka/server rights', () => {
 
   it('let a client read the topics that it may, and tell of no other', () => {
     assert.deepEqual(fetched(11), [29, 29, 29])
-    rights.grant('read', 'topic', 'open')
-    rights.grant('write', 'topic', 'hidden')
+    authorizer.grant('read', 'topic', 'open')
+    authorizer.grant('write', 'topic', 'hidden')
     assert.deepEqual(fetched(11), [0, 29, 29])
     assert.deepEqual(fetched(13), [0, 29, 100])
   })
 
   it('for a transactional id are asked where there are records of a transaction', () => {
-    rights.grant('write', 'topic', 'open')
+    authorizer.grant('write', 'topic', 'open')
     const record = { timestampMs: 1_700_000_000_000, key: null, value: Buffer.from('v') }
     const producer = { producerId: 7, producerEpoch: 1, baseSequence: 0, isTransactional: true }
     const records = encodeBatch([record], producer)
@@ -132,19 +132,19 @@ describe('kafka/server rights', () => {
   })
 
   it('are looked up once, and again when they have changed', () => {
-    rights.grant('write', 'topic', 'open')
+    authorizer.grant('write', 'topic', 'open')
     produced(9)
-    const { looks } = rights
+    const { looks } = authorizer
     for (let i = 0; i < 10; i++) assert.deepEqual(produced(9), [0, 29, 29])
-    assert.equal(rights.looks, looks)
-    rights.granted.clear()
-    rights.changes++
+    assert.equal(authorizer.looks, looks)
+    authorizer.granted.clear()
+    authorizer.changes++
     assert.deepEqual(produced(9), [29, 29, 29])
-    assert.ok(rights.looks > looks)
+    assert.ok(authorizer.looks > looks)
   })
 
   it('end a wait for records when they are taken away', () => {
-    rights.grant('read', 'topic', 'open')
+    authorizer.grant('read', 'topic', 'open')
     const waiting = {
       maxWaitMs: 1000,
       minBytes: 1,
@@ -156,8 +156,8 @@ describe('kafka/server rights', () => {
     }
     client.send(fetchApi, 11, { replicaId: -1, ...waiting })
     assert.equal(client.connection.answers().length, 0)
-    rights.granted.clear()
-    rights.changes++
+    authorizer.granted.clear()
+    authorizer.changes++
     const [partition] = fixture.data.topic('open')!.partitions
     partition!.store(batchOf(1))
     partition!.commit()
@@ -183,8 +183,8 @@ describe('kafka/server rights', () => {
   it('write a line for what an administrator changes', async () => {
     const results = [{ groupId: 'g', errorCode: 69 }]
     const groups = { deleteGroups: async () => ({ results }) }
-    const guarded = new Fixture({}, undefined, { rights, groups })
-    rights.grant('delete', 'group', 'g')
+    const guarded = new Fixture({}, undefined, { authorizer, groups })
+    authorizer.grant('delete', 'group', 'g')
     await guarded.start()
     guarded.client().send(deleteGroups as unknown as Api, 1, { groupsNames: ['g'] })
     await new Promise<void>((resolve) => setImmediate(resolve))
@@ -201,8 +201,8 @@ describe('kafka/server rights', () => {
 
   it('write a line for a change that timed out, and may have been made', async () => {
     const groups = { deleteGroups: () => Promise.reject(new Unavailable(7, 'no answer')) }
-    const guarded = new Fixture({}, undefined, { rights, groups })
-    rights.grant('delete', 'group', 'g')
+    const guarded = new Fixture({}, undefined, { authorizer, groups })
+    authorizer.grant('delete', 'group', 'g')
     await guarded.start()
     guarded.client().send(deleteGroups as unknown as Api, 1, { groupsNames: ['g'] })
     await new Promise<void>((resolve) => setImmediate(resolve))

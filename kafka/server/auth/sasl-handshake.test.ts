@@ -385,7 +385,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
       seen.length = 0
       const alice = { user: 'alice', errorCode: 0, errorMessage: null, credentialInfos: [] }
       const users = { describe: () => ({ errorCode: 0, errorMessage: null, results: [alice] }) }
-      fixture = new Fixture({}, undefined, { users, rights: { allows, epoch: () => 0 } })
+      fixture = new Fixture({}, undefined, { users, authorizer: { allows, epoch: () => 0 } })
       const nameOf = (shown: Buffer) => (KNOWN.includes(String(shown)) ? String(shown) : undefined)
       const certificates = { demand, nameOf }
       const security = { isEncrypted: true, mechanisms: [], certificates }

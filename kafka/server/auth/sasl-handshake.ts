@@ -24,7 +24,7 @@ import type { Infer, Struct } from '../../../wire/schema.ts'
 import { saslHandshake } from '../../api/17-sasl-handshake.ts'
 import { saslAuthenticate } from '../../api/36-sasl-authenticate.ts'
 import type { Api } from '../../api/define.ts'
-import { ANONYMOUS, NO_RIGHTS } from '../../client-permissions.ts'
+import { ANONYMOUS, DENY_ALL } from '../../client-permissions.ts'
 import { API_VERSIONS, encode, type Peer } from '../api-dispatch.ts'
 import { guessProtocol, KafkaConnection } from '../connection.ts'
 import type { ServerDeps } from '../deps.ts'
@@ -64,7 +64,7 @@ export class SaslConnection implements ConnectionHandler, Served, Peer {
   readonly listener: string
   readonly clientHost: string
   readonly principal = ANONYMOUS
-  readonly rights = NO_RIGHTS
+  readonly permissions = DENY_ALL
   readonly #options: LoginOptions
   readonly #deadline: Timer
   #throttle: Timer | undefined

@@ -44,7 +44,7 @@ export interface PlanLimits {
   /** An error code to return for every partition, or 0. */
   readonly refusal: number
   /** The consumer's permissions. */
-  readonly rights: ClientPermissions
+  readonly permissions: ClientPermissions
 }
 
 /**
@@ -105,12 +105,17 @@ export class FetchPlanner {
   entryAt(i: number, limits: PlanLimits): FetchEntry {
     assert(i < this.included.count)
     if (i < KEPT_ENTRIES) return this.#kept[i]!
-    this.lookAgain(this.included, i, limits, this.#spare)
+    this.scheduleRecheck(this.included, i, limits, this.#spare)
     return this.#spare
   }
 
   /** Fills `entry` with planned partition `i`, revalidated against the current state. */
-  lookAgain(included: IncludedEntries, i: number, limits: PlanLimits, entry: FetchEntry): void {
+  scheduleRecheck(
+    included: IncludedEntries,
+    i: number,
+    limits: PlanLimits,
+    entry: FetchEntry,
+  ): void {
     const wantedBytes = included.wantedBytesAt(i)
     included.entries.load(included.rowAt(i), entry)
     this.#lastKey = ''
@@ -186,10 +191,10 @@ export class FetchPlanner {
   }
 
   /** Resolves the partition. Returns an error code, including when it is not hosted here. */
-  #resolve(entry: FetchEntry, { usesTopicIds, rights }: PlanLimits): number {
+  #resolve(entry: FetchEntry, { usesTopicIds, permissions }: PlanLimits): number {
     const topic = this.#find(entry.topicKey, usesTopicIds)
     const name = usesTopicIds ? topic?.name : entry.topicKey
-    if (name !== undefined && !rights.check('read', 'topic', name)) {
+    if (name !== undefined && !permissions.check('read', 'topic', name)) {
       return TOPIC_AUTHORIZATION_FAILED
     }
     entry.topic = topic

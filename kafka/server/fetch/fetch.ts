@@ -17,7 +17,7 @@ import {
 } from '../../../wire/errors.ts'
 import { EMPTY_ARRAY, type Reader } from '../../../wire/reader.ts'
 import type { DataPort, DataWaiter, Isolation, PartitionPort } from '../../broker.ts'
-import { type ClientPermissions, NO_RIGHTS } from '../../client-permissions.ts'
+import { type ClientPermissions, DENY_ALL } from '../../client-permissions.ts'
 import type { DeadlineWheel } from '../deadlines.ts'
 import { LeaderHints } from '../leader-hints.ts'
 import type { BufferPool, MemoryWaiter } from '../memory.ts'
@@ -52,9 +52,9 @@ import type { SharedReads } from './shared-reads.ts'
 const KEPT_ENTRIES_MAX = 64
 
 /** The callbacks from a fetch ticket to its handler. */
-export interface FetchLooker {
+export interface FetchTicketListener {
   /** Schedules a delayed fetch for re-evaluation. */
-  lookAgain(ticket: FetchTicket): void
+  scheduleRecheck(ticket: FetchTicket): void
   onSuperseded(ticket: FetchTicket): void
   /** Called when the connection has closed. */
   onAbandoned(ticket: FetchTicket): void
@@ -66,7 +66,7 @@ export class FetchTicket
   extends Ticket
   implements DataWaiter, MemoryWaiter, SessionUser, PartitionSink
 {
-  readonly #handler: FetchLooker
+  readonly #handler: FetchTicketListener
   /** The request's entries when it has no session. */
   own = new FetchEntries()
   /** The partitions on which the fetch is waiting for data. */
@@ -78,7 +78,7 @@ export class FetchTicket
   usesTopicIds = false
   isolation: Isolation = 'uncommitted'
   rack = ''
-  rights = NO_RIGHTS
+  permissions = DENY_ALL
   refusal = 0
   maxBytes = 0
   minBytes = 0
@@ -98,7 +98,7 @@ export class FetchTicket
   /** The client's quota account, or undefined if no quotas are configured. */
   account: ClientAccount | undefined = undefined
 
-  constructor(handler: FetchLooker) {
+  constructor(handler: FetchTicketListener) {
     super()
     this.#handler = handler
   }
@@ -132,11 +132,11 @@ export class FetchTicket
   }
 
   onData(): void {
-    this.#handler.lookAgain(this)
+    this.#handler.scheduleRecheck(this)
   }
 
   onMemory(): void {
-    this.#handler.lookAgain(this)
+    this.#handler.scheduleRecheck(this)
   }
 
   override onDeadline(): void {
@@ -145,7 +145,7 @@ export class FetchTicket
 
   override hurry(): void {
     this.isDue = true
-    this.#handler.lookAgain(this)
+    this.#handler.scheduleRecheck(this)
   }
 
   override onRoom(): void {
@@ -180,7 +180,7 @@ const FREE_TICKETS_MAX = 1024
 const ENTRY_BYTES = 96
 
 export interface FetchOwner extends TicketOwner, PartedOwner {
-  readonly rights: ClientPermissions
+  readonly permissions: ClientPermissions
   accept(ticket: Ticket): void
   /** Mutes the connection for the throttle time. */
   throttle(waitMs: number): void
@@ -204,7 +204,7 @@ export interface FetchDeps {
   readonly fetchBytesMax: number
 }
 
-export class FetchHandler implements Flushable, FetchLooker {
+export class FetchHandler implements Flushable, FetchTicketListener {
   queued = false
   readonly #deps: FetchDeps
   readonly #request = new FetchRequest()
@@ -231,7 +231,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     ticket.receivedMs = hot.receivedMs
     ticket.requestBytes = hot.requestBytes
     ticket.heapBytes = request.partitionCount * ENTRY_BYTES
-    ticket.rights = owner.rights
+    ticket.permissions = owner.permissions
     ticket.isFull = false
     ticket.usesTopicIds = request.usesTopicIds
     ticket.isolation = request.isCommitted ? 'committed' : 'uncommitted'
@@ -308,7 +308,7 @@ export class FetchHandler implements Flushable, FetchLooker {
   }
 
   /** Schedules a delayed fetch for re-evaluation at the end of this event loop iteration. */
-  lookAgain(ticket: FetchTicket): void {
+  scheduleRecheck(ticket: FetchTicket): void {
     if (ticket.isListed || ticket.isDone || ticket.isReading) return
     ticket.isListed = true
     this.#listed.push(ticket)
@@ -362,7 +362,7 @@ export class FetchHandler implements Flushable, FetchLooker {
       maxBytes: ticket.maxBytes,
       isIncremental: ticket.isIncremental,
       refusal: ticket.refusal,
-      rights: ticket.rights,
+      permissions: ticket.permissions,
     }
     planner.plan(ticket.entries, limits)
     const isEnough = planner.recordBytes >= ticket.minBytes || planner.isUrgent
@@ -608,7 +608,7 @@ export class FetchHandler implements Flushable, FetchLooker {
     for (let i = 0; i < included.count && isWanted(); i++) {
       if (included.startsTopic(i)) encoder.beginTopic(included, i)
       // The plan may be out of date after the previous read.
-      this.#planner.lookAgain(included, i, limits, entry)
+      this.#planner.scheduleRecheck(included, i, limits, entry)
       const bytes = await encoder.partitionCold(frame, entry, isWanted)
       if (!isWanted()) break
       included.entries.remember(included.rowAt(i), entry)

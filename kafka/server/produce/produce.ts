@@ -55,7 +55,7 @@ const UUID_BYTES = 16
 const ERROR_MESSAGE_CHARACTERS_MAX = 1000
 
 export interface ProduceOwner extends TicketOwner {
-  readonly rights: ClientPermissions
+  readonly permissions: ClientPermissions
   accept(ticket: Ticket): void
   /** Closes the connection, which is the only way to report an error with acks=0. */
   closeAfterProduceError(): void
@@ -241,26 +241,26 @@ export class ProduceHandler {
     this.#deadlineMs = receivedMs + Math.max(0, timeoutMs)
     this.#refusal = 0
     if (acks < -1 || acks > 1) this.#refusal = INVALID_REQUIRED_ACKS
-    const denial = this.#hasTransactional ? this.#denialOfId(owner.rights, reader.buffer) : 0
+    const denial = this.#hasTransactional ? this.#denialOfId(owner.permissions, reader.buffer) : 0
 
     const topics = isFlexible ? reader.compactLength() : reader.int32()
     writer.length(topics, isFlexible)
     for (let t = 0; t < topics; t++) {
       this.#denial = denial
-      this.#topic(owner.rights, reader)
+      this.#topic(owner.permissions, reader)
     }
     writer.int32(throttleMs)
     if (this.#version >= LEADER_HINTS_SINCE) this.#hints.writeEndpoints(writer, owner.listener)
     else if (isFlexible) writer.int8(0)
   }
 
-  #denialOfId(rights: ClientPermissions, buffer: Buffer): number {
+  #denialOfId(permissions: ClientPermissions, buffer: Buffer): number {
     const id = buffer.toString('utf8', this.#idStart, this.#idEnd)
-    const isAllowed = rights.check('write', 'transactionalId', id)
+    const isAllowed = permissions.check('write', 'transactionalId', id)
     return isAllowed ? 0 : TRANSACTIONAL_ID_AUTHORIZATION_FAILED
   }
 
-  #topic(rights: ClientPermissions, reader: Reader): void {
+  #topic(permissions: ClientPermissions, reader: Reader): void {
     const isFlexible = this.#isFlexible
     const writer = this.#writer
     const { buffer } = reader
@@ -277,7 +277,7 @@ export class ProduceHandler {
       name = this.#names.get(buffer, at, at + length)
       topic = this.#data.topic(name)
     }
-    if (this.#denial === 0 && name !== undefined && !rights.check('write', 'topic', name)) {
+    if (this.#denial === 0 && name !== undefined && !permissions.check('write', 'topic', name)) {
       this.#denial = TOPIC_AUTHORIZATION_FAILED
     }
     writer.bytes(buffer, before, reader.position)

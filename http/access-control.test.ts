@@ -7,9 +7,9 @@ import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
 import { OPERATIONS, RESOURCES } from '../security/acls.ts'
 import { credentialOf, type ScramCredential, saltPassword } from '../security/scram.ts'
 import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
-import { Doorman } from './doorman.ts'
+import { HttpAccessControl } from './access-control.ts'
 
-describe('http/doorman', () => {
+describe('http/access-control', () => {
   const scheduler = new Scheduler()
   const clock = new SimClock(scheduler)
   const logger = new SimLogger()
@@ -24,7 +24,7 @@ describe('http/doorman', () => {
       throw new TokenRefused('its token is not accepted')
     },
   } as unknown as TokenVerifier
-  const rights = {
+  const authorizer = {
     allows: ({ principal, host }, operation, resource) =>
       principal === 'User:alice' &&
       host === '::1' &&
@@ -32,16 +32,18 @@ describe('http/doorman', () => {
       resource === RESOURCES.cluster,
   } as Pick<AuthorizerPort, 'allows'> as AuthorizerPort
 
-  const doorman = new Doorman({
-    ...{ clock, logger, users, rights, tokens, randomBytes },
+  const accessControl = new HttpAccessControl({
+    ...{ clock, logger, users, authorizer, tokens, randomBytes },
     failedLoginDelayMs: 100,
   })
   const basic = (text: string) => `Basic ${Buffer.from(text).toString('base64')}`
   async function knock(authorization: string | undefined, fetchSite?: string) {
     let answer: unknown = 'waits'
-    const asked = doorman.refusalOf({ authorization, fetchSite, address: '::1' }).then((found) => {
-      answer = found
-    })
+    const asked = accessControl
+      .denialOf({ authorization, fetchSite, address: '::1' })
+      .then((found) => {
+        answer = found
+      })
     while (answer === 'waits') {
       await new Promise(setImmediate)
       await scheduler.runFor(10)

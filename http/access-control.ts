@@ -13,19 +13,19 @@ import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../security/acls.ts'
 import { PasswordChecks, PlainExchange } from '../security/plain.ts'
 import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
 
-export interface PeerAdmissionDeps {
+export interface HttpAccessControlDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly users: UsersPort
   /** Undefined if authorization is disabled, so that every authenticated user has access. */
-  readonly rights: AuthorizerPort | undefined
+  readonly authorizer: AuthorizerPort | undefined
   readonly tokens: TokenVerifier | undefined
   /** Delay before responding to a failed authentication. */
   readonly failedLoginDelayMs: number
   randomBytes(count: number): Buffer
 }
 
-export interface Visitor {
+export interface HttpCaller {
   /** The Authorization and Sec-Fetch-Site headers. */
   readonly authorization: string | undefined
   readonly fetchSite: string | undefined
@@ -33,24 +33,24 @@ export interface Visitor {
 }
 
 /** The reason why access is denied. */
-export type HttpRefusal = 'unknown' | 'forbidden' | 'cross-site'
+export type HttpDenial = 'unknown' | 'forbidden' | 'cross-site'
 
 const FOREIGN: readonly (string | undefined)[] = ['cross-site', 'same-site']
 
-export class Doorman {
-  readonly #deps: PeerAdmissionDeps
+export class HttpAccessControl {
+  readonly #deps: HttpAccessControlDeps
   readonly #audit: Audit
   readonly #checks = new PasswordChecks()
 
-  constructor(deps: PeerAdmissionDeps) {
+  constructor(deps: HttpAccessControlDeps) {
     this.#deps = deps
     this.#audit = new Audit(deps.clock, deps.logger)
   }
 
   /** Returns undefined if access is allowed. */
-  async refusalOf(visitor: Visitor): Promise<HttpRefusal | undefined> {
-    const { authorization, address: host } = visitor
-    if (FOREIGN.includes(visitor.fetchSite)) return 'cross-site'
+  async denialOf(caller: HttpCaller): Promise<HttpDenial | undefined> {
+    const { authorization, address: host } = caller
+    if (FOREIGN.includes(caller.fetchSite)) return 'cross-site'
     if (authorization === undefined) return 'unknown'
     const user = await this.#userOf(authorization, host)
     if (user === undefined) {
@@ -58,9 +58,14 @@ export class Doorman {
       return 'unknown'
     }
     const subject = { principal: `User:${user}`, host }
-    const { rights } = this.#deps
-    const mayLook = rights?.allows(subject, OPERATIONS.describe, RESOURCES.cluster, CLUSTER_NAME)
-    if (mayLook !== false) return undefined
+    const { authorizer } = this.#deps
+    const isAllowed = authorizer?.allows(
+      subject,
+      OPERATIONS.describe,
+      RESOURCES.cluster,
+      CLUSTER_NAME,
+    )
+    if (isAllowed !== false) return undefined
     this.#audit.refused(subject, { to: 'describe', on: 'cluster', name: CLUSTER_NAME })
     return 'forbidden'
   }
