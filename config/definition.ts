@@ -2,7 +2,14 @@
  * The definition of a setting, which drives parsing, validation, DescribeConfigs, dynamic changes
  * and the documentation.
  */
-import type { Validator } from './validators.ts'
+
+export interface Validator {
+  describe(): string
+  /** `value` is already parsed into a number, boolean, string or list. */
+  check(name: string, value: ParsedValue | null): string | undefined
+}
+
+export type ParsedValue = string | number | bigint | boolean | readonly string[]
 
 export type SettingType =
   | 'BOOLEAN'

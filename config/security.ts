@@ -7,7 +7,16 @@ import type { AuthorizerOptions } from '../security/authorizer.ts'
 import { isMechanism, MECHANISMS } from '../security/mechanisms.ts'
 import { principalRules } from '../security/principal-rules.ts'
 import { faultOfUrl } from '../security/tokens.ts'
-import type { Settings } from './settings.ts'
+
+/** The getters of `Settings` that these checks use. */
+interface SettingValues {
+  readonly statics: ReadonlyMap<string, string>
+  isSet(name: string): boolean
+  text(name: string): string
+  optionalText(name: string): string | null
+  boolean(name: string): boolean
+  list(name: string): readonly string[]
+}
 
 const OF_ONE_LISTENER = /^listener\.name\.[^.]+\.(?=(ssl|sasl|connections\.max\.reauth)\.)/
 
@@ -29,7 +38,7 @@ export const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthoriz
 
 /** Returns the authorizer options, or undefined if authorization is disabled. Throws UserError. */
 export function authorizerOptionsOf(
-  settings: Pick<Settings, 'text' | 'boolean' | 'isSet'>,
+  settings: Pick<SettingValues, 'text' | 'boolean' | 'isSet'>,
 ): AuthorizerOptions | undefined {
   const name = settings.text('authorizer.class.name').trim()
   if (name === '') {
@@ -58,7 +67,7 @@ export function authorizerOptionsOf(
 
 /** Validates security settings for the client listeners' `protocols`. Throws UserError. */
 export function checkSecurity(
-  settings: Pick<Settings, 'text' | 'optionalText' | 'list' | 'statics'>,
+  settings: Pick<SettingValues, 'text' | 'optionalText' | 'list' | 'statics'>,
   protocols: ReadonlySet<string | undefined>,
 ): void {
   const used = [...protocols].filter((protocol) => protocol !== undefined)
@@ -72,7 +81,7 @@ export function checkSecurity(
   if (used.some((protocol) => protocol.startsWith('SASL_'))) checkLogin(settings)
 }
 
-function checkTls(settings: Pick<Settings, 'text' | 'list'>, used: readonly string[]): void {
+function checkTls(settings: Pick<SettingValues, 'text' | 'list'>, used: readonly string[]): void {
   principalRules(settings.text('ssl.principal.mapping.rules'))
   const asks = settings.text('ssl.client.auth')
   if (asks !== 'none' && !used.includes('SSL')) {
@@ -93,7 +102,7 @@ function checkTls(settings: Pick<Settings, 'text' | 'list'>, used: readonly stri
   throw new UserError('ssl.enabled.protocols has to be TLSv1.3, TLSv1.2, or both with a comma')
 }
 
-function checkLogin(settings: Pick<Settings, 'list' | 'optionalText'>): void {
+function checkLogin(settings: Pick<SettingValues, 'list' | 'optionalText'>): void {
   const names = settings.list('sasl.enabled.mechanisms')
   const odd = names.find((name) => !isMechanism(name))
   if (odd !== undefined || names.length === 0) {
@@ -106,7 +115,7 @@ function checkLogin(settings: Pick<Settings, 'list' | 'optionalText'>): void {
 }
 
 /** Requires an issuer and an audience, or tokens issued for other services would be accepted. */
-function checkTokens(settings: Pick<Settings, 'list' | 'optionalText'>): void {
+function checkTokens(settings: Pick<SettingValues, 'list' | 'optionalText'>): void {
   const issuer = settings.optionalText('sasl.oauthbearer.expected.issuer')
   if (issuer === null || settings.list('sasl.oauthbearer.expected.audience').length === 0) {
     const name = issuer === null ? 'issuer' : 'audience'

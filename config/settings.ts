@@ -10,7 +10,7 @@ import { UserError } from '../base/errors.ts'
 import type { CertificateDemand } from '../base/network.ts'
 import { isMechanism, type Mechanism } from '../security/mechanisms.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
-import type { Setting } from './definition.ts'
+import type { ParsedValue, Setting } from './definition.ts'
 import {
   type ListenerAddress,
   parseListeners,
@@ -19,7 +19,7 @@ import {
   type VoterAddress,
 } from './listeners.ts'
 import { authorizerOptionsOf, checkSecurity } from './security.ts'
-import { type ParsedValue, parseValue } from './validators.ts'
+import { parseValue } from './validators.ts'
 
 type Overrides = ReadonlyMap<string, string>
 

@@ -1,8 +1,9 @@
 /**
  * The topic setting that lists corrupt offset ranges to skip when no replica has an intact copy.
  */
+
 import type { CorruptRange } from '../log/segment/stretches.ts'
-import type { Validator } from './validators.ts'
+import type { Validator } from './definition.ts'
 
 export const SKIP_RANGES = 'corrupt.skip.ranges'
 
@@ -29,9 +30,9 @@ export function rangesByPartition(texts: readonly string[]): Map<number, Corrupt
 export const skipRanges: Validator = {
   describe: () => '[partition]:[firstOffset]-[lastOffset],...',
   check(name, value) {
-    if (!Array.isArray(value)) return `${name} needs a value.`
+    if (!Array.isArray(value)) return `${name} must not be null.`
     const invalid = value.find((text: string) => parseSkipRange(text) === undefined)
     if (invalid === undefined) return undefined
-    return `${name} is a list of PARTITION:FIRST-LAST such as 0:240-259, not '${invalid}'.`
+    return `${name} must be a list of PARTITION:FIRST-LAST, such as 0:240-259, not '${invalid}'.`
   },
 }

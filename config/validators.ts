@@ -4,15 +4,7 @@
  * appears in the documentation.
  */
 import { normalAddress } from '../security/quotas.ts'
-import type { SettingType } from './definition.ts'
-
-export interface Validator {
-  describe(): string
-  /** `value` is already parsed into a number, boolean, string or list. */
-  check(name: string, value: ParsedValue | null): string | undefined
-}
-
-export type ParsedValue = string | number | bigint | boolean | readonly string[]
+import type { ParsedValue, SettingType, Validator } from './definition.ts'
 
 const invalid = (name: string, value: unknown, reason: string) =>
   `${name} can not be ${String(value)}: ${reason}`

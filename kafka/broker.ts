@@ -16,6 +16,9 @@ import type {
   TransactionsPort,
   UsersPort,
 } from './control.ts'
+import type { NodeEndpoint } from './node-endpoint.ts'
+
+export type { NodeEndpoint }
 
 /** Waits for an append to be replicated. One object may wait in several slots. */
 export interface AckWaiter {
@@ -173,13 +176,6 @@ export interface DataPort {
   leader(topic: TopicPort, index: number): LeaderHint
   /** Returns a node's endpoint on the given listener. */
   endpoint(nodeId: number, listener: string): NodeEndpoint | undefined
-}
-
-export interface NodeEndpoint {
-  readonly nodeId: number
-  readonly host: string
-  readonly port: number
-  readonly rack: string | null
 }
 
 /** The full interface for handlers: the data plane above and the control plane (control.ts). */

@@ -11,7 +11,19 @@ import {
 } from '../security/acls.ts'
 import type { Subject } from '../security/authorizer.ts'
 import type { AdminChange, Audit } from './audit.ts'
-import type { AuthorizerPort } from './control.ts'
+
+/** The part of the authorizer that permission checks use. */
+export interface AclChecks {
+  /** Changes whenever the ACLs do, which invalidates cached results. */
+  epoch(): number
+  /** `operation` and `resourceType` are Kafka's ACL codes. */
+  allows(subject: Subject, operation: number, resourceType: number, name: string): boolean
+  /** Whether the operation is allowed on at least one resource of the type. */
+  allowsAny(subject: Subject, operation: number, resourceType: number): boolean
+  /** Returns the name of the topic with this ID. */
+  topicOf(id: string): string | undefined
+  hasTopic(name: string): boolean
+}
 
 export interface ClientPermissions {
   readonly topicOf: (id: string) => string | undefined
@@ -55,7 +67,7 @@ const KNOWN_MAX = 10_000
 export class CheckedAcls implements ClientPermissions {
   readonly topicOf: (id: string) => string | undefined
   readonly hasTopic: (name: string) => boolean
-  readonly #port: AuthorizerPort
+  readonly #port: AclChecks
   readonly #audit: Audit
   readonly #subject: Subject
   /** Cached authorization results by topic. */
@@ -63,7 +75,7 @@ export class CheckedAcls implements ClientPermissions {
   #writes: Map<string, boolean> | undefined
   #epoch = -1
 
-  constructor(port: AuthorizerPort, audit: Audit, subject: Subject) {
+  constructor(port: AclChecks, audit: Audit, subject: Subject) {
     this.#port = port
     this.#audit = audit
     this.#subject = subject

@@ -6,58 +6,83 @@
  *
  * Methods that need the controller reject with Unavailable if it does not respond.
  */
-import type { Subject } from '../security/authorizer.ts'
 import type { ScramMechanism } from '../security/mechanisms.ts'
 import type { ScramCredential } from '../security/scram.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
-import type { OffsetCommitRequest, OffsetCommitResponse } from './api/08-offset-commit.ts'
-import type { OffsetFetchRequest, OffsetFetchResponse } from './api/09-offset-fetch.ts'
-import type { FindCoordinatorRequest, FindCoordinatorResponse } from './api/10-find-coordinator.ts'
-import type { JoinGroupRequest, JoinGroupResponse } from './api/11-join-group.ts'
-import type { HeartbeatRequest, HeartbeatResponse } from './api/12-heartbeat.ts'
-import type { LeaveGroupRequest, LeaveGroupResponse } from './api/13-leave-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from './api/14-sync-group.ts'
-import type { DescribeGroupsRequest, DescribeGroupsResponse } from './api/15-describe-groups.ts'
-import type { ListGroupsRequest, ListGroupsResponse } from './api/16-list-groups.ts'
-import type { DeleteRecordsRequest, DeleteRecordsResponse } from './api/21-delete-records.ts'
-import type { InitProducerIdRequest, InitProducerIdResponse } from './api/22-init-producer-id.ts'
-import type { AddedTransaction } from './api/24-add-partitions-to-txn.ts'
-import type { AddOffsetsToTxnRequest } from './api/25-add-offsets-to-txn.ts'
-import type { EndTxnRequest, EndTxnResponse } from './api/26-end-txn.ts'
-import type { WriteTxnMarkersRequest, WriteTxnMarkersResponse } from './api/27-write-txn-markers.ts'
-import type { TxnOffsetCommitRequest, TxnOffsetCommitResponse } from './api/28-txn-offset-commit.ts'
-import type { DescribeAclsRequest, DescribeAclsResponse } from './api/29-describe-acls.ts'
-import type { DescribeConfigsRequest, DescribeConfigsResponse } from './api/32-describe-configs.ts'
-import type { DescribeLogDirsRequest, DescribeLogDirsResponse } from './api/35-describe-log-dirs.ts'
-import type { DescribedToken } from './api/41-describe-delegation-token.ts'
-import type { DeleteGroupsRequest, DeleteGroupsResponse } from './api/42-delete-groups.ts'
-import type { OffsetDeleteRequest, OffsetDeleteResponse } from './api/47-offset-delete.ts'
+import type { OffsetCommitRequest, OffsetCommitResponse } from './api/messages/08-offset-commit.ts'
+import type { OffsetFetchRequest, OffsetFetchResponse } from './api/messages/09-offset-fetch.ts'
+import type {
+  FindCoordinatorRequest,
+  FindCoordinatorResponse,
+} from './api/messages/10-find-coordinator.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from './api/messages/11-join-group.ts'
+import type { HeartbeatRequest, HeartbeatResponse } from './api/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest, LeaveGroupResponse } from './api/messages/13-leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from './api/messages/14-sync-group.ts'
+import type {
+  DescribeGroupsRequest,
+  DescribeGroupsResponse,
+} from './api/messages/15-describe-groups.ts'
+import type { ListGroupsRequest, ListGroupsResponse } from './api/messages/16-list-groups.ts'
+import type {
+  DeleteRecordsRequest,
+  DeleteRecordsResponse,
+} from './api/messages/21-delete-records.ts'
+import type {
+  InitProducerIdRequest,
+  InitProducerIdResponse,
+} from './api/messages/22-init-producer-id.ts'
+import type { AddedTransaction } from './api/messages/24-add-partitions-to-txn.ts'
+import type { AddOffsetsToTxnRequest } from './api/messages/25-add-offsets-to-txn.ts'
+import type { EndTxnRequest, EndTxnResponse } from './api/messages/26-end-txn.ts'
+import type {
+  WriteTxnMarkersRequest,
+  WriteTxnMarkersResponse,
+} from './api/messages/27-write-txn-markers.ts'
+import type {
+  TxnOffsetCommitRequest,
+  TxnOffsetCommitResponse,
+} from './api/messages/28-txn-offset-commit.ts'
+import type { DescribeAclsRequest, DescribeAclsResponse } from './api/messages/29-describe-acls.ts'
+import type {
+  DescribeConfigsRequest,
+  DescribeConfigsResponse,
+} from './api/messages/32-describe-configs.ts'
+import type {
+  DescribeLogDirsRequest,
+  DescribeLogDirsResponse,
+} from './api/messages/35-describe-log-dirs.ts'
+import type { DescribedToken } from './api/messages/41-describe-delegation-token.ts'
+import type { DeleteGroupsRequest, DeleteGroupsResponse } from './api/messages/42-delete-groups.ts'
+import type { OffsetDeleteRequest, OffsetDeleteResponse } from './api/messages/47-offset-delete.ts'
 import type {
   DescribeQuotasRequest,
   DescribeQuotasResponse,
-} from './api/48-describe-client-quotas.ts'
+} from './api/messages/48-describe-client-quotas.ts'
 import type {
   DescribeUsersRequest,
   DescribeUsersResponse,
-} from './api/50-describe-user-scram-credentials.ts'
+} from './api/messages/50-describe-user-scram-credentials.ts'
 import type {
   DescribeProducersRequest,
   DescribeProducersResponse,
-} from './api/61-describe-producers.ts'
+} from './api/messages/61-describe-producers.ts'
 import type {
   DescribeTransactionsRequest,
   DescribeTransactionsResponse,
-} from './api/65-describe-transactions.ts'
+} from './api/messages/65-describe-transactions.ts'
 import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
-} from './api/66-list-transactions.ts'
+} from './api/messages/66-list-transactions.ts'
 import type {
   ListConfigResourcesRequest,
   ListConfigResourcesResponse,
-} from './api/74-list-config-resources.ts'
-import type { Api, RequestContext } from './api/define.ts'
-import type { NodeEndpoint } from './broker.ts'
+} from './api/messages/74-list-config-resources.ts'
+import type { RequestContext } from './api/request-context.ts'
+import type { ApiSpec } from './api/spec.ts'
+import type { AclChecks } from './client-permissions.ts'
+import type { NodeEndpoint } from './node-endpoint.ts'
 
 /** Feature levels, as reported by ApiVersions. */
 export interface Features {
@@ -120,11 +145,11 @@ export type Caller = Pick<
 /** The single entry point to the active controller, on whichever node it runs. */
 export interface ControllerPort {
   /**
-   * Sends a request of a controller API (listed in `metadata/controller/controller.ts`) in its latest version.
-   * Without `caller`, the node makes the request on its own behalf.
+   * Sends a request of a controller API (listed in `metadata/controller/controller.ts`) in its
+   * latest version. Without `caller`, the node makes the request on its own behalf.
    */
   ask<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSpec<Q, S>,
     request: Infer<Q>,
     caller?: Caller,
   ): Promise<Written<S>>
@@ -282,16 +307,7 @@ export interface QuotasPort {
 }
 
 /** Authorization, based on the ACLs in this node's metadata and on its settings. */
-export interface AuthorizerPort {
-  /** Changes whenever the ACLs do, which invalidates cached results. */
-  epoch(): number
-  /** `operation` and `resourceType` are Kafka's ACL codes. */
-  allows(subject: Subject, operation: number, resourceType: number, name: string): boolean
-  /** Whether the operation is allowed on at least one resource of the type. */
-  allowsAny(subject: Subject, operation: number, resourceType: number): boolean
-  /** Returns the name of the topic with this ID. */
-  topicOf(id: string): string | undefined
-  hasTopic(name: string): boolean
+export interface AuthorizerPort extends AclChecks {
   describe(request: DescribeAclsRequest): DescribeAclsResponse
 }
 

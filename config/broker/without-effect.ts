@@ -3,6 +3,7 @@
  * name, type, default (`-` for none), importance, update mode and valid values.
  */
 import { assert } from '../../base/assert.ts'
+import type { Validator } from '../definition.ts'
 import {
   defineAs,
   type Importance,
@@ -18,7 +19,6 @@ import {
   nonEmptyText,
   oneOf,
   oneOfAnyCase,
-  type Validator,
 } from '../validators.ts'
 
 const TABLE = `

@@ -8,55 +8,18 @@ import {
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
-import {
-  array,
-  type Infer,
-  int16,
-  int32,
-  int64,
-  nullableString,
-  string,
-  struct,
-  uuid,
-  type Written,
-  ZERO_UUID,
-} from '../../wire/schema.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
+import {
+  type OffsetCommitRequest,
+  type OffsetCommitResponse,
+  request,
+  response,
+} from './messages/08-offset-commit.ts'
 import { topicName } from './required-acls.ts'
 
-const request = struct({
-  groupId: string(),
-  generationIdOrMemberEpoch: int32({ default: -1, ignorable: true }),
-  memberId: string({ ignorable: true }),
-  groupInstanceId: nullableString({ since: 7, default: null }),
-  retentionTimeMs: int64({ until: 4, default: -1, ignorable: true, saturates: true }),
-  topics: array({
-    name: string({ until: 9, ignorable: true }),
-    topicId: uuid({ since: 10, ignorable: true }),
-    partitions: array({
-      partitionIndex: int32(),
-      committedOffset: int64({ saturates: true }),
-      committedLeaderEpoch: int32({ since: 6, default: -1, ignorable: true }),
-      committedMetadata: nullableString(),
-    }),
-  }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ since: 3, default: 0, ignorable: true }),
-  topics: array({
-    name: string({ until: 9, ignorable: true }),
-    topicId: uuid({ since: 10, ignorable: true }),
-    partitions: array({
-      partitionIndex: int32(),
-      errorCode: int16(),
-    }),
-  }),
-})
-
-export type OffsetCommitRequest = Infer<typeof request>
-export type OffsetCommitResponse = Written<typeof response>
+export type * from './messages/08-offset-commit.ts'
 
 export const offsetCommit = defineApi({
   key: 8,

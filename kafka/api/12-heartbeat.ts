@@ -1,30 +1,9 @@
 // Heartbeat, v0-4
 // v3 static members (KIP-345); v4 flexible
-import {
-  type Infer,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/12-heartbeat.ts'
 
-const request = struct({
-  groupId: string(),
-  generationId: int32(),
-  memberId: string(),
-  groupInstanceId: nullableString({ since: 3, default: null }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ since: 1, default: 0, ignorable: true }),
-  errorCode: int16(),
-})
-
-export type HeartbeatRequest = Infer<typeof request>
-export type HeartbeatResponse = Written<typeof response>
+export type * from './messages/12-heartbeat.ts'
 
 export const heartbeat = defineApi({
   key: 12,

@@ -6,33 +6,10 @@ import {
   COORDINATOR_NOT_AVAILABLE,
   INVALID_REQUEST,
 } from '../../wire/errors.ts'
-import {
-  type Infer,
-  int16,
-  int32,
-  int64,
-  nullableString,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { type InitProducerIdResponse, request, response } from './messages/22-init-producer-id.ts'
 
-const request = struct({
-  transactionalId: nullableString(),
-  transactionTimeoutMs: int32(),
-  producerId: int64({ since: 3, default: -1 }),
-  producerEpoch: int16({ since: 3, default: -1 }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0, ignorable: true }),
-  errorCode: int16(),
-  producerId: int64({ default: -1 }),
-  producerEpoch: int16(),
-})
-
-export type InitProducerIdRequest = Infer<typeof request>
-export type InitProducerIdResponse = Written<typeof response>
+export type * from './messages/22-init-producer-id.ts'
 
 export const initProducerId = defineApi({
   key: 22,

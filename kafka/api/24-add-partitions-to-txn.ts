@@ -9,48 +9,17 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
-import { array, bool, type Infer, int16, int32, int64, string, struct } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
+import {
+  type AddedTransaction,
+  type AddPartitionsToTxnRequest,
+  request,
+  response,
+} from './messages/24-add-partitions-to-txn.ts'
 import { isInternalTopic } from './topic-names.ts'
 
-const partitionResults = {
-  name: string(),
-  resultsByPartition: array({
-    partitionIndex: int32(),
-    partitionErrorCode: int16(),
-  }),
-}
-
-const request = struct({
-  transactions: array(
-    {
-      transactionalId: string(),
-      producerId: int64(),
-      producerEpoch: int16(),
-      verifyOnly: bool(),
-      topics: array({ name: string(), partitions: array(int32()) }),
-    },
-    { since: 4 },
-  ),
-  v3AndBelowTransactionalId: string({ until: 3 }),
-  v3AndBelowProducerId: int64({ until: 3 }),
-  v3AndBelowProducerEpoch: int16({ until: 3 }),
-  v3AndBelowTopics: array({ name: string(), partitions: array(int32()) }, { until: 3 }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16({ since: 4, ignorable: true }),
-  resultsByTransaction: array(
-    { transactionalId: string(), topicResults: array(partitionResults) },
-    { since: 4 },
-  ),
-  resultsByTopicV3AndBelow: array(partitionResults, { until: 3 }),
-})
-
-export type AddPartitionsToTxnRequest = Infer<typeof request>
-export type AddedTransaction = AddPartitionsToTxnRequest['transactions'][number]
+export type * from './messages/24-add-partitions-to-txn.ts'
 
 export const addPartitionsToTxn = defineApi({
   key: 24,

@@ -1,22 +1,10 @@
 // AddOffsetsToTxn, v0-4
 // v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE
 import { COORDINATOR_NOT_AVAILABLE } from '../../wire/errors.ts'
-import { type Infer, int16, int32, int64, string, struct } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/25-add-offsets-to-txn.ts'
 
-const request = struct({
-  transactionalId: string(),
-  producerId: int64(),
-  producerEpoch: int16(),
-  groupId: string(),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-})
-
-export type AddOffsetsToTxnRequest = Infer<typeof request>
+export type * from './messages/25-add-offsets-to-txn.ts'
 
 export const addOffsetsToTxn = defineApi({
   key: 25,

@@ -1,34 +1,10 @@
 // EndTxn, v0-5
 // v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE; v5 epoch bump on every commit or abort
 // (KIP-890)
-import {
-  bool,
-  type Infer,
-  int16,
-  int32,
-  int64,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/26-end-txn.ts'
 
-const request = struct({
-  transactionalId: string(),
-  producerId: int64(),
-  producerEpoch: int16(),
-  committed: bool(),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  producerId: int64({ since: 5, default: -1, ignorable: true }),
-  producerEpoch: int16({ since: 5, default: -1, ignorable: true }),
-})
-
-export type EndTxnRequest = Infer<typeof request>
-export type EndTxnResponse = Written<typeof response>
+export type * from './messages/26-end-txn.ts'
 
 export const endTxn = defineApi({
   key: 26,

@@ -8,43 +8,15 @@ import {
   NOT_COORDINATOR,
   NOT_LEADER_OR_FOLLOWER,
 } from '../../wire/errors.ts'
-import {
-  array,
-  bool,
-  type Infer,
-  int8,
-  int16,
-  int32,
-  int64,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import {
+  request,
+  response,
+  type WriteTxnMarkersRequest,
+  type WriteTxnMarkersResponse,
+} from './messages/27-write-txn-markers.ts'
 
-const request = struct({
-  markers: array({
-    producerId: int64(),
-    producerEpoch: int16(),
-    transactionResult: bool(),
-    topics: array({ name: string(), partitionIndexes: array(int32()) }),
-    coordinatorEpoch: int32(),
-    transactionVersion: int8({ since: 2, ignorable: true }),
-  }),
-})
-
-const response = struct({
-  markers: array({
-    producerId: int64(),
-    topics: array({
-      name: string(),
-      partitions: array({ partitionIndex: int32(), errorCode: int16() }),
-    }),
-  }),
-})
-
-export type WriteTxnMarkersRequest = Infer<typeof request>
-export type WriteTxnMarkersResponse = Written<typeof response>
+export type * from './messages/27-write-txn-markers.ts'
 
 export const writeTxnMarkers = defineApi({
   key: 27,

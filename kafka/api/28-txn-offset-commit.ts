@@ -2,50 +2,12 @@
 // v2 leader epoch; v3 flexible, group member (KIP-447); v4 TRANSACTION_ABORTABLE; v5 implicitly
 // adds the group to the transaction (KIP-890)
 import { INVALID_GROUP_ID } from '../../wire/errors.ts'
-import {
-  array,
-  type Infer,
-  int16,
-  int32,
-  int64,
-  nullableString,
-  string,
-  struct,
-  type Written,
-  ZERO_UUID,
-} from '../../wire/schema.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
 import { answer, screen } from './08-offset-commit.ts'
 import { defineApi } from './define.ts'
+import { request, response, type TxnOffsetCommitRequest } from './messages/28-txn-offset-commit.ts'
 
-const request = struct({
-  transactionalId: string(),
-  groupId: string(),
-  producerId: int64(),
-  producerEpoch: int16(),
-  generationId: int32({ since: 3, default: -1 }),
-  memberId: string({ since: 3 }),
-  groupInstanceId: nullableString({ since: 3, default: null }),
-  topics: array({
-    name: string(),
-    partitions: array({
-      partitionIndex: int32(),
-      committedOffset: int64({ saturates: true }),
-      committedLeaderEpoch: int32({ since: 2, default: -1, ignorable: true }),
-      committedMetadata: nullableString(),
-    }),
-  }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  topics: array({
-    name: string(),
-    partitions: array({ partitionIndex: int32(), errorCode: int16() }),
-  }),
-})
-
-export type TxnOffsetCommitRequest = Infer<typeof request>
-export type TxnOffsetCommitResponse = Written<typeof response>
+export type * from './messages/28-txn-offset-commit.ts'
 
 export const txnOffsetCommit = defineApi({
   key: 28,

@@ -1,48 +1,10 @@
 // DescribeAcls, v1-3
 // v1 resource patterns (KIP-290); v2 flexible; v3 user resources (KIP-373)
 import { SECURITY_DISABLED } from '../../wire/errors.ts'
-import {
-  array,
-  type Infer,
-  int8,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/29-describe-acls.ts'
 
-const request = struct({
-  resourceTypeFilter: int8(),
-  resourceNameFilter: nullableString(),
-  patternTypeFilter: int8({ default: 3 }),
-  principalFilter: nullableString(),
-  hostFilter: nullableString(),
-  operation: int8(),
-  permissionType: int8(),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  errorMessage: nullableString(),
-  resources: array({
-    resourceType: int8(),
-    resourceName: string(),
-    patternType: int8({ default: 3 }),
-    acls: array({
-      principal: string(),
-      host: string(),
-      operation: int8(),
-      permissionType: int8(),
-    }),
-  }),
-})
-
-export type DescribeAclsRequest = Infer<typeof request>
-export type DescribeAclsResponse = Written<typeof response>
+export type * from './messages/29-describe-acls.ts'
 
 export const describeAcls = defineApi({
   key: 29,

@@ -1,37 +1,10 @@
 // DescribeDelegationToken, v1-3
 // v2 flexible; v3 token requester (KIP-373)
 import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, NONE } from '../../wire/errors.ts'
-import {
-  array,
-  bytes,
-  int16,
-  int32,
-  int64,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/41-describe-delegation-token.ts'
 
-const principal = { principalType: string(), principalName: string() }
-const request = struct({ owners: array(principal, { nullable: true }) })
-const response = struct({
-  errorCode: int16(),
-  tokens: array({
-    ...principal,
-    tokenRequesterPrincipalType: string({ since: 3 }),
-    tokenRequesterPrincipalName: string({ since: 3 }),
-    issueTimestamp: int64(),
-    expiryTimestamp: int64(),
-    maxTimestamp: int64(),
-    tokenId: string(),
-    hmac: bytes(),
-    renewers: array(principal),
-  }),
-  throttleTimeMs: int32({ default: 0 }),
-})
-
-export type DescribedToken = Written<typeof response>['tokens'][number]
+export type * from './messages/41-describe-delegation-token.ts'
 
 export const describeDelegationToken = defineApi({
   key: 41,

@@ -1,22 +1,9 @@
 // DeleteGroups, v0-2
 // v2 flexible
-import { array, type Infer, int16, int32, string, struct, type Written } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/42-delete-groups.ts'
 
-const request = struct({
-  groupsNames: array(string()),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  results: array({
-    groupId: string(),
-    errorCode: int16(),
-  }),
-})
-
-export type DeleteGroupsRequest = Infer<typeof request>
-export type DeleteGroupsResponse = Written<typeof response>
+export type * from './messages/42-delete-groups.ts'
 
 export const deleteGroups = defineApi({
   key: 42,

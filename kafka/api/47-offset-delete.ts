@@ -1,33 +1,10 @@
 // OffsetDelete, v0
 // KIP-496
 import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
-import { array, type Infer, int16, int32, string, struct, type Written } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/47-offset-delete.ts'
 
-const request = struct({
-  groupId: string(),
-  topics: array({
-    name: string(),
-    partitions: array({
-      partitionIndex: int32(),
-    }),
-  }),
-})
-
-const response = struct({
-  errorCode: int16(),
-  throttleTimeMs: int32({ default: 0, ignorable: true }),
-  topics: array({
-    name: string(),
-    partitions: array({
-      partitionIndex: int32(),
-      errorCode: int16(),
-    }),
-  }),
-})
-
-export type OffsetDeleteRequest = Infer<typeof request>
-export type OffsetDeleteResponse = Written<typeof response>
+export type * from './messages/47-offset-delete.ts'
 
 export const offsetDelete = defineApi({
   key: 47,

@@ -1,40 +1,9 @@
 // DescribeClientQuotas, v0-1
 // v1 flexible
-import {
-  array,
-  bool,
-  float64,
-  type Infer,
-  int8,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { type Api, defineApi } from './define.ts'
+import { request, response } from './messages/48-describe-client-quotas.ts'
 
-const request = struct({
-  components: array({ entityType: string(), matchType: int8(), match: nullableString() }),
-  strict: bool(),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  errorMessage: nullableString(),
-  entries: array(
-    {
-      entity: array({ entityType: string(), entityName: nullableString() }),
-      values: array({ key: string(), value: float64() }),
-    },
-    { nullable: true },
-  ),
-})
-
-export type DescribeQuotasRequest = Infer<typeof request>
-export type DescribeQuotasResponse = Written<typeof response>
+export type * from './messages/48-describe-client-quotas.ts'
 
 export const describeClientQuotas: Api<typeof request, typeof response> = defineApi({
   key: 48,

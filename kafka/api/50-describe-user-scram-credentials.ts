@@ -1,36 +1,16 @@
 // DescribeUserScramCredentials, v0
 
 import { NONE, RESOURCE_NOT_FOUND } from '../../wire/errors.ts'
-import {
-  array,
-  type Infer,
-  int8,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { alterUserScramCredentials } from './51-alter-user-scram-credentials.ts'
 import { defineApi } from './define.ts'
+import {
+  type DescribeUsersRequest,
+  type DescribeUsersResponse,
+  request,
+  response,
+} from './messages/50-describe-user-scram-credentials.ts'
 
-const request = struct({ users: array({ name: string() }, { nullable: true }) })
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  errorMessage: nullableString(),
-  results: array({
-    user: string(),
-    errorCode: int16(),
-    errorMessage: nullableString(),
-    credentialInfos: array({ mechanism: int8(), iterations: int32() }),
-  }),
-})
-
-export type DescribeUsersRequest = Infer<typeof request>
-export type DescribeUsersResponse = Written<typeof response>
+export type * from './messages/50-describe-user-scram-credentials.ts'
 
 /**
  * The response on listeners without authentication, which reveals no users. It is not a top-level

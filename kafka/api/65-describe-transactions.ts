@@ -1,36 +1,8 @@
 // DescribeTransactions, v0 (KIP-664)
-import {
-  array,
-  type Infer,
-  int16,
-  int32,
-  int64,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/65-describe-transactions.ts'
 
-const request = struct({
-  transactionalIds: array(string()),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  transactionStates: array({
-    errorCode: int16(),
-    transactionalId: string(),
-    transactionState: string(),
-    transactionTimeoutMs: int32(),
-    transactionStartTimeMs: int64(),
-    producerId: int64(),
-    producerEpoch: int16(),
-    topics: array({ topic: string(), partitions: array(int32()) }),
-  }),
-})
-
-export type DescribeTransactionsRequest = Infer<typeof request>
-export type DescribeTransactionsResponse = Written<typeof response>
+export type * from './messages/65-describe-transactions.ts'
 
 export const describeTransactions = defineApi({
   key: 65,

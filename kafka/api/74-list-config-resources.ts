@@ -1,33 +1,10 @@
 // ListConfigResources, v0-1
 // v1 resource types (KIP-1142); v0 lists client metrics only (KIP-714)
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import {
-  array,
-  type Infer,
-  int8,
-  int16,
-  int32,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
+import { request, response } from './messages/74-list-config-resources.ts'
 
-const request = struct({
-  resourceTypes: array(int8(), { since: 1 }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  configResources: array({
-    resourceName: string(),
-    resourceType: int8({ since: 1, default: 16, ignorable: true }),
-  }),
-})
-
-export type ListConfigResourcesRequest = Infer<typeof request>
-export type ListConfigResourcesResponse = Written<typeof response>
+export type * from './messages/74-list-config-resources.ts'
 
 const CLIENT_METRICS = 16
 /** Topics, brokers, broker loggers, client metrics, groups. */

@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
 import { Allowance, Allowances } from '../../security/allowance.ts'
-import type { Served } from './auth/sasl-handshake.ts'
+import type { ManagedConnection } from './managed-connection.ts'
 import type { ClientQuotas } from './quotas.ts'
 
 export interface ConnectionLimits {
@@ -89,16 +89,16 @@ export class ConnectionCounts {
 }
 
 /** A rejected connection that is closed after a delay, so that fast retries gain nothing. */
-export class RefusedConnection implements ConnectionHandler, Served {
+export class RefusedConnection implements ConnectionHandler, ManagedConnection {
   readonly #connection: Connection
   readonly #timer: Timer
-  readonly #onGone: (connection: Served) => void
+  readonly #onGone: (connection: ManagedConnection) => void
 
   constructor(options: {
     connection: Connection
     clock: Clock
     waitMs: number
-    onGone: (connection: Served) => void
+    onGone: (connection: ManagedConnection) => void
   }) {
     const { connection, clock, waitMs } = options
     this.#connection = connection

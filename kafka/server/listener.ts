@@ -29,7 +29,7 @@ import { Audit } from '../audit.ts'
 import type { Broker } from '../broker.ts'
 import { ALLOW_ALL, CheckedAcls } from '../client-permissions.ts'
 import { SlowRequests } from './api-dispatch.ts'
-import { SaslConnection, type Served } from './auth/sasl-handshake.ts'
+import { SaslConnection } from './auth/sasl-handshake.ts'
 import { SaslListener } from './auth/sasl-session.ts'
 import { KafkaConnection } from './connection.ts'
 import { ConnectionCounts, RefusedConnection } from './connection-limits.ts'
@@ -39,6 +39,7 @@ import { ColdReads } from './fetch/cold-reads.ts'
 import { FetchHandler } from './fetch/fetch.ts'
 import { FetchSessionCache } from './fetch/fetch-session.ts'
 import { SharedReads } from './fetch/shared-reads.ts'
+import type { ManagedConnection } from './managed-connection.ts'
 import { BufferPool, MemoryAccountant } from './memory.ts'
 import { Misdirected } from './misdirected.ts'
 import { DEFAULT_SERVER_OPTIONS, type ServerOptions } from './options.ts'
@@ -84,8 +85,8 @@ type Open = (options: {
   readonly connection: Connection
   /** The principal from the client's certificate. */
   readonly principal?: string
-  onGone(connection: Served): void
-}) => Served & ConnectionHandler
+  onGone(connection: ManagedConnection): void
+}) => ManagedConnection & ConnectionHandler
 
 const REFUSALS = {
   limit: 'there are too many',
@@ -108,7 +109,7 @@ export class KafkaServer {
   readonly #wheel: DeadlineWheel
   readonly #writer: ResponseWriter
   readonly #listeners: Listener[] = []
-  readonly #connections = new Set<Served>()
+  readonly #connections = new Set<ManagedConnection>()
   /**
    * Dependencies for authenticated connections. Created with the first listener that needs them.
    */
@@ -256,10 +257,10 @@ export class KafkaServer {
       return this.#turnAway(listener, connection, this.#isClosing ? 'stopping' : 'limit')
     }
     if (this.counts.isOutOfDescriptors) return this.#turnAway(listener, connection, 'descriptors')
-    const onGone = (gone: Served) => this.#onGone(gone, address)
+    const onGone = (gone: ManagedConnection) => this.#onGone(gone, address)
     const refusedAfterMs = this.counts.refusedAfterMs(address)
     const waitMs = this.counts.add(address)
-    let accepted: Served & ConnectionHandler
+    let accepted: ManagedConnection & ConnectionHandler
     if (refusedAfterMs > 0) {
       this.probe.onRefused(listener, 'limit')
       const { clock } = this.#world
@@ -324,7 +325,7 @@ export class KafkaServer {
     return { onBytes() {}, onDrain() {}, onClose() {} }
   }
 
-  #onGone(connection: Served, address: string): void {
+  #onGone(connection: ManagedConnection, address: string): void {
     const wasThere = this.#connections.delete(connection)
     assert(wasThere, 'a connection goes once')
     this.counts.remove(address)

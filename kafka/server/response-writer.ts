@@ -8,7 +8,13 @@
 import { assert } from '../../base/assert.ts'
 import { writeInt16, writeInt32, writeInt64 } from '../../log/format/batch-layout.ts'
 import type { BufferPool } from './memory.ts'
-import type { Ticket } from './ticket.ts'
+
+/** The fields of a ticket that locate its response. */
+interface ResponseHolder {
+  chunk: Chunk | undefined
+  start: number
+  end: number
+}
 
 const CHUNK_BYTES = 16 * 1024
 /** A response starts in a new chunk if the current one has less free space than this. */
@@ -75,7 +81,7 @@ export class ResponseWriter {
   }
 
   /** Completes the response and attaches it to its ticket. */
-  finish(ticket: Ticket): void {
+  finish(ticket: ResponseHolder): void {
     const start = this.#start
     writeInt32(this.buffer, start, this.position - start - 4)
     this.#chunk.uses++

@@ -28,18 +28,10 @@ import { ANONYMOUS, DENY_ALL } from '../../client-permissions.ts'
 import { API_VERSIONS, encode, type Peer } from '../api-dispatch.ts'
 import { guessProtocol, KafkaConnection } from '../connection.ts'
 import type { ServerDeps } from '../deps.ts'
+import type { ManagedConnection } from '../managed-connection.ts'
 import type { CloseReason } from '../probe.ts'
 import { Ticket } from '../ticket.ts'
 import { type SaslListener, SaslSession } from './sasl-session.ts'
-
-/** The operations that the server performs on each connection. */
-export interface Served {
-  /** Stops reading from the connection for `waitMs`. */
-  throttle(waitMs: number): void
-  sweep(nowMs: number): void
-  drain(): void
-  close(reason: CloseReason): void
-}
 
 export interface LoginOptions {
   readonly connectionId: number
@@ -47,7 +39,7 @@ export interface LoginOptions {
   readonly connection: Connection
   readonly deps: ServerDeps
   readonly logins: SaslListener
-  onGone(connection: Served): void
+  onGone(connection: ManagedConnection): void
 }
 
 /** Limit on unprocessed bytes from an unauthenticated client. */
@@ -59,7 +51,7 @@ const LOGIN_MS = 30_000
 /** Delays the close: kafka-python drops an error response that arrives together with it. */
 const LINGER_MS = 1000
 
-export class SaslConnection implements ConnectionHandler, Served, Peer {
+export class SaslConnection implements ConnectionHandler, ManagedConnection, Peer {
   readonly connectionId: number
   readonly listener: string
   readonly clientHost: string

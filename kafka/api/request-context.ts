@@ -1,0 +1,27 @@
+/** What a handler knows about the client and the connection behind a request. */
+
+/** The connection on which a request arrived. */
+export interface RequestConnection {
+  /** Monotonic time. */
+  readonly openedMs: number
+  /** Monotonic time of the first request other than ApiVersions, or infinity before that. */
+  readonly firstUsedMs: number
+  /** Stops reading, and closes the connection once the pending responses are sent. */
+  closeAfterLateRequest(): void
+}
+
+/** Describes the client and its request. There is one object per request. */
+export interface RequestContext {
+  readonly clientId: string | null
+  /** The client's address without the port, as Kafka reports it. */
+  readonly clientHost: string
+  /** Name of the listener that the connection came in on. */
+  readonly listener: string
+  readonly principal: string
+  readonly apiKey: number
+  readonly apiVersion: number
+  readonly connectionId: number
+  /** Absent if the request did not come directly from a client. */
+  readonly connection?: RequestConnection | undefined
+  nowMs(): number
+}
