@@ -54,8 +54,7 @@ describe('node/cluster-member', () => {
       const lines = world.host(`node-${id}`).logLines.map(({ message, fields }) => {
         return `${message} ${String(fields['reason'])}`
       })
-      const reason =
-        /^Waiting for a majority .* lists the voters .*: make controller.quorum.voters the/
+      const reason = /^Waiting for a majority .* lists the voters .*controller.quorum.voters/
       assert.ok(
         lines.some((line) => reason.test(line)),
         `node ${id}: ${lines.join('\n')}`,
@@ -66,7 +65,7 @@ describe('node/cluster-member', () => {
     for (const id of IDS) world.host(`node-${id}`).kill()
   })
 
-  it('a cluster that is founded starts again whatever the lists of voters are by then', async () => {
+  it('an existing cluster restarts even if the voter lists now differ', async () => {
     const world = new SimWorld(10)
     const start = (lists: readonly (readonly number[])[]) => {
       const starts = IDS.map((id, at) => {
@@ -81,7 +80,7 @@ describe('node/cluster-member', () => {
     for (const id of IDS) {
       const { logLines } = world.host(`node-${id}`)
       assert.deepEqual(
-        logLines.filter(({ message }) => message === 'a node was refused'),
+        logLines.filter(({ fields }) => fields['event'] === 'peer.rejected'),
         [],
       )
       world.host(`node-${id}`).kill()

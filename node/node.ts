@@ -559,7 +559,7 @@ async function joinCluster(
       if (clusterId !== undefined) return adoptClusterId(disk, claim, clusterId)
     }
     const reason =
-      mesh.peers.ownRefusal ?? quorum.waitsToFound ?? 'no leader of the metadata is known'
+      mesh.peers.lastRejection ?? quorum.waitsToFound ?? 'no leader of the metadata is known'
     const restMs = reason === said ? WAITING_STILL_MS : WAITING_LOG_MS
     if (clock.monotonicMs() - saidAtMs > restMs) {
       saidAtMs = clock.monotonicMs()

@@ -167,7 +167,7 @@ async function writeToEach(group: ServerGroup, observer: Cluster, topics: Topics
 
 function countFences(group: ServerGroup): number {
   const logs = group.nodes.map(({ logFile }) => readFileSync(logFile, 'utf8'))
-  return logs.join('').split('A broker is fenced.').length - 1
+  return logs.join('').split('controller.broker_fenced').length - 1
 }
 
 /** Kafka's nodes have no such file. */

@@ -309,7 +309,7 @@ function recordsOf(node: ServerProcess, partition: number): Buffer | undefined {
 }
 
 /** Why a node does not start, or what it waits for. */
-const WHY = /^odradek: |a node was refused/m
+const WHY = /^odradek: |peer\.rejected/m
 /** Files without which a node does not know who it is. */
 const NODE_FILES = /^(meta\.properties|quorum-state|bootstrap\.checkpoint)/
 

@@ -45,13 +45,13 @@ describe('hardship/certificates', () => {
       const foreign = join(root, 'foreign.pem')
       copyFileSync(stranger.make(CLUSTER, 1).own, foreign)
       const cases: readonly [Record<string, string>, RegExp][] = [
-        [{ 'ssl.keystore.location': gone }, /ssl\.keystore\.location: .*gone\.pem can't be read/],
-        [{ 'ssl.truststore.location': gone }, /ssl\.truststore\.location: .*gone\.pem can't be/],
+        [{ 'ssl.keystore.location': gone }, /ssl\.keystore\.location: .*gone\.pem/],
+        [{ 'ssl.truststore.location': gone }, /ssl\.truststore\.location: .*gone\.pem/],
         [{ 'ssl.keystore.location': garbage }, /can't be read as PEM: make certificates with/],
         [{ 'ssl.keystore.location': two }, /is of node 2, and this is node 1: give this node/],
         [{ 'ssl.keystore.location': mixed }, /key does not belong to the certificate of this/],
         [{ 'ssl.keystore.location': foreign }, /no authority of ssl\.truststore has signed/],
-        [{ 'cluster.id': OTHER }, new RegExp(`is of cluster ${CLUSTER}: write cluster\\.id=`)],
+        [{ 'cluster.id': OTHER }, new RegExp(`cluster\\.id=${CLUSTER}`)],
         [
           {
             listeners: 'PLAINTEXT://127.0.0.1:0,CONTROLLER://:0',

@@ -202,7 +202,7 @@ describe('http/metrics/all', () => {
   it('show calls between nodes and the rounds of the quorum', async () => {
     const node = nodeWith(1)
     const { probe } = node.member.mesh.peers
-    probe.answered('cluster/forward', 2, 0.003)
+    probe.finished('cluster/forward', 2, 0.003)
     probe.failed('cluster/forward', 2, 'timeout')
     probe.failed('raft/exchange', 3, 'unavailable')
     probe.failed('raft/exchange', 3, 'unavailable')

@@ -180,7 +180,11 @@ export class BrokerSessions {
       return { records: stepRecords(view, now, answer), answer }
     }, true)
     if (step !== 'stay') {
-      this.#deps.logger.info('A broker changes its state.', { broker: broker.id, step })
+      this.#deps.logger.info('Broker state changed', {
+        event: 'controller.broker_state_changed',
+        broker: broker.id,
+        step,
+      })
       this.settle()
     }
     return heartbeatAnswer(this.#image, request)
@@ -275,7 +279,11 @@ export class BrokerSessions {
           const isEnded = this.#liveness.isKnownDead(broker)
           const reason = because ?? (isEnded ? 'its process has ended' : 'silence')
           const level = reason === ALL_DOWN ? 'info' : 'warn' // expected after a full restart
-          this.#deps.logger[level]('A broker is fenced.', { broker: broker.id, reason })
+          this.#deps.logger[level]('Fenced a broker', {
+            event: 'controller.broker_fenced',
+            broker: broker.id,
+            reason,
+          })
         }
         this.settle()
       })

@@ -53,7 +53,7 @@ function remove(image: MetadataImage, ...filters: DeleteAclsRequest['filters']) 
 }
 
 describe('metadata/security/acls', () => {
-  it('keeps each ACL once, also in a snapshot', () => {
+  it('stores each ACL once, and restores it from a snapshot', () => {
     const first = create(EMPTY_IMAGE, creation(), creation(), creation({ operation: WRITE }))
     assert.deepEqual(first.errors, [0, 0, 0])
     assert.equal(first.image.acls.size, 2)
@@ -69,7 +69,7 @@ describe('metadata/security/acls', () => {
     assert.equal(create(gone.image, creation()).image.acls.size, 1)
   })
 
-  it('refuses what would say nothing, and makes the others', () => {
+  it('rejects invalid ACLs and creates the valid ones', () => {
     const bad = [
       { resourceType: 1 },
       { resourceType: 99 },
@@ -104,7 +104,7 @@ describe('metadata/security/acls', () => {
       )
       .sort()
 
-  it("finds by Kafka's filters", () => {
+  it('describes the ACLs that match a filter', () => {
     assert.equal(named({}).length, 6)
     const alices = [
       '2 * User:alice',
@@ -128,7 +128,7 @@ describe('metadata/security/acls', () => {
     }
   })
 
-  it('removes what the filters match, once, and says of each what it was', () => {
+  it('deletes each matching ACL once and returns it', () => {
     const bobs = filter({ principalFilter: 'User:bob' })
     const gone = remove(image, bobs, filter({ operation: WRITE }), filter({ hostFilter: 'x' }))
     assert.deepEqual(
@@ -138,7 +138,7 @@ describe('metadata/security/acls', () => {
     assert.equal(gone.image.acls.size, 5)
   })
 
-  it('changes no more than one batch holds', () => {
+  it('rejects more changes than fit in one batch', () => {
     const many = (count: number, from = 0) =>
       Array.from({ length: count }, (_, i) => creation({ resourceName: `t${from + i}` }))
     const first = create(EMPTY_IMAGE, ...many(10_000))

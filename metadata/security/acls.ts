@@ -28,7 +28,7 @@ import type { MetadataRecord } from '../image/records.ts'
 
 /** Limit per request, as in Kafka, because all changes of a request go into one batch. */
 const CHANGES_MAX = 10_000
-const TOO_MANY = `No more than ${CHANGES_MAX} ACLs are changed at once.`
+const TOO_MANY = `Cannot change more than ${CHANGES_MAX} ACLs in one request.`
 
 const valuesOf = (codes: Readonly<Record<string, number>>) => new Set(Object.values(codes))
 const RESOURCE_TYPES = valuesOf(RESOURCES)
@@ -42,42 +42,48 @@ export function decideCreateAcls(
   random: Random,
 ): Decision<CreateAclsResponse> {
   const records: MetadataRecord[] = []
-  const made = new Set<string>()
+  const created = new Set<string>()
   const results = creations.map(({ resourcePatternType: patternType, ...rest }) => {
     const acl = { ...rest, patternType }
-    const errorMessage = faultIn(acl)
+    const errorMessage = validationError(acl)
     if (errorMessage !== undefined) return { errorCode: INVALID_REQUEST, errorMessage }
     const key = aclKey(acl)
-    if (!image.aclIds.has(key) && !made.has(key)) {
-      made.add(key)
+    if (!image.aclIds.has(key) && !created.has(key)) {
+      created.add(key)
       records.push({ type: 'AccessControlEntryRecord', id: newUuid(random), ...acl })
     }
     return { errorCode: NONE, errorMessage: '' }
   })
   if (records.length <= CHANGES_MAX) return { records, answer: { results } }
-  const refused = { errorCode: POLICY_VIOLATION, errorMessage: TOO_MANY }
-  return { records: [], answer: { results: results.map(() => refused) } }
+  const rejected = { errorCode: POLICY_VIOLATION, errorMessage: TOO_MANY }
+  return { records: [], answer: { results: results.map(() => rejected) } }
 }
 
 export function decideDeleteAcls(
   { image }: Pick<View, 'image'>,
   { filters }: DeleteAclsRequest,
 ): Decision<DeleteAclsResponse> {
-  const gone = new Set<string>()
-  const filterResults = filters.map((asked) => {
-    const filter = knownFilter(asked)
-    const refused = (errorCode: number, errorMessage: string) => {
+  const deleted = new Set<string>()
+  const filterResults = filters.map((requested) => {
+    const filter = knownFilter(requested)
+    const rejected = (errorCode: number, errorMessage: string) => {
       return { errorCode, errorMessage, matchingAcls: [] }
     }
-    if (filter === undefined) return refused(INVALID_REQUEST, 'The filter has an unknown code.')
+    if (filter === undefined)
+      return rejected(
+        INVALID_REQUEST,
+        'The ACL filter has an unknown resource type, pattern type, operation or permission type.',
+      )
     const found = [...matching(image, filter)]
-    const fresh = found.filter(([id]) => !gone.has(id))
-    if (gone.size + fresh.length > CHANGES_MAX) return refused(POLICY_VIOLATION, TOO_MANY)
-    for (const [id] of fresh) gone.add(id)
+    const fresh = found.filter(([id]) => !deleted.has(id))
+    if (deleted.size + fresh.length > CHANGES_MAX) return rejected(POLICY_VIOLATION, TOO_MANY)
+    for (const [id] of fresh) deleted.add(id)
     const done = { errorCode: NONE, errorMessage: null }
     return { ...done, matchingAcls: found.map(([, acl]) => ({ ...done, ...acl })) }
   })
-  const records = [...gone].map((id) => ({ type: 'RemoveAccessControlEntryRecord', id }) as const)
+  const records = [...deleted].map(
+    (id) => ({ type: 'RemoveAccessControlEntryRecord', id }) as const,
+  )
   return { records, answer: { filterResults } }
 }
 
@@ -87,7 +93,8 @@ export function describeAcls(
 ): DescribeAclsResponse {
   const filter = knownFilter(request)
   if (filter === undefined) {
-    const errorMessage = 'The filter has an unknown code.'
+    const errorMessage =
+      'The ACL filter has an unknown resource type, pattern type, operation or permission type.'
     return { errorCode: INVALID_REQUEST, errorMessage, resources: [] }
   }
   const resources = new Map<string, { acls: Acl[] } & Acl>()
@@ -105,8 +112,8 @@ function* matching(image: MetadataImage, filter: AclFilter): Generator<[string, 
 }
 
 /** Returns undefined if the filter contains an unknown code. */
-function knownFilter(asked: DescribeAclsRequest): AclFilter | undefined {
-  const filter = filterOf(asked)
+function knownFilter(requested: DescribeAclsRequest): AclFilter | undefined {
+  const filter = filterOf(requested)
   const { resourceType, patternType, operation, permissionType } = filter
   const isKnown =
     (resourceType === ANY || RESOURCE_TYPES.has(resourceType)) &&
@@ -117,17 +124,19 @@ function knownFilter(asked: DescribeAclsRequest): AclFilter | undefined {
 }
 
 /** Returns an error message if the ACL is invalid, otherwise undefined. */
-function faultIn(acl: Acl): string | undefined {
-  if (!RESOURCE_TYPES.has(acl.resourceType))
-    return `There are no resources of type ${acl.resourceType}.`
-  if (!PATTERN_TYPES.has(acl.patternType))
-    return `A pattern of type ${acl.patternType} names nothing.`
-  if (!OPERATION_CODES.has(acl.operation)) return `There is no operation ${acl.operation}.`
-  if (!PERMISSION_TYPES.has(acl.permissionType)) return 'An ACL allows or denies.'
-  if (acl.resourceName === '') return 'A resource needs a name.'
+function validationError(acl: Acl): string | undefined {
+  if (!RESOURCE_TYPES.has(acl.resourceType)) return `Invalid resourceType ${acl.resourceType}`
+  if (!PATTERN_TYPES.has(acl.patternType)) return `Invalid patternType ${acl.patternType}`
+  if (!OPERATION_CODES.has(acl.operation)) return `Invalid operation ${acl.operation}`
+  if (!PERMISSION_TYPES.has(acl.permissionType))
+    return `Invalid permissionType ${acl.permissionType}`
+  if (acl.resourceName === '') return 'Resource name should not be empty'
   if (acl.resourceType === RESOURCES.cluster && acl.resourceName !== CLUSTER_NAME) {
-    return `The cluster is called ${CLUSTER_NAME}.`
+    return `The only valid name for the CLUSTER resource is ${CLUSTER_NAME}`
   }
-  if (!/^[^:]+:./s.test(acl.principal)) return 'A principal is TYPE:NAME, such as User:alice.'
-  return acl.host === '' ? 'A host is an address, or * for all.' : undefined
+  if (!/^[^:]+:./s.test(acl.principal))
+    return `Could not parse principal from '${acl.principal}'. Use TYPE:NAME, such as User:alice.`
+  return acl.host === ''
+    ? 'Host should not be empty. Use an IP address, or * for all hosts.'
+    : undefined
 }

@@ -15,7 +15,7 @@ const bob = {
 }
 
 describe('the controller', () => {
-  it('checks the rights of a client again, whichever node has passed it on', async () => {
+  it('authorizes a forwarded request again on the controller', async () => {
     let fixture: ControllerFixture
     const asked = new Set<string>()
     const authorizer: AuthorizerPort = {

@@ -40,7 +40,7 @@ describe('metadata/security/delegation-tokens', () => {
   const create = (given?: Partial<CreateTokenRequest>, principal = ALICE) =>
     decideCreateToken({ settings }, asked(given), at(1000, principal), random)
 
-  it('are made for who asks, or for somebody else, and have an end', () => {
+  it('are created for the caller or another owner, with an expiry time', () => {
     const { records, answer } = create()
     assert.deepEqual([answer.errorCode, answer.principalName], [0, 'alice'])
     assert.deepEqual(
@@ -59,7 +59,7 @@ describe('metadata/security/delegation-tokens', () => {
     assert.equal(create({ maxLifetimeMs: 70 * DAY_MS }).answer.maxTimestampMs, 1000 + 7 * DAY_MS)
   })
 
-  it('are renewed and ended by their owner and whom it named, and by nobody else', () => {
+  it('can be renewed and expired only by the owner and the renewers', () => {
     const { records, answer } = create()
     const view = { image: after(EMPTY_IMAGE, records), settings }
     const renew = (asker = at(2000), hmac = answer.hmac as Buffer, periodMs = 2 * DAY_MS) =>
@@ -83,7 +83,7 @@ describe('metadata/security/delegation-tokens', () => {
     assert.equal(after(view.image, end(-1).records).tokens.size, 0)
   })
 
-  it('are gone when they are over', () => {
+  it('are removed when they expire', () => {
     const image = after(EMPTY_IMAGE, create().records)
     const shown = (nowMs: number) => describeTokens(image, settings, nowMs) as readonly unknown[]
     assert.equal(shown(1000 + DAY_MS - 1).length, 1)
@@ -92,7 +92,7 @@ describe('metadata/security/delegation-tokens', () => {
     assert.equal(after(image, expiredTokenRecords(image, 1000 + DAY_MS)).tokens.size, 0)
   })
 
-  it('are refused with what Kafka says', () => {
+  it("are rejected with Kafka's error codes", () => {
     const without = loadSettings({ flags: { 'node.id': '1' } })
     const { answer } = decideCreateToken({ settings: without }, asked(), at(1), random)
     assert.equal(answer.errorCode, 61)

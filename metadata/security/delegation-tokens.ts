@@ -28,7 +28,7 @@ import type { MetadataImage, TokenImage } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 
 /** The principal and time of a request. */
-export interface TokenAsker {
+export interface TokenCaller {
   readonly principal: string
   readonly nowMs: number
 }
@@ -39,16 +39,16 @@ const SECRET = 'delegation.token.secret.key'
 export function decideCreateToken(
   { settings }: Pick<View, 'settings'>,
   request: CreateTokenRequest,
-  { principal, nowMs }: TokenAsker,
+  { principal, nowMs }: TokenCaller,
   random: Random,
 ): Decision<CreateTokenResponse> {
   const secret = settings.optionalText(SECRET)
-  const refused = (errorCode: number) => ({ records: [], answer: noToken(errorCode) })
-  if (secret === null) return refused(DELEGATION_TOKEN_AUTH_DISABLED)
+  const rejected = (errorCode: number) => ({ records: [], answer: noToken(errorCode) })
+  if (secret === null) return rejected(DELEGATION_TOKEN_AUTH_DISABLED)
   const owner = ownerOf(request) ?? principal
   const renewers = [...request.renewers]
-  const isOdd = renewers.some(({ principalType }) => principalType !== USER)
-  if (isOdd || !owner.startsWith(`${USER}:`)) return refused(INVALID_PRINCIPAL_TYPE)
+  const hasInvalidRenewer = renewers.some(({ principalType }) => principalType !== USER)
+  if (hasInvalidRenewer || !owner.startsWith(`${USER}:`)) return rejected(INVALID_PRINCIPAL_TYPE)
   const longestMs = settings.number('delegation.token.max.lifetime.ms')
   const { maxLifetimeMs } = request
   const lifetimeMs = maxLifetimeMs > 0 ? Math.min(maxLifetimeMs, longestMs) : longestMs
@@ -60,7 +60,7 @@ export function decideCreateToken(
     renewers: renewers.map(({ principalName }) => `${USER}:${principalName}`),
     issueTimestamp: nowMs,
     maxTimestamp,
-    expirationTimestamp: Math.min(maxTimestamp, nowMs + settings.number(RENEWED_FOR)),
+    expirationTimestamp: Math.min(maxTimestamp, nowMs + settings.number(EXPIRY_TIME_SETTING)),
     tokenId: newUuid(random),
   }
   const { renewers: _, issueTimestamp, expiryTimestamp, ...shown } = describe(record, secret)
@@ -69,34 +69,34 @@ export function decideCreateToken(
   return { records: [record], answer }
 }
 
-const RENEWED_FOR = 'delegation.token.expiry.time.ms'
+const EXPIRY_TIME_SETTING = 'delegation.token.expiry.time.ms'
 
 /** Renews a token for `periodMs` from now. A negative period selects the configured default. */
 export function decideRenewToken(
   view: Pick<View, 'image' | 'settings'>,
   { hmac, periodMs }: { readonly hmac: Buffer; readonly periodMs: number },
-  asker: TokenAsker,
+  caller: TokenCaller,
 ): Decision<TokenEndResponse> {
-  const found = findFor(view, hmac, asker)
-  if (typeof found === 'number') return refusedEnd(found)
-  const lastsMs = periodMs < 0 ? view.settings.number(RENEWED_FOR) : periodMs
-  return endAt(found, asker.nowMs + lastsMs)
+  const found = findFor(view, hmac, caller)
+  if (typeof found === 'number') return errorDecision(found)
+  const renewalMs = periodMs < 0 ? view.settings.number(EXPIRY_TIME_SETTING) : periodMs
+  return endAt(found, caller.nowMs + renewalMs)
 }
 
 /** Expires a token `periodMs` from now. A negative period removes it immediately. */
 export function decideExpireToken(
   view: Pick<View, 'image' | 'settings'>,
   { hmac, periodMs }: { readonly hmac: Buffer; readonly periodMs: number },
-  asker: TokenAsker,
+  caller: TokenCaller,
 ): Decision<TokenEndResponse> {
-  const found = findFor(view, hmac, asker)
-  if (typeof found === 'number') return refusedEnd(found)
-  if (periodMs >= 0) return endAt(found, asker.nowMs + periodMs)
+  const found = findFor(view, hmac, caller)
+  if (typeof found === 'number') return errorDecision(found)
+  if (periodMs >= 0) return endAt(found, caller.nowMs + periodMs)
   const record: MetadataRecord = { type: 'RemoveDelegationTokenRecord', tokenId: found.tokenId }
-  return { records: [record], answer: { errorCode: NONE, expiryTimestampMs: asker.nowMs } }
+  return { records: [record], answer: { errorCode: NONE, expiryTimestampMs: caller.nowMs } }
 }
 
-const refusedEnd = (errorCode: number): Decision<TokenEndResponse> => {
+const errorDecision = (errorCode: number): Decision<TokenEndResponse> => {
   return { records: [], answer: { errorCode, expiryTimestampMs: -1 } }
 }
 
@@ -114,7 +114,7 @@ interface FoundToken extends TokenImage {
 function findFor(
   { image, settings }: Pick<View, 'image' | 'settings'>,
   hmac: Buffer,
-  { principal, nowMs }: TokenAsker,
+  { principal, nowMs }: TokenCaller,
 ): FoundToken | number {
   const secret = settings.optionalText(SECRET)
   if (secret === null) return DELEGATION_TOKEN_AUTH_DISABLED
@@ -123,18 +123,18 @@ function findFor(
     if (token.owner !== principal && !token.renewers.includes(principal)) {
       return DELEGATION_TOKEN_OWNER_MISMATCH
     }
-    return isOver(token, nowMs) ? DELEGATION_TOKEN_EXPIRED : { tokenId, ...token }
+    return isExpired(token, nowMs) ? DELEGATION_TOKEN_EXPIRED : { tokenId, ...token }
   }
   return DELEGATION_TOKEN_NOT_FOUND
 }
 
-export const isOver = (token: TokenImage, nowMs: number): boolean =>
+export const isExpired = (token: TokenImage, nowMs: number): boolean =>
   nowMs >= Math.min(token.expirationTimestamp, token.maxTimestamp)
 
 /** Returns the records that remove expired tokens. Called periodically. */
 export function expiredTokenRecords({ tokens }: MetadataImage, nowMs: number): MetadataRecord[] {
-  const over = [...tokens.entries()].filter(([, token]) => isOver(token, nowMs))
-  return over.map(([tokenId]) => ({ type: 'RemoveDelegationTokenRecord', tokenId }))
+  const expired = [...tokens.entries()].filter(([, token]) => isExpired(token, nowMs))
+  return expired.map(([tokenId]) => ({ type: 'RemoveDelegationTokenRecord', tokenId }))
 }
 
 /** Returns the unexpired tokens, or an error code if delegation tokens are disabled. */
@@ -146,7 +146,7 @@ export function describeTokens(
   const secret = settings.optionalText(SECRET)
   if (secret === null) return DELEGATION_TOKEN_AUTH_DISABLED
   return [...tokens.entries()]
-    .filter(([, token]) => !isOver(token, nowMs))
+    .filter(([, token]) => !isExpired(token, nowMs))
     .map(([tokenId, token]) => describe({ tokenId, ...token }, secret))
 }
 

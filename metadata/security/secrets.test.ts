@@ -45,7 +45,7 @@ function secretsIn(image: MetadataImage, vault?: Vault) {
 }
 
 describe('metadata/security/secrets', () => {
-  it('are in the clear without a key file', async () => {
+  it('are stored in plaintext without a key file', async () => {
     const fixture = await ControllerFixture.start()
     await change(fixture)
     const { users, setting } = secretsIn(fixture.image)
@@ -54,7 +54,7 @@ describe('metadata/security/secrets', () => {
     assert.ok(stored(fixture.image).includes(PASSWORD))
   })
 
-  it('are sealed with one, also those from before, and anew when the key changes', async () => {
+  it('are encrypted once there is a key file, and again when the key changes', async () => {
     let vault: Vault | undefined
     const plain = await ControllerFixture.start()
     await change(plain)
@@ -93,7 +93,7 @@ describe('metadata/security/secrets', () => {
     assert.deepEqual(secretsIn(later.image, vault).users, expected.users)
   })
 
-  it('are sealed once each node can open them', async () => {
+  it('are encrypted only when every node can decrypt them', async () => {
     const vault = new Vault(keyOf(1))
     const fixture = await ControllerFixture.start({ brokers: 2, vault: () => vault })
     const [, two] = [...fixture.image.brokers.values()]

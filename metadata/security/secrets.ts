@@ -95,12 +95,12 @@ export function openOverrides(
   overrides: ConfigOverrides,
   vault: Vault | undefined,
 ): ConfigOverrides {
-  const isClosed = ([name, value]: readonly [string, string]) =>
+  const isEncryptedPassword = ([name, value]: readonly [string, string]) =>
     isPassword(name) && isSealed(ofText(value))
-  if (![...overrides].some(isClosed)) return overrides
+  if (![...overrides].some(isEncryptedPassword)) return overrides
   return new Map(
     [...overrides].flatMap(([name, value]) => {
-      if (!isClosed([name, value])) return [[name, value] as const]
+      if (!isEncryptedPassword([name, value])) return [[name, value] as const]
       const opened = vault?.open(ofText(value), purposeOfSetting(name))
       return opened === undefined ? [] : [[name, opened.toString()] as const]
     }),
@@ -108,13 +108,13 @@ export function openOverrides(
 }
 
 /**
- * Returns up to `most` plaintext records for secrets that are not encrypted with the newest key.
+ * Returns up to `limit` plaintext records for secrets that are not encrypted with the newest key.
  * The controller encrypts them when it proposes them. Secrets that cannot be decrypted are skipped.
  */
-export function staleSecrets(image: MetadataImage, vault: Vault, most: number): MetadataRecord[] {
+export function staleSecrets(image: MetadataImage, vault: Vault, limit: number): MetadataRecord[] {
   const records: MetadataRecord[] = []
   for (const [key, credential] of image.users.entries()) {
-    if (records.length >= most) return records
+    if (records.length >= limit) return records
     if (vault.isFresh(credential.storedKey)) continue
     const user = parseUserKey(key)
     const opened = openCredential(user, credential, vault)
@@ -140,5 +140,5 @@ export function staleSecrets(image: MetadataImage, vault: Vault, most: number): 
       records.push({ type: 'ConfigRecord', resourceType, resourceName, name, value: opened })
     }
   }
-  return records.slice(0, most)
+  return records.slice(0, limit)
 }

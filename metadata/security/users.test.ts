@@ -34,7 +34,7 @@ function alter(image: MetadataImage, request: Partial<AlterUsersRequest>) {
 describe('metadata/security/users', () => {
   const { after: withAlice } = alter(EMPTY_IMAGE, { upsertions: [upsertion('alice')] })
 
-  it('keeps what logins are checked with, also in a snapshot', () => {
+  it('stores SCRAM verifiers, and restores them from a snapshot', () => {
     const kept = withAlice.users.get(userKey(SHA_512, 'alice'))!
     assert.equal(kept.storedKey.length, 64)
     assert.ok(!kept.storedKey.equals(Buffer.alloc(64, 2)), 'not the salted password')
@@ -44,7 +44,7 @@ describe('metadata/security/users', () => {
     assert.equal(again.loginSecret, withAlice.loginSecret)
   })
 
-  it('changes and deletes users, and never the secret', () => {
+  it('alters and deletes users without changing the cluster secret', () => {
     const { after } = alter(withAlice, {
       upsertions: [upsertion('bob'), upsertion('alice', { salt: Buffer.alloc(16, 9) })],
     })
@@ -56,7 +56,7 @@ describe('metadata/security/users', () => {
     assert.deepEqual([...without.users.keys()], [userKey(SHA_512, 'bob')])
   })
 
-  it("refuses with Kafka's errors, and changes the others", () => {
+  it("rejects invalid changes with Kafka's error codes and applies the others", () => {
     const { after, errors } = alter(withAlice, {
       deletions: [
         { name: 'nobody', mechanism: SHA_512 },
@@ -78,7 +78,7 @@ describe('metadata/security/users', () => {
     assert.deepEqual([...after.users.keys()].sort(), ['2/alice', '2/good'])
   })
 
-  it('describes all, or those that are asked for', () => {
+  it('describes all users or the requested ones', () => {
     const second = { mechanism: SHA_256, saltedPassword: Buffer.alloc(32), iterations: 8192 }
     const { after } = alter(withAlice, { upsertions: [upsertion('alice', second)] })
     const credentialInfos = [
@@ -95,7 +95,7 @@ describe('metadata/security/users', () => {
     )
   })
 
-  it('makes the first users only while there are none', () => {
+  it('creates the initial users only while there are no users', () => {
     const credential = withAlice.users.get(userKey(SHA_512, 'alice'))!
     const users: NewUser[] = [{ name: 'admin', mechanism: 'SCRAM-SHA-512', credential }]
     assert.equal(firstUserRecords({ image: EMPTY_IMAGE }, users, random).length, 2)

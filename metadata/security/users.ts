@@ -62,31 +62,36 @@ export function decideAlterUsers(
 ): Decision<AlterUsersResponse> {
   const deletions = [...request.deletions]
   const upsertions = [...request.upsertions]
-  const refused = new Map<string, readonly [errorCode: number, errorMessage: string]>()
+  const rejected = new Map<string, readonly [errorCode: number, errorMessage: string]>()
   const seen = new Set<string>()
   for (const { name, mechanism } of [...deletions, ...upsertions]) {
     const key = userKey(mechanism, name)
-    const fault = seen.has(key) ? TWICE : faultOf(name, mechanism)
+    const failure = seen.has(key) ? DUPLICATE : validateUser(name, mechanism)
     seen.add(key)
-    if (fault !== undefined) refused.set(name, fault)
+    if (failure !== undefined) rejected.set(name, failure)
   }
   for (const { name, mechanism } of deletions) {
-    if (refused.has(name) || image.users.has(userKey(mechanism, name))) continue
-    refused.set(name, [RESOURCE_NOT_FOUND, 'There is no such credential to delete.'])
+    if (rejected.has(name) || image.users.has(userKey(mechanism, name))) continue
+    rejected.set(name, [
+      RESOURCE_NOT_FOUND,
+      'Attempt to delete a user credential that does not exist',
+    ])
   }
   for (const upsertion of upsertions) {
-    const fault = faultIn(upsertion)
-    if (fault !== undefined && !refused.has(upsertion.name)) refused.set(upsertion.name, fault)
+    const failure = validateUpsertion(upsertion)
+    if (failure !== undefined && !rejected.has(upsertion.name))
+      rejected.set(upsertion.name, failure)
   }
   const records: MetadataRecord[] = []
   for (const { name, mechanism } of deletions) {
-    if (refused.has(name)) continue
+    if (rejected.has(name)) continue
     records.push({ type: 'RemoveUserScramCredentialRecord', name, mechanism })
   }
-  const news = upsertions.filter(({ name }) => !refused.has(name)).map(newUser)
-  if (news.length > 0) records.push(...secretRecords(image, random), ...news.map(userRecord))
+  const upserted = upsertions.filter(({ name }) => !rejected.has(name)).map(newUser)
+  if (upserted.length > 0)
+    records.push(...secretRecords(image, random), ...upserted.map(userRecord))
   const results = usersOf(request).map((user) => {
-    const [errorCode, errorMessage] = refused.get(user) ?? [NONE, null]
+    const [errorCode, errorMessage] = rejected.get(user) ?? [NONE, null]
     return { user, errorCode, errorMessage }
   })
   return { records, answer: { results } }
@@ -101,19 +106,19 @@ export function describeUsers(
     const { mechanism, name } = parseUserKey(key)
     known.set(name, [...(known.get(name) ?? []), { mechanism, iterations }])
   }
-  const asked = users === null ? [] : [...users].map(({ name }) => name)
-  const names = asked.length === 0 ? [...known.keys()].sort() : [...new Set(asked)]
-  const twice = repeated(asked)
+  const requested = users === null ? [] : [...users].map(({ name }) => name)
+  const names = requested.length === 0 ? [...known.keys()].sort() : [...new Set(requested)]
+  const duplicates = repeated(requested)
   const results = names.map((user) => {
     const credentialInfos = known.get(user) ?? []
-    const refused = (errorCode: number, errorMessage: string) => {
+    const rejected = (errorCode: number, errorMessage: string) => {
       return { user, errorCode, errorMessage, credentialInfos: [] }
     }
-    if (twice.has(user)) {
-      return refused(DUPLICATE_RESOURCE, `The request names user '${user}' more than once.`)
+    if (duplicates.has(user)) {
+      return rejected(DUPLICATE_RESOURCE, `The request names user '${user}' more than once.`)
     }
     if (credentialInfos.length === 0) {
-      return refused(RESOURCE_NOT_FOUND, `User '${user}' has no SCRAM credentials.`)
+      return rejected(RESOURCE_NOT_FOUND, `User '${user}' has no SCRAM credentials.`)
     }
     credentialInfos.sort((one, other) => one.mechanism - other.mechanism)
     return { user, errorCode: NONE, errorMessage: null, credentialInfos }
@@ -121,29 +126,45 @@ export function describeUsers(
   return { errorCode: NONE, errorMessage: null, results }
 }
 
-type Fault = readonly [errorCode: number, errorMessage: string]
+type UserFailure = readonly [errorCode: number, errorMessage: string]
 type Upsertion = AlterUsersRequest['upsertions'][number]
 
-const TWICE: Fault = [DUPLICATE_RESOURCE, 'The request changes a credential more than once.']
+const DUPLICATE: UserFailure = [
+  DUPLICATE_RESOURCE,
+  'A user credential cannot be altered twice in the same request',
+]
 
-function faultOf(name: string, mechanism: number): Fault | undefined {
-  if (name === '') return [UNACCEPTABLE_CREDENTIAL, 'A user needs a name.']
-  if (name.length > NAME_LENGTH_MAX) return [UNACCEPTABLE_CREDENTIAL, 'The name is too long.']
+function validateUser(name: string, mechanism: number): UserFailure | undefined {
+  if (name === '') return [UNACCEPTABLE_CREDENTIAL, 'Username must not be empty']
+  if (name.length > NAME_LENGTH_MAX)
+    return [
+      UNACCEPTABLE_CREDENTIAL,
+      `Username must not be longer than ${NAME_LENGTH_MAX} characters`,
+    ]
   if (scramOfCode(mechanism) !== undefined) return undefined
-  return [UNSUPPORTED_SASL_MECHANISM, `There is no SCRAM mechanism ${mechanism}.`]
+  return [UNSUPPORTED_SASL_MECHANISM, `Unknown SCRAM mechanism ${mechanism}`]
 }
 
-function faultIn({ iterations, mechanism, salt, saltedPassword }: Upsertion): Fault | undefined {
+function validateUpsertion({
+  iterations,
+  mechanism,
+  salt,
+  saltedPassword,
+}: Upsertion): UserFailure | undefined {
   if (iterations < ITERATIONS_MIN || iterations > ITERATIONS_MAX) {
-    const message = `There have to be ${ITERATIONS_MIN} to ${ITERATIONS_MAX} iterations.`
+    const message =
+      `Iterations must be between ${ITERATIONS_MIN} and ${ITERATIONS_MAX}, not ` + `${iterations}`
     return [UNACCEPTABLE_CREDENTIAL, message]
   }
   if (salt.length === 0 || salt.length > SALT_BYTES_MAX) {
-    return [UNACCEPTABLE_CREDENTIAL, 'The salt has a wrong length.']
+    return [UNACCEPTABLE_CREDENTIAL, `Salt must be between 1 and ${SALT_BYTES_MAX} bytes long`]
   }
   const variant = scramOfCode(mechanism)
   if (variant === undefined || saltedPassword.length === SCRAM[variant].keyBytes) return undefined
-  return [UNACCEPTABLE_CREDENTIAL, 'The salted password has a wrong length.']
+  return [
+    UNACCEPTABLE_CREDENTIAL,
+    `Salted password must be ${SCRAM[variant].keyBytes} bytes long for ${variant}`,
+  ]
 }
 
 /** Copies the salt, which is a view into the request's frame. */

@@ -8,7 +8,7 @@ import type {
 import type { TokenOwner, UsersPort } from '../../kafka/control.ts'
 import { userKey } from '../../metadata/image/image.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
-import { describeTokens, isOver } from '../../metadata/security/delegation-tokens.ts'
+import { describeTokens, isExpired } from '../../metadata/security/delegation-tokens.ts'
 import { openCredential, openLoginSecret } from '../../metadata/security/secrets.ts'
 import { describeUsers } from '../../metadata/security/users.ts'
 import type { ScramMechanism } from '../../security/mechanisms.ts'
@@ -59,7 +59,7 @@ export class NodeUsers implements UsersPort {
   token(id: string, nowMs: number): TokenOwner | undefined {
     const token = this.#quorum.image.tokens.get(id)
     const secret = this.#settings?.optionalText('delegation.token.secret.key') ?? null
-    if (token === undefined || secret === null || isOver(token, nowMs)) return undefined
+    if (token === undefined || secret === null || isExpired(token, nowMs)) return undefined
     const owner = token.owner.slice(token.owner.indexOf(':') + 1)
     return { owner, endsAtMs: token.expirationTimestamp, hmac: hmacOfToken(secret, id) }
   }

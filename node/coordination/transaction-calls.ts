@@ -55,7 +55,7 @@ import {
   TRANSACTION_ABORTABLE,
 } from '../../wire/errors.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
-import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 const RESPOND_WITHIN_MS = 10_000
@@ -306,7 +306,7 @@ export class TransactionCalls implements MarkerWriter {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
     // Mutation test: accept-late-marker
     if (sequence > 0 && this.#isLate(hello!, sequence)) {

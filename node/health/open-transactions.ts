@@ -14,7 +14,7 @@ import { ownersRequest, ownersResponse, ProtocolError } from '../../proto/codecs
 import type { OpenTransaction, TransactionOwner } from '../../proto/generated/messages.ts'
 import { CLUSTER_OWNERS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import { helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 import type { Explanation, Symptom } from './findings.ts'
 import { nameOf, STALL_MS } from './replicas.ts'
 
@@ -140,7 +140,7 @@ export class OpenTransactions {
     const { self } = this.#deps
     const { hello, transactions } = ownersRequest.decode(bytes)
     if (hello === null) throw new RpcError('denied', 'no hello')
-    const refusal = refusalOf(self, hello, { identity })
+    const refusal = rejectionReason(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
     if (transactions.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many transactions')
     const found = this.#search(transactions)
@@ -181,13 +181,19 @@ function blockingProducer({ replica, offset }: Blocked): number | undefined {
 function explain(blocked: Blocked): Explanation {
   const { replica, offset, owner } = blocked
   const producer = `producer ${blockingProducer(blocked) ?? 'unknown'}`
-  const stuck = `read_committed consumers cannot pass offset ${offset} (high watermark ${replica.highWatermark})`
+  const stuck =
+    `read_committed consumers cannot pass offset ${offset} (high watermark ` +
+    `${replica.highWatermark})`
   if (typeof owner === 'object') {
     // A client chose this text, so it is escaped and kept out of the command to paste.
     const id = JSON.stringify(owner.transactionalId.slice(0, ID_LENGTH_MAX))
     return {
-      evidence: `${stuck}: the transaction of ${producer} (ID ${id}) is overdue in state ${owner.state}.`,
-      action: `Run \`odradek transaction describe ID\`; its partitions and its coordinator must be writable.`,
+      evidence:
+        `${stuck}: the transaction of ${producer} (ID ${id}) is overdue in state ` +
+        `${owner.state}.`,
+      action:
+        `Run \`odradek transaction describe ID\`; its partitions and its coordinator must ` +
+        `be writable.`,
     }
   }
   return {
@@ -195,6 +201,8 @@ function explain(blocked: Blocked): Explanation {
       owner === 'none'
         ? `${stuck}: no coordinator knows the open transaction of ${producer}.`
         : `${stuck}: the transaction of ${producer} is older than transaction.max.timeout.ms.`,
-    action: `Abort it with \`odradek transaction abort --hanging --topic ${replica.topic} --partition ${replica.index}\`.`,
+    action:
+      `Abort it with \`odradek transaction abort --hanging --topic ${replica.topic} ` +
+      `--partition ${replica.index}\`.`,
   }
 }

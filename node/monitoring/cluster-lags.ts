@@ -1,6 +1,7 @@
 /**
  * Consumer lag across the cluster. A group's coordinator knows the committed offsets but may host
- * none of the partitions, so it sends each offset to the partition's leader, which measures the lag.
+ * none of the partitions, so it sends each offset to the partition's leader, which measures the
+ * lag.
  */
 import type { Clock } from '../../base/clock.ts'
 import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
@@ -8,7 +9,7 @@ import type { MetadataImage } from '../../metadata/image/image.ts'
 import { lagRequest, lagResponse, ProtocolError } from '../../proto/codecs.ts'
 import type { CommittedPosition, PartitionLag } from '../../proto/generated/messages.ts'
 import { CLUSTER_LAG } from '../../proto/methods.ts'
-import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 import { type LogEnds, NEWEST_EPOCH } from '../replicas/log-ends.ts'
 import { type PartitionLags, UNKNOWN_LAG } from './partition-lags.ts'
 
@@ -56,7 +57,7 @@ export class ClusterLags {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, local } = this.#deps
     const { hello, positions } = lagRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
     if (positions.length > REQUEST_POSITIONS_MAX) throw new RpcError('denied', 'too many offsets')
     const lags = await local.measure(positions)

@@ -8,7 +8,7 @@ import type { MetadataImage } from '../../metadata/image/image.ts'
 import { ProtocolError, throughputRequest, throughputResponse } from '../../proto/codecs.ts'
 import type { ThroughputResponse } from '../../proto/generated/messages.ts'
 import { CLUSTER_THROUGHPUT } from '../../proto/methods.ts'
-import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 import type { PartitionRate, Throughput, ThroughputMeter } from './throughput.ts'
 
 /** Limits how long a stalled node can delay an HTTP response. */
@@ -46,7 +46,7 @@ export class ClusterThroughput {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, meter } = this.#deps
     const { hello } = throughputRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
     const { partitions, history } = meter.read()
     return throughputResponse.encode({

@@ -17,7 +17,7 @@ export interface AddressDiscoveryDeps {
   readonly peers: Pick<Peers, 'peer' | 'states'>
   /** Whether this node has no metadata image yet. */
   isNew(): boolean
-  onTold(addresses: ReadonlyMap<number, PeerAddress>): void
+  onDiscovered(addresses: ReadonlyMap<number, PeerAddress>): void
 }
 
 /** A newly bootstrapped cluster has an image within this time. */
@@ -47,13 +47,13 @@ export class AddressDiscovery {
   }
 
   async #ask(nodeId: number): Promise<void> {
-    const { self, peers, isNew, onTold } = this.#deps
+    const { self, peers, isNew, onDiscovered } = this.#deps
     const request = statusRequest.encode({ hello: helloOf(self, nodeId), wantsNodes: true })
     try {
-      const answer = await peers.peer(nodeId).call(CLUSTER_STATUS, request, RESPOND_WITHIN_MS)
-      const { nodes } = statusResponse.decode(answer)
+      const response = await peers.peer(nodeId).call(CLUSTER_STATUS, request, RESPOND_WITHIN_MS)
+      const { nodes } = statusResponse.decode(response)
       if (this.#timer === undefined || !isNew() || nodes.length === 0) return
-      onTold(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))
+      onDiscovered(new Map(nodes.map(({ id, host, port }) => [id, { host, port }])))
     } catch (error) {
       if (!(error instanceof RpcError) && !(error instanceof ProtocolError)) throw error
     }

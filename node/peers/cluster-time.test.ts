@@ -8,7 +8,7 @@ const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const BEAT_MS = 500
 
-/** A controller, the clock of each of whose brokers is ahead by so much. */
+/** A controller and its brokers, each with a configurable clock offset. */
 class Bench {
   readonly scheduler = new Scheduler()
   readonly logger = new SimLogger()
@@ -18,7 +18,7 @@ class Bench {
   readonly time: ClusterTime
   fenced = 0
 
-  /** The first is the controller's own. */
+  /** The first offset is the controller's own. */
   constructor(aheadMs: number[], lastTimeMs?: number) {
     this.aheadMs = aheadMs
     this.time = new ClusterTime({
@@ -29,17 +29,18 @@ class Bench {
     })
   }
 
-  /** What the others say, and everybody is answered. */
+  /** Runs one round of heartbeats and responses. */
   beat(silent = 0): void {
     this.clock.offsetMs = this.aheadMs[0]!
-    const heard = this.aheadMs.slice(1, this.aheadMs.length - silent)
-    for (const [i, aheadMs] of heard.entries()) this.time.heard(i + 2, this.right.nowMs() + aheadMs)
-    this.time.answer()
+    const onBrokerTime = this.aheadMs.slice(1, this.aheadMs.length - silent)
+    for (const [i, aheadMs] of onBrokerTime.entries())
+      this.time.onBrokerTime(i + 2, this.right.nowMs() + aheadMs)
+    this.time.timeForResponse()
   }
 
   async run(ms: number, silent = 0): Promise<void> {
     const endMs = this.scheduler.nowMs + ms
-    // In the long run a beat now and then is enough.
+    // Occasional heartbeats are enough over long periods.
     const stepMs = Math.max(BEAT_MS, ms / 1000)
     while (this.scheduler.nowMs < endMs) {
       this.beat(silent)
@@ -48,7 +49,7 @@ class Bench {
     this.beat(silent)
   }
 
-  /** How far the cluster's time is ahead of the right one; undefined: it is not known. */
+  /** How far cluster time is ahead of true time; undefined if it is unknown. */
   get errorMs(): number | undefined {
     const nowMs = this.time.nowMs()
     return nowMs === undefined ? undefined : Math.round(nowMs - this.right.nowMs())
@@ -56,24 +57,24 @@ class Bench {
 }
 
 describe('node/peers/cluster-time', () => {
-  it('says that a clock is wrong, and not of what had waited while this process was paused', async () => {
+  it('warns about clock skew, but not about heartbeats delayed by a pause', async () => {
     const bench = new Bench([0, 0, 0])
     await bench.run(1000)
     const sentAtMs = bench.right.nowMs()
     await bench.scheduler.runFor(30_000)
-    for (let i = 0; i < 10; i++) bench.time.heard(2, sentAtMs + i * BEAT_MS)
+    for (let i = 0; i < 10; i++) bench.time.onBrokerTime(2, sentAtMs + i * BEAT_MS)
     await bench.run(60_000)
     assert.deepEqual(bench.logger.lines, [])
     bench.aheadMs[2] = 20_000
     await bench.run(30_000)
-    const said = bench.logger.lines.filter(({ level }) => level === 'warn')
+    const warnings = bench.logger.lines.filter(({ level }) => level === 'warn')
     assert.deepEqual(
-      said.map(({ fields }) => fields),
-      [{ broker: 3, aheadSeconds: 20 }],
+      warnings.map(({ fields }) => fields),
+      [{ event: 'clock.skew_detected', broker: 3, aheadSeconds: 20 }],
     )
   })
 
-  it('is that of the others when one clock is a month ahead, also the controller’s', () => {
+  it('follows the majority when one clock is a month ahead, even the controller’s', () => {
     for (const aheadMs of [
       [30 * DAY_MS, 0, 0],
       [0, 30 * DAY_MS, 0],
@@ -87,7 +88,7 @@ describe('node/peers/cluster-time', () => {
     }
   })
 
-  it('stamps nothing too early, though it waits a day before it believes a leap', async () => {
+  it('never stamps records too early while it waits to accept a clock jump', async () => {
     const bench = new Bench([-30 * DAY_MS])
     await bench.run(HOUR_MS)
     bench.aheadMs[0] = 0
@@ -100,7 +101,7 @@ describe('node/peers/cluster-time', () => {
     )
   })
 
-  it('is not known before enough nodes were heard, or those that are away are fenced', async () => {
+  it('is unknown until enough nodes have reported or the missing ones are fenced', async () => {
     const bench = new Bench([30 * DAY_MS, 0, 0])
     await bench.run(2 * BEAT_MS, 2)
     assert.equal(bench.errorMs, undefined)
@@ -109,12 +110,12 @@ describe('node/peers/cluster-time', () => {
     assert.equal(bench.errorMs, 0)
   })
 
-  it('goes on by itself while a controller says nothing of it', async () => {
+  it('keeps advancing while the controller sends no time', async () => {
     const bench = new Bench([5 * DAY_MS])
     assert.equal(bench.time.nowMs(), undefined)
-    bench.time.told(0)
+    bench.time.onControllerTime(0)
     assert.equal(bench.time.nowMs(), undefined)
-    bench.time.told(bench.right.nowMs())
+    bench.time.onControllerTime(bench.right.nowMs())
     await bench.scheduler.runFor(10 * DAY_MS)
     assert.equal(bench.errorMs, 0)
     const untold = new Bench([0])
@@ -122,14 +123,16 @@ describe('node/peers/cluster-time', () => {
     assert.equal(untold.errorMs, 0, 'an old controller can not stop retention for ever')
   })
 
-  it('waits a day before it believes that a clock which is alone has leaped', async () => {
+  it('waits a day before it accepts a jump of the only clock', async () => {
     const bench = new Bench([0])
     await bench.run(HOUR_MS)
     bench.aheadMs[0] = 30 * DAY_MS
     await bench.run(DAY_MS - HOUR_MS)
     assert.equal(bench.errorMs, 0)
     assert.ok(
-      bench.logger.lines.some(({ level, message }) => level === 'warn' && /leap/.test(message)),
+      bench.logger.lines.some(
+        ({ level, fields }) => level === 'warn' && fields['event'] === 'clock.jumped',
+      ),
     )
     bench.aheadMs[0] = 0
     await bench.run(HOUR_MS)
@@ -140,21 +143,21 @@ describe('node/peers/cluster-time', () => {
     assert.equal(bench.errorMs, 30 * DAY_MS)
   })
 
-  it('waits a day for each leap, also when another controller has seen the end of the last', async () => {
+  it('waits a day for each jump, even if the last one ended under another controller', async () => {
     const bench = new Bench([0])
     await bench.run(HOUR_MS)
     bench.aheadMs[0] = 30 * DAY_MS
     await bench.run(HOUR_MS)
-    bench.time.told(bench.right.nowMs())
+    bench.time.onControllerTime(bench.right.nowMs())
     await bench.scheduler.runFor(2 * DAY_MS)
-    bench.time.told(bench.right.nowMs())
+    bench.time.onControllerTime(bench.right.nowMs())
     await bench.run(DAY_MS - HOUR_MS)
     assert.equal(bench.errorMs, 0)
     await bench.run(2 * HOUR_MS)
     assert.equal(bench.errorMs, 30 * DAY_MS)
   })
 
-  it('takes a node that was off for a month for one whose clock is wrong, for a day', async () => {
+  it('treats a month of downtime as a clock jump for one day', async () => {
     const bench = new Bench([0], new Bench([0]).right.nowMs() - 30 * DAY_MS)
     bench.beat()
     assert.equal(bench.errorMs, -30 * DAY_MS)

@@ -22,17 +22,17 @@ export interface ClusterTimeDeps {
 }
 
 /** The value in heartbeats and responses from releases that do not send a time. */
-const UNTOLD = 0
+const NO_TIME = 0
 /** Clock skew threshold. Larger than any plausible network delay plus a pause at either end. */
-const APART_MS = 10_000
+const SKEW_THRESHOLD_MS = 10_000
 /** The clock of a node that has been silent for this long is ignored. */
 const SILENT_MS = 10_000
 /** How long a new controller waits for the clocks of fenced brokers, which may be starting. */
 const GATHERING_MS = 60_000
 /** A larger jump means that a clock was set wrongly or corrected, or the machine was suspended. */
-const LEAP_MS = 3_600_000
+const JUMP_THRESHOLD_MS = 3_600_000
 /** How long a jump is ignored, so that an operator can correct the clock. */
-const LEAP_WAIT_MS = 86_400_000
+const JUMP_WAIT_MS = 86_400_000
 
 interface Moment {
   readonly wallMs: number
@@ -46,15 +46,15 @@ export class ClusterTime {
   /** The last reported wall clock of each broker. */
   readonly #clocks = new Map<number, Moment>()
   /** Monotonic time since which each broker's clock has differed from the local one. */
-  readonly #apartSinceMs = new Map<number, number>()
+  readonly #skewedSinceMs = new Map<number, number>()
   /** Brokers whose clock skew has been logged. */
-  readonly #apart = new Set<number>()
+  readonly #skewed = new Set<number>()
   #agreed: Moment | undefined
-  /** Monotonic times at which this node became the controller and last answered a heartbeat. */
+  /** Monotonic times at which this node became the controller and last responded to a heartbeat. */
   #leadsSinceMs = 0
-  #askedMs = Number.NEGATIVE_INFINITY
+  #respondedAtMs = Number.NEGATIVE_INFINITY
   /** Monotonic time at which all clocks were found to have jumped ahead. */
-  #leapedMs: number | undefined
+  #jumpedAtMs: number | undefined
 
   constructor(deps: ClusterTimeDeps) {
     this.#deps = deps
@@ -67,7 +67,7 @@ export class ClusterTime {
     const nowMs = clock.monotonicMs()
     if (this.#agreed !== undefined) return at(this.#agreed, nowMs)
     // The controller may be an older release that never sends the time.
-    return nowMs - this.#startedMs > LEAP_WAIT_MS ? clock.nowMs() : undefined
+    return nowMs - this.#startedMs > JUMP_WAIT_MS ? clock.nowMs() : undefined
   }
 
   /** How far the local clock is ahead of cluster time. */
@@ -96,47 +96,54 @@ export class ClusterTime {
   }
 
   /** Records the time in the controller's heartbeat response. */
-  told(wallMs: number): void {
-    if (wallMs === UNTOLD) return
+  onControllerTime(wallMs: number): void {
+    if (wallMs === NO_TIME) return
     this.#agreed = { wallMs, monotonicMs: this.#deps.clock.monotonicMs() }
     // Only the controller knows whether the jump has been corrected since.
-    this.#leapedMs = undefined
+    this.#jumpedAtMs = undefined
   }
 
   /** On the controller, records the wall clock in a broker's heartbeat. */
-  heard(broker: number, wallMs: number): void {
-    if (wallMs === UNTOLD) return
+  onBrokerTime(broker: number, wallMs: number): void {
+    if (wallMs === NO_TIME) return
     const { clock, logger } = this.#deps
     this.#clocks.set(broker, { wallMs, monotonicMs: clock.monotonicMs() })
     const aheadMs = wallMs - clock.nowMs()
-    const isApart = Math.abs(aheadMs) > APART_MS
-    if (!isApart) this.#apartSinceMs.delete(broker)
-    if (isApart === this.#apart.has(broker)) return
-    if (isApart) {
+    const isSkewed = Math.abs(aheadMs) > SKEW_THRESHOLD_MS
+    if (!isSkewed) this.#skewedSinceMs.delete(broker)
+    if (isSkewed === this.#skewed.has(broker)) return
+    if (isSkewed) {
       // Heartbeats queued during a pause of this process are old; that is not clock skew.
       const nowMs = clock.monotonicMs()
-      const sinceMs = this.#apartSinceMs.get(broker) ?? nowMs
-      this.#apartSinceMs.set(broker, sinceMs)
-      if (nowMs - sinceMs < APART_MS) return
-      this.#apart.add(broker)
-      const message = 'The clock of a node differs from the one here: set both by NTP.'
-      logger.warn(message, { broker, aheadSeconds: Math.round(aheadMs / 1000) })
+      const sinceMs = this.#skewedSinceMs.get(broker) ?? nowMs
+      this.#skewedSinceMs.set(broker, sinceMs)
+      if (nowMs - sinceMs < SKEW_THRESHOLD_MS) return
+      this.#skewed.add(broker)
+      const message = 'A broker clock differs from the controller clock; synchronize both with NTP'
+      logger.warn(message, {
+        event: 'clock.skew_detected',
+        broker,
+        aheadSeconds: Math.round(aheadMs / 1000),
+      })
     } else {
-      this.#apart.delete(broker)
-      logger.info('The clock of a node agrees with the one here again.', { broker })
+      this.#skewed.delete(broker)
+      logger.info('A broker clock agrees with the controller clock again', {
+        event: 'clock.skew_resolved',
+        broker,
+      })
     }
   }
 
   /** On the controller, returns the time to send to brokers, including its own. */
-  answer(): number {
+  timeForResponse(): number {
     const nowMs = this.#deps.clock.monotonicMs()
-    if (nowMs - this.#askedMs > SILENT_MS) this.#leadsSinceMs = nowMs
-    this.#askedMs = nowMs
+    if (nowMs - this.#respondedAtMs > SILENT_MS) this.#leadsSinceMs = nowMs
+    this.#respondedAtMs = nowMs
     const wallMs = this.#median(nowMs)
-    if (wallMs !== undefined && this.#isBelievable(wallMs, nowMs)) {
+    if (wallMs !== undefined && this.#isPlausible(wallMs, nowMs)) {
       this.#agreed = { wallMs, monotonicMs: nowMs }
     }
-    return this.#agreed === undefined ? UNTOLD : Math.floor(at(this.#agreed, nowMs))
+    return this.#agreed === undefined ? NO_TIME : Math.floor(at(this.#agreed, nowMs))
   }
 
   /** Undefined while too few clocks are known. */
@@ -154,30 +161,29 @@ export class ClusterTime {
     return wallsMs[(wallsMs.length - 1) >> 1]
   }
 
-  #isBelievable(wallMs: number, nowMs: number): boolean {
+  #isPlausible(wallMs: number, nowMs: number): boolean {
     const { lastTimeMs = wallMs } = this.#deps
     const before = this.#agreed ?? { wallMs: lastTimeMs, monotonicMs: nowMs }
     const aheadMs = wallMs - at(before, nowMs)
-    if (aheadMs < LEAP_MS) {
-      this.#leapedMs = undefined
+    if (aheadMs < JUMP_THRESHOLD_MS) {
+      this.#jumpedAtMs = undefined
       return true
     }
-    if (this.#leapedMs === undefined) this.#sayLeap(aheadMs)
-    this.#leapedMs ??= nowMs
+    if (this.#jumpedAtMs === undefined) this.#logJump(aheadMs)
+    this.#jumpedAtMs ??= nowMs
     this.#agreed = before
     // Mutation test: trust-clock-jump
-    return nowMs - this.#leapedMs >= LEAP_WAIT_MS
+    return nowMs - this.#jumpedAtMs >= JUMP_WAIT_MS
   }
 
   /** Logs at info level at startup, where a jump usually means that the node was down for long. */
-  #sayLeap(aheadMs: number): void {
+  #logJump(aheadMs: number): void {
     const { logger } = this.#deps
     const fields = { aheadHours: Math.round(aheadMs / 3_600_000) }
     const message =
-      'The clock has leaped ahead since this node last looked: what is old by it is kept for a ' +
-      'day, in case it is wrong.'
-    if (this.#agreed === undefined) logger.info(message, fields)
-    else logger.warn(message, fields)
+      'The clock has jumped ahead; expiration ignores the jump for a day in case the clock is wrong'
+    if (this.#agreed === undefined) logger.info(message, { event: 'clock.jumped', ...fields })
+    else logger.warn(message, { event: 'clock.jumped', ...fields })
   }
 }
 

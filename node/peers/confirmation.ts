@@ -35,7 +35,7 @@ export class Confirmation {
   }
 
   /** Like `ask`, but waits for the quorum's regular heartbeats instead of sending extra ones. */
-  askPatiently(): Promise<boolean> {
+  confirmOnNextHeartbeat(): Promise<boolean> {
     return this.#round(true)
   }
 
@@ -47,7 +47,7 @@ export class Confirmation {
     return running
   }
 
-  async #round(isPatient: boolean): Promise<boolean> {
+  async #round(canWait: boolean): Promise<boolean> {
     const quorum = this.#quorum()
     if (quorum === undefined) return false
     const { leaderEpoch } = quorum
@@ -55,7 +55,7 @@ export class Confirmation {
     if (!leads()) return false
     try {
       // A follower would forward the read; leading before and after proves that it stayed local.
-      await quorum.readIndex(isPatient)
+      await quorum.readIndex(canWait)
     } catch (error) {
       if (error instanceof NotLeaderError || error instanceof QuorumTimeoutError) return false
       throw error

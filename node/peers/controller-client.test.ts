@@ -36,7 +36,7 @@ function seat(node: StageNode): Seat {
   const { self, peers } = node
   const client = new ControllerClient({ clock, self, peers, quorum, controller })
   const service = new ForwardService({ logger, self, quorum, controller })
-  node.service.routeCall(CLUSTER_FORWARD, (request) => service.answer(request))
+  node.service.routeCall(CLUSTER_FORWARD, (request) => service.handle(request))
   return { node, quorum, client, controller }
 }
 
@@ -108,7 +108,7 @@ for (const [name, start] of [
 }
 
 function answerTests(scene: () => Scene): void {
-  it('asks the controller of this node, when this node leads', async () => {
+  it('uses the local controller when this node leads', async () => {
     scene().leads(1)
     const one = scene().seat(1)
     one.controller.on(allocateProducerIds, async () => PRODUCER_IDS)
@@ -116,7 +116,7 @@ function answerTests(scene: () => Scene): void {
     assert.equal(await scene().complete(one.client.ask(allocateProducerIds, request)), PRODUCER_IDS)
   })
 
-  it('asks the node that leads, and waits until this one has seen the change', async () => {
+  it('forwards to the leader and waits until this node has applied the change', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     two!.controller.on(createTopics, async ({ topics, timeoutMs }, caller) => {
@@ -151,7 +151,7 @@ function answerTests(scene: () => Scene): void {
     assert.deepEqual(one!.quorum.waits, [IMAGE_WITH_A.offset])
   })
 
-  it('passes on what is no message of Kafka', async () => {
+  it('forwards internal requests that are not Kafka APIs', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     const report = {
@@ -179,7 +179,7 @@ function answerTests(scene: () => Scene): void {
     assert.equal(decided.errorCode, 84)
   })
 
-  it('tells the controller which client asks, wherever it is', async () => {
+  it('passes the client identity to a local or remote controller', async () => {
     const asked = { apiKey: describeQuorum.key, apiVersion: 2 }
     const client = { principal: 'User:ann', clientId: null, clientHost: '10.0.0.7', ...asked }
     const callers: unknown[] = []
@@ -206,7 +206,7 @@ function moveTests(scene: () => Scene): void {
     const [one, two] = scene().seats
     const answer = one!.client.ask(allocateProducerIds, request)
     await scene().stage.elapse(50)
-    // One believes in two, who does not lead; then one leads and loses it; then two leads.
+    // Node 1 first takes node 2 for the leader, then leads briefly itself. Finally node 2 leads.
     one!.quorum.leaderId = 2
     await scene().stage.elapse(50)
     one!.quorum.leaderId = 1
@@ -216,7 +216,7 @@ function moveTests(scene: () => Scene): void {
     assert.equal((await scene().complete(answer)).producerIdStart, 5000)
   })
 
-  it('asks the next controller when the first one dies before it answers', async () => {
+  it('retries with the next controller when the first one dies before responding', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     let asked = 0
@@ -238,7 +238,7 @@ function moveTests(scene: () => Scene): void {
     const answer = client.ask(createTopics, { ...CREATE, timeoutMs: 0 })
     await assert.rejects(scene().complete(answer), (error: unknown) => {
       assert.ok(error instanceof NotLeaderError)
-      assert.match(error.message, /CreateTopics .* no node leads/)
+      assert.match(error.message, /CreateTopics .* no leader/)
       return true
     })
   })
@@ -252,7 +252,7 @@ function moveTests(scene: () => Scene): void {
 }
 
 function repeatTests(scene: () => Scene): void {
-  /** The first try is carried out and not known to be; the second sees its work. */
+  /** The first attempt succeeds but its response is lost, so the retry sees its effect. */
   function loseFirstAnswer<T>(second: () => Promise<T>): () => Promise<T> {
     let tries = 0
     return () => {
@@ -265,7 +265,7 @@ function repeatTests(scene: () => Scene): void {
     }
   }
 
-  it('does not call its own work a mistake: created topics', async () => {
+  it('reports success when a retry finds the topics that the first attempt created', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     const exists = (name: string) => ({ name, errorCode: 36, errorMessage: 'exists', configs: [] })
@@ -278,13 +278,13 @@ function repeatTests(scene: () => Scene): void {
       topics.map(({ name, errorCode }) => [name, errorCode]),
       [
         ['a', 0],
-        ['b', 36], // not there: the answer is somebody else's business
+        ['b', 36], // This topic does not exist, so its result is left unchanged.
       ],
     )
     assert.deepEqual([topics[0]!.topicId, topics[0]!.numPartitions], [idOf(1), 2])
   })
 
-  it('does not call its own work a mistake: deleted topics', async () => {
+  it('reports success when a retry misses the topics that the first attempt deleted', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     one!.quorum.apply(IMAGE_WITH_A)
@@ -312,7 +312,7 @@ function repeatTests(scene: () => Scene): void {
     )
   })
 
-  it('says what a controller says to the first try', async () => {
+  it('returns the response to a first attempt unchanged', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     const answer = { name: 'a', errorCode: 36, errorMessage: 'exists', configs: [] }
@@ -325,7 +325,7 @@ function repeatTests(scene: () => Scene): void {
 function refusalTests(scene: () => Scene): void {
   const request = { brokerId: 1, brokerEpoch: 7 }
 
-  it('says that the log of the controller is full', async () => {
+  it('reports that the metadata log of the controller is full', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     two!.controller.on(allocateProducerIds, () =>
@@ -342,7 +342,7 @@ function refusalTests(scene: () => Scene): void {
     )
   })
 
-  it('says that some node could not read the change', async () => {
+  it('reports that some node does not support the change', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     two!.controller.on(allocateProducerIds, () =>
@@ -352,7 +352,7 @@ function refusalTests(scene: () => Scene): void {
     await assert.rejects(answer, { errorCode: 35, message: 'Node 3 runs an old release.' })
   })
 
-  it('does not try again what failed for another reason', async () => {
+  it('does not retry other failures', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     let tries = 0
@@ -366,7 +366,7 @@ function refusalTests(scene: () => Scene): void {
     assert.ok(two!.node.place.lines.some(({ level }) => level === 'error'))
   })
 
-  it('answers strangers with a sentence', async () => {
+  it('rejects foreign nodes and malformed requests with an error message', async () => {
     scene().leads(2)
     const [one, two] = scene().seats
     two!.node.clusterId = 'cluster-b'
@@ -376,10 +376,10 @@ function refusalTests(scene: () => Scene): void {
     }
     const stranger = { ...one!.node.self, clusterId: () => 'cluster-a' }
     for (const [bytes, sentence] of [
-      [forwardRequest.encode({ hello: helloOf(stranger, 2) }), /node 1 is of cluster cluster-a/],
-      [forwardRequest.encode({}), /without a hello/],
+      [forwardRequest.encode({ hello: helloOf(stranger, 2) }), /node 1 .*cluster-a/],
+      [forwardRequest.encode({}), /no handshake/],
       [forwardRequest.encode({ hello: helloOf(one!.node.self, 2) }), /message of 0 bytes/],
-      [forwardRequest.encode(groupsFrom(one!)), /ListGroups is not for the controller/],
+      [forwardRequest.encode(groupsFrom(one!)), /ListGroups/],
       [Buffer.from('ffff', 'hex'), /no ForwardRequest/],
     ] as const) {
       const response = await call(bytes)

@@ -25,7 +25,7 @@ import type { ForwardRequest, ForwardResponse } from '../../proto/generated/mess
 import { CLUSTER_FORWARD } from '../../proto/methods.ts'
 import { NONE } from '../../wire/errors.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
-import { helloOf, refusalOf, type SelfIdentity } from './hello.ts'
+import { helloOf, rejectionReason, type SelfIdentity } from './hello.ts'
 import type { Peers } from './peers.ts'
 import { amended } from './repeats.ts'
 
@@ -37,7 +37,7 @@ const ADMIN_TIMEOUT_MS = 30_000
 const BROKER_TIMEOUT_MS = 5000
 /** Timeout of one attempt. The node that was asked may have lost its leadership. */
 const RESPOND_WITHIN_MS = 5000
-const LOOK_AGAIN_AFTER_MS = 20
+const RETRY_BACKOFF_MS = 20
 
 /** Read-only requests, which leave no change to propagate to other nodes. */
 const READS: ReadonlySet<number> = new Set([listPartitionReassignments.key, describeQuorum.key])
@@ -50,7 +50,7 @@ export interface ControllerClientDeps {
   /** The local controller, used while this node leads. */
   readonly controller: ControllerPort
   /** Resolves when the other nodes have applied the metadata up to `offset`, or on a timeout. */
-  readonly whenSpread?: (offset: number) => Promise<void>
+  readonly whenPropagated?: (offset: number) => Promise<void>
 }
 
 /** The other node rejected the request or cannot handle it. A retry would not help. */
@@ -62,7 +62,7 @@ interface Job {
   readonly name: string
   readonly deadlineMs: number
   /** Whether an earlier attempt may have succeeded. */
-  isRepeat: boolean
+  isRetry: boolean
   /** Encodes the request lazily, only if it is forwarded. */
   message(): Partial<ForwardRequest>
 }
@@ -85,24 +85,22 @@ export class ControllerClient implements ControllerPort {
     request: Infer<Q>,
     caller?: Caller,
   ): Promise<Written<S>> {
-    const { clock, quorum, controller, whenSpread } = this.#deps
+    const { clock, quorum, controller, whenPropagated } = this.#deps
     const before = quorum.image
     let message: Partial<ForwardRequest> | undefined
     const job: Job = {
       name: api.name,
       deadlineMs: clock.monotonicMs() + timeoutOf(api, request),
-      isRepeat: false,
+      isRetry: false,
       message() {
         message ??= messageOf(api, request, caller)
         return message
       },
     }
-    const response = await this.#answer(job, api, () => controller.ask(api, request, caller))
+    const response = await this.#send(job, api, () => controller.ask(api, request, caller))
     if (isBetweenNodes(api)) return response
-    if (!READS.has(api.key)) await whenSpread?.(quorum.image.offset)
-    return job.isRepeat
-      ? amended(api, { before, after: quorum.image }, request, response)
-      : response
+    if (!READS.has(api.key)) await whenPropagated?.(quorum.image.offset)
+    return job.isRetry ? amended(api, { before, after: quorum.image }, request, response) : response
   }
 
   /** Abandons requests in flight. */
@@ -110,37 +108,38 @@ export class ControllerClient implements ControllerPort {
     this.#isClosed = true
   }
 
-  async #answer<Q extends Struct, S extends Struct>(
+  async #send<Q extends Struct, S extends Struct>(
     job: Job,
     api: Api<Q, S>,
     local: () => Promise<Written<S>>,
   ): Promise<Written<S>> {
     const { clock, quorum, self, peers } = this.#deps
-    let reason = 'no node leads'
+    let reason = 'the metadata quorum has no leader'
     for (;;) {
-      if (this.#isClosed) throw new NotLeaderError(`${job.name}: this node stops`)
+      if (this.#isClosed)
+        throw new NotLeaderError(`${job.name} was abandoned because this node is shutting down`)
       const { leaderId } = quorum
       if (leaderId === self.nodeId) {
         try {
           return await local()
         } catch (error) {
           if (!(error instanceof NotLeaderError)) throw error
-          job.isRepeat = true
+          job.isRetry = true
           reason = error.message
         }
       } else if (leaderId >= 0 && peers.isOpen(leaderId)) {
-        const answer = await this.#forward(leaderId, job)
-        if (typeof answer !== 'string') {
-          const response = responseIn(api, answer)
-          await this.#seen(answer.metadataOffset, job)
+        const forwarded = await this.#forward(leaderId, job)
+        if (typeof forwarded !== 'string') {
+          const response = responseIn(api, forwarded)
+          await this.#waitUntilApplied(forwarded.metadataOffset, job)
           return response
         }
-        reason = answer
+        reason = forwarded
       }
-      if (clock.monotonicMs() + LOOK_AGAIN_AFTER_MS >= job.deadlineMs) {
-        throw new NotLeaderError(`${job.name} has not been answered by a controller: ${reason}`)
+      if (clock.monotonicMs() + RETRY_BACKOFF_MS >= job.deadlineMs) {
+        throw new NotLeaderError(`No controller responded to ${job.name} in time: ${reason}`)
       }
-      if (!this.#isClosed) await delay(clock, LOOK_AGAIN_AFTER_MS)
+      if (!this.#isClosed) await delay(clock, RETRY_BACKOFF_MS)
     }
   }
 
@@ -156,19 +155,21 @@ export class ControllerClient implements ControllerPort {
         await peers.peer(leaderId).call(CLUSTER_FORWARD, request, timeoutMs),
       )
     } catch (error) {
-      return unanswered(error, job)
+      return retryReason(error, job)
     }
     const { hello: other, outcome, sentence } = response
-    const refusal =
-      other === null ? 'an answer without a hello' : refusalOf(self, other, { nodeId: leaderId })
-    if (refusal !== undefined) throw new ForwardFailure(refusal)
+    const rejection =
+      other === null
+        ? "the controller's response has no handshake"
+        : rejectionReason(self, other, { nodeId: leaderId })
+    if (rejection !== undefined) throw new ForwardFailure(rejection)
     switch (outcome) {
       case 'ANSWERED':
         return response
       case 'NOT_CONTROLLER':
         return sentence
       case 'UNKNOWN':
-        job.isRepeat = true
+        job.isRetry = true
         return sentence
       case 'FORBIDDEN':
         throw new ForwardFailure(sentence)
@@ -177,7 +178,7 @@ export class ControllerClient implements ControllerPort {
     }
   }
 
-  async #seen(metadataOffset: number, job: Job): Promise<void> {
+  async #waitUntilApplied(metadataOffset: number, job: Job): Promise<void> {
     const { clock, quorum } = this.#deps
     const remainingMs = job.deadlineMs - clock.monotonicMs()
     if (metadataOffset <= quorum.image.offset || remainingMs <= 0) return
@@ -223,14 +224,14 @@ function responseIn<Q extends Struct, S extends Struct>(
   return decodeResponse(api, response) as Written<S>
 }
 
-function unanswered(error: unknown, job: Job): string {
+function retryReason(error: unknown, job: Job): string {
   if (error instanceof ProtocolError) throw new ForwardFailure(error.message, { cause: error })
   if (!(error instanceof RpcError)) throw error
   if (error.code === 'denied' || error.code === 'too-large') {
     throw new ForwardFailure(error.message, { cause: error })
   }
   // If the connection was refused, the request was never sent.
-  if (error.code !== 'refused') job.isRepeat = true
+  if (error.code !== 'refused') job.isRetry = true
   return error.message
 }
 

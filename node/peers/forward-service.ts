@@ -11,7 +11,7 @@ import { reportFailedReplica } from '../../metadata/partitions/replica-apis.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { forwardRequest, forwardResponse, ProtocolError } from '../../proto/codecs.ts'
 import type { ForwardRequest, ForwardResponse } from '../../proto/generated/messages.ts'
-import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from './hello.ts'
+import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from './hello.ts'
 
 export interface ForwardServiceDeps {
   readonly logger: Logger
@@ -30,14 +30,14 @@ export class ForwardService {
   }
 
   /** Handles a peer's request. Never rejects. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+  async handle(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, quorum } = this.#deps
     let toNodeId = ANY_NODE
     let outcome: Outcome
     try {
       const request = forwardRequest.decode(bytes)
       toNodeId = request.hello?.nodeId ?? ANY_NODE
-      outcome = await this.#answer(request, identity)
+      outcome = await this.#handle(request, identity)
     } catch (error) {
       outcome = this.#outcomeOf(error)
     }
@@ -49,12 +49,13 @@ export class ForwardService {
     })
   }
 
-  async #answer(request: ForwardRequest, identity?: RpcIdentity): Promise<Outcome> {
+  async #handle(request: ForwardRequest, identity?: RpcIdentity): Promise<Outcome> {
     const { self, quorum, controller } = this.#deps
     const { hello } = request
-    if (hello === null) return { outcome: 'FORBIDDEN', sentence: 'a request without a hello' }
-    const refusal = refusalOf(self, hello, { identity })
-    if (refusal !== undefined) return { outcome: 'FORBIDDEN', sentence: refusal }
+    if (hello === null)
+      return { outcome: 'FORBIDDEN', sentence: 'the forwarded request has no handshake' }
+    const rejection = rejectionReason(self, hello, { identity })
+    if (rejection !== undefined) return { outcome: 'FORBIDDEN', sentence: rejection }
     if (quorum.leaderId !== self.nodeId) {
       const sentence = `node ${self.nodeId} is not the controller`
       return { outcome: 'NOT_CONTROLLER', sentence }
@@ -70,10 +71,10 @@ export class ForwardService {
       request: message,
     } = decodeRequest(request.request, (key) => controller.api(key))
     if (controller.api(api.key) === undefined) {
-      return { outcome: 'FORBIDDEN', sentence: `${api.name} is not for the controller` }
+      return { outcome: 'FORBIDDEN', sentence: `${api.name} is not a controller API` }
     }
-    const answer = await controller.ask(api, message as never, callerIn(request, api))
-    return { outcome: 'ANSWERED', response: encodeResponse(api, version, answer) }
+    const response = await controller.ask(api, message as never, callerIn(request, api))
+    return { outcome: 'ANSWERED', response: encodeResponse(api, version, response) }
   }
 
   #outcomeOf(error: unknown): Outcome {
@@ -86,10 +87,16 @@ export class ForwardService {
       return { outcome: 'FAILED', sentence, errorCode: error.errorCode }
     }
     if (error instanceof ProtocolError || error instanceof ForwardError) {
-      this.#deps.logger.warn('a forwarded request could not be read', { reason: sentence })
+      this.#deps.logger.warn('Failed to decode a forwarded request', {
+        event: 'controller.forward_malformed',
+        reason: sentence,
+      })
       return { outcome: 'FORBIDDEN', sentence }
     }
-    this.#deps.logger.error('a forwarded request failed', { error: String(error) })
+    this.#deps.logger.error('Failed to handle a forwarded request', {
+      event: 'controller.forward_failed',
+      error: String(error),
+    })
     return { outcome: 'FAILED', sentence }
   }
 }

@@ -10,7 +10,7 @@ import {
   ANY_NODE,
   helloOf,
   type RemoteNode,
-  refusalOf,
+  rejectionReason,
   remoteOf,
   type SelfIdentity,
 } from './hello.ts'
@@ -46,7 +46,7 @@ class ClientHandshake implements RpcStreamHandler {
   stream: RpcStream | undefined
   readonly #options: HandshakeOptions
   #isDone = false
-  #refusal: string | undefined
+  #rejection: string | undefined
 
   constructor(options: HandshakeOptions) {
     this.#options = options
@@ -54,7 +54,7 @@ class ClientHandshake implements RpcStreamHandler {
 
   onMessage(message: Buffer): void {
     if (this.#isDone) this.#options.handler.onMessage(message)
-    else if (this.#refusal === undefined) this.#greet(message)
+    else if (this.#rejection === undefined) this.#checkHello(message)
   }
 
   onDrain(): void {
@@ -62,24 +62,24 @@ class ClientHandshake implements RpcStreamHandler {
   }
 
   onClose(error: RpcError | undefined): void {
-    const refusal = this.#refusal
+    const rejection = this.#rejection
     const { handler } = this.#options
-    if (refusal !== undefined) handler.onClose(new RpcError('denied', refusal))
-    else if (error === undefined && !this.#isDone) handler.onClose(goneWithoutHello(this.stream))
+    if (rejection !== undefined) handler.onClose(new RpcError('denied', rejection))
+    else if (error === undefined && !this.#isDone) handler.onClose(closedBeforeHello(this.stream))
     else handler.onClose(error)
   }
 
-  #greet(message: Buffer): void {
+  #checkHello(message: Buffer): void {
     const { self, toNodeId } = this.#options
     const hello = helloIn(message)
-    if (hello === undefined) this.#refuse('what answered is no node of this kind')
-    else if (hello.refusal !== '') this.#refuse(hello.refusal)
+    if (hello === undefined) this.#reject('the remote end is not an Odradek node')
+    else if (hello.refusal !== '') this.#reject(hello.refusal)
     else {
-      const refusal = refusalOf(self, hello, {
+      const rejection = rejectionReason(self, hello, {
         nodeId: toNodeId,
         identity: this.stream?.identity,
       })
-      if (refusal !== undefined) this.#refuse(refusal)
+      if (rejection !== undefined) this.#reject(rejection)
       else {
         this.#isDone = true
         this.#options.onHandshake?.(remoteOf(hello))
@@ -87,8 +87,8 @@ class ClientHandshake implements RpcStreamHandler {
     }
   }
 
-  #refuse(sentence: string): void {
-    this.#refusal = sentence
+  #reject(reason: string): void {
+    this.#rejection = reason
     this.stream?.cancel()
   }
 }
@@ -98,10 +98,10 @@ export interface AcceptOptions {
   readonly self: SelfIdentity
   readonly stream: RpcStream
   /** Returns a reason to reject a node even though its hello is valid. */
-  refusalOf?(remote: RemoteNode): string | undefined
+  rejectionReason?(remote: RemoteNode): string | undefined
   /** Returns the handler for the messages after the hello. Throws RpcError to reject the stream. */
   accept(remote: RemoteNode): RpcStreamHandler
-  onRefused(sentence: string): void
+  onRejected(reason: string): void
 }
 
 /** The server side of a newly opened stream. */
@@ -109,7 +109,7 @@ export class ServerHandshake implements RpcStreamHandler {
   readonly #options: AcceptOptions
   readonly #timer: Timer
   #inner: RpcStreamHandler | undefined
-  #isRefused = false
+  #isRejected = false
 
   constructor(options: AcceptOptions) {
     this.#options = options
@@ -120,7 +120,7 @@ export class ServerHandshake implements RpcStreamHandler {
 
   onMessage(message: Buffer): void {
     if (this.#inner !== undefined) this.#inner.onMessage(message)
-    else if (!this.#isRefused) this.#greet(message)
+    else if (!this.#isRejected) this.#checkHello(message)
   }
 
   onDrain(): void {
@@ -132,18 +132,18 @@ export class ServerHandshake implements RpcStreamHandler {
     this.#inner?.onClose(error)
   }
 
-  #greet(message: Buffer): void {
+  #checkHello(message: Buffer): void {
     const { self, stream } = this.#options
     this.#timer.cancel()
     const hello = helloIn(message)
     const nodeId = hello?.nodeId ?? ANY_NODE
-    const refusal =
+    const rejection =
       hello === undefined
-        ? 'a stream begins with a hello'
-        : (refusalOf(self, hello, { identity: stream.identity }) ??
-          this.#options.refusalOf?.(remoteOf(hello)))
-    if (hello === undefined || refusal !== undefined) {
-      this.#refuse(refusal ?? '', nodeId)
+        ? 'the stream did not begin with a handshake'
+        : (rejectionReason(self, hello, { identity: stream.identity }) ??
+          this.#options.rejectionReason?.(remoteOf(hello)))
+    if (hello === undefined || rejection !== undefined) {
+      this.#reject(rejection ?? '', nodeId)
       return
     }
     stream.send(firstFrame.encode({ hello: helloOf(self, nodeId) }))
@@ -152,16 +152,16 @@ export class ServerHandshake implements RpcStreamHandler {
     } catch (error) {
       if (!(error instanceof RpcError)) throw error
       stream.cancel()
-      this.#options.onRefused(error.message)
+      this.#options.onRejected(error.message)
     }
   }
 
-  #refuse(sentence: string, nodeId: number): void {
+  #reject(reason: string, nodeId: number): void {
     const { self, stream } = this.#options
-    this.#isRefused = true
-    stream.send(firstFrame.encode({ hello: helloOf(self, nodeId, sentence) }))
+    this.#isRejected = true
+    stream.send(firstFrame.encode({ hello: helloOf(self, nodeId, reason) }))
     stream.end()
-    this.#options.onRefused(sentence)
+    this.#options.onRejected(reason)
   }
 }
 
@@ -173,6 +173,9 @@ function helloIn(message: Buffer): Hello | undefined {
   }
 }
 
-function goneWithoutHello(stream: RpcStream | undefined): RpcError {
-  return new RpcError('unavailable', `${stream?.remote ?? ''} went without a hello`)
+function closedBeforeHello(stream: RpcStream | undefined): RpcError {
+  return new RpcError(
+    'unavailable',
+    `${stream?.remote ?? ''} closed the stream before the handshake`,
+  )
 }

@@ -78,21 +78,21 @@ export function remoteOf(hello: Hello): RemoteNode {
 
 /**
  * Returns an error message if two nodes list different voters. A voter that is about to be added
- * lists itself while the others do not, which is allowed in an existing cluster (`isFounded`).
+ * lists itself while the others do not, which is allowed in an existing cluster (`isBootstrapped`).
  */
-export function voterDispute(
+export function voterMismatch(
   self: SelfIdentity,
   remote: Pick<RemoteNode, 'nodeId' | 'voterIds'>,
-  isFounded: boolean,
+  isBootstrapped: boolean,
 ): string | undefined {
   const own = [...(self.voterIds ?? [])].sort((a, b) => a - b)
   const other = [...remote.voterIds].sort((a, b) => a - b)
   if (own.length === 0 || other.length === 0) return undefined
-  const isThird = (id: number) => !isFounded || (id !== self.nodeId && id !== remote.nodeId)
+  const isThird = (id: number) => !isBootstrapped || (id !== self.nodeId && id !== remote.nodeId)
   if (own.filter(isThird).join() === other.filter(isThird).join()) return undefined
   return (
-    `node ${remote.nodeId} lists the voters ${other.join(', ')}, node ${self.nodeId} ` +
-    `${own.join(', ')}: make controller.quorum.voters the same`
+    `node ${remote.nodeId} lists the voters ${other.join(', ')}, but node ${self.nodeId} lists ` +
+    `${own.join(', ')}: set controller.quorum.voters to the same value on all nodes`
   )
 }
 
@@ -105,7 +105,7 @@ export interface Expectation {
 }
 
 /** Returns the reason to reject the sender of this hello, or undefined to accept it. */
-export function refusalOf(
+export function rejectionReason(
   self: SelfIdentity,
   hello: Hello,
   expected: Expectation,
@@ -115,50 +115,58 @@ export function refusalOf(
   const who = `node ${hello.nodeId}`
   if (hello.protocolMin > PROTOCOL_VERSIONS[1] || hello.protocolMax < PROTOCOL_VERSIONS[0]) {
     return (
-      `${who} runs ${hello.softwareVersion}, which speaks versions ${hello.protocolMin} to ` +
-      `${hello.protocolMax} of the protocol between nodes; node ${self.nodeId} runs ${VERSION} ` +
-      `and speaks ${PROTOCOL_VERSIONS[0]} to ${PROTOCOL_VERSIONS[1]}: upgrade the older one`
+      `${who} runs ${hello.softwareVersion}, which supports inter-node protocol versions ` +
+      `${hello.protocolMin} to ${hello.protocolMax}, but node ${self.nodeId} runs ` +
+      `${VERSION}, which supports ${PROTOCOL_VERSIONS[0]} to ${PROTOCOL_VERSIONS[1]}: ` +
+      'upgrade the older node'
     )
   }
   if (clusterId !== undefined && hello.clusterId !== '' && clusterId !== hello.clusterId) {
     return (
-      `${who} is of cluster ${hello.clusterId}, node ${self.nodeId} of cluster ${clusterId}: ` +
-      'correct controller.quorum.voters, or the directories of one of them'
+      `${who} belongs to cluster ${hello.clusterId}, but node ${self.nodeId} belongs to ` +
+      `cluster ${clusterId}: check controller.quorum.voters and the data directories of both nodes`
     )
   }
   if (identity !== undefined && identity.nodeId !== hello.nodeId) {
-    return `${who} has the certificate of node ${identity.nodeId}: give each node its own`
+    return (
+      `${who} presented the certificate of node ${identity.nodeId}: give each node its own ` +
+      'certificate'
+    )
   }
   if (identity !== undefined && clusterId !== undefined && identity.clusterId !== clusterId) {
     return (
-      `the certificate of ${who} is of cluster ${identity.clusterId}, node ${self.nodeId} of ` +
-      `cluster ${clusterId}: make certificates for this cluster`
+      `the certificate of ${who} is for cluster ${identity.clusterId}, but node ${self.nodeId} ` +
+      `belongs to cluster ${clusterId}: issue certificates for this cluster`
     )
   }
   if (hello.nodeId === self.nodeId) {
     return `two nodes have node.id=${self.nodeId}: change one of them`
   }
   if (expectedId !== ANY_NODE && hello.nodeId !== expectedId) {
-    return `node ${expectedId} was called, and ${who} answered: correct controller.quorum.voters`
+    return (
+      `expected node ${expectedId} at this address, but found ${who}: correct ` +
+      'controller.quorum.voters'
+    )
   }
   if (hello.toNodeId !== ANY_NODE && hello.toNodeId !== self.nodeId) {
     return (
-      `${who} called node ${hello.toNodeId}, and node ${self.nodeId} answered: ` +
+      `${who} expected node ${hello.toNodeId} at this address, but found node ${self.nodeId}: ` +
       'correct controller.quorum.voters'
     )
   }
   // Different voter lists would bootstrap two clusters, or leave the voter set to chance.
-  const dispute = isNew(self) && hello.isNew ? voterDispute(self, hello, false) : undefined
-  return dispute ?? metadataRefusal(self, hello)
+  const mismatch = isNew(self) && hello.isNew ? voterMismatch(self, hello, false) : undefined
+  return mismatch ?? metadataVersionMismatch(self, hello)
 }
 
-function metadataRefusal(self: SelfIdentity, hello: Hello): string | undefined {
+function metadataVersionMismatch(self: SelfIdentity, hello: Hello): string | undefined {
   const [min, max] = metadataVersions()
   const { metadataVersionMin, metadataVersionMax } = hello
   if (metadataVersionMin <= max && metadataVersionMax >= min) return undefined
   return (
-    `node ${hello.nodeId} knows metadata.version ${metadataVersionMin} to ${metadataVersionMax}, ` +
-    `node ${self.nodeId} ${min} to ${max}: upgrade the older one`
+    `node ${hello.nodeId} supports metadata.version ${metadataVersionMin} to ` +
+    `${metadataVersionMax}, but node ${self.nodeId} supports ${min} to ${max}: upgrade ` +
+    'the older node'
   )
 }
 

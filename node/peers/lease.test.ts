@@ -11,10 +11,10 @@ describe('node/peers/lease', () => {
     clock = new SimClock(scheduler)
   })
 
-  it('is over when a machine wakes that slept, though its monotonic clock slept too', async () => {
+  it('expires during a suspend that also stops the monotonic clock', async () => {
     const lease = new Lease(clock, 1000, () => 0)
     lease.sent(1, 0)
-    lease.answered(1, { metadataOffset: 0 })
+    lease.acknowledged(1, { metadataOffset: 0 })
     await scheduler.runFor(100)
     assert.equal(lease.untilMs, 950)
     clock.offsetMs += 60_000
@@ -22,68 +22,68 @@ describe('node/peers/lease', () => {
     await scheduler.runFor(100)
     assert.equal(lease.untilMs, 100)
     lease.sent(2, 200)
-    lease.answered(2, { metadataOffset: 0 })
+    lease.acknowledged(2, { metadataOffset: 0 })
     assert.equal(lease.untilMs, 1150)
     clock.offsetMs -= 60_000
     assert.equal(lease.untilMs, 1150)
   })
 
-  it('lasts for a session from when the answered heartbeat was sent', () => {
+  it('lasts one session timeout from when the acknowledged heartbeat was sent', () => {
     const lease = new Lease(clock, 1000, () => 0)
     assert.equal(lease.untilMs, Number.NEGATIVE_INFINITY)
     lease.sent(1, 100)
     lease.sent(2, 300)
-    lease.answered(1, { metadataOffset: 0 })
+    lease.acknowledged(1, { metadataOffset: 0 })
     assert.equal(lease.untilMs, 1050)
-    lease.answered(2, { metadataOffset: 0 })
+    lease.acknowledged(2, { metadataOffset: 0 })
     assert.equal(lease.untilMs, 1250)
   })
 
-  it('is not shortened by answers in another order, nor made longer by one that comes twice', () => {
+  it('is not affected by reordered or duplicate responses', () => {
     const lease = new Lease(clock, 1000, () => 0)
     lease.sent(1, 100)
     lease.sent(2, 300)
-    lease.answered(2, { metadataOffset: 0 })
-    lease.answered(1, { metadataOffset: 0 })
-    lease.answered(2, { metadataOffset: 0 })
+    lease.acknowledged(2, { metadataOffset: 0 })
+    lease.acknowledged(1, { metadataOffset: 0 })
+    lease.acknowledged(2, { metadataOffset: 0 })
     assert.equal(lease.untilMs, 1250)
   })
 
-  it('is shorter where the controller that answers may be replaced sooner', () => {
+  it('is shorter if the responding controller may be replaced sooner', () => {
     const lease = new Lease(clock, 1000, () => 0)
     lease.sent(1, 100)
     lease.sent(2, 200)
-    lease.answered(1, { metadataOffset: 0, atMostMs: 800 })
+    lease.acknowledged(1, { metadataOffset: 0, atMostMs: 800 })
     assert.equal(lease.untilMs, 860)
-    lease.answered(2, { metadataOffset: 0, atMostMs: 2000 })
+    lease.acknowledged(2, { metadataOffset: 0, atMostMs: 2000 })
     assert.equal(lease.untilMs, 1150)
   })
 
-  it('ends, and what was under way before counts no more', () => {
+  it('ignores responses to heartbeats sent before it ended', () => {
     const lease = new Lease(clock, 1000, () => 0)
     lease.sent(1, 100)
-    lease.answered(1, { metadataOffset: 0 })
+    lease.acknowledged(1, { metadataOffset: 0 })
     lease.sent(2, 300)
     lease.end()
-    lease.answered(2, { metadataOffset: 0 })
+    lease.acknowledged(2, { metadataOffset: 0 })
     assert.equal(lease.untilMs, Number.NEGATIVE_INFINITY)
   })
 
-  it('forgets heartbeats whose answer would prove nothing', () => {
+  it('drops heartbeats that are too old to extend it', () => {
     const lease = new Lease(clock, 1000, () => 0)
     lease.sent(1, 100)
     lease.sent(2, 2000)
-    lease.answered(1, { metadataOffset: 0 })
+    lease.acknowledged(1, { metadataOffset: 0 })
     assert.equal(lease.untilMs, Number.NEGATIVE_INFINITY)
   })
 
-  it('counts only once the image has what the controller had when it answered', () => {
+  it('is extended only once the image has reached the offset in the response', () => {
     let appliedOffset = 4
     const lease = new Lease(clock, 1000, () => appliedOffset)
     lease.sent(1, 100)
     lease.sent(2, 300)
-    lease.answered(1, { metadataOffset: 4 })
-    lease.answered(2, { metadataOffset: 5 })
+    lease.acknowledged(1, { metadataOffset: 4 })
+    lease.acknowledged(2, { metadataOffset: 5 })
     assert.equal(lease.untilMs, 1050)
     appliedOffset = 5
     assert.equal(lease.untilMs, 1250)

@@ -55,7 +55,7 @@ export class Lease {
     sessionTimeoutMs: number,
     appliedOffset: () => number,
   ) {
-    assert(sessionTimeoutMs > 0, 'a session has a length')
+    assert(sessionTimeoutMs > 0, 'the session timeout must be positive')
     this.#clock = clock
     this.#lengthMs = sessionTimeoutMs * CLOCK_RATE
     this.#appliedOffset = appliedOffset
@@ -87,7 +87,7 @@ export class Lease {
    * once this node's image reaches `metadataOffset`. `atMostMs` caps the lease, measured from when
    * the heartbeat was sent.
    */
-  answered(
+  acknowledged(
     sequence: number,
     {
       metadataOffset,

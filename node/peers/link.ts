@@ -36,15 +36,15 @@ export interface LinkEvents {
   onDown(link: PeerLink, error: RpcError | undefined): void
   /**
    * `incarnationId` names the dead process if a newer one has responded. It is undefined if nothing
-   * listens at the address. `isNews` is false for repeated notifications.
+   * listens at the address. `isFirstReport` is false for repeated notifications.
    */
-  onDead(link: PeerLink, incarnationId: string | undefined, isNews: boolean): void
+  onDead(link: PeerLink, incarnationId: string | undefined, isFirstReport: boolean): void
   /** Two live processes have this node ID: the one at its address, and the caller `callerId`. */
-  onTwin(link: PeerLink, callerId: string): void
+  onDuplicate(link: PeerLink, callerId: string): void
   /** One side rejected the other, or connection attempts have been timing out for a while. */
   onFailing(link: PeerLink, error: RpcError): void
   /** The node is alive, but nothing listens at its configured address. */
-  onAstray(link: PeerLink): void
+  onWrongAddress(link: PeerLink): void
 }
 
 /** Timeout for the response to our hello. */
@@ -52,7 +52,7 @@ const HELLO_WITHIN_MS = 1000
 /** Retry delays. The first is short, because a dying process closes its sockets in any order. */
 const RETRY_AFTER_MS: readonly number[] = [10, 25, 50, 100, 200, 400, 1000]
 const BRIEF_MS = 100
-const RETRY_REFUSED_AFTER_MS = 1000
+const RETRY_DENIED_AFTER_MS = 1000
 /** Bounds on how long a silent connection lasts before it is closed. */
 const SILENT_BEFORE_DOWN_MS_MIN = 400
 const SILENT_BEFORE_DOWN_MS_MAX = 1000
@@ -62,7 +62,7 @@ const WAIT_LIMIT_MS = 3000
 /** Death notifications repeat at this interval, for listeners that ignored the earlier ones. */
 const DEAD_AGAIN_AFTER_MS = 1000
 /** A process's last messages may still be read this long after its death is detected. */
-const LAST_WORDS_MS = 200
+const LATE_MESSAGE_MS = 200
 
 /** Replication uses separate connections, so that heartbeats never queue behind records. */
 type Lane = 'control' | 'bulk'
@@ -78,7 +78,7 @@ export class PeerLink {
   /** Whether the last connection attempt was refused. */
   isRefusing = false
   /** Whether it was refused although the node was alive, which indicates a wrong address. */
-  isAstray = false
+  hasWrongAddress = false
   readonly #deps: LinkDeps
   readonly #events: LinkEvents
   readonly #channels = new Map<Lane, RpcPeer>()
@@ -91,8 +91,8 @@ export class PeerLink {
   /** Arrival times of the last two messages. */
   #heardAtMs = 0
   #heardBeforeMs = Number.NEGATIVE_INFINITY
-  #isDeathTold = false
-  #deathToldAtMs = 0
+  #isDeathReported = false
+  #deathReportedAtMs = 0
   #isClosed = false
 
   constructor(deps: LinkDeps, node: PeerAddress & { readonly id: number }, events: LinkEvents) {
@@ -101,7 +101,7 @@ export class PeerLink {
     this.nodeId = node.id
     this.address = { host: node.host, port: node.port }
     this.#downAtMs = deps.clock.monotonicMs()
-    this.#call()
+    this.#connect()
   }
 
   /** While this is false, streams and calls fail immediately instead of waiting for a response. */
@@ -125,10 +125,10 @@ export class PeerLink {
   }
 
   /** Reconnects immediately, because the node is likely to be reachable now. */
-  nudge(): void {
+  reconnectNow(): void {
     if (this.isOpen || this.#isClosed) return
     this.#timer?.cancel()
-    this.#call()
+    this.#connect()
   }
 
   /** Records that a message arrived. The pulse carries none, so other streams must report them. */
@@ -144,10 +144,10 @@ export class PeerLink {
    */
   silentForMs(nowMs: number): number | undefined {
     if (this.isUp || this.remote === undefined) return undefined
-    const sinceWordMs = nowMs - this.#heardAtMs
-    const spokeOften = this.#heardAtMs - this.#heardBeforeMs < OFTEN_MS
-    const silentBeforeMs = spokeOften ? SILENT_BEFORE_DOWN_MS_MAX : SILENT_BEFORE_DOWN_MS_MIN
-    return Math.min(sinceWordMs, nowMs - this.#downAtMs + silentBeforeMs)
+    const sinceMessageMs = nowMs - this.#heardAtMs
+    const sentOften = this.#heardAtMs - this.#heardBeforeMs < OFTEN_MS
+    const silentBeforeMs = sentOften ? SILENT_BEFORE_DOWN_MS_MAX : SILENT_BEFORE_DOWN_MS_MIN
+    return Math.min(sinceMessageMs, nowMs - this.#downAtMs + silentBeforeMs)
   }
 
   /**
@@ -155,13 +155,13 @@ export class PeerLink {
    * process that has called with this node ID; if the known process responds, the ID is duplicated.
    */
   suspect(callerId?: string): void {
-    if (!this.isUp) this.nudge()
+    if (!this.isUp) this.reconnectNow()
     if (!this.isUp || this.#isClosed || this.#probe !== undefined) return
     const { clock, rpc, self } = this.#deps
     const channel = rpc.peer(this.address)
     const timer = clock.after(HELLO_WITHIN_MS, () => channel.close())
     this.#probe = channel
-    const over = () => {
+    const finish = () => {
       timer.cancel()
       if (this.#probe === channel) this.#probe = undefined
       channel.close()
@@ -173,15 +173,15 @@ export class PeerLink {
         onMessage() {},
         onDrain() {},
         onClose: (error) => {
-          over()
+          finish()
           if (error?.code === 'refused') this.#pulse?.cancel()
         },
       },
       onHandshake: ({ incarnationId }) => {
-        over()
+        finish()
         if (incarnationId !== this.remote?.incarnationId) this.#pulse?.cancel()
         else if (callerId !== undefined && callerId !== incarnationId) {
-          this.#events.onTwin(this, callerId)
+          this.#events.onDuplicate(this, callerId)
         }
       },
     })
@@ -197,8 +197,11 @@ export class PeerLink {
     this.#dropChannels()
   }
 
-  #call(): void {
-    assert(!this.#isClosed && this.#pulse === undefined, 'one attempt at a time')
+  #connect(): void {
+    assert(
+      !this.#isClosed && this.#pulse === undefined,
+      'only one connection attempt may be in progress',
+    )
     this.#timer = this.#deps.clock.after(HELLO_WITHIN_MS, () => this.#pulse?.cancel())
     const pulse = openWithHandshake(this.#channel(CLUSTER_PULSE), CLUSTER_PULSE, {
       self: this.#deps.self,
@@ -207,17 +210,17 @@ export class PeerLink {
         onMessage() {},
         onDrain() {},
         onClose: (error) => {
-          if (this.#pulse === pulse) this.#broke(error)
+          if (this.#pulse === pulse) this.#onDisconnected(error)
         },
       },
       onHandshake: (remote) => {
-        if (this.#pulse === pulse) this.#greeted(remote)
+        if (this.#pulse === pulse) this.#onConnected(remote)
       },
     })
     this.#pulse = pulse
   }
 
-  #greeted(remote: RemoteNode): void {
+  #onConnected(remote: RemoteNode): void {
     this.#timer?.cancel()
     const before = this.remote
     this.remote = remote
@@ -225,15 +228,15 @@ export class PeerLink {
     this.heard()
     this.#upAtMs = this.#heardAtMs
     this.isRefusing = false
-    this.isAstray = false
+    this.hasWrongAddress = false
     if (before !== undefined && before.incarnationId !== remote.incarnationId) {
-      this.#events.onDead(this, before.incarnationId, !this.#isDeathTold)
+      this.#events.onDead(this, before.incarnationId, !this.#isDeathReported)
     }
-    this.#isDeathTold = false
+    this.#isDeathReported = false
     this.#events.onUp(this, remote)
   }
 
-  #broke(error: RpcError | undefined): void {
+  #onDisconnected(error: RpcError | undefined): void {
     if (this.#isClosed) return
     this.#timer?.cancel()
     this.#pulse = undefined
@@ -249,7 +252,7 @@ export class PeerLink {
       if (this.#isClosed || this.isOpen) return
       // Back off from a node that disconnects right after connecting.
       if (!isBrief) {
-        this.#call()
+        this.#connect()
         return
       }
     }
@@ -261,25 +264,25 @@ export class PeerLink {
     this.isRefusing = error?.code === 'refused'
     const isDenied = error?.code === 'denied'
     const step = Math.min(this.#attempts++, RETRY_AFTER_MS.length - 1)
-    const retryAfterMs = isDenied ? RETRY_REFUSED_AFTER_MS : RETRY_AFTER_MS[step]!
-    this.#timer = clock.after(retryAfterMs, () => this.#call())
+    const retryAfterMs = isDenied ? RETRY_DENIED_AFTER_MS : RETRY_AFTER_MS[step]!
+    this.#timer = clock.after(retryAfterMs, () => this.#connect())
     const nowMs = clock.monotonicMs()
     const isFailing = isDenied || (!this.isRefusing && nowMs - this.#downAtMs > WAIT_LIMIT_MS)
     if (isFailing && error !== undefined) this.#events.onFailing(this, error)
     if (!this.isRefusing) return
     // Still reported as a death: a node that cannot be called is useless, even as a leader.
-    this.isAstray = this.#isDeathTold && this.#speaks(nowMs)
-    if (this.isAstray) this.#events.onAstray(this)
-    if (this.#isDeathTold && nowMs - this.#deathToldAtMs < DEAD_AGAIN_AFTER_MS) return
-    const isNews = !this.#isDeathTold
-    this.#isDeathTold = true
-    this.#deathToldAtMs = nowMs
-    this.#events.onDead(this, undefined, isNews)
+    this.hasWrongAddress = this.#isDeathReported && this.#isStillSending(nowMs)
+    if (this.hasWrongAddress) this.#events.onWrongAddress(this)
+    if (this.#isDeathReported && nowMs - this.#deathReportedAtMs < DEAD_AGAIN_AFTER_MS) return
+    const isFirstReport = !this.#isDeathReported
+    this.#isDeathReported = true
+    this.#deathReportedAtMs = nowMs
+    this.#events.onDead(this, undefined, isFirstReport)
   }
 
   /** Whether a recent message arrived after the node was declared dead. */
-  #speaks(nowMs: number): boolean {
-    const isAfterDeath = this.#heardAtMs - this.#deathToldAtMs > LAST_WORDS_MS
+  #isStillSending(nowMs: number): boolean {
+    const isAfterDeath = this.#heardAtMs - this.#deathReportedAtMs > LATE_MESSAGE_MS
     return isAfterDeath && nowMs - this.#heardAtMs < DEAD_AGAIN_AFTER_MS
   }
 
@@ -307,6 +310,6 @@ export class PeerLink {
 
   #unavailable(): RpcError {
     const { host, port } = this.address
-    return new RpcError('unavailable', `node ${this.nodeId} at ${host}:${port} does not answer`)
+    return new RpcError('unavailable', `node ${this.nodeId} at ${host}:${port} is unreachable`)
   }
 }

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { statusRequest, statusResponse } from '../../proto/codecs.ts'
 import { CLUSTER_STATUS } from '../../proto/methods.ts'
 import { helloOf } from './hello.ts'
-import { UNREACHABLE } from './refusal-log.ts'
 import { ControlCluster, ControlNode } from './testing/control-cluster.ts'
 import { ControlStorm } from './testing/control-storm.ts'
 
@@ -16,11 +15,11 @@ describe('node/peers/mesh', () => {
     const { world } = cluster
     await cluster.start(1, 2, 3)
     readyMs = world.scheduler.nowMs
-    // The first node has called machines that were not there yet: it calls again after a second.
+    // The first node called the others before they started, and retries after a second.
     await world.runFor(1000)
   })
 
-  it('is a cluster as soon as all are there, of one id, with all brokers', async () => {
+  it('forms one cluster with all brokers as soon as all nodes have started', async () => {
     const { world, nodes, leader } = cluster
     assert.ok(readyMs < 60, `${readyMs} ms`)
     const clusterId = leader?.quorum.image.clusterId
@@ -37,7 +36,7 @@ describe('node/peers/mesh', () => {
     }
   })
 
-  it('takes requests anywhere, and shows their effect where they were made', async () => {
+  it('accepts requests on any node and shows their effect on that node', async () => {
     const { world, follower } = cluster
     const { topics } = await world.complete(follower.createTopic('orders'))
     assert.equal(topics[0]!.errorCode, 0)
@@ -52,7 +51,7 @@ describe('node/peers/mesh', () => {
     )
   })
 
-  it('has another controller at once when the process of the first one ends', async () => {
+  it('elects a new controller immediately when the controller process exits', async () => {
     const { world } = cluster
     const first = cluster.leader!.id
     const { follower } = cluster
@@ -94,7 +93,7 @@ describe('node/peers/mesh', () => {
     }
   })
 
-  it('lets a node back in that was killed and comes again', async () => {
+  it('unfences a node that restarts after being killed', async () => {
     const { world } = cluster
     const victim = cluster.follower.id
     cluster.kill(victim)
@@ -105,7 +104,7 @@ describe('node/peers/mesh', () => {
     assert.equal(cluster.isFenced(victim), false)
   })
 
-  it('comes back from a loss of all power', async () => {
+  it('recovers from a power loss on all nodes', async () => {
     const { world } = cluster
     await world.complete(cluster.follower.createTopic('orders'))
     const clusterId = cluster.leader?.quorum.image.clusterId
@@ -118,7 +117,7 @@ describe('node/peers/mesh', () => {
     assert.equal(cluster.leader?.quorum.image.topics.get('orders')?.partitions.length, 3)
   })
 
-  it('moves the leadership when the controller stops, and leaves nothing behind', async () => {
+  it('transfers leadership when the controller stops, and leaks no resources', async () => {
     const { world } = cluster
     const first = cluster.leader!
     await world.complete(first.stop())
@@ -127,7 +126,7 @@ describe('node/peers/mesh', () => {
     await world.runUntil(() => cluster.isFenced(first.id), 500)
   })
 
-  it('has a change on every node when it is answered', async () => {
+  it('applies a change on every node before responding', async () => {
     const { world, nodes } = cluster
     const all = [...nodes.values()]
     const areMet = () =>
@@ -142,7 +141,7 @@ describe('node/peers/mesh', () => {
     }
   })
 
-  it('does not wait long for a node that stands still', async () => {
+  it('does not wait long for a paused node', async () => {
     const { world, nodes, follower } = cluster
     const asked = [...nodes.values()].find((node) => node !== follower)!
     world.host(`node-${follower.id}`).freeze()
@@ -153,7 +152,7 @@ describe('node/peers/mesh', () => {
     await world.runFor(1000)
   })
 
-  it('takes in a broker that does not vote, and all nodes meet it', async () => {
+  it('connects a broker that is not a voter to all nodes', async () => {
     const { world, nodes } = cluster
     await cluster.start(4)
     const all = [...nodes.values()]
@@ -167,26 +166,26 @@ describe('node/peers/mesh', () => {
     await world.runUntil(() => cluster.isFenced(4), 200)
   })
 
-  it('keeps a node out whose port nobody reaches, and both say why', async () => {
+  it('keeps a node with an unreachable port fenced, and both sides log why', async () => {
     const { world } = cluster
     const lines = (id: number, text: string) =>
-      world.host(`node-${id}`).logLines.filter(({ message }) => message === text)
+      world.host(`node-${id}`).logLines.filter(({ fields }) => fields['event'] === text)
     const leader = cluster.leader!
     const lost = await world.complete(ControlNode.register(world, 4, 9999))
     await world.runFor(10_000)
     assert.equal(cluster.leader, leader)
     assert.equal(cluster.isFenced(4), true)
-    assert.ok(lines(leader.id, 'A broker is fenced.').length <= 1)
-    assert.ok(lines(leader.id, 'A broker changes its state.').length <= 4)
-    const [said] = lines(leader.id, UNREACHABLE)
-    assert.match(`${said?.fields['reason']}`, /node 4 lives, but nothing listens at node-4:9093/)
-    const [heard] = lines(4, 'The controller keeps this broker fenced.')
-    assert.match(`${heard?.fields['reason']}`, /nothing listens at node-4:9093/)
+    assert.ok(lines(leader.id, 'controller.broker_fenced').length <= 1)
+    assert.ok(lines(leader.id, 'controller.broker_state_changed').length <= 4)
+    const [controllerWarning] = lines(leader.id, 'peer.unreachable')
+    assert.match(`${controllerWarning?.fields['reason']}`, /node 4 .* node-4:9093/)
+    const [brokerWarning] = lines(4, 'broker.kept_fenced')
+    assert.match(`${brokerWarning?.fields['reason']}`, /node-4:9093/)
     await world.complete(lost.mesh.listen('node-4', 9093))
     await world.runUntil(() => !cluster.isFenced(4), 5000)
   })
 
-  it('tells its state', async () => {
+  it('reports its state', async () => {
     const { world, follower } = cluster
     const leader = cluster.leader!
     const request = statusRequest.encode({ hello: helloOf(follower.self, leader.id) })
@@ -201,7 +200,7 @@ describe('node/peers/mesh', () => {
 })
 
 describe('node/peers/mesh with a controller that can call nobody', () => {
-  it('lets the others serve, who reach it', async () => {
+  it('keeps the other brokers unfenced if they can reach it', async () => {
     const { world, nodes } = new ControlCluster(SEED)
     for (const id of [1, 2, 3]) {
       const port = id === 1 ? undefined : 9999
@@ -211,7 +210,7 @@ describe('node/peers/mesh with a controller that can call nobody', () => {
     await world.runFor(3000)
     const fences = () => {
       const { logLines } = world.host('node-1')
-      return logLines.filter(({ message }) => message === 'A broker is fenced.').length
+      return logLines.filter(({ fields }) => fields['event'] === 'controller.broker_fenced').length
     }
     const before = fences()
     await world.runFor(10_000)
@@ -222,7 +221,7 @@ describe('node/peers/mesh with a controller that can call nobody', () => {
 
 describe('node/peers/mesh with a voter that nobody reaches', () => {
   for (const seed of [1, 2, 3]) {
-    it(`is led by another one, and the others serve, seed ${seed}`, async () => {
+    it(`elects another leader and keeps the others unfenced, seed ${seed}`, async () => {
       const { world, nodes } = new ControlCluster(seed)
       for (const id of [1, 2, 3]) {
         const port = id === 1 ? 9999 : undefined
@@ -235,7 +234,7 @@ describe('node/peers/mesh with a voter that nobody reaches', () => {
       }
       await world.runUntil(isWell, 30_000)
       const leader = [...nodes.values()].find(({ id, quorum }) => quorum.leaderId === id)
-      // Whoever leads has to be reached by the sessions of the others.
+      // The other brokers must be able to open sessions to the leader.
       const moved = leader!.quorum.transferLeadership(1).catch(() => {})
       await world.runFor(5000)
       await world.complete(moved)
@@ -247,7 +246,7 @@ describe('node/peers/mesh with a voter that nobody reaches', () => {
 describe('node/peers/mesh in a storm', () => {
   const fresh = Number(process.env['SEED'] ?? Math.floor(Math.random() * 1e9))
   for (const seed of [95, 2008, fresh]) {
-    it(`comes together again, seed ${seed}`, async () => {
+    it(`converges again, seed ${seed}`, async () => {
       await new ControlStorm(seed).run()
     })
   }

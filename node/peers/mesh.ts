@@ -28,12 +28,12 @@ import { ControllerClient } from './controller-client.ts'
 import { ForwardService } from './forward-service.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import type { PeerAddress } from './link.ts'
-import { nothingListens, Peers } from './peers.ts'
+import { Peers, unreachableAddressMessage } from './peers.ts'
+import { whenPropagated } from './propagation.ts'
 import { PeerRaftTransport } from './raft-transport.ts'
 import { PeerServer } from './server.ts'
 import { BrokerSession, type BrokerSessionDeps } from './session.ts'
 import { SessionService } from './session-service.ts'
-import { whenSpread } from './spread.ts'
 
 export interface MeshDeps {
   readonly clock: Clock
@@ -99,7 +99,7 @@ export class Mesh {
   #client: ControllerClient | undefined
   #session: BrokerSession | undefined
   #listening: RpcServer | undefined
-  #ends: (() => void)[] = []
+  #cleanups: (() => void)[] = []
   /** Addresses of all known nodes. */
   #addresses: ReadonlyMap<number, PeerAddress> = new Map()
 
@@ -121,9 +121,9 @@ export class Mesh {
       logger,
       self,
       heardFrom: (remote) => this.peers.heardFrom(remote),
-      refusalOf: (remote) => this.peers.refusalOf(remote),
+      rejectionReason: (remote) => this.peers.rejectionReason(remote),
     })
-    this.peers.onTwin((incarnationId) => this.server.endStreamsOf(incarnationId))
+    this.peers.onDuplicate((incarnationId) => this.server.endStreamsOf(incarnationId))
     this.transport = new PeerRaftTransport({
       logger,
       peers: this.peers,
@@ -143,13 +143,13 @@ export class Mesh {
 
   /** The client for the active controller. */
   get controller(): ControllerClient {
-    assert(this.#client !== undefined, 'the mesh has been joined')
+    assert(this.#client !== undefined, 'join() must be called first')
     return this.#client
   }
 
   /** Connects to the voters. Must be called before the quorum starts. */
   join(membership: Membership): void {
-    assert(this.#membership === undefined, 'joined once')
+    assert(this.#membership === undefined, 'join() must be called only once')
     const { quorum, controller } = membership
     const { clock, logger, self } = this.#deps
     this.#membership = membership
@@ -161,35 +161,37 @@ export class Mesh {
       peers,
       quorum,
       controller,
-      whenSpread: (offset) => whenSpread({ self, peers }, offset),
+      whenPropagated: (offset) => whenPropagated({ self, peers }, offset),
     })
     const forwards = new ForwardService({ logger, self, quorum, controller })
     const sessions = new SessionService({
       logger,
       controller,
-      isConfirmed: (isPatient) => this.#confirmed(isPatient),
+      isConfirmed: (canWait) => this.#confirmed(canWait),
       metadataOffset: () => quorum.nextOffset - 1,
       time: this.time,
-      objection: (nodeId) => {
+      reasonToFence: (nodeId) => {
         this.peers.heard(nodeId, false)
-        const place = this.peers.deadAddress(nodeId)
-        return place === undefined || this.peers.isCutOff ? undefined : nothingListens(place)
+        const address = this.peers.deadAddress(nodeId)
+        return address === undefined || this.peers.isCutOff
+          ? undefined
+          : unreachableAddressMessage(address)
       },
     })
     this.server.routeCall(CLUSTER_FORWARD, (request, identity) =>
-      forwards.answer(request, identity),
+      forwards.handle(request, identity),
     )
     this.server.routeCall(CLUSTER_STATUS, (request) => this.#status(request))
     this.server.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
-    this.#ends = [
+    this.#cleanups = [
       this.peers.onUp(({ nodeId }) => quorum.peerIsUp(nodeId)),
       this.peers.onDead((nodeId, incarnationId) => {
-        if (!this.transport.leadsAsAnother(nodeId, incarnationId)) quorum.peerIsDead(nodeId)
+        if (!this.transport.hasNewerLeaderProcess(nodeId, incarnationId)) quorum.peerIsDead(nodeId)
         if (incarnationId === undefined && this.peers.isCutOff) return
         if (isRegisteredAs(quorum.image, nodeId, incarnationId)) controller.nodeIsDead(nodeId)
       }),
       quorum.onApplied((image, { changedBrokers }) => {
-        if (changedBrokers.size > 0) this.#meet(image)
+        if (changedBrokers.size > 0) this.#updateAddresses(image)
       }),
     ]
     this.meet()
@@ -198,9 +200,10 @@ export class Mesh {
       self,
       peers,
       isNew: () => quorum.image.brokers.size === 0,
-      onTold: (addresses) => this.#meet(quorum.image, new Map([...this.#addresses, ...addresses])),
+      onDiscovered: (addresses) =>
+        this.#updateAddresses(quorum.image, new Map([...this.#addresses, ...addresses])),
     })
-    this.#ends.push(() => discovery.close())
+    this.#cleanups.push(() => discovery.close())
   }
 
   /**
@@ -209,9 +212,9 @@ export class Mesh {
    * from there. `brokers` are registrations in the log that have not been applied yet.
    */
   meet(brokers?: MetadataImage['brokers']): void {
-    assert(this.#membership !== undefined, 'the mesh has been joined')
+    assert(this.#membership !== undefined, 'join() must be called first')
     const stored = brokers && peerAddresses([], { brokers }, this.#deps.controllerListeners)
-    this.#meet(this.#membership.quorum.image, stored)
+    this.#updateAddresses(this.#membership.quorum.image, stored)
   }
 
   /** Resolves to the bound port. Throws UserError if it cannot listen. */
@@ -222,10 +225,13 @@ export class Mesh {
 
   /** Creates this node's broker session. Start it once the client endpoints are known. */
   openSession(options: SessionOptions): BrokerSession {
-    assert(this.#session === undefined && this.#membership !== undefined, 'one session a node')
+    assert(
+      this.#session === undefined && this.#membership !== undefined,
+      'a node opens one session, after join()',
+    )
     const { clock, logger, self } = this.#deps
     const { quorum, controller: local } = this.#membership
-    const isConfirmed = (isPatient: boolean) => this.#confirmed(isPatient)
+    const isConfirmed = (canWait: boolean) => this.#confirmed(canWait)
     const isAlone = () => quorum.voters.length === 1 && quorum.voters[0]?.nodeId === self.nodeId
     const { peers, time, controller } = this
     const deps = { clock, logger, self, peers, quorum, local, isConfirmed, isAlone, time }
@@ -233,8 +239,8 @@ export class Mesh {
     return this.#session
   }
 
-  #confirmed(isPatient: boolean): Promise<boolean> {
-    return isPatient ? this.#confirmation.askPatiently() : this.#confirmation.ask()
+  #confirmed(canWait: boolean): Promise<boolean> {
+    return canWait ? this.#confirmation.confirmOnNextHeartbeat() : this.#confirmation.ask()
   }
 
   /**
@@ -243,23 +249,28 @@ export class Mesh {
   async close(): Promise<void> {
     this.#session?.close()
     this.#client?.close()
-    for (const end of this.#ends) end()
+    for (const end of this.#cleanups) end()
     this.transport.close()
     this.peers.close()
     await this.#listening?.close()
   }
 
-  /** `told` holds addresses from other nodes or from the log, used while the image lacks them. */
-  #meet(image: MetadataImage, told: ReadonlyMap<number, PeerAddress> = new Map()): void {
+  /**
+   * `discovered` holds addresses from other nodes or from the log, used while the image lacks them.
+   */
+  #updateAddresses(
+    image: MetadataImage,
+    discovered: ReadonlyMap<number, PeerAddress> = new Map(),
+  ): void {
     const { voters, controllerListeners } = this.#deps
-    this.#addresses = new Map([...told, ...peerAddresses(voters, image, controllerListeners)])
+    this.#addresses = new Map([...discovered, ...peerAddresses(voters, image, controllerListeners)])
     this.peers.setNodes(this.#addresses)
   }
 
   async #status(request: Buffer): Promise<Uint8Array> {
     const { clock, self } = this.#deps
     const { hello, appliedOffset, withinMs, wantsNodes } = statusRequest.decode(request)
-    assert(this.#membership !== undefined, 'routes exist from then on')
+    assert(this.#membership !== undefined, 'status requests are routed only after join()')
     const { quorum, state } = this.#membership
     if (withinMs > 0 && appliedOffset > quorum.image.offset) {
       // Respond even after a timeout: the response carries the applied offset.

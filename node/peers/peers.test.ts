@@ -15,7 +15,7 @@ import {
 
 const SEED = 20_251_125
 
-/** How soon others know that a process has ended; in reality the machine has a say too. */
+/** Time limit for detecting a process exit. On real machines it depends on the load. */
 const DEATH_KNOWN_WITHIN_MS = 50
 
 class Scene {
@@ -33,7 +33,7 @@ class Scene {
     return node
   }
 
-  /** Another life, at the same address. */
+  /** Starts a new process at the same address. */
   async restart(id: number, life: number): Promise<StageNode> {
     const index = this.nodes.findIndex((one) => one.id === id)
     const { port } = this.nodes[index]!.address
@@ -122,7 +122,7 @@ function linkTests(scene: () => Scene): void {
     }
   })
 
-  it('says hello before a stream, and tells who is there', async () => {
+  it('performs a handshake before a stream and identifies the remote node', async () => {
     const { stage } = scene()
     const server = new Recorder()
     let from = -1
@@ -143,13 +143,13 @@ function linkTests(scene: () => Scene): void {
     assert.deepEqual([client.error, server.error], [undefined, undefined])
   })
 
-  it('fails at once where nobody can be reached or nobody is known', async () => {
+  it('fails immediately if the node is unreachable or unknown', async () => {
     const { stage } = scene()
     const { peers } = scene().node(1)
     await scene().node(3).end()
     await stage.until(() => peers.isDead(3))
     for (const id of [3, 99]) {
-      // While it is called again, what is sent waits for the answer.
+      // During a reconnect, messages wait for the handshake.
       await stage.until(() => !peers.isOpen(id))
       const client = new Recorder()
       const stream = peers.peer(id).stream(CLUSTER_SESSION, client)
@@ -163,7 +163,7 @@ function linkTests(scene: () => Scene): void {
       )
     }
     const errors = [...peers.probe.errors()]
-    // Nobody was asked where nobody is known.
+    // No call is made to an unknown node.
     assert.deepEqual(errors, [
       { method: CLUSTER_SESSION, peer: 3, code: 'unavailable', count: 1 },
       { method: CLUSTER_STATUS, peer: 3, code: 'unavailable', count: 1 },
@@ -178,7 +178,7 @@ function linkTests(scene: () => Scene): void {
     const moved = await scene()
       .replace(1, { id: 2, life: 1, port: 0 })
       .catch(() => undefined)
-    if (moved === undefined) return // the simulation has one process a machine
+    if (moved === undefined) return // The simulation runs one process per machine.
     const addresses = new Map([
       [2, moved.address],
       [1, first!.address],
@@ -195,7 +195,7 @@ function linkTests(scene: () => Scene): void {
 }
 
 function deathTests(scene: () => Scene): void {
-  it('takes a refused connection for the proof of a death', async () => {
+  it('treats a refused connection as proof that the process has died', async () => {
     const { stage } = scene()
     const others = [scene().node(1), scene().node(2)]
     others[1]!.peers.isLeaving = true
@@ -210,22 +210,22 @@ function deathTests(scene: () => Scene): void {
     }
     assert.deepEqual(others[0]!.peers.isUp(2), true)
     const levels = others.map(({ place: { lines } }) => {
-      return lines.find(({ message }) => message === 'the process of a node has ended')?.level
+      return lines.find(({ fields }) => fields['event'] === 'peer.process_exited')?.level
     })
     assert.deepEqual(levels, ['warn', 'info'])
   })
 
-  it('does not warn of the end of a node that the cluster does without already', async () => {
+  it('does not warn about the exit of a node that is already fenced', async () => {
     const { stage } = scene()
     const { peers, dead, place } = scene().node(1)
     peers.isFenced = (id) => id === 3
     await scene().node(3).end()
     await stage.until(() => dead.length > 0)
-    const line = place.lines.find(({ message }) => message === 'the process of a node has ended')
+    const line = place.lines.find(({ fields }) => fields['event'] === 'peer.process_exited')
     assert.equal(line?.level, 'info')
   })
 
-  it('looks for itself when others suspect a node', async () => {
+  it('probes a node that another node suspects', async () => {
     const { stage } = scene()
     const { peers, downs, dead } = scene().node(1)
     for (let i = 0; i < 3; i++) peers.suspect(2)
@@ -239,7 +239,7 @@ function deathTests(scene: () => Scene): void {
     assert.equal(peers.isDead(2), true)
   })
 
-  it('knows a node that comes back as another process', async () => {
+  it('detects that a node has restarted', async () => {
     const { stage } = scene()
     const others = [scene().node(1), scene().node(2)]
     const again = await scene().restart(3, 2)
@@ -253,12 +253,12 @@ function deathTests(scene: () => Scene): void {
     assert.deepEqual(again.dead, [])
   })
 
-  it('calls back who calls, without waiting for its own next try', async () => {
+  it('reconnects immediately to a node that has connected to it', async () => {
     const { stage } = scene()
     const first = scene().node(1)
     const { port } = scene().node(3).address
     await scene().node(3).end()
-    await stage.elapse(1000) // its tries are rare by now
+    await stage.elapse(1000) // Its retries have backed off by now.
     const again = await scene().replace(2, { id: 3, life: 2, port })
     again.peers.setNodes(new Map([[1, first.address]]))
     await stage.until(() => again.peers.isUp(1))
@@ -270,7 +270,7 @@ function deathTests(scene: () => Scene): void {
 }
 
 function refusalTests(scene: () => Scene): void {
-  it('keeps two clusters apart, and says so on both sides', async () => {
+  it('rejects a node of another cluster, and both sides log why', async () => {
     const { stage } = scene()
     const first = scene().node(1)
     first.clusterId = 'cluster-a'
@@ -281,13 +281,13 @@ function refusalTests(scene: () => Scene): void {
     ])
     stranger.peers.setNodes(addresses)
     first.peers.setNodes(addresses)
-    const sentence = /is of cluster cluster-[ab], node [14] of cluster cluster-[ab]/
-    await stage.until(() => first.logged(sentence) && stranger.logged(sentence))
+    const pattern = /peer\.rejected .*cluster-[ab], .*node [14] .*cluster-[ab]/
+    await stage.until(() => first.logged(pattern) && stranger.logged(pattern))
     assert.deepEqual([first.peers.isUp(4), stranger.peers.isUp(1)], [false, false])
     assert.deepEqual([first.dead, stranger.dead], [[], []])
   })
 
-  it('lets nodes meet that have not heard of a cluster yet', async () => {
+  it('connects nodes that have no cluster ID yet', async () => {
     const { stage } = scene()
     const first = scene().node(1)
     first.clusterId = 'cluster-a'
@@ -297,7 +297,7 @@ function refusalTests(scene: () => Scene): void {
     assert.equal(fresh.peers.states()[0]?.remote?.clusterId, 'cluster-a')
   })
 
-  it('refuses a node that lists other voters before there is a cluster, on both sides', async () => {
+  it('rejects a different voter list before the cluster exists, on both sides', async () => {
     const { stage } = scene()
     const first = scene().node(1)
     first.voterIds.push(1, 2, 3)
@@ -305,18 +305,18 @@ function refusalTests(scene: () => Scene): void {
     other.voterIds.push(4, 1, 2)
     await scene().add(other)
     other.peers.setNodes(new Map([[1, first.address]]))
-    await stage.until(() => other.peers.ownRefusal !== undefined)
-    const sentence = /node [14] lists the voters .*: make controller.quorum.voters the same/
-    assert.match(other.peers.ownRefusal!, sentence)
-    assert.ok(other.logged(sentence))
-    assert.ok(first.logged(sentence))
-    // Once there is one its own list counts.
+    await stage.until(() => other.peers.lastRejection !== undefined)
+    const pattern = /node [14] lists the voters .*controller.quorum.voters/
+    assert.match(other.peers.lastRejection!, pattern)
+    assert.ok(other.logged(pattern))
+    assert.ok(first.logged(pattern))
+    // Once the cluster exists, the voter set in its metadata applies.
     first.clusterId = 'cluster-a'
     await stage.until(() => other.peers.isUp(1))
-    assert.ok(other.logged(/the lists of voters differ node 1 lists the voters 1, 2, 3, node 4 1/))
+    assert.ok(other.logged(/peer\.voters_differ node 1 .* 1, 2, 3, .*node 4 .*1/))
   })
 
-  it('takes a node that names itself among the voters for one that is to be added', async () => {
+  it('accepts a new voter that lists itself while the others do not', async () => {
     const { stage } = scene()
     const first = scene().node(1)
     first.clusterId = 'cluster-a'
@@ -326,35 +326,35 @@ function refusalTests(scene: () => Scene): void {
     await scene().add(other)
     other.peers.setNodes(new Map([[1, first.address]]))
     await stage.until(() => other.peers.isUp(1))
-    assert.equal(other.logged(/lists/), false)
+    assert.equal(other.logged(/voters/), false)
   })
 
-  it('refuses a node that is not the one that was called', async () => {
+  it('rejects a node that has an unexpected ID', async () => {
     const { stage } = scene()
     const [first, second] = scene().nodes
     first!.peers.setNodes(new Map([[7, second!.address]]))
-    await stage.until(() => first!.logged(/called node 7, and node 2 answered/))
-    assert.ok(second!.logged(/node 1 called node 7, and node 2 answered/))
+    await stage.until(() => first!.logged(/peer\.rejected .*node 7 .*node 2/))
+    assert.ok(second!.logged(/peer\.rejected node 1 .*node 7 .*node 2/))
     assert.equal(first!.peers.isUp(7), false)
-    // And again only after a while.
-    const lines = first!.place.lines.filter(({ message }) => /refused/.test(message))
+    // The warning is repeated only after a while.
+    const lines = first!.place.lines.filter(({ fields }) => fields['event'] === 'peer.rejected')
     assert.equal(lines.length, 1)
   })
 }
 
-/** What takes its time. */
+/** Slow scenarios. */
 function patienceTests(scene: () => Scene): void {
-  it('says it again while nobody listens there', async () => {
+  it('repeats the death notification while connections are refused', async () => {
     const { stage } = scene()
     const { dead, place } = scene().node(1)
     await scene().node(3).end()
     await stage.until(() => dead.length >= 2)
     assert.ok(dead.every(({ nodeId }) => nodeId === 3))
-    const lines = place.lines.filter(({ message }) => /has ended/.test(message))
+    const lines = place.lines.filter(({ fields }) => fields['event'] === 'peer.process_exited')
     assert.equal(lines.length, 1)
   })
 
-  it('does not call in a tight loop who hangs up at once', async () => {
+  it('backs off from a node that disconnects immediately', async () => {
     const { stage } = scene()
     const { place, peers } = scene().node(1)
     const rude = { ...scene().node(2).self, nodeId: 4 }
@@ -386,9 +386,9 @@ function patienceTests(scene: () => Scene): void {
   })
 }
 
-/** Where a machine can fall silent. */
+/** Scenarios in which a machine stops responding. */
 function silenceTests(): void {
-  it('gives up a frozen node within a second, and does not call it dead', async () => {
+  it('disconnects from a frozen node within a second without declaring it dead', async () => {
     const stage = simStage(SEED)
     const { world } = stage
     const [first, second] = await startNodes(stage, 3)
@@ -403,7 +403,7 @@ function silenceTests(): void {
     assert.deepEqual([first!.dead, second!.dead], [[], []])
   })
 
-  it('gives up a node without power, and knows the process that comes after', async () => {
+  it('disconnects from a node that lost power, and detects its next process', async () => {
     const stage = simStage(SEED)
     const { world } = stage
     const nodes = await startNodes(stage, 3)
@@ -420,7 +420,7 @@ function silenceTests(): void {
     assert.equal(first.peers.isUp(3), true)
   })
 
-  it('asks again when another process calls, before the silence of the first one shows', async () => {
+  it('probes a silent node when a new process connects with its ID', async () => {
     const stage = simStage(SEED)
     const { world } = stage
     const nodes = await startNodes(stage, 3)
@@ -438,7 +438,7 @@ function silenceTests(): void {
     assert.deepEqual(first.dead, [{ nodeId: 3, incarnationId: '3.1' }])
   })
 
-  it('keeps calling behind a cut, in both directions of it', async () => {
+  it('keeps reconnecting during a network partition in either direction', async () => {
     const stage = simStage(SEED)
     const { world } = stage
     const [first, , third] = await startNodes(stage, 3)
@@ -454,44 +454,42 @@ function silenceTests(): void {
   })
 }
 
-/** A simulated machine has the name of its node, and one process. */
+/** A simulated machine is named after its node and runs one process. */
 function twinTests(scene: () => Scene): void {
-  it('refuses a second node of the same id', async () => {
+  it('rejects a second node with the same ID', async () => {
     const { stage } = scene()
     const first = scene().node(1)
-    const twin = await scene().add(new StageNode(stage, 1, { life: 2 }))
-    twin.peers.setNodes(new Map([[9, first.address]]))
-    await stage.until(() => twin.logged(/two nodes have node.id=1/))
+    const duplicate = await scene().add(new StageNode(stage, 1, { life: 2 }))
+    duplicate.peers.setNodes(new Map([[9, first.address]]))
+    await stage.until(() => duplicate.logged(/two nodes have node.id=1/))
     assert.ok(first.logged(/two nodes have node.id=1/))
   })
 
-  it('tells the others that two processes of one id live', async () => {
+  it('logs that two running processes have the same node ID', async () => {
     const { stage } = scene()
     const [first, second] = [scene().node(1), scene().node(2)]
-    const twin = await scene().add(new StageNode(stage, 1, { life: 2 }))
-    twin.peers.setNodes(new Map([[2, second.address]]))
-    await stage.until(() => second.logged(/not the one at .* called as node 1 too: change the/))
+    const duplicate = await scene().add(new StageNode(stage, 1, { life: 2 }))
+    duplicate.peers.setNodes(new Map([[2, second.address]]))
+    await stage.until(() => second.logged(/peer\.duplicate_id .*node 1\b/))
     assert.equal(second.peers.isUp(1), true)
     assert.deepEqual([first.dead, second.dead], [[], []])
-    await stage.until(() =>
-      twin.logged(/refused node 1 runs at .* already: give this one a node.id/),
-    )
-    assert.equal(twin.peers.isUp(2), false)
+    await stage.until(() => duplicate.logged(/peer\.rejected node 1 .*node\.id/))
+    assert.equal(duplicate.peers.isUp(2), false)
   })
 
-  it('takes the second process of one id when the first has ended', async () => {
+  it('accepts the second process with an ID once the first has exited', async () => {
     const { stage } = scene()
     const [first, second] = [scene().node(1), scene().node(2)]
-    const twin = await scene().add(new StageNode(stage, 1, { life: 2 }))
-    twin.peers.setNodes(new Map([[2, second.address]]))
-    await stage.until(() => twin.logged(/refused node 1 runs at/))
+    const duplicate = await scene().add(new StageNode(stage, 1, { life: 2 }))
+    duplicate.peers.setNodes(new Map([[2, second.address]]))
+    await stage.until(() => duplicate.logged(/peer\.rejected node 1 .*node\.id/))
     await first.end()
-    await stage.until(() => twin.peers.isUp(2))
-    assert.equal(twin.peers.ownRefusal, undefined)
+    await stage.until(() => duplicate.peers.isUp(2))
+    assert.equal(duplicate.peers.lastRejection, undefined)
   })
 }
 
-/** Each connection proves who is at its ends. */
+/** Each connection authenticates both ends. */
 function certificateTests(): void {
   const CLUSTER = 'the-cluster'
   let authority: TestAuthority
@@ -510,33 +508,33 @@ function certificateTests(): void {
     await scene.stage.until(() => scene.node(1).dead.length > 0)
   })
 
-  it('refuses a node with the certificate of another, and says so on both sides', async () => {
+  it('rejects a node that presents the certificate of another, on both sides', async () => {
     const borrowed = (id: number) => authority.certificates(CLUSTER, id === 2 ? 7 : id)
     scene = new Scene(realStage(borrowed))
-    await refuses(/node 2 has the certificate of node 7/)
+    await rejects(/node 2 .*certificate of node 7/)
   })
 
-  it('refuses certificates of another cluster', async () => {
+  it('rejects certificates of another cluster', async () => {
     const foreign = (id: number) => authority.certificates(id === 2 ? 'another' : CLUSTER, id)
     scene = new Scene(realStage(foreign))
-    await refuses(/certificate is of cluster \S+, that of node \d of cluster/)
+    await rejects(/certificate is of cluster \S+, that of node \d of cluster/)
     assert.ok(scene.node(2).logged(/certificate is of cluster/))
   })
 
-  it('refuses certificates that are not for the cluster of the directory', async () => {
+  it('rejects certificates that do not match the stored cluster ID', async () => {
     scene = new Scene(realStage((id) => authority.certificates(CLUSTER, id)))
     const clusterId = 'of-the-directory'
-    await refuses(/certificate of node 2 is of cluster the-cluster, node 1 of/, clusterId)
+    await rejects(/certificate of node 2 .*the-cluster, .*node 1/, clusterId)
   })
 
-  async function refuses(sentence: RegExp, clusterId?: string): Promise<void> {
+  async function rejects(pattern: RegExp, clusterId?: string): Promise<void> {
     const { stage, nodes } = scene
     for (const id of [1, 2]) {
       const options = clusterId === undefined ? {} : { clusterId }
       await scene.add(new StageNode(stage, id, options))
     }
     introduce(nodes)
-    await stage.until(() => nodes[0]!.logged(sentence))
+    await stage.until(() => nodes[0]!.logged(pattern))
     assert.deepEqual([nodes[0]!.peers.isUp(2), nodes[0]!.dead], [false, []])
   }
 }

@@ -13,10 +13,10 @@ import {
   type RpcStream,
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
-import { type RemoteNode, type SelfIdentity, voterDispute } from './hello.ts'
+import { type RemoteNode, type SelfIdentity, voterMismatch } from './hello.ts'
 import { type LinkEvents, type PeerAddress, PeerLink } from './link.ts'
-import { REFUSED, RefusalLog, TWIN, UNREACHABLE } from './refusal-log.ts'
 import { RpcProbe } from './rpc-probe.ts'
+import { DUPLICATE_ID, REJECTED, ThrottledWarnings, UNREACHABLE } from './throttled-warnings.ts'
 
 export interface PeersDeps {
   readonly clock: Clock
@@ -42,12 +42,12 @@ export interface PeerState {
 export type DeathListener = (nodeId: number, incarnationId: string | undefined) => void
 
 /** How long a duplicate process is rejected. It retries sooner, and is rechecked each time. */
-const TWIN_FOR_MS = 2500
+const DUPLICATE_FOR_MS = 2500
 /** Nodes retry within a second, so a rejection older than this no longer applies. */
-const REFUSED_FOR_MS = 5000
+const REJECTED_FOR_MS = 5000
 
-interface Refused {
-  readonly sentence: string
+interface Rejection {
+  readonly reason: string
   readonly untilMs: number
 }
 
@@ -62,20 +62,20 @@ export class Peers {
   readonly #deathListeners = new Set<DeathListener>()
   readonly #upListeners = new Set<(remote: RemoteNode) => void>()
   readonly #downListeners = new Set<(nodeId: number) => void>()
-  readonly #refusals: RefusalLog
-  readonly #twins: RefusalLog
+  readonly #warnings: ThrottledWarnings
+  readonly #duplicateWarnings: ThrottledWarnings
   /** Callers whose node ID is in use by another live process, by incarnation ID. */
-  readonly #seconds = new Map<string, Refused>()
-  readonly #twinListeners = new Set<(incarnationId: string) => void>()
-  #refused: { readonly by: number; readonly sentence: string; readonly atMs: number } | undefined
+  readonly #duplicates = new Map<string, Rejection>()
+  readonly #duplicateListeners = new Set<(incarnationId: string) => void>()
+  #rejection: { readonly by: number; readonly reason: string; readonly atMs: number } | undefined
   readonly #events: LinkEvents
   #lastLeaderId = -1
   #isClosed = false
 
   constructor(deps: PeersDeps) {
     this.#deps = deps
-    this.#refusals = new RefusalLog(deps)
-    this.#twins = new RefusalLog(deps)
+    this.#warnings = new ThrottledWarnings(deps)
+    this.#duplicateWarnings = new ThrottledWarnings(deps)
     this.#events = this.#listen()
   }
 
@@ -100,7 +100,7 @@ export class Peers {
    * the caller. They fail immediately with 'unavailable' while the node is known to be down.
    */
   peer(nodeId: number): RpcPeer {
-    assert(nodeId !== this.#deps.self.nodeId, 'a node does not call itself')
+    assert(nodeId !== this.#deps.self.nodeId, 'a node must not call itself')
     return {
       stream: (method, handler) => this.#stream(nodeId, method, handler),
       call: (method, request, timeoutMs) => this.#call(nodeId, method, request, timeoutMs),
@@ -133,7 +133,7 @@ export class Peers {
    */
   get isCutOff(): boolean {
     const links = [...this.#links.values()]
-    return links.length > 1 && links.every(({ isAstray }) => isAstray)
+    return links.length > 1 && links.every(({ hasWrongAddress }) => hasWrongAddress)
   }
 
   /** Returns the node's address if nothing listens there. */
@@ -168,11 +168,11 @@ export class Peers {
 
   /**
    * Called when a node has contacted us, so reconnecting is worthwhile. If a different process
-   * answered our last call, that one may have vanished silently, as after a power loss.
+   * responded to our last call, that one may have vanished silently, as after a power loss.
    */
   heardFrom({ nodeId, incarnationId }: RemoteNode): void {
     const link = this.#links.get(nodeId)
-    if (link?.isUp !== true) link?.nudge()
+    if (link?.isUp !== true) link?.reconnectNow()
     else if (link.remote?.incarnationId !== incarnationId) link.suspect(incarnationId)
   }
 
@@ -180,26 +180,26 @@ export class Peers {
    * Returns the reason to reject a process that uses another live process's node ID, or undefined
    * to accept it. It is accepted once the other process has ended.
    */
-  refusalOf({ nodeId, incarnationId }: RemoteNode): string | undefined {
-    const twin = this.#seconds.get(incarnationId)
-    if (twin === undefined) return undefined
-    if (twin.untilMs > this.#deps.clock.monotonicMs()) {
+  rejectionReason({ nodeId, incarnationId }: RemoteNode): string | undefined {
+    const duplicate = this.#duplicates.get(incarnationId)
+    if (duplicate === undefined) return undefined
+    if (duplicate.untilMs > this.#deps.clock.monotonicMs()) {
       this.#links.get(nodeId)?.suspect(incarnationId)
-      return twin.sentence
+      return duplicate.reason
     }
-    this.#seconds.delete(incarnationId)
+    this.#duplicates.delete(incarnationId)
     return undefined
   }
 
   /** The reason why another node recently rejected this one, if any. */
-  get ownRefusal(): string | undefined {
-    const { sentence = undefined, atMs = 0 } = this.#refused ?? {}
-    return this.#deps.clock.monotonicMs() - atMs > REFUSED_FOR_MS ? undefined : sentence
+  get lastRejection(): string | undefined {
+    const { reason = undefined, atMs = 0 } = this.#rejection ?? {}
+    return this.#deps.clock.monotonicMs() - atMs > REJECTED_FOR_MS ? undefined : reason
   }
 
   /** Calls the listener when a duplicate process is rejected, so that its streams can be closed. */
-  onTwin(listener: (incarnationId: string) => void): () => void {
-    return add(this.#twinListeners, listener)
+  onDuplicate(listener: (incarnationId: string) => void): () => void {
+    return add(this.#duplicateListeners, listener)
   }
 
   /** Records a message from the node. `leads` is true if it claims to lead the quorum. */
@@ -248,7 +248,7 @@ export class Peers {
       if (error instanceof RpcError) this.probe.failed(method, nodeId, error.code)
       throw error
     } finally {
-      this.probe.answered(method, nodeId, (clock.monotonicMs() - startedMs) / 1000)
+      this.probe.finished(method, nodeId, (clock.monotonicMs() - startedMs) / 1000)
     }
   }
 
@@ -269,61 +269,86 @@ export class Peers {
     return { remote: `node ${nodeId}`, send: () => false, end() {}, cancel() {} }
   }
 
+  #onDuplicate({ nodeId, address: { host, port } }: PeerLink, callerId: string): void {
+    const rejection = `node ${nodeId} is already running at ${host}:${port}: choose another node.id`
+    const untilMs = this.#deps.clock.monotonicMs() + DUPLICATE_FOR_MS
+    const isFirstReport = !this.#duplicates.has(callerId)
+    this.#duplicates.set(callerId, { reason: rejection, untilMs })
+    if (isFirstReport) for (const run of [...this.#duplicateListeners]) run(callerId)
+    const reason =
+      `a second process connected as node ${nodeId}, which is already running at ` +
+      `${host}:${port}: change the node.id of one of them`
+    this.#duplicateWarnings.warn(nodeId, {
+      ...DUPLICATE_ID,
+      reason,
+      address: `${host}:${port}`,
+    })
+  }
+
   #listen(): LinkEvents {
     const { logger, self } = this.#deps
     return {
       onUp: (link, remote) => {
-        this.#refusals.forget(link.nodeId)
-        if (this.#refused?.by === link.nodeId) this.#refused = undefined
-        logger.info('connected with a node', { peer: link.nodeId, version: remote.softwareVersion })
-        const dispute = voterDispute(self, remote, true)
-        if (dispute !== undefined) logger.info('the lists of voters differ', { reason: dispute })
+        this.#warnings.forget(link.nodeId)
+        if (this.#rejection?.by === link.nodeId) this.#rejection = undefined
+        logger.info('Connected to a node', {
+          event: 'peer.connected',
+          peer: link.nodeId,
+          version: remote.softwareVersion,
+        })
+        const mismatch = voterMismatch(self, remote, true)
+        if (mismatch !== undefined)
+          logger.info('Nodes have different voter lists', {
+            event: 'peer.voters_differ',
+            reason: mismatch,
+          })
         for (const run of [...this.#upListeners]) run(remote)
       },
       onDown: (link, error) => {
         const isOrdinary = error === undefined || error.code === 'cancelled'
-        const reason = isOrdinary ? 'it ended the connection' : error.message
-        logger.info('the connection with a node broke', { peer: link.nodeId, reason })
+        const reason = isOrdinary ? 'the remote node closed the connection' : error.message
+        logger.info('Lost the connection to a node', {
+          event: 'peer.disconnected',
+          peer: link.nodeId,
+          reason,
+        })
         for (const run of [...this.#downListeners]) run(link.nodeId)
       },
-      onDead: (link, incarnationId, isNews) => {
-        if (isNews && link.remote === undefined) {
-          logger.info('nothing listens yet where a node should be', { peer: link.nodeId })
-        } else if (isNews) {
+      onDead: (link, incarnationId, isFirstReport) => {
+        if (isFirstReport && link.remote === undefined) {
+          logger.info('A node is not accepting connections yet', {
+            event: 'peer.not_listening',
+            peer: link.nodeId,
+          })
+        } else if (isFirstReport) {
           const level = this.isLeaving || this.isFenced(link.nodeId) ? 'info' : 'warn'
-          logger[level]('the process of a node has ended', { peer: link.nodeId })
+          logger[level]('The process of another node has exited', {
+            event: 'peer.process_exited',
+            peer: link.nodeId,
+          })
         }
         for (const run of [...this.#deathListeners]) run(link.nodeId, incarnationId)
       },
-      onTwin: ({ nodeId, address: { host, port } }, callerId) => {
-        const sentence = `node ${nodeId} runs at ${host}:${port} already: give this one a node.id of its own`
-        const untilMs = this.#deps.clock.monotonicMs() + TWIN_FOR_MS
-        const isNews = !this.#seconds.has(callerId)
-        this.#seconds.set(callerId, { sentence, untilMs })
-        if (isNews) for (const run of [...this.#twinListeners]) run(callerId)
-        const reason =
-          `a process that is not the one at ${host}:${port} called as node ${nodeId} too: ` +
-          'change the node.id of one of them'
-        this.#twins.say(nodeId, { message: TWIN, reason, address: `${host}:${port}` })
-      },
-      onAstray: ({ nodeId, address }) => {
-        const place = hostPort(address)
-        const reason = `node ${nodeId} lives, but ${nothingListens(place)}`
-        this.#refusals.say(nodeId, { message: UNREACHABLE, reason, address: place })
+      onDuplicate: (link, callerId) => this.#onDuplicate(link, callerId),
+      onWrongAddress: ({ nodeId, address }) => {
+        const target = hostPort(address)
+        const reason = `node ${nodeId} is running, but ${unreachableAddressMessage(target)}`
+        this.#warnings.warn(nodeId, { ...UNREACHABLE, reason, address: target })
       },
       onFailing: (link, { code, message }) => {
         // 'cancelled' means that this side timed out.
-        const reason = code === 'cancelled' ? `node ${link.nodeId} does not answer` : message
+        const reason =
+          code === 'cancelled' ? `node ${link.nodeId} did not respond in time` : message
         const { host, port } = link.address
-        const event = code === 'denied' ? REFUSED : UNREACHABLE
+        const kind = code === 'denied' ? REJECTED : UNREACHABLE
         if (code === 'denied') {
-          this.#refused = {
+          this.#rejection = {
             by: link.nodeId,
-            sentence: reason,
+            reason: reason,
             atMs: this.#deps.clock.monotonicMs(),
           }
         }
-        this.#refusals.say(link.nodeId, { message: event, reason, address: `${host}:${port}` })
+        this.#warnings.warn(link.nodeId, { ...kind, reason, address: `${host}:${port}` })
       },
     }
   }
@@ -335,13 +360,13 @@ function add<T>(listeners: Set<T>, listener: T): () => void {
 }
 
 /** The error message for a node that is alive but unreachable at its address. */
-export function nothingListens(place: string): string {
+export function unreachableAddressMessage(target: string): string {
   return (
-    `nothing listens at ${place}, where other nodes call it: correct its address in ` +
-    'controller.quorum.voters, or in its listeners, or open the port'
+    `connections to its address ${target} are refused: correct the address in ` +
+    'controller.quorum.voters or in its listeners, or open the port'
   )
 }
 
 function unknownNode(nodeId: number): RpcError {
-  return new RpcError('unavailable', `node ${nodeId} is not known here`)
+  return new RpcError('unavailable', `the address of node ${nodeId} is unknown`)
 }

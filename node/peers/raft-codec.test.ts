@@ -76,7 +76,7 @@ const contents: Readonly<Record<MessageType, Record<string, fc.Arbitrary<unknown
 
 describe('node/peers/raft-codec', () => {
   for (const [type, fields] of Object.entries(contents)) {
-    it(`carries every ${type}`, () => {
+    it(`round-trips every ${type}`, () => {
       const message = record({ type: fc.constant(type), ...head, ...fields })
       fc.assert(
         fc.property(fc.array(message, { minLength: 1, maxLength: 3 }), (sent) => {
@@ -89,7 +89,7 @@ describe('node/peers/raft-codec', () => {
     })
   }
 
-  it('refuses what can be no message', () => {
+  it('rejects invalid messages', () => {
     const whole = { from: 1, directoryId: 'd', to: 2, term: 3 }
     const empty = {
       baseOffset: 0,

@@ -182,13 +182,14 @@ function restFromProto(message: RaftMessage, head: Head): Message {
     const context = integer(readResponse.context)
     return { type: 'read-response', ...head, context, offset: integer(readResponse.offset) }
   }
-  throw new ProtocolError('a message of Raft without content')
+  throw new ProtocolError('Raft message has no content')
 }
 
 function entryFromProto(entry: RaftEntry): Entry {
   const baseOffset = integer(entry.baseOffset)
   const count = integer(entry.count)
-  if (count < 1 || baseOffset < 0) throw new ProtocolError('an entry without offsets')
+  if (count < 1 || baseOffset < 0)
+    throw new ProtocolError('Raft entry has an invalid base offset or count')
   const { kind, data } = entry
   return { baseOffset, count, term: integer(entry.term), kind: KIND_IN[kind], data }
 }
@@ -198,7 +199,7 @@ function memberFrom({ nodeId, directoryId }: RaftMember): Member {
 }
 
 function snapshotIdFrom(id: RaftSnapshotId | null): SnapshotId {
-  if (id === null) throw new ProtocolError('a part of a snapshot without its id')
+  if (id === null) throw new ProtocolError('Raft snapshot chunk has no snapshot ID')
   return {
     endOffset: integer(id.endOffset),
     term: integer(id.term),
@@ -208,12 +209,13 @@ function snapshotIdFrom(id: RaftSnapshotId | null): SnapshotId {
 }
 
 function refusalIn(text: string): VoteRefusal {
-  if (!REFUSALS.has(text)) throw new ProtocolError('a vote refused for an unknown reason')
+  if (!REFUSALS.has(text))
+    throw new ProtocolError('Raft vote response has an unknown rejection reason')
   return text as VoteRefusal
 }
 
 /** Offsets and terms are JavaScript numbers, so values outside the safe range are rejected. */
 function integer(value: number): number {
-  if (!Number.isSafeInteger(value)) throw new ProtocolError(`${value} is no safe integer`)
+  if (!Number.isSafeInteger(value)) throw new ProtocolError(`${value} is not a safe integer`)
   return value
 }

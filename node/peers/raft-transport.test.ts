@@ -37,7 +37,7 @@ function member(node: StageNode): Member {
   return { node, transport, arrived, clusterIds }
 }
 
-function say({ transport }: Member, to: number, ...messages: Message[]): void {
+function send({ transport }: Member, to: number, ...messages: Message[]): void {
   for (const message of messages) transport.send(to, message)
   transport.flush()
 }
@@ -82,11 +82,11 @@ function transportTests(stage: () => Stage, members: () => Member[]): void {
   it('carries messages in order, both ways', async () => {
     const [one, two] = members()
     for (let i = 0; i < 100; i++) {
-      say(one!, 2, read(1, 2, i))
-      say(two!, 1, read(2, 1, i))
+      send(one!, 2, read(1, 2, i))
+      send(two!, 1, read(2, 1, i))
     }
     await stage().until(() => one!.arrived.length === 100 && two!.arrived.length === 100)
-    say(one!, 2, read(1, 2, 100))
+    send(one!, 2, read(1, 2, 100))
     await stage().until(() => two!.arrived.length === 101)
     two!.arrived.forEach(({ from, message }, i) => {
       assert.deepEqual([from, message], [1, read(1, 2, i)])
@@ -94,75 +94,75 @@ function transportTests(stage: () => Stage, members: () => Member[]): void {
     assert.equal(one!.transport.droppedCount, 0)
   })
 
-  it('says which cluster the sender is part of, as of now', async () => {
+  it('sends the current cluster ID with each message', async () => {
     const [one, two] = members()
-    say(one!, 2, read(1, 2, 0))
+    send(one!, 2, read(1, 2, 0))
     await stage().until(() => two!.arrived.length === 1)
     one!.node.clusterId = 'founded-meanwhile'
-    say(one!, 2, read(1, 2, 1))
+    send(one!, 2, read(1, 2, 1))
     await stage().until(() => two!.arrived.length === 2)
     assert.deepEqual(two!.clusterIds, ['', 'founded-meanwhile'])
   })
 
-  it('answers a node that it does not know on the stream that came from it', async () => {
+  it('responds to an unknown node on its inbound stream', async () => {
     const [one] = members()
     const learner = member(new StageNode(stage(), 3))
     members().push(learner)
     await learner.node.serve()
     learner.node.peers.setNodes(new Map([[1, one!.node.address]]))
-    say(learner, 1, {
+    send(learner, 1, {
       ...read(3, 1, 0),
       type: 'follow',
       nodeId: 3,
       endOffset: 5,
     } as Message)
     await stage().until(() => one!.arrived.length === 1)
-    say(one!, 3, append(1, 3, 1000))
+    send(one!, 3, append(1, 3, 1000))
     await stage().until(() => learner.arrived.length === 1)
     assert.equal(learner.arrived[0]!.message.type, 'append')
   })
 
   it('knows when a new process of a node that died has taken the lead', async () => {
     const [one, two] = members()
-    assert.equal(one!.transport.leadsAsAnother(2, '2.1'), false)
-    say(two!, 1, append(2, 1, 10))
+    assert.equal(one!.transport.hasNewerLeaderProcess(2, '2.1'), false)
+    send(two!, 1, append(2, 1, 10))
     await stage().until(() => one!.arrived.length === 1)
-    const asked = (incarnationId?: string) => one!.transport.leadsAsAnother(2, incarnationId)
+    const asked = (incarnationId?: string) => one!.transport.hasNewerLeaderProcess(2, incarnationId)
     assert.deepEqual([asked('2.0'), asked('2.1'), asked()], [true, false, false])
-    assert.equal(one!.transport.leadsAsAnother(3, '3.0'), false)
+    assert.equal(one!.transport.hasNewerLeaderProcess(3, '3.0'), false)
   })
 
-  it('keeps a bounded queue for a slow receiver, and goes on after it', async () => {
+  it('bounds the queue for a slow receiver and resumes when it drains', async () => {
     const [one, two] = members()
     const count = RAFT_QUEUE_BYTES_MAX / (1024 * 1024) + 22
     const large = Array.from({ length: count }, () => append(1, 2, 1024 * 1024))
-    say(one!, 2, ...large)
+    send(one!, 2, ...large)
     const { droppedCount } = one!.transport
     assert.ok(droppedCount > 20 && droppedCount < 25, `${droppedCount}`)
     await stage().until(() => two!.arrived.length === count - droppedCount)
-    say(one!, 2, read(1, 2, 9))
+    send(one!, 2, read(1, 2, 9))
     await stage().until(() => two!.arrived.at(-1)?.message.type === 'read')
   })
 
   it('carries the largest entry that Raft accepts, between other messages', async () => {
     const [one, two] = members()
-    say(one!, 2, append(1, 2, 1024 * 1024), append(1, 2, METADATA_CHANGE_BYTES_MAX), read(1, 2, 9))
+    send(one!, 2, append(1, 2, 1024 * 1024), append(1, 2, METADATA_CHANGE_BYTES_MAX), read(1, 2, 9))
     assert.equal(one!.transport.droppedCount, 0)
     await stage().until(() => two!.arrived.length === 3)
   })
 
-  it('drops what is for a node that is away', async () => {
+  it('drops messages for a node that is down', async () => {
     const [one, two] = members()
-    say(one!, 2, read(1, 2, 0))
+    send(one!, 2, read(1, 2, 0))
     await stage().until(() => two!.arrived.length === 1)
     await two!.node.end()
     await stage().until(() => one!.node.peers.isDead(2))
-    say(one!, 2, read(1, 2, 1))
-    say(one!, 77, read(1, 77, 1))
+    send(one!, 2, read(1, 2, 1))
+    send(one!, 77, read(1, 77, 1))
     await stage().until(() => one!.transport.droppedCount === 2)
   })
 
-  it('refuses a message that speaks for another node', async () => {
+  it('rejects a message that claims to be from another node', async () => {
     const [one, two] = members()
     let closes = 0
     const stream = one!.node.peers.peer(2).stream(RAFT_EXCHANGE, {
@@ -174,7 +174,7 @@ function transportTests(stage: () => Stage, members: () => Member[]): void {
     const forged = { from: 9, directoryId, to, term, read: { context: 0 } }
     stream.send(raftFrame.encode({ messages: [forged] }))
     await stage().until(() => closes === 1)
-    assert.ok(two!.node.logged(/it speaks for node 9/))
+    assert.ok(two!.node.logged(/raft\.message_malformed .*node 9/))
     assert.deepEqual(two!.arrived, [])
   })
 }

@@ -33,7 +33,7 @@ export class PeerRaftTransport implements RaftTransport {
   /** Number of dropped messages, for diagnostics. */
   droppedCount = 0
   readonly #deps: RaftTransportDeps
-  readonly #lines = new Map<number, Line>()
+  readonly #outboxes = new Map<number, Outbox>()
   /** The process that last sent as the leader. `incarnationId` is '' if it used our stream. */
   #leader = { nodeId: -1, incarnationId: '' }
 
@@ -42,29 +42,29 @@ export class PeerRaftTransport implements RaftTransport {
   }
 
   send(to: number, message: Message): void {
-    const line = this.#line(to)
+    const outbox = this.#outbox(to)
     const sizeBytes = sizeOf(message)
-    if (line.queuedBytes + sizeBytes > RAFT_QUEUE_BYTES_MAX) {
+    if (outbox.queuedBytes + sizeBytes > RAFT_QUEUE_BYTES_MAX) {
       this.droppedCount++
       return
     }
-    line.queue.push(message)
-    line.queuedBytes += sizeBytes
+    outbox.queue.push(message)
+    outbox.queuedBytes += sizeBytes
   }
 
   flush(): void {
-    for (const [nodeId, line] of this.#lines) this.#flushLine(nodeId, line)
+    for (const [nodeId, outbox] of this.#outboxes) this.#flushOutbox(nodeId, outbox)
   }
 
   /** Accepts a stream that another node has opened. */
   accept(remote: RemoteNode, stream: RpcStream): RpcStreamHandler {
-    const line = this.#line(remote.nodeId)
-    line.inbound = stream
+    const outbox = this.#outbox(remote.nodeId)
+    outbox.inbound = stream
     return {
       onMessage: (bytes) => this.#arrived(remote, bytes, stream),
       onDrain() {},
       onClose() {
-        if (line.inbound === stream) line.inbound = undefined
+        if (outbox.inbound === stream) outbox.inbound = undefined
       },
     }
   }
@@ -73,65 +73,71 @@ export class PeerRaftTransport implements RaftTransport {
    * Given that a process of the node has died, returns whether another process of that node has
    * since sent as the leader. An undefined `incarnationId` means that all of them are dead.
    */
-  leadsAsAnother(nodeId: number, incarnationId: string | undefined): boolean {
+  hasNewerLeaderProcess(nodeId: number, incarnationId: string | undefined): boolean {
     const { nodeId: leaderId, incarnationId: leader } = this.#leader
     if (incarnationId === undefined || leaderId !== nodeId || leader === '') return false
     return leader !== incarnationId
   }
 
   close(): void {
-    for (const line of this.#lines.values()) line.outbound?.cancel()
-    this.#lines.clear()
+    for (const outbox of this.#outboxes.values()) outbox.outbound?.cancel()
+    this.#outboxes.clear()
   }
 
-  #line(nodeId: number): Line {
-    let line = this.#lines.get(nodeId)
-    if (line === undefined) {
-      line = { queue: [], queuedBytes: 0, outbound: undefined, inbound: undefined, isHeld: false }
-      this.#lines.set(nodeId, line)
+  #outbox(nodeId: number): Outbox {
+    let outbox = this.#outboxes.get(nodeId)
+    if (outbox === undefined) {
+      outbox = {
+        queue: [],
+        queuedBytes: 0,
+        outbound: undefined,
+        inbound: undefined,
+        isBlocked: false,
+      }
+      this.#outboxes.set(nodeId, outbox)
     }
-    return line
+    return outbox
   }
 
-  #flushLine(nodeId: number, line: Line): void {
-    if (line.queue.length === 0) return
-    const stream = this.#streamTo(nodeId, line)
+  #flushOutbox(nodeId: number, outbox: Outbox): void {
+    if (outbox.queue.length === 0) return
+    const stream = this.#streamTo(nodeId, outbox)
     if (stream === undefined) {
-      this.droppedCount += line.queue.length
-      line.queue = []
-      line.queuedBytes = 0
+      this.droppedCount += outbox.queue.length
+      outbox.queue = []
+      outbox.queuedBytes = 0
       return
     }
-    while (line.queue.length > 0 && !line.isHeld) {
-      const messages = takeFrame(line)
+    while (outbox.queue.length > 0 && !outbox.isBlocked) {
+      const messages = takeFrame(outbox)
       const clusterId = this.#deps.clusterId() ?? ''
       const frame = { clusterId, messages: messages.map(toProto) }
       const isOpen = stream.send(raftFrame.encode(frame))
       // An inbound stream carries only small messages, so its own buffering is enough.
-      if (!isOpen && stream === line.outbound) line.isHeld = true
+      if (!isOpen && stream === outbox.outbound) outbox.isBlocked = true
     }
   }
 
-  #streamTo(nodeId: number, line: Line): RpcStream | undefined {
-    if (line.outbound !== undefined) return line.outbound
-    if (!this.#deps.peers.isOpen(nodeId)) return line.inbound
+  #streamTo(nodeId: number, outbox: Outbox): RpcStream | undefined {
+    if (outbox.outbound !== undefined) return outbox.outbound
+    if (!this.#deps.peers.isOpen(nodeId)) return outbox.inbound
     const stream = this.#deps.peers.peer(nodeId).stream(RAFT_EXCHANGE, {
       onMessage: (bytes) => this.#arrived({ nodeId, incarnationId: '' }, bytes, stream),
       onDrain: () => {
-        line.isHeld = false
-        this.#flushLine(nodeId, line)
+        outbox.isBlocked = false
+        this.#flushOutbox(nodeId, outbox)
       },
       onClose: () => {
-        if (line.outbound !== stream) return
-        line.outbound = undefined
-        line.isHeld = false
+        if (outbox.outbound !== stream) return
+        outbox.outbound = undefined
+        outbox.isBlocked = false
       },
     })
-    line.outbound = stream
+    outbox.outbound = stream
     return stream
   }
 
-  #arrived(from: Speaker, bytes: Buffer, stream: RpcStream): void {
+  #arrived(from: Sender, bytes: Buffer, stream: RpcStream): void {
     const { nodeId, incarnationId } = from
     try {
       let leads = false
@@ -146,20 +152,24 @@ export class PeerRaftTransport implements RaftTransport {
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
       const fields = { peer: nodeId, reason: error.message }
-      this.#deps.logger.warn('a message of Raft could not be read', fields)
+      this.#deps.logger.warn('Failed to decode a Raft message', {
+        event: 'raft.message_malformed',
+        ...fields,
+      })
       stream.cancel()
     }
   }
 
   #deliver(nodeId: number, message: Message, clusterId: string): void {
-    if (message.from !== nodeId) throw new ProtocolError(`it speaks for node ${message.from}`)
+    if (message.from !== nodeId)
+      throw new ProtocolError(`the message claims to be from node ${message.from}`)
     this.#deps.receive(nodeId, message, clusterId)
   }
 }
 
-type Speaker = Pick<RemoteNode, 'nodeId' | 'incarnationId'>
+type Sender = Pick<RemoteNode, 'nodeId' | 'incarnationId'>
 
-interface Line {
+interface Outbox {
   queue: Message[]
   queuedBytes: number
   /** Opened by this node. */
@@ -167,19 +177,19 @@ interface Line {
   /** Opened by the other node. */
   inbound: RpcStream | undefined
   /** Backpressure: the flow control window of the outbound stream is full. */
-  isHeld: boolean
+  isBlocked: boolean
 }
 
 /** Removes one frame's worth of messages from the front of the queue. */
-function takeFrame(line: Line): Message[] {
+function takeFrame(outbox: Outbox): Message[] {
   const messages: Message[] = []
   let sizeBytes = 0
-  for (const message of line.queue) {
+  for (const message of outbox.queue) {
     if (messages.length > 0 && sizeBytes + sizeOf(message) > FRAME_BYTES) break
     messages.push(message)
     sizeBytes += sizeOf(message)
   }
-  line.queue.splice(0, messages.length)
-  line.queuedBytes -= sizeBytes
+  outbox.queue.splice(0, messages.length)
+  outbox.queuedBytes -= sizeBytes
   return messages
 }

@@ -15,7 +15,7 @@ describe('node/peers/repeats', () => {
   ] as const
 
   for (const [api, field, errorCode] of cases) {
-    it(`does not stand still over a repeated ${api.name} of many topics`, () => {
+    it(`does not block the event loop on a retried ${api.name} of many topics`, () => {
       let looks = 0
       const names = Array.from({ length: COUNT }, (_, at) => `t${at}`)
       const topics = names.map((name) => ({

@@ -71,18 +71,18 @@ function amendCreateTopics(
   response: CreateTopicsResponse,
 ): CreateTopicsResponse {
   if (request.validateOnly) return response
-  const asked = byName(request.topics)
-  const topics = response.topics.map((answer) => {
-    const topic = after.topics.get(answer.name)
-    const wanted = asked.get(answer.name)
-    if (answer.errorCode !== TOPIC_ALREADY_EXISTS || topic === undefined) return answer
-    if (wanted === undefined || before.topics.get(answer.name) !== undefined) return answer
+  const requested = byName(request.topics)
+  const topics = response.topics.map((result) => {
+    const topic = after.topics.get(result.name)
+    const wanted = requested.get(result.name)
+    if (result.errorCode !== TOPIC_ALREADY_EXISTS || topic === undefined) return result
+    if (wanted === undefined || before.topics.get(result.name) !== undefined) return result
     const { length } = topic.partitions
     const wantedCount = wanted.assignments.length > 0 ? wanted.assignments.length : -1
     const isAsWanted = [-1, length].includes(Math.max(wanted.numPartitions, wantedCount))
-    if (!isAsWanted) return answer
+    if (!isAsWanted) return result
     return {
-      ...answer,
+      ...result,
       topicId: topic.id,
       errorCode: 0,
       errorMessage: null,
@@ -98,13 +98,13 @@ function amendDeleteTopics(
   request: DeleteTopicsRequest,
   response: DeleteTopicsResponse,
 ): DeleteTopicsResponse {
-  const responses = response.responses.map((answer, index) => {
-    const isUnknown = [UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID].includes(answer.errorCode)
+  const responses = response.responses.map((result, index) => {
+    const isUnknown = [UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID].includes(result.errorCode)
     const wanted = request.topics[index]
-    if (!isUnknown || wanted === undefined) return answer
+    if (!isUnknown || wanted === undefined) return result
     const topic =
       wanted.name === null ? topicById(before, wanted.topicId) : before.topics.get(wanted.name)
-    if (topic === undefined || topicById(after, topic.id) !== undefined) return answer
+    if (topic === undefined || topicById(after, topic.id) !== undefined) return result
     return { name: topic.name, topicId: topic.id, errorCode: 0, errorMessage: null }
   })
   return { ...response, responses }
@@ -116,14 +116,14 @@ function amendCreatePartitions(
   response: CreatePartitionsResponse,
 ): CreatePartitionsResponse {
   if (request.validateOnly) return response
-  const asked = byName(request.topics)
-  const results = response.results.map((answer) => {
-    if (answer.errorCode !== INVALID_PARTITIONS) return answer
-    const wanted = asked.get(answer.name)
-    const countBefore = before.topics.get(answer.name)?.partitions.length ?? 0
-    const countAfter = after.topics.get(answer.name)?.partitions.length ?? 0
-    if (wanted?.count !== countAfter || countBefore >= countAfter) return answer
-    return { name: answer.name, errorCode: 0, errorMessage: null }
+  const requested = byName(request.topics)
+  const results = response.results.map((result) => {
+    if (result.errorCode !== INVALID_PARTITIONS) return result
+    const wanted = requested.get(result.name)
+    const countBefore = before.topics.get(result.name)?.partitions.length ?? 0
+    const countAfter = after.topics.get(result.name)?.partitions.length ?? 0
+    if (wanted?.count !== countAfter || countBefore >= countAfter) return result
+    return { name: result.name, errorCode: 0, errorMessage: null }
   })
   return { ...response, results }
 }

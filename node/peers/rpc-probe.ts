@@ -2,13 +2,13 @@
 import { Histogram, SECONDS_BUCKETS } from '../../base/metrics.ts'
 import type { RpcError } from '../../base/rpc.ts'
 
-export interface CallFigures {
+export interface CallMetrics {
   readonly method: string
   readonly peer: number
   readonly seconds: Histogram
 }
 
-export interface ErrorFigures {
+export interface ErrorMetrics {
   readonly method: string
   readonly peer: number
   readonly code: RpcError['code']
@@ -16,33 +16,33 @@ export interface ErrorFigures {
 }
 
 export class RpcProbe {
-  readonly #calls = new Map<string, CallFigures>()
-  readonly #errors = new Map<string, ErrorFigures>()
+  readonly #calls = new Map<string, CallMetrics>()
+  readonly #errors = new Map<string, ErrorMetrics>()
 
   /** Records a finished call, successful or not. */
-  answered(method: string, peer: number, seconds: number): void {
+  finished(method: string, peer: number, seconds: number): void {
     const key = `${method} ${peer}`
-    let figures = this.#calls.get(key)
-    if (figures === undefined) {
-      figures = { method, peer, seconds: new Histogram(SECONDS_BUCKETS) }
-      this.#calls.set(key, figures)
+    let metrics = this.#calls.get(key)
+    if (metrics === undefined) {
+      metrics = { method, peer, seconds: new Histogram(SECONDS_BUCKETS) }
+      this.#calls.set(key, metrics)
     }
-    figures.seconds.observe(seconds)
+    metrics.seconds.observe(seconds)
   }
 
   /** Records a call or stream that ended with an error. */
   failed(method: string, peer: number, code: RpcError['code']): void {
     const key = `${method} ${peer} ${code}`
-    const figures = this.#errors.get(key)
-    if (figures !== undefined) figures.count++
+    const metrics = this.#errors.get(key)
+    if (metrics !== undefined) metrics.count++
     else this.#errors.set(key, { method, peer, code, count: 1 })
   }
 
-  calls(): Iterable<CallFigures> {
+  calls(): Iterable<CallMetrics> {
     return this.#calls.values()
   }
 
-  errors(): Iterable<ErrorFigures> {
+  errors(): Iterable<ErrorMetrics> {
     return this.#errors.values()
   }
 }

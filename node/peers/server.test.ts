@@ -53,7 +53,7 @@ describe('node/peers/server', () => {
   const lines = () => world.host('node-1').logLines.map(({ fields }) => String(fields['reason']))
   const hello = firstFrame.encode({ hello: helloOf(identityOf(2), 1) })
 
-  it('takes no more streams than it can hold', () => {
+  it('limits the number of open streams', () => {
     const first = server.onStream(CLUSTER_PULSE, new Caller())
     server.onStream(CLUSTER_PULSE, new Caller())
     const third = () => server.onStream(CLUSTER_PULSE, new Caller())
@@ -62,7 +62,7 @@ describe('node/peers/server', () => {
     third()
   })
 
-  it('gives up who says nothing', async () => {
+  it('cancels a stream that sends no handshake', async () => {
     const silent = new Caller()
     server.onStream(CLUSTER_PULSE, silent)
     const polite = new Caller()
@@ -72,35 +72,35 @@ describe('node/peers/server', () => {
     assert.equal(firstFrame.decode(polite.sent[0]!).hello?.nodeId, 1)
   })
 
-  it('refuses who begins with something else, and says why on both sides', () => {
+  it('rejects a stream that begins with other data, and both sides learn why', () => {
     const caller = new Caller()
     const handler = server.onStream(CLUSTER_PULSE, caller)
     handler.onMessage(Buffer.from('GET / HTTP/1.1'))
     handler.onMessage(hello) // too late
     assert.equal(caller.isEnded, true)
     assert.equal(caller.sent.length, 1)
-    const sentence = 'a stream begins with a hello'
-    assert.equal(firstFrame.decode(caller.sent[0]!).hello?.refusal, sentence)
-    assert.deepEqual(lines(), [sentence])
+    const expected = 'the stream did not begin with a handshake'
+    assert.equal(firstFrame.decode(caller.sent[0]!).hello?.refusal, expected)
+    assert.deepEqual(lines(), [expected])
   })
 
-  it('refuses nodes of other versions in a sentence that says what to do', () => {
+  it('rejects incompatible versions with a message that names them', () => {
     const later = { ...helloOf(identityOf(2), 1), protocolMin: 7, protocolMax: 9 }
     const older = { ...helloOf(identityOf(3), 1), metadataVersionMin: 1, metadataVersionMax: 2 }
-    for (const [other, sentence] of [
-      [later, /speaks versions 7 to 9 of the protocol.*speaks 1 to 2: upgrade the older one/],
-      [older, /node 3 knows metadata.version 1 to 2, node 1 .*: upgrade the older one/],
+    for (const [other, expected] of [
+      [later, /versions 7 to 9.* 1 to 2/],
+      [older, /node 3 .*metadata.version 1 to 2, .*node 1/],
     ] as const) {
       const caller = new Caller()
       const handler = server.onStream(CLUSTER_PULSE, caller)
       handler.onMessage(firstFrame.encode({ hello: other }))
-      assert.match(firstFrame.decode(caller.sent[0]!).hello?.refusal ?? '', sentence)
-      assert.match(lines().at(-1) ?? '', sentence)
+      assert.match(firstFrame.decode(caller.sent[0]!).hello?.refusal ?? '', expected)
+      assert.match(lines().at(-1) ?? '', expected)
       handler.onClose(undefined)
     }
   })
 
-  it('passes on what a handler refuses', () => {
+  it('reports a rejection by the handler', () => {
     server.routeStream(CLUSTER_SESSION, () => {
       throw new RpcError('denied', 'not now')
     })
@@ -110,7 +110,7 @@ describe('node/peers/server', () => {
     assert.deepEqual(lines(), ['not now'])
   })
 
-  it('serves only what it knows', async () => {
+  it('rejects unknown methods', async () => {
     const open = () => server.onStream('raft/unknown', new Caller())
     assert.throws(open, (error) => error instanceof RpcError && error.code === 'denied')
     await assert.rejects(server.onCall(CLUSTER_STATUS, hello, 'elsewhere:1'), { code: 'denied' })

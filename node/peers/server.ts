@@ -15,7 +15,7 @@ import {
 import { CLUSTER_PULSE } from '../../proto/methods.ts'
 import { ServerHandshake } from './handshake.ts'
 import type { RemoteNode, SelfIdentity } from './hello.ts'
-import { REFUSED, RefusalLog } from './refusal-log.ts'
+import { REJECTED, ThrottledWarnings } from './throttled-warnings.ts'
 
 export interface PeerServerDeps {
   readonly clock: Clock
@@ -24,7 +24,7 @@ export interface PeerServerDeps {
   /** Called when an accepted node has opened a stream. */
   heardFrom(remote: RemoteNode): void
   /** Returns a reason to reject a node even though its hello is valid. */
-  refusalOf?(remote: RemoteNode): string | undefined
+  rejectionReason?(remote: RemoteNode): string | undefined
   /** Maximum number of open streams in total, including those that have not sent a hello yet. */
   readonly streamsMax?: number
 }
@@ -43,30 +43,30 @@ export class PeerServer implements RpcService {
   readonly #deps: PeerServerDeps
   readonly #streamRoutes = new Map<string, StreamRoute>()
   readonly #callRoutes = new Map<string, CallRoute>()
-  readonly #refusals: RefusalLog
+  readonly #warnings: ThrottledWarnings
   #streamCount = 0
   /** Accepted streams, with the incarnation ID of the process that opened each. */
-  readonly #taken = new Map<RpcStream, string>()
+  readonly #accepted = new Map<RpcStream, string>()
 
   constructor(deps: PeerServerDeps) {
     this.#deps = deps
-    this.#refusals = new RefusalLog(deps)
+    this.#warnings = new ThrottledWarnings(deps)
     this.routeStream(CLUSTER_PULSE, () => SILENT_HANDLER)
   }
 
   routeStream(method: string, route: StreamRoute): void {
-    assert(!this.#streamRoutes.has(method), 'one handler a method')
+    assert(!this.#streamRoutes.has(method), 'a method must have only one handler')
     this.#streamRoutes.set(method, route)
   }
 
   routeCall(method: string, route: CallRoute): void {
-    assert(!this.#callRoutes.has(method), 'one handler a method')
+    assert(!this.#callRoutes.has(method), 'a method must have only one handler')
     this.#callRoutes.set(method, route)
   }
 
   onStream(method: string, stream: RpcStream): RpcStreamHandler {
     const route = this.#streamRoutes.get(method)
-    if (route === undefined) throw new RpcError('denied', `${method} is not served here`)
+    if (route === undefined) throw new RpcError('denied', `this node does not serve ${method}`)
     if (this.#streamCount >= (this.#deps.streamsMax ?? STREAMS_MAX))
       throw new RpcError('denied', 'too many streams')
     const { clock, self } = this.#deps
@@ -74,14 +74,14 @@ export class PeerServer implements RpcService {
       clock,
       self,
       stream,
-      refusalOf: (remote) => this.#deps.refusalOf?.(remote),
+      rejectionReason: (remote) => this.#deps.rejectionReason?.(remote),
       accept: (remote) => {
-        this.#taken.set(stream, remote.incarnationId)
+        this.#accepted.set(stream, remote.incarnationId)
         this.#deps.heardFrom(remote)
         return route(remote, stream)
       },
-      onRefused: (reason) =>
-        this.#refusals.say(reason, { message: REFUSED, reason, address: stream.remote }),
+      onRejected: (reason) =>
+        this.#warnings.warn(reason, { ...REJECTED, reason, address: stream.remote }),
     })
     this.#streamCount++
     return {
@@ -89,7 +89,7 @@ export class PeerServer implements RpcService {
       onDrain: () => handshake.onDrain(),
       onClose: (error) => {
         this.#streamCount--
-        this.#taken.delete(stream)
+        this.#accepted.delete(stream)
         handshake.onClose(error)
       },
     }
@@ -97,7 +97,7 @@ export class PeerServer implements RpcService {
 
   /** Closes the streams of a process that is now rejected. */
   endStreamsOf(incarnationId: string): void {
-    for (const [stream, id] of [...this.#taken]) if (id === incarnationId) stream.cancel()
+    for (const [stream, id] of [...this.#accepted]) if (id === incarnationId) stream.cancel()
   }
 
   onCall(
@@ -108,7 +108,7 @@ export class PeerServer implements RpcService {
   ): Promise<Uint8Array> {
     const route = this.#callRoutes.get(method)
     if (route === undefined) {
-      return Promise.reject(new RpcError('denied', `${method} is not served here`))
+      return Promise.reject(new RpcError('denied', `this node does not serve ${method}`))
     }
     return route(request, identity)
   }

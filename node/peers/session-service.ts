@@ -20,10 +20,10 @@ export interface SessionServiceDeps {
   readonly logger: Logger
   readonly controller: Pick<Controller, 'heartbeat'>
   /**
-   * Confirms with a majority that this node still leads the quorum. If `isPatient` is true, the
+   * Confirms with a majority that this node still leads the quorum. If `canWait` is true, the
    * confirmation may wait for the quorum's next heartbeat.
    */
-  isConfirmed(isPatient: boolean): Promise<boolean>
+  isConfirmed(canWait: boolean): Promise<boolean>
   /** The last offset of the local metadata log, committed or not. */
   metadataOffset(): number
   readonly time: ClusterTime
@@ -31,7 +31,7 @@ export interface SessionServiceDeps {
    * Called for each heartbeat. Returns a reason to keep the broker fenced if no other node could
    * follow the partitions that it would lead.
    */
-  objection(nodeId: number): string | undefined
+  reasonToFence(nodeId: number): string | undefined
 }
 
 export class SessionService {
@@ -43,44 +43,56 @@ export class SessionService {
 
   /** Accepts a session stream that a broker has opened. */
   accept(remote: RemoteNode, stream: RpcStream): RpcStreamHandler {
-    const session = { remote, stream, knowsItServes: false }
+    const session = { remote, stream, knowsItIsUnfenced: false }
     return {
       onMessage: (bytes) => {
         const heartbeat = heartbeatIn(bytes)
         if (heartbeat === undefined) stream.cancel()
-        else void this.#answer(session, heartbeat)
+        else void this.#respond(session, heartbeat)
       },
       onDrain() {},
       onClose() {},
     }
   }
 
-  async #answer(session: Session, heartbeat: Heartbeat): Promise<void> {
+  async #respond(session: Session, heartbeat: Heartbeat): Promise<void> {
     const { remote, stream } = session
     const { sequence } = heartbeat
     let answer: HeartbeatAnswer
-    this.#deps.time.heard(remote.nodeId, heartbeat.wallClockMs)
+    this.#deps.time.onBrokerTime(remote.nodeId, heartbeat.wallClockMs)
     try {
-      const objection = this.#deps.objection(remote.nodeId)
-      const wantsFence = heartbeat.wantsFence || objection !== undefined
+      const reasonToFence = this.#deps.reasonToFence(remote.nodeId)
+      const wantsFence = heartbeat.wantsFence || reasonToFence !== undefined
       const request = heartbeatRequest(remote.nodeId, { ...heartbeat, wantsFence })
       const response = await this.#deps.controller.heartbeat(request, heartbeat.loopProgress)
       // Read before the confirmation, so that any later controller's changes come after it.
       const metadataOffset = this.#deps.metadataOffset()
-      const isNews = !session.knowsItServes || response.isFenced !== false
-      const isPatient = !isNews && !heartbeat.wantsShutdown
-      session.knowsItServes = response.isFenced === false
-      if (!(await this.#deps.isConfirmed(isPatient))) {
-        throw new NotLeaderError('another node may lead')
+      const hasChanged = !session.knowsItIsUnfenced || response.isFenced !== false
+      const canWait = !hasChanged && !heartbeat.wantsShutdown
+      session.knowsItIsUnfenced = response.isFenced === false
+      if (!(await this.#deps.isConfirmed(canWait))) {
+        throw new NotLeaderError('could not confirm that this node is still the controller')
       }
-      const clusterTimeMs = this.#deps.time.answer()
-      const fencedBecause = heartbeat.wantsFence ? '' : (objection ?? '')
-      answer = { ...answerOf(sequence, response, metadataOffset), clusterTimeMs, fencedBecause }
+      const clusterTimeMs = this.#deps.time.timeForResponse()
+      const fencedBecause = heartbeat.wantsFence ? '' : (reasonToFence ?? '')
+      answer = {
+        ...heartbeatResponseOf(sequence, response, metadataOffset),
+        clusterTimeMs,
+        fencedBecause,
+      }
     } catch (error) {
       const isMoved = error instanceof NotLeaderError
       const errorCode = isMoved ? NOT_CONTROLLER : KAFKA_STORAGE_ERROR
-      if (!isMoved) this.#deps.logger.warn('a heartbeat failed', { error: String(error) })
-      answer = answerOf(sequence, { errorCode, isCaughtUp: false, shouldShutDown: false }, -1)
+      if (!isMoved)
+        this.#deps.logger.warn('Failed to handle a broker heartbeat', {
+          event: 'controller.heartbeat_failed',
+          error: String(error),
+        })
+      answer = heartbeatResponseOf(
+        sequence,
+        { errorCode, isCaughtUp: false, shouldShutDown: false },
+        -1,
+      )
     }
     stream.send(sessionResponse.encode({ answer }))
   }
@@ -90,7 +102,7 @@ interface Session {
   readonly remote: RemoteNode
   readonly stream: RpcStream
   /** Whether the last response told the broker that it is unfenced. */
-  knowsItServes: boolean
+  knowsItIsUnfenced: boolean
 }
 
 /** Returns undefined if the bytes are not a heartbeat. */
@@ -115,7 +127,7 @@ export function heartbeatRequest(nodeId: number, heartbeat: Heartbeat): BrokerHe
   }
 }
 
-export function answerOf(
+export function heartbeatResponseOf(
   sequence: number,
   response: BrokerHeartbeatResponse,
   metadataOffset: number,

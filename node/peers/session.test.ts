@@ -23,7 +23,7 @@ const HEARTBEAT_MS = 30
 const SESSION_MS = 400
 const ELECTION_MS = 300
 
-/** A node with a broker's session and a controller that answers while it leads. */
+/** A node with a broker's session and a controller that responds while it leads. */
 class Seat {
   readonly node: StageNode
   readonly quorum = new ScriptedQuorum()
@@ -73,9 +73,9 @@ class Seat {
       isConfirmed,
       metadataOffset,
       time: this.time,
-      objection: () => undefined,
+      reasonToFence: () => undefined,
     })
-    node.service.routeCall(CLUSTER_FORWARD, (request) => forwards.answer(request))
+    node.service.routeCall(CLUSTER_FORWARD, (request) => forwards.handle(request))
     node.service.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
   }
 
@@ -184,7 +184,7 @@ for (const [name, start] of [
 }
 
 function lifeTests(scene: () => Scene): void {
-  it('registers, is let in when it is ready, and beats', async () => {
+  it('registers, is unfenced when it is ready, and sends heartbeats', async () => {
     const { stage, broker, controller } = scene()
     broker.quorum.apply({ ...broker.quorum.image, offset: 33 })
     const session = await scene().started()
@@ -214,7 +214,7 @@ function lifeTests(scene: () => Scene): void {
     assert.ok(progress.every((value, i) => i === 0 || value > progress[i - 1]!))
   })
 
-  it('beats also when nothing is answered', async () => {
+  it('keeps sending heartbeats without responses', async () => {
     const { stage, controller } = scene()
     const session = await scene().started()
     session.ready()
@@ -227,7 +227,7 @@ function lifeTests(scene: () => Scene): void {
     assert.equal(await stage.complete(session.shutDown(5000)), true)
   })
 
-  it('asks to be let go, and is told when it may', async () => {
+  it('requests a controlled shutdown and learns when it may stop', async () => {
     const { stage, controller } = scene()
     const session = await scene().started()
     session.ready()
@@ -243,7 +243,7 @@ function lifeTests(scene: () => Scene): void {
     assert.ok(controller.heartbeats.length - count <= 1)
   })
 
-  it('does not wait for ever to be let go', async () => {
+  it('times out waiting for a controlled shutdown', async () => {
     const { stage } = scene()
     const session = await scene().started()
     assert.equal(await stage.complete(session.shutDown(100)), false)
@@ -265,7 +265,7 @@ function moveTests(scene: () => Scene): void {
     assert.deepEqual(broker.fencings, [false])
   })
 
-  it('goes on when the controller comes back as another process', async () => {
+  it('continues after the controller restarts', async () => {
     const { stage, broker, controller } = scene()
     const session = await scene().started()
     session.ready()
@@ -281,7 +281,7 @@ function moveTests(scene: () => Scene): void {
     assert.equal(again.last?.brokerEpoch, 11)
   })
 
-  it('opens a stream anew on which nonsense is answered', async () => {
+  it('reopens the stream after a malformed response', async () => {
     const { stage, broker, controller } = scene()
     let streams = 0
     const third = new StageNode(stage, 3)
@@ -303,7 +303,7 @@ function moveTests(scene: () => Scene): void {
 function leaseTests(scene: () => Scene): void {
   const hasLease = () => scene().broker.session.lease.untilMs > scene().stage.monotonicMs()
 
-  it('has a lease while a confirmed controller answers, and no longer', async () => {
+  it('holds a lease only while a confirmed controller responds', async () => {
     const { stage, broker, controller } = scene()
     const session = await scene().started()
     assert.equal(hasLease(), false)
@@ -321,7 +321,7 @@ function leaseTests(scene: () => Scene): void {
     assert.deepEqual(broker.fencings, [false])
   })
 
-  it('has none while it does not follow what the controller decides', async () => {
+  it('holds no lease while its metadata lags behind the controller', async () => {
     const { stage, controller } = scene()
     const session = await scene().started()
     session.ready()
@@ -333,7 +333,7 @@ function leaseTests(scene: () => Scene): void {
     await stage.until(hasLease)
   })
 
-  it('has none when it is fenced, and when it registers anew', async () => {
+  it('holds no lease when it is fenced or registers again', async () => {
     const { stage, controller } = scene()
     const session = await scene().started()
     session.ready()
@@ -349,7 +349,7 @@ function leaseTests(scene: () => Scene): void {
     assert.equal(hasLease(), false)
   })
 
-  it('has a shorter one from the controller of its own node, and an endless one alone', async () => {
+  it('gets a shorter lease from a local controller, and an endless one as sole voter', async () => {
     const { stage, broker } = scene()
     scene().leads(1)
     const { session, quorum } = broker
@@ -366,7 +366,7 @@ function leaseTests(scene: () => Scene): void {
     await stage.until(() => session.lease.untilMs < Number.POSITIVE_INFINITY)
     quorum.isConfirmed = false
     await stage.until(() => !hasLease())
-    // Another node leads, and this one does not know it: a question is answered, but not by it.
+    // Another node leads without this one knowing, so the leadership confirmation fails.
     quorum.isConfirmed = true
     quorum.onReadIndex = () => quorum.leaderEpoch++
     await stage.elapse(5 * HEARTBEAT_MS)
@@ -375,7 +375,7 @@ function leaseTests(scene: () => Scene): void {
 }
 
 function registrationTests(scene: () => Scene): void {
-  it('registers again when the controller has forgotten it', async () => {
+  it('registers again when the controller has lost its registration', async () => {
     const { stage, broker, controller } = scene()
     const session = await scene().started()
     session.ready()
@@ -388,7 +388,7 @@ function registrationTests(scene: () => Scene): void {
     assert.equal(broker.fencings.at(-1), false)
   })
 
-  it('waits until the process before it is known to be dead', async () => {
+  it('waits until the previous process is known to be dead', async () => {
     const { stage, broker, controller } = scene()
     controller.registrationError = 101
     scene().leads(2)
@@ -397,13 +397,13 @@ function registrationTests(scene: () => Scene): void {
     controller.registrationError = 0
     await stage.complete(start)
     assert.ok(broker.session.brokerEpoch > 13)
-    const lines = broker.node.place.lines.filter(({ message }) =>
-      /not registered yet/.test(message),
+    const lines = broker.node.place.lines.filter(
+      ({ fields }) => fields['event'] === 'broker.registration_pending',
     )
     assert.equal(lines.length, 1)
   })
 
-  for (const [error, sentence] of [
+  for (const [error, pattern] of [
     [104, /another cluster/],
     [35, /upgrade/],
   ] as const) {
@@ -413,19 +413,19 @@ function registrationTests(scene: () => Scene): void {
       scene().leads(2)
       await assert.rejects(stage.complete(broker.session.start()), (reason: unknown) => {
         assert.ok(reason instanceof UserError)
-        assert.match(reason.message, sentence)
+        assert.match(reason.message, pattern)
         return true
       })
     })
   }
 
-  it('gives up when no controller takes it in time', async () => {
+  it('fails if it cannot register in time', async () => {
     const { stage, broker, controller } = scene()
     controller.registrationError = 101
     scene().leads(2)
     await assert.rejects(stage.complete(broker.session.start()), (reason: unknown) => {
       assert.ok(reason instanceof UserError)
-      assert.match(reason.message, /another process is registered as node 1/)
+      assert.match(reason.message, /registered as node 1/)
       return true
     })
   })

@@ -34,8 +34,8 @@ import { ForwardFailure } from './controller-client.ts'
 import type { SelfIdentity } from './hello.ts'
 import { Lease } from './lease.ts'
 import type { Peers } from './peers.ts'
-import { RefusalLog } from './refusal-log.ts'
-import { answerOf, heartbeatRequest } from './session-service.ts'
+import { heartbeatRequest, heartbeatResponseOf } from './session-service.ts'
+import { ThrottledWarnings } from './throttled-warnings.ts'
 
 export interface BrokerSessionDeps {
   readonly clock: Clock
@@ -56,7 +56,7 @@ export interface BrokerSessionDeps {
   /** `broker.session.timeout.ms`: a broker that is silent for this long is fenced. */
   readonly sessionTimeoutMs?: number
   /** Confirms with a majority that this node still leads the quorum; see `SessionServiceDeps`. */
-  isConfirmed(isPatient: boolean): Promise<boolean>
+  isConfirmed(canWait: boolean): Promise<boolean>
   /** Whether this node is the only voter, and so cannot be replaced as the controller. */
   isAlone(): boolean
   /** The minimum time without a leader before the quorum elects a new one. */
@@ -70,14 +70,14 @@ export interface BrokerSessionDeps {
 }
 
 /** Heartbeat interval while the broker waits to be unfenced or to shut down. */
-const HURRY_MS = 25
+const URGENT_HEARTBEAT_MS = 25
 const REGISTER_AGAIN_AFTER_MS = 50
 /** Limits after which a stream without responses is reopened. */
 const UNANSWERED_MAX = 20
 const UNANSWERED_FOR_MS_MAX = 2000
 const SESSION_TIMEOUT_MS = 1200
 /** A heartbeat this late means that the process was paused, not merely busy. */
-const STOOD_STILL_MS = 1000
+const PAUSE_THRESHOLD_MS = 1000
 
 export class BrokerSession {
   brokerEpoch = -1
@@ -97,12 +97,12 @@ export class BrokerSession {
   #timer: Timer | undefined
   /** When the next heartbeat is due. */
   #dueMs = Number.POSITIVE_INFINITY
-  #line: Line | undefined
-  readonly #fences: RefusalLog
+  #connection: Connection | undefined
+  readonly #fenceWarnings: ThrottledWarnings
 
   constructor(deps: BrokerSessionDeps) {
     this.#deps = deps
-    this.#fences = new RefusalLog(deps)
+    this.#fenceWarnings = new ThrottledWarnings(deps)
     const appliedOffset = () => deps.quorum.image.offset
     this.lease = new Lease(deps.clock, deps.sessionTimeoutMs ?? SESSION_TIMEOUT_MS, appliedOffset)
   }
@@ -113,7 +113,7 @@ export class BrokerSession {
    */
   async start(): Promise<void> {
     await this.#register(this.#deps.clock.monotonicMs() + this.#deps.registrationTimeoutMs)
-    this.#beat()
+    this.#sendHeartbeat()
   }
 
   /** Asks the controller to unfence the broker. */
@@ -144,13 +144,13 @@ export class BrokerSession {
   nudge(): void {
     if (this.#timer === undefined || this.#isClosed) return
     this.#timer.cancel()
-    this.#timer = this.#deps.clock.after(0, () => this.#beat())
+    this.#timer = this.#deps.clock.after(0, () => this.#sendHeartbeat())
   }
 
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
-    this.#dropLine()
+    this.#dropConnection()
     this.#changed()
   }
 
@@ -161,13 +161,19 @@ export class BrokerSession {
     while (!this.#isClosed) {
       const { clusterId } = this.#deps.quorum.image
       // The first controller writes the cluster ID in the first metadata record.
-      const isFounded = clusterId !== undefined
-      const reason = isFounded ? await this.#tryRegister(controller) : 'the cluster has no id yet'
+      const isBootstrapped = clusterId !== undefined
+      const reason = isBootstrapped
+        ? await this.#tryRegister(controller)
+        : 'the cluster has no ID yet'
       if (reason === undefined) break
-      if (reason !== before) logger.info('the broker is not registered yet', { reason })
+      if (reason !== before)
+        logger.info('Waiting to register with the controller', {
+          event: 'broker.registration_pending',
+          reason,
+        })
       before = reason
       if (clock.monotonicMs() > deadlineMs) {
-        throw new UserError(`the controller did not register this broker: ${reason}`)
+        throw new UserError(`timed out registering this broker with the controller: ${reason}`)
       }
       await delay(clock, REGISTER_AGAIN_AFTER_MS)
     }
@@ -188,74 +194,79 @@ export class BrokerSession {
     const { errorCode, brokerEpoch = -1 } = answer
     switch (errorCode) {
       case NONE:
-        assert(brokerEpoch >= 0, 'a registration has an epoch')
+        assert(brokerEpoch >= 0, 'a successful registration must have a broker epoch')
         this.brokerEpoch = brokerEpoch
         this.isFenced = true
         this.lease.end()
         this.#sequenceBefore = this.#progress
         return undefined
       case INCONSISTENT_CLUSTER_ID:
-        throw new UserError('the controller is of another cluster: correct the list of voters')
+        throw new UserError(
+          'the controller belongs to another cluster: correct controller.quorum.voters',
+        )
       case UNSUPPORTED_VERSION:
-        throw new UserError('the cluster runs at a level that this release does not know: upgrade')
+        throw new UserError(
+          'the cluster uses a feature level that this release does not support: upgrade this node',
+        )
       case DUPLICATE_BROKER_REGISTRATION:
-        return `another process is registered as node ${this.#deps.self.nodeId}, and lives`
+        return `another running process is registered as node ${this.#deps.self.nodeId}`
       default:
         return errorName(errorCode)
     }
   }
 
-  #beat(): void {
+  #sendHeartbeat(): void {
     if (this.#isClosed) return
     const { clock, quorum, self } = this.#deps
-    this.#sayPause(clock.monotonicMs() - this.#dueMs)
+    this.#logPause(clock.monotonicMs() - this.#dueMs)
     const { leaderId } = quorum
     let isSent = false
     if (!this.#isRegistering && this.brokerEpoch >= 0) {
-      if (leaderId === self.nodeId) isSent = this.#beatHere()
-      else if (leaderId >= 0) isSent = this.#beatThere(leaderId)
+      if (leaderId === self.nodeId) isSent = this.#sendLocally()
+      else if (leaderId >= 0) isSent = this.#sendRemotely(leaderId)
     }
     const isUrgent = !isSent || this.isFenced || this.#wantsShutdown
-    const afterMs = isUrgent ? HURRY_MS : this.#deps.heartbeatMs
+    const afterMs = isUrgent ? URGENT_HEARTBEAT_MS : this.#deps.heartbeatMs
     this.#dueMs = clock.monotonicMs() + afterMs
-    this.#timer = clock.after(afterMs, () => this.#beat())
+    this.#timer = clock.after(afterMs, () => this.#sendHeartbeat())
   }
 
   /** Warns about a process pause, during which other nodes may have taken over leadership. */
-  #sayPause(lateMs: number): void {
-    if (lateMs < STOOD_STILL_MS) return
-    const message = 'This process stood still: it may have been replaced meanwhile.'
-    this.#deps.logger.warn(message, { forMs: Math.round(lateMs) })
+  #logPause(lateMs: number): void {
+    if (lateMs < PAUSE_THRESHOLD_MS) return
+    const message = 'This process was paused; other nodes may have taken over its partitions'
+    this.#deps.logger.warn(message, { event: 'node.paused', forMs: Math.round(lateMs) })
   }
 
-  #beatHere(): boolean {
-    this.#dropLine()
+  #sendLocally(): boolean {
+    this.#dropConnection()
     const { self, local } = this.#deps
     const heartbeat = this.#heartbeat()
     const request = heartbeatRequest(self.nodeId, heartbeat)
     local.heartbeat(request, heartbeat.loopProgress).then(
       (response) => {
-        this.#deps.time.answer()
+        this.#deps.time.timeForResponse()
         const metadataOffset = this.#deps.quorum.nextOffset - 1
-        this.#answered(answerOf(heartbeat.sequence, response, metadataOffset), true)
+        this.#onResponse(heartbeatResponseOf(heartbeat.sequence, response, metadataOffset), true)
       },
       (error: unknown) => this.#failed(error),
     )
     return true
   }
 
-  #beatThere(leaderId: number): boolean {
-    const line = this.#lineTo(leaderId)
-    if (line === undefined) return false
+  #sendRemotely(leaderId: number): boolean {
+    const connection = this.#connectionTo(leaderId)
+    if (connection === undefined) return false
     const nowMs = this.#deps.clock.monotonicMs()
     const isStuck =
-      line.unanswered >= UNANSWERED_MAX && nowMs - line.heardAtMs > UNANSWERED_FOR_MS_MAX
+      connection.unanswered >= UNANSWERED_MAX &&
+      nowMs - connection.heardAtMs > UNANSWERED_FOR_MS_MAX
     if (isStuck || this.#deps.maybe?.('session.line') === true) {
-      this.#dropLine()
+      this.#dropConnection()
       return false
     }
-    line.unanswered++
-    line.stream.send(sessionRequest.encode({ heartbeat: this.#heartbeat() }))
+    connection.unanswered++
+    connection.stream.send(sessionRequest.encode({ heartbeat: this.#heartbeat() }))
     return true
   }
 
@@ -274,46 +285,51 @@ export class BrokerSession {
     }
   }
 
-  #lineTo(leaderId: number): Line | undefined {
-    if (this.#line?.leaderId === leaderId) return this.#line
-    this.#dropLine()
+  #connectionTo(leaderId: number): Connection | undefined {
+    if (this.#connection?.leaderId === leaderId) return this.#connection
+    this.#dropConnection()
     const { clock, peers } = this.#deps
     if (!peers.isOpen(leaderId)) return undefined
     const stream = peers.peer(leaderId).stream(CLUSTER_SESSION, {
-      onMessage: (bytes) => this.#received(line, bytes),
+      onMessage: (bytes) => this.#received(connection, bytes),
       onDrain() {},
       onClose: () => {
-        if (this.#line === line) this.#line = undefined
+        if (this.#connection === connection) this.#connection = undefined
       },
     })
-    const line: Line = { leaderId, stream, unanswered: 0, heardAtMs: clock.monotonicMs() }
-    this.#line = line
-    return line
+    const connection: Connection = {
+      leaderId,
+      stream,
+      unanswered: 0,
+      heardAtMs: clock.monotonicMs(),
+    }
+    this.#connection = connection
+    return connection
   }
 
-  #received(line: Line, bytes: Buffer): void {
-    if (this.#line !== line) return
+  #received(connection: Connection, bytes: Buffer): void {
+    if (this.#connection !== connection) return
     try {
       const { answer } = sessionResponse.decode(bytes)
-      if (answer === null) throw new ProtocolError('a message of a session without an answer')
-      line.unanswered = 0
-      line.heardAtMs = this.#deps.clock.monotonicMs()
-      this.#answered(answer, false)
+      if (answer === null) throw new ProtocolError('session message has no heartbeat response')
+      connection.unanswered = 0
+      connection.heardAtMs = this.#deps.clock.monotonicMs()
+      this.#onResponse(answer, false)
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error
-      this.#dropLine()
+      this.#dropConnection()
     }
   }
 
   /**
-   * Extends the lease. An isolated controller still answers its own broker, so it must first
+   * Extends the lease. An isolated controller still responds to its own broker, so it must first
    * confirm that it leads.
    */
   async #extend(answer: HeartbeatAnswer, isOwn: boolean): Promise<void> {
     const { sequence, metadataOffset } = answer
     if (!isOwn) {
       this.lease.isEndless = false
-      this.lease.answered(sequence, { metadataOffset })
+      this.lease.acknowledged(sequence, { metadataOffset })
       return
     }
     // If the lease has expired, confirm immediately instead of waiting for a heartbeat.
@@ -323,10 +339,10 @@ export class BrokerSession {
     if (!isConfirmed || this.isFenced) return
     this.lease.isEndless = this.#deps.isAlone()
     const { electionTimeoutMs: atMostMs = DEFAULT_TIMING.electionTimeoutMinMs } = this.#deps
-    this.lease.answered(sequence, { metadataOffset, atMostMs })
+    this.lease.acknowledged(sequence, { metadataOffset, atMostMs })
   }
 
-  #answered(answer: HeartbeatAnswer, isOwn: boolean): void {
+  #onResponse(answer: HeartbeatAnswer, isOwn: boolean): void {
     const { sequence, errorCode, isFenced, shouldShutDown } = answer
     if (this.#isClosed || sequence <= this.#sequenceBefore) return
     if (errorCode === STALE_BROKER_EPOCH || errorCode === BROKER_ID_NOT_REGISTERED) {
@@ -335,27 +351,33 @@ export class BrokerSession {
       return
     }
     if (errorCode !== NONE) return
-    if (!isOwn) this.#deps.time.told(answer.clusterTimeMs)
+    if (!isOwn) this.#deps.time.onControllerTime(answer.clusterTimeMs)
     if (isFenced) this.lease.end()
     else void this.#extend(answer, isOwn)
     if (isFenced !== this.isFenced) {
       this.isFenced = isFenced
-      this.#deps.logger.info(isFenced ? 'the broker is fenced' : 'the broker is unfenced')
+      const { logger } = this.#deps
+      if (isFenced) logger.info('This broker is fenced', { event: 'broker.fenced' })
+      else logger.info('This broker is unfenced', { event: 'broker.unfenced' })
       this.#deps.onFencing?.(isFenced)
     }
-    this.#sayWhy(answer.fencedBecause)
+    this.#logFenceReason(answer.fencedBecause)
     if (this.#wantsShutdown && shouldShutDown) this.#mayShutDown = true
     this.#changed()
   }
 
-  #sayWhy(reason: string): void {
-    const message = 'The controller keeps this broker fenced.'
-    if (reason !== '') this.#fences.say('', { message, reason })
+  #logFenceReason(reason: string): void {
+    const message = 'The controller is keeping this broker fenced'
+    if (reason !== '')
+      this.#fenceWarnings.warn('', { event: 'broker.kept_fenced', message, reason })
   }
 
   async #registerAgain(): Promise<void> {
     if (this.#isRegistering || this.#wantsShutdown) return
-    this.#deps.logger.warn('the controller has forgotten this broker: it registers again')
+    this.#deps.logger.warn(
+      "The controller no longer has this broker's registration; registering again",
+      { event: 'broker.registration_lost' },
+    )
     try {
       await this.#register(Number.POSITIVE_INFINITY)
     } catch (error) {
@@ -366,34 +388,37 @@ export class BrokerSession {
 
   #failed(error: unknown): void {
     if (error instanceof NotLeaderError) return
-    this.#deps.logger.warn('a heartbeat failed', { error: String(error) })
+    this.#deps.logger.warn('Failed to send a heartbeat to the controller', {
+      event: 'broker.heartbeat_failed',
+      error: String(error),
+    })
   }
 
-  #dropLine(): void {
-    const line = this.#line
-    this.#line = undefined
-    line?.stream.cancel()
+  #dropConnection(): void {
+    const connection = this.#connection
+    this.#connection = undefined
+    connection?.stream.cancel()
   }
 
   #when(condition: () => boolean): Promise<void> {
     return new Promise((resolve) => {
-      const look = () => {
+      const check = () => {
         if (!condition()) return
-        this.#waiters.delete(look)
+        this.#waiters.delete(check)
         resolve()
       }
-      this.#waiters.add(look)
-      look()
+      this.#waiters.add(check)
+      check()
     })
   }
 
   #changed(): void {
-    for (const look of [...this.#waiters]) look()
+    for (const check of [...this.#waiters]) check()
   }
 }
 
 /** The stream to the controller. */
-interface Line {
+interface Connection {
   readonly leaderId: number
   readonly stream: RpcStream
   unanswered: number

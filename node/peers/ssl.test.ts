@@ -5,7 +5,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
 import { nodeCertificates } from './ssl.ts'
 
-/** As far as it is asked; defaults are Kafka's. */
+/** Implements only the methods that are used, with Kafka's defaults. */
 function settingsOf(values: Readonly<Record<string, string>>) {
   const defaults: Readonly<Record<string, string>> = {
     'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT',
@@ -34,31 +34,31 @@ function certificatesOf(values: Readonly<Record<string, string>>) {
 }
 
 describe('node/peers/ssl', () => {
-  it('reads nothing where nodes talk in the clear', () => {
+  it('reads no files when nodes use PLAINTEXT', () => {
     assert.equal(certificatesOf({}), undefined)
     assert.equal(certificatesOf({ 'listener.security.protocol.map': 'X:SSL' }), undefined)
   })
 
-  it('says what to write', () => {
+  it('names the setting to correct', () => {
     const missing = '/nowhere/node.pem'
-    for (const [values, sentence] of [
-      [{ 'listener.security.protocol.map': 'CONTROLLER:SASL_SSL' }, /write CONTROLLER:SSL/],
-      [{ ...SSL, 'ssl.keystore.type': 'BCFKS' }, /ssl.keystore.type is BCFKS, and it can be JKS/],
-      [PEM, /ssl.keystore.location \(or ssl.keystore.certificate.chain\) has to be set/],
+    for (const [values, pattern] of [
+      [{ 'listener.security.protocol.map': 'CONTROLLER:SASL_SSL' }, /CONTROLLER:SSL/],
+      [{ ...SSL, 'ssl.keystore.type': 'BCFKS' }, /ssl.keystore.type is BCFKS.*JKS/],
+      [PEM, /ssl.keystore.location \(or ssl.keystore.certificate.chain\)/],
       [{ ...PEM, 'ssl.keystore.certificate.chain': 'x' }, /\(or ssl.keystore.key\)/],
-      [{ ...PEM, 'ssl.keystore.location': missing }, /ssl.keystore.location: .* can't be read/],
+      [{ ...PEM, 'ssl.keystore.location': missing }, /ssl.keystore.location: cannot read/],
     ] as const) {
       assert.throws(
         () => certificatesOf(values),
-        (error) => error instanceof UserError && sentence.test(error.message),
-        String(sentence),
+        (error) => error instanceof UserError && pattern.test(error.message),
+        String(pattern),
       )
     }
   })
 
   const reason = whyNoCertificates()
   if (reason !== undefined) return
-  it('reads files and texts', () => {
+  it('reads certificates from files and from inline PEM', () => {
     const authority = new TestAuthority()
     try {
       const { own, authority: trusted } = authority.make('cluster', 4)
@@ -75,7 +75,7 @@ describe('node/peers/ssl', () => {
         'ssl.truststore.certificates': readFileSync(trusted, 'utf8'),
       }
       for (const values of [files, texts]) {
-        assert.throws(() => certificatesOf(values), /write cluster.id=cluster$/)
+        assert.throws(() => certificatesOf(values), /cluster.id=cluster$/)
         const read = certificatesOf({ ...values, 'cluster.id': 'cluster' })
         assert.deepEqual(read?.identity, { nodeId: 4, clusterId: 'cluster' })
       }

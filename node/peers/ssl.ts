@@ -30,7 +30,9 @@ export function nodeCertificates(deps: SslDeps): NodeCertificates | undefined {
   const protocol = parseProtocolMap(map, settings.text(map)).get(listener.name) ?? 'PLAINTEXT'
   if (protocol === 'PLAINTEXT') return undefined
   if (protocol !== 'SSL') {
-    throw new UserError(`${map}: nodes talk in PLAINTEXT or by SSL: write ${listener.name}:SSL`)
+    throw new UserError(
+      `${map}: the controller listener must use PLAINTEXT or SSL; set ${listener.name}:SSL`,
+    )
   }
   const texts = { ...ownTexts(deps), authorities: authorities(deps) }
   const certificates = readCertificates(texts, settings.nodeId, deps.nowMs)
@@ -38,7 +40,7 @@ export function nodeCertificates(deps: SslDeps): NodeCertificates | undefined {
   // A cluster that generated its own ID would reject its own certificates.
   if (settings.optionalText('cluster.id') !== clusterId) {
     throw new UserError(
-      `the certificate of this node is of cluster ${clusterId}: write cluster.id=${clusterId}`,
+      `this node's certificate is for cluster ${clusterId}: set cluster.id=${clusterId}`,
     )
   }
   return certificates
@@ -66,10 +68,10 @@ export function clientCertificate(
   const { settings } = deps
   const all = settings.clientListeners.map(({ name }) => settings.securityOf(name))
   if (!all.some(({ isEncrypted }) => isEncrypted)) return undefined
-  const asksSome = all.some(({ certificates }) => certificates !== 'none')
+  const requestsClientCertificates = all.some(({ certificates }) => certificates !== 'none')
   return {
     ...readServerCertificate(ownTexts(deps), deps.nowMs),
-    authorities: asksSome ? authorities(deps) : undefined,
+    authorities: requestsClientCertificates ? authorities(deps) : undefined,
   }
 }
 
@@ -77,11 +79,11 @@ function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
   const { settings } = deps
   const own = storeIn(deps, 'ssl.keystore')
   if (own?.chain === '') {
-    throw new UserError('ssl.keystore.location: there is no private key in this store')
+    throw new UserError('ssl.keystore.location: the keystore contains no private key')
   }
   return {
-    chain: own?.chain ?? given(deps, 'ssl.keystore.certificate.chain', 'ssl.keystore.location'),
-    key: own?.key ?? given(deps, 'ssl.keystore.key', 'ssl.keystore.location'),
+    chain: own?.chain ?? inlinePem(deps, 'ssl.keystore.certificate.chain', 'ssl.keystore.location'),
+    key: own?.key ?? inlinePem(deps, 'ssl.keystore.key', 'ssl.keystore.location'),
     passphrase: settings.optionalText('ssl.key.password') ?? undefined,
   }
 }
@@ -89,16 +91,18 @@ function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
 function authorities(deps: SslDeps): string {
   const store = storeIn(deps, 'ssl.truststore')
   if (store?.authorities === '') {
-    throw new UserError('ssl.truststore.location: there is no authority in this store')
+    throw new UserError('ssl.truststore.location: the truststore contains no CA certificate')
   }
-  return store?.authorities ?? given(deps, 'ssl.truststore.certificates', 'ssl.truststore.location')
+  return (
+    store?.authorities ?? inlinePem(deps, 'ssl.truststore.certificates', 'ssl.truststore.location')
+  )
 }
 
 /** Returns PEM text that is given directly in a setting. */
-function given({ settings }: SslDeps, setting: string, alternative: string): string {
+function inlinePem({ settings }: SslDeps, setting: string, alternative: string): string {
   const text = settings.optionalText(setting)
   if (text !== null) return text
-  throw new UserError(`a listener speaks TLS, so ${alternative} (or ${setting}) has to be set`)
+  throw new UserError(`${alternative} (or ${setting}) must be set because a listener uses TLS`)
 }
 
 /** Returns undefined if no location is configured. */
@@ -108,7 +112,7 @@ function storeIn(
 ): KeyStore | undefined {
   const type = settings.text(`${which}.type`)
   if (!TYPES.includes(type.toUpperCase())) {
-    throw new UserError(`${which}.type is ${type}, and it can be ${TYPES.join(', ')}`)
+    throw new UserError(`${which}.type is ${type}, but must be one of ${TYPES.join(', ')}`)
   }
   const path = settings.optionalText(`${which}.location`)
   if (path === null) return undefined
@@ -118,6 +122,6 @@ function storeIn(
     return readKeyStore(read(path), { store, key })
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
-    throw new UserError(`${which}.location: ${path} can't be read: ${reason}`, 2, { cause: error })
+    throw new UserError(`${which}.location: cannot read ${path}: ${reason}`, 2, { cause: error })
   }
 }

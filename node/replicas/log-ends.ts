@@ -8,7 +8,7 @@ import { logEndsRequest, logEndsResponse, ProtocolError } from '../../proto/code
 import type { LogEnd, LogQuestion } from '../../proto/generated/messages.ts'
 import { CLUSTER_ENDS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 
 export type { LogEnd, LogQuestion } from '../../proto/generated/messages.ts'
 
@@ -60,7 +60,7 @@ export class LogEnds {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, logs } = logEndsRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
     if (logs.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many questions')
     return logEndsResponse.encode({

@@ -4,7 +4,7 @@ import type { RangeCopy, RangeRequest } from '../../log/repair/donation.ts'
 import { noCopy } from '../../log/repair/range-copy.ts'
 import { ProtocolError, readRangeRequest, readRangeResponse } from '../../proto/codecs.ts'
 import { CLUSTER_RANGE } from '../../proto/methods.ts'
-import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from '../peers/hello.ts'
+import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 
 const TIMEOUT_MS = 3000
 
@@ -43,7 +43,7 @@ export class RangeReads {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, ...range } = readRangeRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     // Not 'denied', which the caller takes for a release without this call.
     if (refusal !== undefined) throw new RpcError('unavailable', refusal)
     const copy = await this.#deps.copy(range)

@@ -43,7 +43,9 @@ async function userOf(mechanism: string, inner: string, random: Random): Promise
   const iterations = Number(fields.get('iterations') ?? ITERATIONS_MIN)
   if (name === '' || password === '') throw malformed()
   if (!(iterations >= ITERATIONS_MIN && iterations <= ITERATIONS_MAX)) {
-    throw new UserError(`${SETTING}: iterations are ${ITERATIONS_MIN} to ${ITERATIONS_MAX}`)
+    throw new UserError(
+      `${SETTING}: iterations must be between ${ITERATIONS_MIN} and ${ITERATIONS_MAX}`,
+    )
   }
   const given = fields.get('salt')
   const salt = given === undefined ? random.bytes(SALT_BYTES) : Buffer.from(given, 'base64')
@@ -53,6 +55,6 @@ async function userOf(mechanism: string, inner: string, random: Random): Promise
 
 const malformed = () =>
   new UserError(
-    `${SETTING} can't be read: write SCRAM-SHA-512=[name=NAME,password=PASSWORD], and no comma or ` +
-      'bracket in a password',
+    `${SETTING} is malformed. Use SCRAM-SHA-512=[name=NAME,password=PASSWORD]; a password ` +
+      'must not contain commas or brackets',
   )

@@ -12,7 +12,7 @@ export class KeyFile {
   readonly #path: string
   #vault: Vault
   #modifiedMs: number
-  #lookedAtMs: number
+  #polledAtMs: number
 
   /** Throws UserError if the file is missing or invalid. */
   constructor(
@@ -22,29 +22,31 @@ export class KeyFile {
     this.#deps = deps
     this.#path = path
     if (!deps.disk.exists(path)) {
-      throw new UserError(`secrets.key.file: there is no file ${path}: openssl rand -base64 32`)
+      throw new UserError(
+        `secrets.key.file: ${path} does not exist. Generate a key with: openssl rand -base64 32`,
+      )
     }
     this.#modifiedMs = deps.disk.modifiedMs(path)
     this.#vault = this.#read()
-    this.#lookedAtMs = deps.clock.monotonicMs()
+    this.#polledAtMs = deps.clock.monotonicMs()
   }
 
   /** Keeps the previous keys if the file cannot be read. */
   current(): Vault {
     const { clock, disk, logger } = this.#deps
     const nowMs = clock.monotonicMs()
-    if (nowMs - this.#lookedAtMs < POLL_AGAIN_MS) return this.#vault
-    this.#lookedAtMs = nowMs
+    if (nowMs - this.#polledAtMs < POLL_AGAIN_MS) return this.#vault
+    this.#polledAtMs = nowMs
     try {
       const modifiedMs = disk.modifiedMs(this.#path)
       if (modifiedMs === this.#modifiedMs) return this.#vault
       this.#vault = this.#read()
       this.#modifiedMs = modifiedMs
-      logger.info('The keys for secrets are read again.', { file: this.#path })
+      logger.info('Reloaded the key file', { event: 'secrets.keys_reloaded', file: this.#path })
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error)
-      const message = 'The key file of secrets is of no use: the keys from before stay.'
-      logger.error(message, { file: this.#path, reason })
+      const message = 'Failed to reload the key file; keeping the previous keys'
+      logger.error(message, { event: 'secrets.key_reload_failed', file: this.#path, reason })
     }
     return this.#vault
   }

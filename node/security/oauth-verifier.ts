@@ -5,8 +5,8 @@ import { TokenVerifier } from '../../security/tokens.ts'
 
 export function tokensOf(settings: Settings, { clock, fetch }: World): TokenVerifier | undefined {
   const issuer = settings.optionalText('sasl.oauthbearer.expected.issuer')
-  const isAsked = settings.list('sasl.enabled.mechanisms').includes('OAUTHBEARER')
-  if (issuer === null || !isAsked || fetch === undefined) return undefined
+  const isEnabled = settings.list('sasl.enabled.mechanisms').includes('OAUTHBEARER')
+  if (issuer === null || !isEnabled || fetch === undefined) return undefined
   return new TokenVerifier(
     {
       issuer,

@@ -17,8 +17,8 @@ const of = (name: string, message: string): Sometimes => ({ name, message })
 
 const SOMETIMES: readonly Sometimes[] = [
   of('a controller fails over', 'This node is the controller.'),
-  of('a broker is fenced', 'A broker is fenced.'),
-  of('a process is known to be dead', 'the process of a node has ended'),
+  of('a broker is fenced', 'controller.broker_fenced'),
+  of('a process is known to be dead', 'peer.process_exited'),
   of('an ISR changes', 'A leader asks for another ISR.'),
   of('a follower cuts its log', 'A log is truncated.'),
   of('a torn end is cut', 'The end of a log was cut at an unfinished write.'),

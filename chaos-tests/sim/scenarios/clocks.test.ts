@@ -75,7 +75,7 @@ describe('chaos-tests/sim: clocks', () => {
       all.node(1).host.setClock(MONTH_MS)
       await all.cluster.sim.runFor(10_000)
       assert.deepEqual(await all.read('orders'), values)
-      await all.says(1, /^warn The clock has leaped ahead/)
+      await all.says(1, /^warn .*clock\.jumped/)
       all.kill(1)
       all.node(1).host.setClock(2 * MONTH_MS)
       await all.start(1)

@@ -97,7 +97,7 @@ describe('chaos-tests/sim: bad requests', () => {
       day.client.request(undefined, unregisterBroker, { brokerId: node.id }),
     )
     assert.equal(answer.errorCode, 0)
-    await day.says(node, /^warn the controller has forgotten this broker: it registers again/)
+    await day.says(node, /^warn .*broker\.registration_lost/)
     await day.until('it has a new epoch', () => (epoch() ?? -1) > before!)
     await day.runFor(2000)
     const { nodes } = day.cluster
@@ -126,13 +126,10 @@ describe('chaos-tests/sim: bad days of identity', () => {
     async (day) => {
       const [, second, third, twin] = day.cluster.nodes
       day.cluster.start(twin!)
-      const sentence = /^warn a node runs twice .*called as node 1 too: change the node.id/
+      const sentence = /^warn .*peer\.duplicate_id.* as node 1,/
       await day.says(second!, sentence)
       await day.says(third!, sentence)
-      await day.says(
-        twin!,
-        /^warn Waiting for a majority .*node 1 runs at .* already: give this one/,
-      )
+      await day.says(twin!, /^warn Waiting for a majority .*node 1 is already running/)
       await day.goesOn()
       day.cluster.kill(twin!)
     },
@@ -153,7 +150,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
       await day.until('the other cluster is founded', () => other!.running !== undefined)
       isMoved = true
       day.restart(other!)
-      const sentence = /^warn a node was refused .*is of cluster .*controller.quorum.voters, or the/
+      const sentence = /^warn .*peer\.rejected.*cluster .*controller.quorum.voters/
       await day.says(other!, sentence)
       await day.says(first!, sentence)
       await day.goesOn()
@@ -177,7 +174,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
       const [first, , third] = day.cluster.nodes
       isOther = true
       day.restart(third!)
-      const sentence = /^info the lists of voters differ .*make controller.quorum.voters the same/
+      const sentence = /^info .*peer\.voters_differ.*controller.quorum.voters/
       await day.says(first!, sentence)
       await day.says(third!, sentence)
       await day.goesOn()
@@ -263,7 +260,7 @@ describe('chaos-tests/sim: bad days of time', () => {
       await day.until('it serves', () => node.running !== undefined)
       await day.goesOn()
     }
-    await day.says(day.cluster.controller()!, /^warn The clock of a node differs.*86400/)
+    await day.says(day.cluster.controller()!, /^warn .*clock\.skew_detected.*86400/)
   })
 
   day(
@@ -280,7 +277,7 @@ describe('chaos-tests/sim: bad days of time', () => {
       for (const answer of sent) {
         assert.equal((await day.ask(answer)).errorCode, NOT_LEADER_OR_FOLLOWER)
       }
-      await day.says(node, /^warn This process stood still: it may have been replaced/)
+      await day.says(node, /^warn .*node\.paused/)
     },
   )
 })

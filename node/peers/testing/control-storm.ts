@@ -101,7 +101,7 @@ export class ControlStorm {
       ({ topics }) => {
         if (topics[0]?.errorCode === 0) this.acknowledged.push(name)
       },
-      () => {}, // no controller in time
+      () => {}, // No controller responded in time.
     )
   }
 

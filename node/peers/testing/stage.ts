@@ -111,9 +111,9 @@ export class StageNode {
       logger,
       self: this.self,
       heardFrom: (remote) => this.peers.heardFrom(remote),
-      refusalOf: (remote) => this.peers.refusalOf(remote),
+      rejectionReason: (remote) => this.peers.rejectionReason(remote),
     })
-    this.peers.onTwin((incarnationId) => this.service.endStreamsOf(incarnationId))
+    this.peers.onDuplicate((incarnationId) => this.service.endStreamsOf(incarnationId))
     this.peers.onDead((id, incarnationId) => this.dead.push({ nodeId: id, incarnationId }))
     this.peers.onUp(({ incarnationId }) => this.ups.push(incarnationId))
     this.peers.onDown((id) => this.downs.push(id))
@@ -144,7 +144,7 @@ export class StageNode {
 
   logged(pattern: RegExp): boolean {
     return this.place.lines.some(({ message, fields }) =>
-      pattern.test(`${message} ${String(fields['reason'] ?? '')}`),
+      pattern.test(`${String(fields['event'] ?? message)} ${String(fields['reason'] ?? '')}`),
     )
   }
 }

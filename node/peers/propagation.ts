@@ -8,7 +8,7 @@ import { CLUSTER_STATUS } from '../../proto/methods.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import type { Peers } from './peers.ts'
 
-export interface SpreadDeps {
+export interface PropagationDeps {
   readonly self: SelfIdentity
   readonly peers: Pick<Peers, 'peer' | 'states'>
 }
@@ -16,13 +16,13 @@ export interface SpreadDeps {
 const WITHIN_MS = 100
 
 /** Resolves when all have applied `offset`, or after 100 ms. Ignores RPC errors. */
-export async function whenSpread(deps: SpreadDeps, offset: number): Promise<void> {
+export async function whenPropagated(deps: PropagationDeps, offset: number): Promise<void> {
   const nodes = deps.peers.states().filter(({ isUp }) => isUp)
   await Promise.all(nodes.map(({ nodeId }) => whenApplied(deps, nodeId, offset)))
 }
 
 async function whenApplied(
-  { self, peers }: SpreadDeps,
+  { self, peers }: PropagationDeps,
   nodeId: number,
   appliedOffset: number,
 ): Promise<void> {
