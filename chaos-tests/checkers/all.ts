@@ -1,4 +1,4 @@
-/** All checkers, each under the names of the anomalies that it finds. */
+/** The list of all checkers. Each reads a history and reports violations under its own codes. */
 import { unavailability } from './availability.ts'
 import { disorderedRows, lostKeys, unwrittenRows } from './compacted-topics.ts'
 import { endsThatGoBack, staleLatest, watermarksThatGoBack, wrongSearches } from './ends.ts'
@@ -27,7 +27,7 @@ import { leadersWithoutVotes, votesThatGoBack } from './votes.ts'
 
 export type Checker = (history: History) => Violation[]
 
-/** In the order in which a reader wants to hear of them. */
+/** Ordered by how useful a violation is for diagnosis: only the first is printed for a seed. */
 export const CHECKERS: readonly Checker[] = [
   lostWrites,
   unseenWrites,

@@ -1,7 +1,8 @@
 /**
- * After faults have ended, each partition that somebody writes to takes writes again within a
- * bound, and is read to its end. The runner marks the end of faults with a fault named 'healed',
- * whose `forMs` is the bound, and the end of the load with one named 'load ends'.
+ * Checks liveness: after the faults end, every partition that has a producer accepts writes again
+ * within a time limit, and can be read to its end. The runner marks the end of the faults with a
+ * fault entry named 'healed', whose `forMs` is that limit, and the end of the load with one named
+ * 'load ends'.
  */
 import { entriesOf, type History, type Violation } from './history.ts'
 import { indexPartitions } from './log-index.ts'
@@ -21,11 +22,13 @@ export function unavailability(history: History): Violation[] {
       return outcome !== 'ok' && endMs !== undefined
     })
     if (failed !== undefined) {
-      const message = `${name}: ${failed.values[0]} sent at ${failed.startMs} ms failed (${failed.error}), though faults ended at ${healed.atMs} ms`
+      const message =
+        `${name}: ${failed.values[0]} was sent at ${failed.startMs} ms and failed ` +
+        `(${failed.error}), although the faults ended at ${healed.atMs} ms`
       violations.push({ checker: 'unavailable', message })
     }
     if (sends.length > 0 && final === undefined) {
-      const message = `${name}: could not be read to its end after everything`
+      const message = `${name}: the partition could not be read to its end after the run`
       violations.push({ checker: 'unavailable', message })
     }
   }

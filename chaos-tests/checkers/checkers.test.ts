@@ -1,4 +1,4 @@
-/** Each checker is fed a history that is broken in its way, and one that is sound. */
+/** Tests each checker with a history that violates it, and with a valid history. */
 import assert from 'node:assert/strict'
 import { CHECKERS, checkAll } from './all.ts'
 import { doubleOwners, staleCommits } from './groups.ts'
@@ -223,7 +223,7 @@ const admin = (more: Partial<Extract<Entry, { op: 'admin' }>>): Entry => ({
   ...more,
 })
 
-/** By the name of the anomaly. */
+/** An invalid history for each violation code. */
 const BROKEN: Readonly<Record<string, () => Entry[]>> = {
   'lost-write': () => [send(['a'], 0), send(['b'], 1), final([[1, 'b']])],
   unseen: () => [send(['a'], 0), send(['b'], 1), final([[0, 'a']])],
@@ -326,15 +326,15 @@ const BROKEN: Readonly<Record<string, () => Entry[]>> = {
   ],
 }
 
-/** Everything that may look odd and is allowed. */
+/** Returns a history of operations that may look wrong but are allowed. */
 function sound(): Entry[] {
   return [
     send(['a', 'b'], 0),
-    // Only the leader had it: lost, and its offset given again.
+    // With acks=1, a record may be lost and its offset reused.
     send(['x'], 2, { acks: 1, isIdempotent: false, producer: 'q' }),
     send(['c'], 2),
     send(['d'], undefined),
-    // A retry without sequences.
+    // A producer without idempotence may write a duplicate when it retries.
     send(['e'], 4, { isIdempotent: false, producer: 'r', acks: -1 }),
     poll(0, [
       [0, 'a'],
@@ -411,14 +411,14 @@ describe('chaos-tests/checkers', () => {
     }
   })
 
-  it('finds nothing in a sound history', () => assert.deepEqual(checkAll(sound()), []))
+  it('finds no violation in a valid history', () => assert.deepEqual(checkAll(sound()), []))
 
-  it('counts nobody as an owner who was put out before the share was there', () => {
+  it('ignores members that were removed from the group before their assignment arrived', () => {
     const lost = [assign('m', -1, -1), assign('n', -1, -1), commit('n', 1, 3)]
     assert.deepEqual([...doubleOwners(lost), ...staleCommits(lost)], [])
   })
 
-  it('knows that a group is forgotten when it is empty and nothing was committed', () => {
+  it('lets generations restart after an empty group without commits has expired', () => {
     const at = (entry: Entry, startMs: number): Entry => {
       return { ...entry, startMs, endMs: startMs + 1 } as Entry
     }
@@ -439,16 +439,16 @@ describe('chaos-tests/checkers', () => {
     assert.equal(staleCommits(kept).length, 1)
   })
 
-  it('finds a setting that was changed, and then is what it was', () => {
+  it('finds a config change that is later reverted', () => {
     const history = [
       admin({ action: 'create', partitions: 3 }),
       admin({ action: 'configure', config: 7 }),
       admin({ action: 'describe', config: 0 }),
     ]
-    assert.match(metadataOrder(history)[0]!.message, /no order fits/)
+    assert.match(metadataOrder(history)[0]!.message, /not linearizable/)
   })
 
-  it('decides on many answers at once, with many that are missing', () => {
+  it('decides a history with many concurrent operations and unknown outcomes', () => {
     const at = { startMs: 1, endMs: 100 }
     const created = admin({ action: 'create', partitions: 3, startMs: 0, endMs: 1 })
     const reads = Array.from({ length: 40 }, () => admin({ partitions: 3, ...at }))
@@ -459,14 +459,14 @@ describe('chaos-tests/checkers', () => {
     const deleted = admin({ action: 'delete', ...at })
     const later = admin({ partitions: 3, startMs: 101, endMs: 102 })
     const [found] = metadataOrder([created, ...lost, ...reads, deleted, later])
-    assert.match(found!.message, /no order fits/)
+    assert.match(found!.message, /not linearizable/)
   })
 
-  it('finds nothing where records were deleted as somebody asked', () => {
+  it('accepts records removed by DeleteRecords', () => {
     const history = [
       send(['a', 'b', 'c'], 0),
       trim(1, 'unknown'),
-      // Thrown forward: its position had been deleted.
+      // The consumer skips ahead because its position was deleted.
       poll(0, [
         [1, 'b'],
         [2, 'c'],
@@ -477,7 +477,7 @@ describe('chaos-tests/checkers', () => {
     assert.deepEqual(checkAll(history), [])
   })
 
-  it('finds nothing in what compaction may do', () => {
+  it('accepts the effects of compaction', () => {
     const newest = put([['x', 'c']], undefined)
     const history = [
       put([['x', 'a']], 0),
@@ -488,12 +488,12 @@ describe('chaos-tests/checkers', () => {
         [1, 'x', 'b'],
         [3, 'y', null],
       ]),
-      // Deleted long ago by now.
+      // The tombstone has expired.
       table([[1, 'x', 'b']], { deletionMs: 1 }),
-      // Replaced while it was read, behind the end that the reader had asked for.
+      // The key is overwritten during the read, past the end offset that the consumer reads to.
       newest,
       table([[3, 'y', null]], { isCalm: false }),
-      // Not known yet to be everywhere.
+      // The follower's high watermark does not cover this record yet.
       put([['x', 'e']], 5),
       table(
         [
@@ -506,7 +506,7 @@ describe('chaos-tests/checkers', () => {
     assert.deepEqual(checkAll(history), [])
   })
 
-  it('finds a deletion that is told no more, and the value before it', () => {
+  it('finds a tombstone that is removed early, even if the older value remains', () => {
     const writes = [put([['x', 'a']], 0), put([['x', null]], 1), put([['y', 'b']], 2)]
     for (const rows of [
       [[2, 'y', 'b'] as const],
@@ -517,6 +517,6 @@ describe('chaos-tests/checkers', () => {
     }
   })
 
-  it('reads what it wrote', () =>
+  it('parses a serialized history', () =>
     assert.deepEqual(parse(serialize(sound())).length, sound().length))
 })

@@ -1,21 +1,22 @@
 /**
- * Compacted topics: old rows of a key may go, the newest one stays, and a deletion is told for as
- * long as was promised. Rows stay where they were written, so their offsets say which is newest.
+ * Checks compacted topics. Older records of a key may be removed, but the latest must remain, and a
+ * tombstone must be served for `delete.retention.ms`. Records keep their offsets, so the offset
+ * identifies the latest record.
  */
 import { entriesOf, type History, type Put, type Table, type Violation } from './history.ts'
 
-/** Of one reading; the first few tell the story. */
+/** Maximum number of violations reported for one read of a partition. */
 const SHOWN_MAX = 3
 
 interface Written {
   readonly key: string
   readonly value: string | null
-  /** undefined: nobody was told. */
+  /** Undefined if the write was not acknowledged. */
   readonly offset: number | undefined
   readonly put: Put
 }
 
-/** What was written to one partition. */
+/** The records written to one partition. */
 interface Writes {
   readonly byKey: Map<string, Written[]>
   readonly byValue: Map<string, Written>
@@ -28,55 +29,56 @@ function checkerOf(checker: string, rule: Rule) {
     const writes = writesOf(history)
     return entriesOf(history, 'table').flatMap((table) => {
       const name = `${table.topic}-${table.partition}`
-      const who = table.node === undefined ? table.client : `the disk of node ${table.node}`
+      const who = table.node === undefined ? table.client : `a disk scan of node ${table.node}`
       const found = [...rule(table, writes.get(name) ?? emptyWrites())]
       return found.slice(0, SHOWN_MAX).map((text) => {
-        return { checker, message: `${name}: ${who}, ${table.startMs} ms: ${text}` }
+        return { checker, message: `${name}: read by ${who} at ${table.startMs} ms: ${text}` }
       })
     })
   }
 }
 
-/** The newest row of a key that was acknowledged before the reading is there, or a newer one is. */
+/** A read must include each key's last record acknowledged before it began, or a newer one. */
 export const lostKeys = checkerOf('lost-key', function* (table, { byKey }) {
   const newest = new Map<string, number>()
   for (const [offset, key] of table.rows) newest.set(key, offset)
   for (const [key, rows] of byKey) {
     const last = lastAcknowledged(rows, table.startMs)
     if (last === undefined || (newest.get(key) ?? -1) >= last.offset!) continue
-    // A follower need not know yet that all have it.
+    // A follower's high watermark may not cover the record yet.
     if (table.node !== undefined && last.offset! >= table.toOffset) continue
     if (isReplaced(rows, last, table)) continue
-    const shown = newest.has(key) ? `its newest row is at ${newest.get(key)}` : 'it has no row'
-    yield `key ${key} was written at ${last.offset} (acknowledged at ${last.put.endMs} ms), and ${shown}`
+    const shown = newest.has(key) ? `its latest record is at ${newest.get(key)}` : 'it is missing'
+    yield `key ${key} was written at ${last.offset} (acknowledged at ${last.put.endMs} ms), but ` +
+      `${shown}`
   }
 })
 
-/** A row that nobody wrote, or not there, or not with this key; a damaged one too. */
+/** Finds records that were never written, are corrupt, or have the wrong key or offset. */
 export const unwrittenRows = checkerOf('unwritten-row', function* (table, { byKey, byValue }) {
   for (const [offset, key, value] of table.rows) {
     if (value === null) {
       const isWritten = byKey.get(key)?.some((row) => {
         return row.value === null && (row.offset ?? offset) === offset
       })
-      if (isWritten !== true) yield `nobody deleted ${key} at ${offset}`
+      if (isWritten !== true) yield `no client wrote a tombstone for key ${key} at ${offset}`
       continue
     }
     const written = byValue.get(value)
-    if (written === undefined) yield `nobody wrote ${value} (key ${key}, offset ${offset})`
-    else if (written.key !== key) yield `${value} was written to ${written.key}, not to ${key}`
+    if (written === undefined) yield `no client wrote ${value} (key ${key}, offset ${offset})`
+    else if (written.key !== key) yield `${value} has key ${key} instead of ${written.key}`
     else if ((written.offset ?? offset) !== offset) {
-      yield `${value} was written at ${written.offset} and is at ${offset}`
+      yield `${value} was written at offset ${written.offset} but read at ${offset}`
     }
   }
 })
 
-/** Compaction keeps the order of rows, and makes no second one of any. */
+/** Compaction must keep records in order and must not duplicate them. */
 export const disorderedRows = checkerOf('row-order', function* ({ rows }) {
   const values = new Map<string, number>()
   let before = -1
   for (const [offset, key, value] of rows) {
-    if (offset <= before) yield `the row of ${key} at ${offset} comes behind the one at ${before}`
+    if (offset <= before) yield `key ${key} at offset ${offset} was read after offset ${before}`
     before = offset
     if (value === null) continue
     const other = values.get(value)
@@ -118,8 +120,8 @@ function lastAcknowledged(rows: readonly Written[], beforeMs: number): Written |
 }
 
 /**
- * May `last` be gone? When a newer row lies behind what was read, or when the key was deleted long
- * enough ago.
+ * Returns whether `last` may have been compacted away: either a newer record exists past the range
+ * that was read, or the key's tombstone is old enough to have expired.
  */
 function isReplaced(rows: readonly Written[], last: Written, table: Table): boolean {
   return rows.some((row) => {

@@ -1,8 +1,8 @@
-/** The ends of partitions: never behind what was acknowledged, never back. */
+/** Checks offset lookups and high watermarks. */
 import { entriesOf, type History, type Latest, type Violation } from './history.ts'
 import { indexPartitions, isAcknowledgedByAll } from './log-index.ts'
 
-/** An end that was asked for after an acknowledgement lies behind its records. */
+/** A latest offset requested after an acknowledgement must be past the acknowledged records. */
 export function staleLatest(history: History): Violation[] {
   const violations: Violation[] = []
   const partitions = indexPartitions(history)
@@ -17,14 +17,16 @@ export function staleLatest(history: History): Violation[] {
         highest = Math.max(highest, acked[ended]!.offset! + acked[ended]!.values.length - 1)
       }
       if (answer.offset > highest) continue
-      const message = `${name}: ${answer.client} was told the end ${answer.offset} at ${answer.endMs} ms, after offset ${highest} was acknowledged`
+      const message =
+        `${name}: ${answer.client} received latest offset ${answer.offset} at ${answer.endMs} ` +
+        `ms, after offset ${highest} was acknowledged`
       violations.push({ checker: 'stale-latest', message })
     }
   }
   return violations
 }
 
-/** One client that asks again is not told a lower end. */
+/** The latest offset that one client sees must never decrease. */
 export function endsThatGoBack(history: History): Violation[] {
   const violations: Violation[] = []
   for (const [name, answers] of byPartition(history)) {
@@ -36,7 +38,9 @@ export function endsThatGoBack(history: History): Violation[] {
         before.endMs! <= answer.startMs &&
         before.offset > answer.offset
       ) {
-        const message = `${name}: ${answer.client} was told ${before.offset} at ${before.endMs} ms and ${answer.offset} at ${answer.endMs} ms`
+        const message =
+          `${name}: ${answer.client} received latest offset ${before.offset} at ` +
+          `${before.endMs} ms, then ${answer.offset} at ${answer.endMs} ms`
         violations.push({ checker: 'end-goes-back', message })
       }
       last.set(answer.client, answer)
@@ -45,25 +49,27 @@ export function endsThatGoBack(history: History): Violation[] {
   return violations
 }
 
-/** The first record of a time or later is found, as who reads all of them finds it. */
+/** ListOffsets by timestamp must agree with a scan of all records. */
 export function wrongSearches(history: History): Violation[] {
   return entriesOf(history, 'search')
     .filter(({ offset, expected }) => offset !== expected)
     .map(({ topic, partition, timestampMs, offset, expected }) => {
-      const message = `${topic}-${partition}: offset ${offset} was found for the time ${timestampMs}, and it is ${expected}`
+      const message =
+        `${topic}-${partition}: ListOffsets returned offset ${offset} for timestamp ` +
+        `${timestampMs}, expected ${expected}`
       return { checker: 'wrong-search', message }
     })
 }
 
-/** The high watermark of one replica in one life of its process does not go back. */
+/** A replica's high watermark must not decrease while the replica stays open. */
 export function watermarksThatGoBack(history: History): Violation[] {
   const violations: Violation[] = []
   const last = new Map<string, number>()
   for (const { scope, node, boot, offset, atMs } of entriesOf(history, 'watermark')) {
-    const key = `${scope} on node ${node}, start ${boot}`
+    const key = `${scope} on node ${node}, replica instance ${boot}`
     const before = last.get(key)
     if (before !== undefined && before > offset) {
-      const message = `${key}: ${before}, then ${offset} at ${atMs} ms`
+      const message = `${key}: the high watermark fell from ${before} to ${offset} at ${atMs} ms`
       violations.push({ checker: 'watermark-goes-back', message })
     }
     last.set(key, offset)

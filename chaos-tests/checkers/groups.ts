@@ -1,4 +1,4 @@
-/** Groups: one owner of a partition in a generation, and commits that stay. */
+/** Checks consumer groups: one owner per partition and generation, and durable commits. */
 import {
   type Assign,
   type Bookmark,
@@ -8,17 +8,17 @@ import {
   type Violation,
 } from './history.ts'
 
-/** `offsets.retention.check.interval.ms`: how old a coordinator is when it first forgets a group. */
+/** `offsets.retention.check.interval.ms`: the earliest time at which a group can expire. */
 const FORGETS_AFTER_MS = 600_000
 
-/** One assignment, and in which life of its group. */
+/** An assignment, tagged with the incarnation of its group. */
 interface Share extends Assign {
   readonly life: number
 }
 
 /**
- * In the order of their ends. A group without members in which nothing was committed is forgotten after
- * a while: its next life begins with the first generation.
+ * Returns the assignments in order of completion. An empty group without committed offsets
+ * eventually expires, and its next incarnation starts again at generation 1.
  */
 function sharesOf(history: History): Share[] {
   const keptSinceMs = new Map<string, number>()
@@ -27,7 +27,7 @@ function sharesOf(history: History): Share[] {
     keptSinceMs.set(group, Math.min(endMs!, keptSinceMs.get(group) ?? Number.POSITIVE_INFINITY))
   }
   const last = new Map<string, Share>()
-  // -1: the group went on without this member before it had heard where to begin, and it knows that.
+  // Generation -1 means that the member was removed before it had fetched its committed offsets.
   const inOrder = entriesOf(history, 'assign')
     .filter(({ generation }) => generation >= 0)
     .sort((a, b) => a.endMs! - b.endMs!)
@@ -44,7 +44,7 @@ function sharesOf(history: History): Share[] {
   })
 }
 
-/** Generations went back, or somebody joined after the first one had its members, and is in it. */
+/** Detects a new incarnation: the generation fell, or a later join also got generation 1. */
 function isFirstAgain({ generation, startMs }: Assign, before: Assign | undefined): boolean {
   if (before === undefined) return false
   const isFirst = generation === 1 && before.generation === 1
@@ -61,7 +61,8 @@ export function doubleOwners(history: History): Violation[] {
       const key = `${life} ${where}`
       const owner = owners.get(key)
       if (owner !== undefined && owner !== who) {
-        violations.push({ checker: 'double-owner', message: `${where}: ${owner} and ${who}` })
+        const message = `${where} is assigned to both ${owner} and ${who}`
+        violations.push({ checker: 'double-owner', message })
       }
       owners.set(key, who)
     }
@@ -70,8 +71,8 @@ export function doubleOwners(history: History): Violation[] {
 }
 
 /**
- * Who takes a partition finds at least what was committed before, and so does who asks in the end:
- * members only go forward, and those of old generations are fenced.
+ * A committed offset that is fetched, by a new owner or by a monitor, must be at least as high as
+ * every earlier commit. Members only move forward, and members of old generations are fenced.
  */
 export function commitsThatRegress(history: History): Violation[] {
   const violations: Violation[] = []
@@ -93,7 +94,10 @@ export function commitsThatRegress(history: History): Violation[] {
     for (const { topic, partition, offset } of offsets) {
       const committed = highest.get(`${group}/${topic}/${partition}`)
       if (committed === undefined || committed.offset <= offset) continue
-      const message = `group ${group}, ${topic}-${partition}: ${committed.offset} was committed at ${committed.commit.endMs} ms, and ${client} found ${offset} after ${startMs} ms`
+      const message =
+        `group ${group}, ${topic}-${partition}: offset ${committed.offset} was committed at ` +
+        `${committed.commit.endMs} ms, but ${client} fetched ${offset} in a request sent at ` +
+        `${startMs} ms`
       violations.push({ checker: 'offset-commit-regress', message })
     }
   }
@@ -101,8 +105,8 @@ export function commitsThatRegress(history: History): Violation[] {
 }
 
 /**
- * Once a member has its share in a generation, nobody commits in an earlier one: who was put out of
- * the group would set others back.
+ * Once any member has its assignment for a generation, commits from earlier generations must be
+ * rejected. Otherwise a removed member could rewind the new owner's offsets.
  */
 export function staleCommits(history: History): Violation[] {
   const violations: Violation[] = []
@@ -122,13 +126,16 @@ export function staleCommits(history: History): Violation[] {
     const share = newest.get(commit.group)
     if (commit.outcome !== 'ok' || share === undefined) continue
     if (commit.generation >= share.generation) continue
-    const message = `group ${commit.group}: ${commit.client} committed at ${commit.startMs} ms in generation ${commit.generation}, and ${share.client} had its share of ${share.generation} at ${share.endMs} ms`
+    const message =
+      `group ${commit.group}: ${commit.client} committed in generation ${commit.generation} ` +
+      `at ${commit.startMs} ms, after ${share.client} received its assignment for generation ` +
+      `${share.generation} at ${share.endMs} ms`
     violations.push({ checker: 'stale-commit', message })
   }
   return violations
 }
 
-/** Who keeps a position in a group finds it there, and none after it was deleted. */
+/** An offset committed to a group without members must remain until it is deleted. */
 export function wrongBookmarks(history: History): Violation[] {
   const violations: Violation[] = []
   const last = new Map<string, Bookmark>()
@@ -140,7 +147,9 @@ export function wrongBookmarks(history: History): Violation[] {
     if (before !== undefined && before.outcome !== 'ok') continue
     const expected = before?.offset ?? -1
     if (offset === expected) continue
-    const message = `group ${group}: ${client} found ${offset} at ${entry.endMs} ms, and it was ${expected} since ${before?.endMs ?? 0} ms`
+    const message =
+      `group ${group}: ${client} fetched offset ${offset} at ${entry.endMs} ms, expected ` +
+      `${expected} (unchanged since ${before?.endMs ?? 0} ms)`
     violations.push({ checker: 'wrong-bookmark', message })
   }
   return violations

@@ -1,9 +1,10 @@
 /**
- * What clients and observers saw: one format for simulated and real runs, one JSON object a line.
- * An operation is one entry with its start and its end; one that never ended has no `endMs` and an
- * outcome of 'unknown', which means that it may have happened, may not, or may happen still.
+ * A history records what clients and observers saw. Simulated and real runs share the format, which
+ * is stored as one JSON object per line.
  *
- * Times are milliseconds of one clock that all entries of a history share.
+ * Each operation is one entry with its start and end times. An operation that never completed has
+ * no `endMs` and the outcome 'unknown': it may or may not have taken effect, and it still might.
+ * All times are in milliseconds on one shared clock.
  */
 
 export type Outcome = 'ok' | 'refused' | 'unknown'
@@ -14,68 +15,68 @@ interface Timed {
   endMs?: number
 }
 
-/** One batch to one partition. */
+/** A Produce request with one batch for one partition. */
 export interface Send extends Timed {
   readonly op: 'send'
-  /** Values of one producer are sent in the order of the entries. */
+  /** A producer sends its values in the order of its history entries. */
   readonly producer: string
   readonly topic: string
   readonly partition: number
   readonly acks: -1 | 0 | 1
   readonly isIdempotent: boolean
-  /** Each value of a history is written by one send, once. */
+  /** Values are unique: each appears in exactly one send of a history. */
   readonly values: readonly string[]
   outcome: Outcome
-  /** Of the first value, when it is known. */
+  /** Offset of the first value, if known. */
   offset?: number
   error?: string
 }
 
-/** A key with what it means from now on; null deletes it. Each value of a history is written once. */
+/** A record of a compacted topic. A null value is a tombstone; other values are unique. */
 export type Row = readonly [key: string, value: string | null]
 
-/** One batch to one partition of a compacted topic, by a producer whose retries are recognised. */
+/** One batch that an idempotent producer wrote to a partition of a compacted topic. */
 export interface Put extends Timed {
   readonly op: 'put'
   readonly topic: string
   readonly partition: number
   readonly rows: readonly Row[]
   outcome: Outcome
-  /** Of the first row, when it is known. */
+  /** Offset of the first record, if known. */
   offset?: number
   error?: string
 }
 
-/** All that there is of a partition of a compacted topic, as a reader gets it or a disk has it. */
+/** The full contents of a compacted partition, as read by a consumer or from a disk. */
 export interface Table extends Timed {
   readonly op: 'table'
   readonly topic: string
   readonly partition: number
-  /** Nobody writes any more, and nothing is on its way. */
+  /** True if all producers have stopped and no write is in flight. */
   readonly isCalm: boolean
-  /** Of the disk of a node; absent for a reader. */
+  /** The node whose disk was scanned; absent if a consumer read the partition. */
   readonly node?: number
-  /** All below it was read. */
+  /** The read covered all offsets below this one. */
   readonly toOffset: number
-  /** For how long a deletion is told (delete.retention.ms). */
+  /** How long tombstones must be served (`delete.retention.ms`). */
   readonly deletionMs: number
   readonly rows: readonly (readonly [offset: number, key: string, value: string | null])[]
 }
 
-/** One answer for one partition, or one final reading of a whole partition. */
+/** The result of one poll for one partition, or the final read of a whole partition. */
 export interface Poll extends Timed {
   readonly op: 'poll'
-  /** Positions of one session go on from one poll to the next. */
+  /** Within a session, each poll continues where the previous one ended. */
   readonly session: string
   readonly topic: string
   readonly partition: number
   readonly fromOffset: number
-  /** The next position. */
+  /** The consumer's position after the poll. */
   readonly toOffset: number
   readonly records: readonly (readonly [offset: number, value: string])[]
 }
 
-/** A client was sent records whose checksum does not fit. */
+/** A client received a batch with a wrong checksum. */
 export interface Damaged {
   readonly op: 'damaged'
   readonly client: string
@@ -83,7 +84,7 @@ export interface Damaged {
   readonly atMs: number
 }
 
-/** ListOffsets(latest), or the end that a fetch told. */
+/** A latest offset, as returned by ListOffsets or Fetch. */
 export interface Latest extends Timed {
   readonly op: 'latest'
   readonly topic: string
@@ -91,28 +92,28 @@ export interface Latest extends Timed {
   readonly offset: number
 }
 
-/** ListOffsets for a time, in a partition that does not change any more. */
+/** A ListOffsets request by timestamp, made after writes to the partition have stopped. */
 export interface Search extends Timed {
   readonly op: 'search'
   readonly topic: string
   readonly partition: number
-  /** -3: the newest. */
+  /** -3 requests the record with the highest timestamp. */
   readonly timestampMs: number
-  /** -1: none. */
+  /** -1 if no record matched. */
   readonly offset: number
-  /** What reading every record has found. */
+  /** The offset found by scanning every record. */
   readonly expected: number
 }
 
 /**
- * What one client does with the position that a group without members keeps. It waits for each
- * answer, and changes no group of which it does not know the last change.
+ * A commit, deletion or fetch of an offset in a group without members. The client waits for each
+ * response, and never changes a group again after a change with an unknown outcome.
  */
 export interface Bookmark extends Timed {
   readonly op: 'bookmark'
   readonly group: string
   did: 'set' | 'delete' | 'look'
-  /** That was set, or was found; -1: none. */
+  /** The offset that was committed or fetched, or -1 for none. */
   offset: number
   outcome: Outcome
   error?: string
@@ -121,17 +122,17 @@ export interface Bookmark extends Timed {
 export interface Owned {
   readonly topic: string
   readonly partition: number
-  /** The committed offset that was found; -1: none. */
+  /** The committed offset, or -1 for none. */
   readonly offset: number
 }
 
-/** A member of a group took a share. */
+/** A group member received an assignment. */
 export interface Assign extends Timed {
   readonly op: 'assign'
   readonly group: string
   readonly generation: number
   readonly member: string
-  /** Of a static member, which has another id after each restart. */
+  /** `group.instance.id` of a static member, whose member ID changes at each restart. */
   readonly instance?: string
   readonly owned: readonly Owned[]
 }
@@ -139,7 +140,7 @@ export interface Assign extends Timed {
 export interface Commit extends Timed {
   readonly op: 'commit'
   readonly group: string
-  /** The newest in which it may have been sent. */
+  /** The latest generation in which the commit may have been sent. */
   generation: number
   readonly member: string
   readonly offsets: readonly Owned[]
@@ -147,29 +148,29 @@ export interface Commit extends Timed {
   error?: string
 }
 
-/** Committed offsets as read after everything. */
+/** A group's committed offsets, as fetched by a lag monitor or at the end of the run. */
 export interface Committed extends Timed {
   readonly op: 'committed'
   readonly group: string
   readonly offsets: readonly Owned[]
 }
 
-/** A change of metadata, or a reading of it. */
+/** An admin request that changes or reads a topic's metadata. */
 export interface Admin extends Timed {
   readonly op: 'admin'
   readonly action: 'create' | 'delete' | 'grow' | 'configure' | 'read' | 'describe'
   readonly topic: string
-  /** Created with, grown to, or read (0: the topic is not there). */
+  /** The partition count that was requested or read. 0 means that the topic does not exist. */
   partitions?: number
-  /** One setting, as it was written or read; 0: what it is by itself. */
+  /** The value of one topic config, as written or read. 0 means the default. */
   config?: number
-  /** What a node reads in its own image, or refuses by it, may be so much older than its start. */
+  /** How far before `startMs` the metadata image behind a read or a rejection may date from. */
   readonly staleMs?: number
   outcome: Outcome
   error?: string
 }
 
-/** Somebody had records deleted, up to an offset; or retention has deleted them. */
+/** A deletion of the records below an offset, by DeleteRecords or by retention. */
 export interface Trim extends Timed {
   readonly op: 'trim'
   readonly topic: string
@@ -177,20 +178,20 @@ export interface Trim extends Timed {
   readonly offset: number
   outcome: Outcome
   lowWatermark?: number
-  /** By retention: records are younger than this for so long that they may not go. */
+  /** Set for deletions by retention: the minimum age of a deleted record. */
   readonly retentionMs?: number
   error?: string
 }
 
-/** A topic that its maker alone has used, between others of the same name. */
+/** One incarnation of a topic that a single client repeatedly creates, uses and deletes. */
 export interface Remade extends Timed {
   readonly op: 'remade'
   readonly topic: string
   readonly topicId: string
-  /** All that was sent to it. */
+  /** Every value sent to this incarnation. */
   readonly values: readonly string[]
   readonly acknowledged: readonly string[]
-  /** All that was read of it. */
+  /** Every value read from this incarnation. */
   readonly found: readonly string[]
 }
 
@@ -199,23 +200,23 @@ export interface Transacted extends Timed {
   readonly op: 'transacted'
   readonly id: string
   readonly value: string
-  /** Its producer went on after the next one of the same id had begun. */
+  /** True if the producer continued after another producer took over its transactional ID. */
   isFenced: boolean
   outcome: 'committed' | 'aborted' | 'unknown'
 }
 
-/** What a reader of committed records has seen in each of the topics. */
+/** The values that a `read_committed` consumer saw in each topic. */
 export interface CommittedRead extends Timed {
   readonly op: 'committed-read'
   readonly id: string
   readonly found: readonly (readonly string[])[]
-  /** All of it, when nothing was open any more. */
+  /** True for a complete read, made when no transaction was open. */
   readonly isFinal: boolean
-  /** It did not get to the end of what others read. */
+  /** True if the consumer did not reach the high watermark. */
   readonly isStuck: boolean
 }
 
-/** Somebody claims to lead: a term of the Raft group (scope 'raft') or a partition ('topic-0'). */
+/** A node claims leadership of a Raft term (scope 'raft') or of a partition ('topic-0'). */
 export interface Leader {
   readonly op: 'leader'
   readonly scope: string
@@ -224,91 +225,91 @@ export interface Leader {
   readonly atMs: number
 }
 
-/** What a node's disk says, when that has changed. */
+/** A change in the term or vote that is durable on a node's disk. */
 export interface DurableVote {
   readonly op: 'vote'
   readonly node: number
-  /** Counts what makes its disk forget: a new disk, or damage to it. */
+  /** Incremented whenever the disk may lose state, by being replaced or corrupted. */
   readonly life: number
-  /** The id under which it votes since it gave up the one of its directory; else empty. */
+  /** The node's replacement voter ID, or empty if it votes under its directory ID. */
   readonly voter: string
   readonly term: number
-  /** -1: nobody. */
+  /** -1 if the node has not voted in this term. */
   readonly votedId: number
   readonly atMs: number
 }
 
-/** A member of the Raft group leads. One entry for each group whose majority it needed. */
+/** A node won a Raft election. There is one entry for each voter set that it needed. */
 export interface Elected {
   readonly op: 'elected'
   readonly term: number
   readonly node: number
-  /** How many had a vote. */
+  /** Size of the voter set. */
   readonly voters: number
-  /** Nodes on whose disks it has a vote of this term, or that are in a later one. */
+  /** The voters whose disks hold a vote for this leader, or a later term. */
   readonly backers: readonly number[]
   readonly atMs: number
 }
 
-/** A high watermark as a node shows it. */
+/** A high watermark observed on a node. */
 export interface Watermark {
   readonly op: 'watermark'
   readonly scope: string
   readonly node: number
-  /** Tells one life of the replica from the next: a start of the process, or a move back to it. */
+  /** Identifies the replica instance, which changes on a restart or a reassignment back. */
   readonly boot: number
   readonly offset: number
   readonly atMs: number
 }
 
-/** One of ISR or ELR whose log ends before a watermark that somebody has shown. */
+/** An ISR or ELR member whose log ends before a high watermark that was observed. */
 export interface Behind {
   readonly op: 'behind'
-  /** When that watermark was first seen. */
+  /** When that high watermark was first observed. */
   readonly shownAtMs?: number
   readonly scope: string
   readonly node: number
-  /** ISR and ELR: who may lead next. */
+  /** The ISR and ELR: the replicas that may become leader. */
   readonly eligible: readonly number[]
   readonly endOffset: number
   readonly highWatermark: number
   readonly atMs: number
 }
 
-/** One of ISR or ELR whose broker is registered without the directory of its replica. */
+/** An ISR or ELR member whose broker registered without the replica's log directory. */
 export interface Displaced {
   readonly op: 'displaced'
   readonly scope: string
   readonly node: number
   readonly directory: string
-  /** Those that its broker has. */
+  /** The log directories that the broker registered. */
   readonly found: readonly string[]
   readonly atMs: number
 }
 
-/** A partition has lost replicas, by a move or its end. */
+/** A reassignment removed replicas from a partition. */
 export interface Fewer {
   readonly op: 'fewer'
   readonly scope: string
   readonly gone: readonly number[]
-  /** Those that are left, and who of them is in sync. */
+  /** The remaining replicas. */
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
   readonly atMs: number
 }
 
-/** Bytes that a node holds for others, when that is more than ever before in its life. */
+/** A new peak in the memory that a node's process uses for one kind of buffer. */
 export interface Memory {
   readonly op: 'memory'
   readonly node: number
   readonly what: string
   readonly usedBytes: number
-  /** As its settings have it. */
+  /** The limit that follows from the node's settings. */
   readonly limitBytes: number
   readonly atMs: number
 }
 
-/** Something was done to the cluster. */
+/** A fault, an operator action, or a marker for a phase of the run. */
 export interface Fault {
   readonly op: 'fault'
   readonly name: string
@@ -317,13 +318,13 @@ export interface Fault {
   readonly forMs: number
 }
 
-/** What a disk holds of one partition after everything: base offset and checksum of each batch. */
+/** The offsets and checksum of each batch on a replica's disk at the end of the run. */
 export interface Replica {
   readonly op: 'replica'
   readonly topic: string
   readonly partition: number
   readonly node: number
-  /** What lies below it is deleted, though its file may still be there. */
+  /** Records below this offset are deleted, although their segment may still exist. */
   readonly logStartOffset: number
   readonly highWatermark: number
   readonly batches: readonly (readonly [baseOffset: number, lastOffset: number, crc: number])[]
@@ -361,7 +362,7 @@ export type History = readonly Entry[]
 
 export interface Violation {
   readonly checker: string
-  /** A sentence with the topic, the offset, the values. */
+  /** Describes the violation, naming the topic, offsets and values involved. */
   readonly message: string
 }
 
@@ -369,7 +370,7 @@ export function serialize(history: History): string {
   return history.map((entry) => `${JSON.stringify(entry)}\n`).join('')
 }
 
-/** Throws SyntaxError for a line that is no JSON. */
+/** Throws a SyntaxError if a line is not valid JSON. */
 export function parse(text: string): Entry[] {
   const lines = text.split('\n').filter((line) => line !== '')
   return lines.map((line) => JSON.parse(line) as Entry)

@@ -8,7 +8,7 @@ export function twoLeaders(history: History): Violation[] {
     const key = `${scope}, epoch ${epoch}`
     const leader = leaders.get(key)
     if (leader !== undefined && leader !== node) {
-      const message = `${key}: nodes ${leader} and ${node} (${atMs} ms)`
+      const message = `${key}: nodes ${leader} and ${node} both claim leadership (at ${atMs} ms)`
       violations.push({ checker: 'two-leaders', message })
     }
     leaders.set(key, node)

@@ -1,4 +1,4 @@
-/** What a history says about each partition's log, gathered once for the checkers of records. */
+/** Indexes a history by partition, once, for the checkers that look at records. */
 import { entriesOf, type History, type Poll, type Send } from './history.ts'
 
 export const FINAL_SESSION = 'final'
@@ -14,10 +14,10 @@ export class PartitionIndex {
   readonly name: string
   readonly sends: Send[] = []
   readonly polls: Poll[] = []
-  /** The reading of the whole partition after everything, when there was one. */
+  /** The read of the whole partition at the end of the run, if it succeeded. */
   final: Poll | undefined
   readonly finalAt = new Map<number, string>()
-  /** Values by offset as somebody was told; the first who saw it. */
+  /** The first value that any client observed at each offset. */
   readonly seenAt = new Map<number, Sighting>()
 
   constructor(name: string) {
@@ -27,7 +27,9 @@ export class PartitionIndex {
 
 const indexed = new WeakMap<History, ReadonlyMap<string, PartitionIndex>>()
 
-/** By 'topic-partition', in the order of appearance. The history must be complete. */
+/**
+ * Returns an index per 'topic-partition'. The result is cached, so the history must be complete.
+ */
 export function indexPartitions(history: History): ReadonlyMap<string, PartitionIndex> {
   let partitions = indexed.get(history)
   if (partitions === undefined) {
@@ -66,8 +68,8 @@ function makeIndex(history: History): Map<string, PartitionIndex> {
 }
 
 /**
- * Each pair of offset and value that somebody was told for good: what only the leader has
- * acknowledged may still be lost, and its offset given again.
+ * Yields every offset and value that was read, or acknowledged with acks=all. Writes with acks=1
+ * are left out, because they may be lost and their offsets reused.
  */
 export function* sightings(index: PartitionIndex): Generator<Sighting> {
   for (const send of index.sends) {

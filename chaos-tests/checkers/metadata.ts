@@ -1,14 +1,14 @@
 /**
- * Metadata is linearizable: for each topic there is one order of all changes and readings that
- * agrees with real time and with every answer. Found by a search (Wing and Gong, with the memory of
- * Lowe): try what may come next, remember where that led, go back.
+ * Checks that metadata is linearizable: for each topic, some order of all changes and reads must
+ * agree with real time and with every response. The checker uses Wing and Gong's backtracking
+ * search, with Lowe's memoization.
  */
 import { type Admin, entriesOf, type History, type Violation } from './history.ts'
 
-/** Beyond this many steps a topic counts as not decided; said, never passed over. */
+/** A search that exceeds this many steps is reported as a violation, never skipped. */
 const STEPS_MAX = 200_000
 
-/** CONFIG_MAX times the partitions of the topic, and its setting; 0: it is not there. */
+/** A topic's state: partition count * CONFIG_MAX + config value, or 0 if it does not exist. */
 type State = number
 const CONFIG_MAX = 2 ** 30
 
@@ -29,7 +29,7 @@ export function metadataOrder(history: History): Violation[] {
 }
 
 class Search {
-  /** Answered ones in the order of their start; those without effect are left out. */
+  /** The operations in order of their start, without failed reads. */
   readonly #entries: readonly Admin[]
   readonly #seen = new Set<string>()
   #steps = 0
@@ -38,7 +38,7 @@ class Search {
   constructor(entries: readonly Admin[]) {
     this.#entries = entries
       .filter(({ action, outcome }) => !isReading(action) || outcome === 'ok')
-      // A change is the controller's; what refuses one may be an image that is old, as a reading's.
+      // Reads and rejections may come from a stale image, so they may take effect earlier.
       .map((entry) => {
         const isOld = isReading(entry.action) || entry.outcome === 'refused'
         return isOld ? { ...entry, startMs: entry.startMs - (entry.staleMs ?? 0) } : entry
@@ -48,13 +48,14 @@ class Search {
 
   complaint(): string | undefined {
     const isFound = this.#search(new Set(), 0)
-    if (this.#steps > STEPS_MAX) return `not decided after ${STEPS_MAX} steps`
+    if (this.#steps > STEPS_MAX)
+      return `the linearizability search gave up after ${STEPS_MAX} steps`
     if (isFound) return undefined
     const stuck = this.#entries[this.#furthest]
-    return `no order fits the answers, from ${JSON.stringify(stuck)} on`
+    return `the operations are not linearizable, starting at ${JSON.stringify(stuck)}`
   }
 
-  /** `placed` holds the indexes of those that came before. */
+  /** `placed` holds the indexes of the operations that are already linearized. */
   #search(placed: ReadonlySet<number>, state: State): boolean {
     if (++this.#steps > STEPS_MAX) return false
     const entries = this.#entries
@@ -69,7 +70,7 @@ class Search {
     for (let i = first; i < entries.length && entries[i]!.startMs <= limitMs; i++) {
       if (done.has(i)) continue
       const next = step(entries[i]!, state)
-      // One that is unknown and would change nothing is as good as never placed.
+      // An operation with an unknown outcome and no effect does not need to be placed.
       if (next === undefined || next === state) continue
       if (this.#search(new Set([...done, i]), next)) return true
     }
@@ -77,15 +78,17 @@ class Search {
   }
 
   /**
-   * Places whatever may come now and leaves the state as it is: it can't be wrong to have it early,
-   * since no other answer depends on it. Returns what may be placed next; undefined when all is.
+   * Places every eligible operation that leaves the state unchanged. Placing these early is safe,
+   * because no other response depends on them. Returns the window of candidates for the next step,
+   * or undefined if all operations are placed.
    */
   #placeIdle(done: Set<number>, state: State): { first: number; limitMs: number } | undefined {
     const entries = this.#entries
     for (;;) {
       let first = 0
       while (done.has(first)) first++
-      // Whoever ended before another began comes first; an unknown one may come any time, or never.
+      // An operation precedes all that start after it ends. One with an unknown outcome may take
+      // effect at any time, or never.
       const left = entries.flatMap(({ outcome, endMs }, i) =>
         done.has(i) || outcome === 'unknown' ? [] : [endMs!],
       )
@@ -104,7 +107,7 @@ class Search {
 
 const isReading = (action: Admin['action']): boolean => action === 'read' || action === 'describe'
 
-/** The state after it; undefined when its answer does not fit. */
+/** Returns the state after the operation, or undefined if its response contradicts `state`. */
 function step(entry: Admin, state: State): State | undefined {
   const { action, partitions = 0, config = 0, outcome } = entry
   if (action === 'read') return partitions === Math.floor(state / CONFIG_MAX) ? state : undefined
@@ -115,7 +118,7 @@ function step(entry: Admin, state: State): State | undefined {
   return after ?? state
 }
 
-/** What it makes of the topic when it is carried out; undefined when it can't be. */
+/** Returns the state after a successful change, or undefined if the change must be rejected. */
 function change({ action, partitions = 0, config = 0 }: Admin, state: State): State | undefined {
   const before = Math.floor(state / CONFIG_MAX)
   switch (action) {

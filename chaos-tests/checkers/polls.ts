@@ -1,9 +1,9 @@
-/** Readers: one session sees each record once, in order, with none left out. */
+/** Checks that a consumer session sees each record once, in order and without gaps. */
 import type { History, Violation } from './history.ts'
 import { indexPartitions, type PartitionIndex } from './log-index.ts'
 import { trimmedTo, trimsOf } from './trims.ts'
 
-/** Within one answer: offsets rise, from the position asked for to the one after. */
+/** Within one poll, offsets must increase and lie between the old and the new position. */
 export function internalPolls(history: History): Violation[] {
   const violations: Violation[] = []
   for (const index of indexPartitions(history).values()) {
@@ -12,7 +12,9 @@ export function internalPolls(history: History): Violation[] {
       for (const [offset, value] of records) {
         if (offset >= next && offset < toOffset) next = offset + 1
         else {
-          const message = `${index.name}: ${session} asked from ${fromOffset} and got ${value} at ${offset} after ${next - 1} (${endMs} ms)`
+          const message =
+            `${index.name}: ${session} polled from offset ${fromOffset} and received ${value} ` +
+            `at ${offset} after offset ${next - 1} (at ${endMs} ms)`
           violations.push({ checker: 'int-nonmonotonic-poll', message })
           break
         }
@@ -22,7 +24,7 @@ export function internalPolls(history: History): Violation[] {
   return violations
 }
 
-/** From one answer to the next, the position does not move by itself. */
+/** Each poll must start where the previous poll of the session ended. */
 export function externalPolls(history: History): Violation[] {
   const violations: Violation[] = []
   for (const index of indexPartitions(history).values()) {
@@ -30,12 +32,16 @@ export function externalPolls(history: History): Violation[] {
     for (const { session, fromOffset, toOffset, endMs } of index.polls) {
       const expected = positions.get(session)
       if (expected !== undefined && expected !== fromOffset) {
-        const message = `${index.name}: ${session} was at ${expected} and went on at ${fromOffset} (${endMs} ms)`
+        const message =
+          `${index.name}: ${session} stopped at offset ${expected} but resumed at ` +
+          `${fromOffset} (at ${endMs} ms)`
         const checker = fromOffset < expected ? 'nonmonotonic-poll' : 'poll-skip'
         violations.push({ checker, message })
       }
       if (toOffset < fromOffset) {
-        const message = `${index.name}: ${session} was thrown back from ${fromOffset} to ${toOffset} (${endMs} ms)`
+        const message =
+          `${index.name}: ${session} was rewound from offset ${fromOffset} to ${toOffset} (at ` +
+          `${endMs} ms)`
         violations.push({ checker: 'nonmonotonic-poll', message })
       }
       positions.set(session, toOffset)
@@ -44,7 +50,7 @@ export function externalPolls(history: History): Violation[] {
   return violations
 }
 
-/** An answer that passes over a record which is known to be there, and was not deleted. */
+/** Finds polls that skip a record that is known to exist and was not deleted. */
 export function skippedRecords(history: History): Violation[] {
   const violations: Violation[] = []
   const trims = trimsOf(history)
@@ -53,7 +59,9 @@ export function skippedRecords(history: History): Violation[] {
       const start = trimmedTo(trims.get(index.name) ?? [], poll.endMs!)
       const skipped = firstSkipped(index, poll, start)
       if (skipped === undefined) continue
-      const message = `${index.name}: ${poll.session} read ${poll.fromOffset} to ${poll.toOffset} without ${skipped.value} at ${skipped.offset} (${poll.endMs} ms)`
+      const message =
+        `${index.name}: ${poll.session} read offsets ${poll.fromOffset} to ${poll.toOffset} ` +
+        `but skipped ${skipped.value} at ${skipped.offset} (at ${poll.endMs} ms)`
       violations.push({ checker: 'int-poll-skip', message })
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Records: what was acknowledged is there, once, where it was said to be, in order; nothing else
- * is. Names of anomalies as in the analyses of Jepsen.
+ * Checks that acknowledged records are stored once, in order and at their acknowledged offsets, and
+ * that nothing else is stored. The violation codes follow Jepsen's Kafka analyses.
  */
 import { entriesOf, type History, type Send, type Violation } from './history.ts'
 import {
@@ -10,7 +10,7 @@ import {
   sightings,
 } from './log-index.ts'
 
-/** Of one kind in one partition; the first few tell the story. */
+/** Maximum number of violations reported per code and partition. */
 const SHOWN_MAX = 3
 
 type Rule = (index: PartitionIndex) => Iterable<string>
@@ -32,17 +32,17 @@ function checkerOf(checker: string, rule: Rule) {
   }
 }
 
-/** Two values at one offset. */
+/** Finds two different values at one offset. */
 export const inconsistentOffsets = checkerOf('inconsistent-offsets', function* (index) {
   for (const { offset, value, by } of sightings(index)) {
     const first = index.seenAt.get(offset)!
     if (first.value !== value) {
-      yield `offset ${offset} is ${first.value} (${first.by}) and ${value} (${by})`
+      yield `offset ${offset} holds both ${first.value} (${first.by}) and ${value} (${by})`
     }
   }
 })
 
-/** One value at two offsets, by a producer whose retries are recognised. */
+/** Finds a value from an idempotent producer at two offsets. */
 export const duplicates = checkerOf('duplicate', function* (index) {
   const idempotent = new Set<string>()
   for (const send of index.sends) {
@@ -58,7 +58,7 @@ export const duplicates = checkerOf('duplicate', function* (index) {
   }
 })
 
-/** Acknowledged by all, passed over by the final reading. */
+/** Finds records that were acknowledged with acks=all but are missing from the final read. */
 export const lostWrites = checkerOf('lost-write', function* (index) {
   if (index.final === undefined) return
   const { fromOffset, toOffset } = index.final
@@ -67,12 +67,12 @@ export const lostWrites = checkerOf('lost-write', function* (index) {
     for (const [i, value] of send.values.entries()) {
       const offset = send.offset + i
       if (offset < fromOffset || offset >= toOffset || index.finalAt.has(offset)) continue
-      yield `${value} was acknowledged at ${offset} (${at(send)}) and is gone`
+      yield `${value} was acknowledged at ${offset} (${at(send)}) but is missing`
     }
   }
 })
 
-/** Acknowledged by all, and the log ends before it. Where it begins: see `lostStarts`. */
+/** Finds acknowledged records past the end of the final log. `lostStarts` checks the start. */
 export const unseenWrites = checkerOf('unseen', function* (index) {
   if (index.final === undefined) return
   const { fromOffset, toOffset } = index.final
@@ -81,23 +81,24 @@ export const unseenWrites = checkerOf('unseen', function* (index) {
     for (const [i, value] of send.values.entries()) {
       const offset = send.offset + i
       if (offset < toOffset) continue
-      yield `${value} was acknowledged at ${offset} (${at(send)}); the log is ${fromOffset} to ${toOffset}`
+      yield `${value} was acknowledged at ${offset} (${at(send)}), but the final log spans only ` +
+        `offsets ${fromOffset} to ${toOffset}`
     }
   }
 })
 
-/** Read once, and not there in the end: it was shown before it was safe. */
+/** Finds records that were read but are missing at the end: they were served before commit. */
 export const vanishedReads = checkerOf('vanished-read', function* (index) {
   if (index.final === undefined) return
   for (const { records, session, endMs } of index.polls) {
     for (const [offset, value] of records) {
       if (index.finalAt.has(offset) || offset < index.final.fromOffset) continue
-      yield `${value} was read at ${offset} by ${session} (${endMs} ms) and is gone`
+      yield `${value} was read at ${offset} by ${session} (at ${endMs} ms) but is now missing`
     }
   }
 })
 
-/** A value that nobody wrote to this partition, or that was refused; a damaged one too. */
+/** Finds values that were read but were never written, were rejected, or are corrupt. */
 export const unwrittenReads = checkerOf('unwritten-read', function* (index) {
   const senders = new Map<string, Send>()
   for (const send of index.sends) for (const value of send.values) senders.set(value, send)
@@ -105,29 +106,32 @@ export const unwrittenReads = checkerOf('unwritten-read', function* (index) {
   for (const { records, session } of polls) {
     for (const [offset, value] of records) {
       const sender = senders.get(value)
-      if (sender === undefined) yield `nobody wrote ${value}, read at ${offset} by ${session}`
+      if (sender === undefined)
+        yield `${session} read ${value} at ${offset}, but it was never written`
       else if (sender.outcome === 'refused') {
-        yield `${value} was refused, and read at ${offset} by ${session}`
+        yield `${session} read ${value} at ${offset}, but the write was rejected`
       }
     }
   }
 })
 
-/** A damaged byte is never served. */
+/** Corrupt data must never be served. */
 export function damagedReads(history: History): Violation[] {
   return entriesOf(history, 'damaged').map(({ client, error, atMs }) => {
-    return { checker: 'damaged-read', message: `${client} was sent damage at ${atMs} ms: ${error}` }
+    const message = `${client} received a corrupt batch at ${atMs} ms: ${error}`
+    return { checker: 'damaged-read', message }
   })
 }
 
-/** Acknowledged sends of one producer lie in the order in which they were made. */
+/** An idempotent producer's acknowledged batches must be stored in the order they were sent. */
 export const producerOrder = checkerOf('producer-order', function* (index) {
   const last = new Map<string, Send>()
   for (const send of index.sends) {
     if (send.outcome !== 'ok' || send.offset === undefined || !send.isIdempotent) continue
     const before = last.get(send.producer)
     if (before !== undefined && before.offset! >= send.offset) {
-      yield `${before.values[0]} was sent before ${send.values[0]}, and is at ${before.offset} behind ${send.offset}`
+      yield `${before.values[0]} was sent before ${send.values[0]}, but their offsets are ` +
+        `${before.offset} and ${send.offset}`
     }
     last.set(send.producer, send)
   }
@@ -144,7 +148,9 @@ export const realtimeInversions = checkerOf('realtime-inversion', function* (ind
       if (highest === undefined || byEnd[ended]!.offset! > highest.offset!) highest = byEnd[ended]
     }
     if (highest !== undefined && highest.offset! > send.offset!) {
-      yield `${highest.values[0]} was acknowledged at ${highest.offset} (${at(highest)}) before ${send.values[0]} was sent (${at(send)}), which got ${send.offset}`
+      yield `${highest.values[0]} was acknowledged at ${highest.offset} (${at(highest)}) before ` +
+        `${send.values[0]} was sent (${at(send)}), but the later record has the lower offset ` +
+        `${send.offset}`
     }
   }
 })

@@ -1,4 +1,4 @@
-/** Replicas hold the same batches below the watermark that all of them know. */
+/** Any two replicas must hold the same batches below the lower of their high watermarks. */
 import { entriesOf, type History, type Replica, type Violation } from './history.ts'
 
 export function divergedReplicas(history: History): Violation[] {
@@ -17,7 +17,9 @@ export function divergedReplicas(history: History): Violation[] {
       const end = Math.min(first!.highWatermark, other.highWatermark)
       const difference = firstDifference(within(first!, start, end), within(other, start, end))
       if (difference === undefined) continue
-      const message = `${name}: nodes ${first!.node} and ${other.node} differ below ${end}: ${difference}`
+      const message =
+        `${name}: nodes ${first!.node} and ${other.node} differ below offset ${end}: ` +
+        `${difference} (base offset/last offset/CRC)`
       violations.push({ checker: 'replica-divergence', message })
     }
   }
@@ -26,7 +28,7 @@ export function divergedReplicas(history: History): Violation[] {
 
 type Batch = Replica['batches'][number]
 
-/** Logs may begin at different offsets; from the later start on they are the same. */
+/** Returns the batches in an offset range. Replicas may have different log start offsets. */
 function within(replica: Replica, start: number, end: number): Batch[] {
   return replica.batches.filter(([, lastOffset]) => lastOffset >= start && lastOffset < end)
 }

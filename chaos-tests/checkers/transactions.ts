@@ -1,4 +1,4 @@
-/** Transactions: what was committed counts everywhere and once, what was not counts nowhere. */
+/** Checks that committed transactions are visible exactly once, and aborted ones never. */
 import {
   type CommittedRead,
   entriesOf,
@@ -26,44 +26,44 @@ function checkerOf(
   }
 }
 
-/** A reader of committed records was shown what was aborted, at any time. */
+/** Finds aborted records that a `read_committed` consumer received. */
 export const abortedReads = checkerOf('aborted-read', function* (reads, transactions) {
   const aborted = new Set(
     transactions.flatMap((one) => (one.outcome === 'aborted' ? one.value : [])),
   )
   for (const { found, endMs } of reads) {
     const seen = found.flat().find((value) => aborted.has(value))
-    if (seen !== undefined) yield `${seen} was aborted, and read by ${endMs} ms`
+    if (seen !== undefined) yield `${seen} was aborted, but a consumer read it at ${endMs} ms`
   }
 })
 
-/** In the end each topic has the same: all that was committed, once, in order. */
+/** In the final read, a transaction's value must appear once in every topic or in none. */
 export const tornTransactions = checkerOf('torn-transaction', function* (reads, transactions) {
   for (const { found, isFinal } of reads) {
     if (!isFinal) continue
     for (const { value, outcome } of transactions) {
       const counts = found.map((values) => values.filter((one) => one === value).length)
       const isWhole = counts.every((count) => count === counts[0])
-      if (!isWhole || counts[0]! > 1) yield `${value} is there ${counts.join(' and ')} times`
+      if (!isWhole || counts[0]! > 1) yield `${value} appears ${counts.join(' and ')} times`
       else if (outcome === 'committed' && counts[0] === 0)
-        yield `${value} was committed and is gone`
+        yield `${value} was committed but is missing`
     }
   }
 })
 
-/** Nothing is open any more, and readers of committed records do not get to the end. */
+/** Finds a last stable offset that stays behind although no transaction is open. */
 export const stuckStableOffsets = checkerOf('stuck-stable-offset', function* (reads) {
   for (const { isStuck, startMs, endMs } of reads) {
-    if (isStuck) yield `readers stood before the end from ${startMs} to ${endMs} ms`
+    if (isStuck) yield `the last stable offset was stuck from ${startMs} to ${endMs} ms`
   }
 })
 
-/** Another producer had its transactional id, and it was taken all the same. */
+/** Finds writes that succeeded after another producer took over the transactional ID. */
 export const zombies = checkerOf('zombie', function* (reads, transactions) {
   const values = new Set(reads.flatMap(({ found }) => found.flat()))
   for (const { value, outcome, isFenced } of transactions) {
     if (!isFenced) continue
     if (outcome === 'committed') yield `${value} was committed by a producer that was fenced`
-    else if (values.has(value)) yield `${value} of a producer that was fenced counts`
+    else if (values.has(value)) yield `${value} is visible although its producer was fenced`
   }
 })

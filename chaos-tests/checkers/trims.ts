@@ -1,11 +1,11 @@
 /**
- * DeleteRecords and retention: a log begins where somebody asked it to, or where records are old,
- * not later; and what was answered to be gone does not come back.
+ * Checks deletions. The log start offset may advance only as far as DeleteRecords or retention
+ * allows, and deleted records and topics must not reappear.
  */
 import { entriesOf, type History, type Trim, type Violation } from './history.ts'
 import { indexPartitions, isAcknowledgedByAll } from './log-index.ts'
 
-/** What was asked to be deleted of a partition up to a moment: nobody need find it any more. */
+/** Returns the highest offset up to which a deletion had been requested by `atMs`. */
 export function trimmedTo(trims: readonly Trim[], atMs: number): number {
   let offset = 0
   for (const trim of trims) {
@@ -25,7 +25,7 @@ export function trimsOf(history: History): Map<string, Trim[]> {
   return partitions
 }
 
-/** A position, or an answer, below what was deleted and said to be. */
+/** Finds reads of records whose deletion had already been acknowledged. */
 export function deletedRecords(history: History): Violation[] {
   const violations: Violation[] = []
   const trims = trimsOf(history)
@@ -38,14 +38,16 @@ export function deletedRecords(history: History): Violation[] {
         return trim.endMs! < startMs && first !== undefined && first[0] < trim.offset
       })
       if (gone === undefined) continue
-      const message = `${name}: ${session} read ${first![1]} at ${first![0]} after ${startMs} ms; all before ${gone.offset} was deleted at ${gone.endMs} ms`
+      const message =
+        `${name}: ${session} read ${first![1]} at ${first![0]} after ${startMs} ms, although ` +
+        `the records below ${gone.offset} were deleted at ${gone.endMs} ms`
       violations.push({ checker: 'deleted-read', message })
     }
   }
   return violations
 }
 
-/** Retention takes records of their age, and a segment when all of its records have it. */
+/** Retention may delete a segment only when all of its records have expired. */
 export function earlyDeletions(history: History): Violation[] {
   const violations: Violation[] = []
   const trims = trimsOf(history)
@@ -60,14 +62,16 @@ export function earlyDeletions(history: History): Violation[] {
         return isGone && isAcknowledgedByAll(send) && send.startMs > endMs! - retentionMs
       })
       if (young === undefined) continue
-      const message = `${name}: ${young.values[0]}, sent at ${young.startMs} ms, was deleted by ${endMs} ms; records are kept for ${retentionMs} ms`
+      const message =
+        `${name}: ${young.values[0]} was sent at ${young.startMs} ms and deleted by ${endMs} ` +
+        `ms, although retention is ${retentionMs} ms`
       violations.push({ checker: 'early-deletion', message })
     }
   }
   return violations
 }
 
-/** A topic has what was sent to it, and nothing of one that had its name before. */
+/** A recreated topic must hold its own acknowledged records and none of its predecessor's. */
 export function remadeTopics(history: History): Violation[] {
   const violations: Violation[] = []
   for (const remade of entriesOf(history, 'remade')) {
@@ -87,7 +91,7 @@ export function remadeTopics(history: History): Violation[] {
   return violations
 }
 
-/** The end of the story begins later than anybody asked. */
+/** Finds a final log start offset that is higher than any deletion justifies. */
 export function lostStarts(history: History): Violation[] {
   const violations: Violation[] = []
   const trims = trimsOf(history)
@@ -95,7 +99,9 @@ export function lostStarts(history: History): Violation[] {
     if (final === undefined || sends.length === 0) continue
     const allowed = trimmedTo(trims.get(name) ?? [], final.startMs)
     if (final.fromOffset <= allowed) continue
-    const message = `${name}: the log begins at ${final.fromOffset}, and nobody asked for more than ${allowed}`
+    const message =
+      `${name}: the log start offset is ${final.fromOffset}, but only records below ` +
+      `${allowed} were to be deleted`
     violations.push({ checker: 'lost-start', message })
   }
   return violations

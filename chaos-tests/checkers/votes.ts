@@ -1,10 +1,10 @@
 /**
- * What the disks say of terms and votes: a member that forgets its vote may give it twice, and a
- * leader that a majority can't remember is none.
+ * Checks that Raft terms and votes are durable. A voter that forgets its vote could vote twice in
+ * one term, and so elect two leaders.
  */
 import { entriesOf, type History, type Violation } from './history.ts'
 
-/** On one disk, by one voter: terms do not fall, and a vote that was given in a term stays. */
+/** A voter's durable term must never decrease, and its vote within a term must never change. */
 export function votesThatGoBack(history: History): Violation[] {
   const violations: Violation[] = []
   const last = new Map<string, { readonly term: number; readonly votedId: number }>()
@@ -14,8 +14,8 @@ export function votesThatGoBack(history: History): Violation[] {
     last.set(key, { term, votedId })
     if (before === undefined || term > before.term) continue
     if (term === before.term && (before.votedId === -1 || before.votedId === votedId)) continue
-    const is = `is in term ${term} and voted for ${votedId} at ${atMs} ms`
-    const was = `was in term ${before.term} and voted for ${before.votedId}`
+    const is = `has term ${term} and a vote for ${votedId} at ${atMs} ms`
+    const was = `it previously had term ${before.term} and a vote for ${before.votedId}`
     violations.push({
       checker: 'vote-goes-back',
       message: `the disk of node ${node} ${is}; ${was}`,
@@ -24,12 +24,12 @@ export function votesThatGoBack(history: History): Violation[] {
   return violations
 }
 
-/** Whoever leads was voted for on the disks of a majority, or their term has passed already. */
+/** A majority of the voters must have durably voted for a leader, or moved to a later term. */
 export function leadersWithoutVotes(history: History): Violation[] {
   return entriesOf(history, 'elected').flatMap(({ term, node, voters, backers, atMs }) => {
     if (backers.length > voters / 2) return []
-    const on = backers.length === 0 ? 'no disk' : `the disks of ${backers.join(', ')}`
-    const message = `node ${node} leads term ${term} at ${atMs} ms; its votes are on ${on} of ${voters}`
+    const on = `${backers.length} of ${voters} voters (nodes [${backers.join(', ')}])`
+    const message = `node ${node} leads term ${term} at ${atMs} ms, but its votes are durable on only ${on}`
     return [{ checker: 'vote-not-durable', message }]
   })
 }

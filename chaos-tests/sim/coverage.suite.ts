@@ -1,6 +1,6 @@
 /**
- * `npm run chaos:test`: a row of seeds comes to every branch that matters, each fault among them, and
- * keeps every promise on the way. What is reached by none of them is tested by nobody.
+ * Checks that a series of seeds exercises every fault and every listed code path without violating
+ * a guarantee. Run by `npm run chaos:test`.
  */
 import assert from 'node:assert/strict'
 import { missedIn, reachedIn } from './observers/sometimes.ts'

@@ -1,4 +1,7 @@
-/** `npm run chaos:test`: every plan of kept/, each of which once broke a promise: none is broken. */
+/**
+ * Regression tests: runs each plan in kept/, all of which once exposed a bug. Run by `npm run
+ * chaos:test`.
+ */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

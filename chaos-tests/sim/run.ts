@@ -1,12 +1,9 @@
 /*
- * The cluster in simulation, one seed after the other:
+ * The entry point of `npm run chaos`, which runs a simulated cluster under faults. See USAGE.
  *
- *   npm run chaos -- [--seeds N] [--from S] [--hours H] [--parallel N] [--seed S] [--plan FILE]
- *   npm run chaos -- --help
- *
- * One line for each failure: the seed, the commit, the broken promise. `--seed S` runs one seed
- * twice, compares the hashes, and makes the schedule of a failure smaller. A failure leaves a folder
- * with its plan, history and logs, and so does a single seed that keeps all promises.
+ * Each failure prints one line with the seed, the commit and the violated guarantee, and writes a
+ * directory with the plan, history and logs. `--seed S` runs one seed twice, compares the trace
+ * hashes, shrinks the plan if it fails, and writes the directory even if it passes.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -26,28 +23,54 @@ import { SimThread } from './runner/threads.ts'
 
 const HOUR_MS = 3_600_000
 const DEFAULT_SEEDS = 20
-/** How much work passes between two lines that say how far it is. */
+/** CPU time between two progress lines. */
 const LINE_CPU_MS = 30_000
 
-const USAGE = `usage: npm run chaos -- [OPTION]...
-  --seeds N      so many seeds, 20 when nothing is said; --from S: beginning with this one
-  --hours H      until so much virtual time has passed
-  --parallel N   N seeds at a time; --twice: each once more, which has to be the same run
-  --seed S       this seed alone, twice; a schedule that fails is made smaller
-  --plan FILE    a schedule that a run has left, likewise
-  --nodes N      of the cluster; --seconds S: under faults; --faults NAME,...: only these
-  --out DIR      where runs leave their folders, dist/chaos when nothing is said
-  --failures N   ends after so many, 20 when nothing is said; --ignore CHECKER,...: not these
-  --shrink N     runs that a smaller schedule may take, 200 when nothing is said
-  --pace NAME    only runs like this: ${PACE_NAMES.join(', ')}; mixed when nothing is said
-  --acts NAME,...  only runs that somebody operates, by these acts alone, or by 'all'
-  --coverage     fails when a branch or a fault was reached by no seed
-  --beside DIR   another build of Odradek on every second node
-  --verbose      a line for each seed, and the faults and code paths that no seed exercised
-Faults: ${FAULT_NAMES.join(' ')}
-Acts: ${ACT_NAMES.join(' ')}`
+const USAGE = `Usage: npm run chaos -- [OPTION]...
 
-/** What takes a number, and the least. */
+Run a simulated cluster under faults and check its guarantees. See docs/testing.md.
+
+What to run:
+  --seeds N             Run N seeds (default: ${DEFAULT_SEEDS})
+  --from S              Start with seed S (default: 1)
+  --hours H             Run seeds until H hours of virtual time have passed
+  --seed S              Run only seed S, twice, and shrink its plan if it fails
+  --plan FILE           Like --seed, but run a saved plan
+
+Shape of each run (chosen by the seed unless given):
+  --nodes N             Number of nodes in the cluster
+  --seconds S           Inject faults for S seconds of virtual time
+  --pace NAME           Load profile: ${PACE_NAMES.join(', ')}
+  --faults NAME,...     Inject only these faults
+  --acts NAME,...       Simulate an operator who performs only these actions, or 'all'
+
+Checks and output:
+  --twice               Run each seed twice and fail if the two runs differ
+  --coverage            Fail if a fault or code path was not exercised by any seed
+  --beside DIR          Run the Odradek build in DIR on every second node
+  --ignore CODE,...     Ignore violations with these checker codes
+  --failures N          Stop after N failed seeds (default: 20)
+  --shrink N            Spend at most N runs on shrinking a failing plan (default: 200)
+  --parallel N          Run N seeds concurrently (default: 1)
+  --out DIR             Write plans, logs and reports to DIR (default: dist/chaos)
+  --verbose             Print each seed, and the faults and code paths that were not exercised
+  --help                Print this help
+
+Faults:
+${wrapNames(FAULT_NAMES)}
+
+Operator actions:
+${wrapNames(ACT_NAMES)}`
+
+/** Formats names as indented lines that fit a terminal. */
+function wrapNames(names: readonly string[]): string {
+  return names
+    .join(' ')
+    .replaceAll(/(.{1,92})(?: |$)/g, '  $1\n')
+    .trimEnd()
+}
+
+/** The minimum value of each numeric flag. */
 const LEAST = {
   ...{ seeds: 1, seed: 0, from: 0, hours: 0, nodes: 1, seconds: 0 },
   ...{ parallel: 1, failures: 1, shrink: 0 },
@@ -55,7 +78,7 @@ const LEAST = {
 const TIMES: ReadonlySet<string> = new Set(['hours', 'seconds'])
 
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // The reader has gone (`| head`): there is nobody to tell.
+  // The pipe was closed, for example by `| head`.
   if (error.code === 'EPIPE') process.exit(0)
   throw error
 })
@@ -97,22 +120,24 @@ function parseFlags() {
       const text = values[name as keyof typeof LEAST]
       const isWhole = !TIMES.has(name)
       if (text === undefined || isNumber(text, least, isWhole)) continue
-      const what = isWhole ? `a whole number from ${least}` : 'a number'
-      throw new RangeError(`--${name} takes ${what}, not '${text}'`)
+      const what = isWhole ? `a whole number of at least ${least}` : 'a number'
+      throw new RangeError(`--${name} must be ${what}, not '${text}'`)
     }
     if (values.faults !== undefined) namesIn(values.faults, FAULT_NAMES)
     if (values.acts !== undefined) actNames(values.acts)
     if (values.pace !== undefined) paceNamed(values.pace)
     return values
   } catch (error) {
-    process.stderr.write(`${(error as Error).message}\n--help lists what there is.\n`)
+    process.stderr.write(
+      `${(error as Error).message}\nRun with --help to list the valid options.\n`,
+    )
     process.exit(2)
   }
 }
 
 const print = (line: string) => process.stdout.write(`${line}\n`)
 
-/** Of this process: what a run costs, also on a machine that others use. */
+/** Returns this process's CPU time, which does not depend on other load on the machine. */
 function cpuMs(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1000
@@ -124,7 +149,7 @@ type Play = (plan: Plan) => Promise<RunResult>
 
 const playHere: Play = (plan) => runWhole(plan, otherBuild)
 
-/** Without the violations that nobody wants to hear of now. */
+/** Runs a plan and drops the violations named by `--ignore`. */
 async function runPlan(plan: Plan, play = playHere): Promise<RunResult> {
   const result = await play(plan)
   const ignored = values.ignore.split(',')
@@ -147,7 +172,7 @@ function planOf(seed: number): Plan {
 function namesIn<Name extends string>(list: string, names: readonly Name[]): Name[] {
   return list.split(',').map((name) => {
     const found = names.find((known) => known === name)
-    if (found === undefined) throw new RangeError(`there is no '${name}'`)
+    if (found === undefined) throw new RangeError(`Unknown fault or operator action '${name}'`)
     return found
   })
 }
@@ -167,7 +192,7 @@ function commit(): string {
   }
 }
 
-/** Leaves a folder with all that is known of a run. Returns its name. */
+/** Writes a run's plan, history, logs and report to a directory, and returns its path. */
 function keep(result: RunResult): string {
   const { plan, violations, traceHash } = result
   const folder = join(values.out, `seed-${plan.seed}`)
@@ -193,15 +218,19 @@ function report(result: RunResult): void {
   const [first] = violations
   const summary = first?.message.split('\n')[0]?.slice(0, 200)
   print(
-    `FAIL seed ${plan.seed} commit ${commit()} ${first?.checker}: ${summary} [${violations.length}, ${folder}]`,
+    `FAIL seed ${plan.seed} commit ${commit()} ${first?.checker}: ${summary} [violations: ` +
+      `${violations.length}, details in ${folder}]`,
   )
 }
 
 function otherRun({ plan, traceHash }: RunResult, again: RunResult): string {
-  return `FAIL seed ${plan.seed}: the second run is another one: ${traceHash}, ${again.traceHash}`
+  return (
+    `FAIL seed ${plan.seed} is not deterministic: the trace hashes of two runs are ` +
+    `${traceHash} and ${again.traceHash}`
+  )
 }
 
-/** What a row of seeds has come to. */
+/** Accumulates the results of a series of seeds. */
 class Tally {
   readonly reached = new Set<string>()
   readonly failedSeeds = new Set<number>()
@@ -236,16 +265,16 @@ class Tally {
       `${this.seeds} seeds, ${this.failures} failures, ` +
       `${(this.virtualMs / HOUR_MS).toFixed(2)} virtual hours, ` +
       `${this.#acknowledged} records acknowledged, ${ratio} x real time on one core, ` +
-      `${cost} us an event`
+      `${cost} us per event`
     )
   }
 }
 
-/** `--parallel`: as many of `work` as that, each with a thread to play on. */
+/** Runs `--parallel` copies of `work` concurrently, each with its own simulation thread. */
 async function besideEachOther(work: (play: Play) => Promise<void>): Promise<void> {
   const lanes = Number(values.parallel)
   if (!(lanes > 1)) return work(playHere)
-  if (otherBuild !== undefined) throw new Error('--beside plays one run at a time')
+  if (otherBuild !== undefined) throw new Error('--beside and --parallel cannot be used together')
   const threads = Array.from({ length: lanes }, () => new SimThread())
   try {
     await Promise.all(threads.map((thread) => work((plan) => thread.run(plan))))
@@ -264,7 +293,10 @@ function verdictOf(seedCount: number, failedSeeds: readonly number[], missedCoun
     )
   }
   if (missedCount === 0) return `PASSED: no guarantee was violated in ${seeds}.`
-  return `FAILED: no guarantee was violated in ${seeds}, but ${missedCount} faults or code paths were not exercised.`
+  return (
+    `FAILED: no guarantee was violated in ${seeds}, but ${missedCount} faults or code paths ` +
+    'were not exercised.'
+  )
 }
 
 async function runSeeds(): Promise<number> {
@@ -340,14 +372,17 @@ async function makeSmaller({ plan, violations }: RunResult): Promise<void> {
       return found.some(({ checker }) => checker === wanted)
     },
     progress: (smaller, runs) => {
-      if (values.verbose) print(`after ${runs} runs: ${describePlan(smaller)}`)
+      if (values.verbose) print(`Shrunk after ${runs} runs to ${describePlan(smaller)}`)
     },
   })
   const file = join(values.out, `seed-${plan.seed}`, 'small.json')
   writeFileSync(file, `${JSON.stringify(small, null, 1)}\n`)
-  print(`smaller: ${describePlan(small)}, ${small.safetyMs} ms; run it with --plan ${file}`)
+  print(
+    `Shrunk the plan to ${describePlan(small)}, ${small.safetyMs} ms. Run it with --plan ` +
+      `${file}`,
+  )
   for (const { name, target, atMs, forMs } of small.faults) {
-    print(`  ${atMs} ms: ${name} of ${target} for ${forMs} ms`)
+    print(`  ${atMs} ms: ${name} (target: ${target}) for ${forMs} ms`)
   }
   for (const { atMs, ...act } of small.acts ?? []) print(`  ${atMs} ms: ${JSON.stringify(act)}`)
 }

@@ -1,4 +1,7 @@
-/** `npm run chaos:test`: every seed of seeds.txt, twice: all promises kept, the same hash. */
+/**
+ * Regression tests: runs each seed in seeds.txt twice, and requires no violations and equal trace
+ * hashes. Run by `npm run chaos:test`.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -42,7 +45,7 @@ describe('chaos-tests/sim/seeds.txt', function () {
       assert.equal(
         (await runPlan(plan)).traceHash,
         first.traceHash,
-        'the second run is another one',
+        'the two runs of this seed differ',
       )
     })
   }

@@ -1,4 +1,4 @@
-/** A few seeds, in a few seconds: the rest is `npm run chaos:test` and `npm run chaos`. */
+/** Quick smoke tests. `npm run chaos:test` and `npm run chaos` run many more seeds. */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { missedIn, reachedIn } from './observers/sometimes.ts'
@@ -9,7 +9,7 @@ import { runPlan } from './runner/sim-run.ts'
 const SHORT = { safetyMs: 4000, livenessMs: 1000 }
 
 describe('chaos-tests/sim', () => {
-  it('gives the same run twice for one seed, and another for another', async () => {
+  it('produces identical runs for one seed, and different runs for different seeds', async () => {
     const plan = planOfSeed(6, { ...SHORT, safetyMs: 6000, nodes: 1 })
     const first = await runPlan(plan)
     const second = await runPlan(plan)
@@ -19,14 +19,14 @@ describe('chaos-tests/sim', () => {
     assert.ok(first.acknowledged > 50, `${first.acknowledged} records acknowledged`)
   })
 
-  it('knows what a run has not come to', async () => {
+  it('reports the faults and code paths that a run did not exercise', async () => {
     const run = await runPlan(planOfSeed(5, { ...SHORT, nodes: 1, faults: ['kill-all'] }))
     const missed = missedIn(reachedIn(run))
     assert.ok(!missed.includes('kill-all') && !missed.includes('a controller fails over'))
     assert.ok(missed.includes('power-loss') && missed.includes('a broker is fenced'))
   })
 
-  it('finds that records were acknowledged before they were on disks', async () => {
+  it('detects records that are acknowledged before they are durable', async () => {
     const plan = planOfSeed(7, { ...SHORT, nodes: 1, faults: ['power-loss-all'] })
     const topics = plan.topics.map((topic) => {
       return { ...topic, configs: { ...topic.configs, flush: 'none' } }
@@ -56,7 +56,7 @@ describe('chaos-tests/sim', () => {
     [23, 3],
   ] as const) {
     const plan = planOfSeed(seed, { ...SHORT, nodes })
-    it(`keeps every promise: seed ${seed}, ${describePlan(plan)}`, async () => {
+    it(`violates no guarantee: seed ${seed}, ${describePlan(plan)}`, async () => {
       assert.equal(complaintOf(await runPlan(plan)), undefined)
     })
   }

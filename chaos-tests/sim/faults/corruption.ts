@@ -1,6 +1,6 @@
 /**
- * Bytes that change behind everybody's back, on the device and in the cache: bits that turn, writes
- * that land elsewhere, writes that never landed. Each is found by a checksum, or it is served.
+ * Silent corruption of both the device and the page cache: flipped bits, misdirected writes and
+ * lost writes. Only a checksum keeps such data from being served.
  */
 import { isShortage } from '../../../base/errors.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
@@ -10,7 +10,7 @@ import { DATA_DIRECTORY } from '../runner/cluster.ts'
 
 const SECTOR_BYTES = 512
 
-/** A few bits of a few files, wherever they are. */
+/** Flips up to three bits in random files. */
 export function flipBits(disk: SimDisk, random: SimRandom): void {
   const paths = filled(disk)
   if (paths.length === 0) return
@@ -20,7 +20,7 @@ export function flipBits(disk: SimDisk, random: SimRandom): void {
   }
 }
 
-/** A sector of one file lies over a sector of another, or over another one of the same. */
+/** Copies a random sector over another, in the same file or a different one. */
 export function misdirect(disk: SimDisk, random: SimRandom): void {
   const paths = filled(disk)
   if (paths.length === 0) return
@@ -30,7 +30,7 @@ export function misdirect(disk: SimDisk, random: SimRandom): void {
   disk.corrupt(target.path, target.position, source.bytes.subarray(0, length))
 }
 
-/** A sector reads as it did before anything was written there. */
+/** Zeroes a random sector, as if its write had been lost. */
 export function makeStale(disk: SimDisk, random: SimRandom): void {
   const paths = filled(disk)
   if (paths.length === 0) return
@@ -39,8 +39,8 @@ export function makeStale(disk: SimDisk, random: SimRandom): void {
 }
 
 /**
- * A flipped bit in a store of key-value pairs: values that fail their checksum, or keys that vanish
- * without a word. All that is in it can be made again, so no other copy is needed.
+ * Corrupts a key-value store: either values fail their checksum or keys silently disappear. The
+ * store can be rebuilt from the log, so no other replica is needed.
  */
 export function harmStore(
   stores: SimKvStores,
@@ -75,7 +75,7 @@ function filled(disk: SimDisk): string[] {
 function sectorOf(disk: SimDisk, random: SimRandom, path: string) {
   const sectors = Math.ceil(disk.sizeOf(path) / SECTOR_BYTES)
   const position = random.below(sectors) * SECTOR_BYTES
-  // Whoever looks at the platters is not troubled by what troubles the node.
+  // This read bypasses the errors that are injected for the node.
   const { fault } = disk
   disk.fault = () => undefined
   const bytes = disk.readFile(path).subarray(position, position + SECTOR_BYTES)

@@ -1,6 +1,7 @@
 /**
- * The disks of most voters are gone at once. Somebody goes on with the newest metadata that are left, as
- * docs/operating.md says: with the commands' own parts, on nodes that are all down.
+ * Simulates the loss of a majority of the voters' disks. With all nodes down, the operator recovers
+ * from the newest surviving metadata as docs/operating.md describes, using the same functions as
+ * the CLI.
  */
 import { LogProbe } from '../../../log/probe.ts'
 import { readMetaProperties } from '../../../metadata/identity/meta-properties.ts'
@@ -14,19 +15,19 @@ import { type Entry, entriesOf, type History } from '../../checkers/history.ts'
 import type { SimNode } from '../runner/cluster.ts'
 import type { Topic } from '../runner/plan.ts'
 
-/** In the history, when it is done. */
+/** The name of the history entry that marks a completed recovery. */
 export const RECOVERED = 'recovered'
 export const FORCED = 'force-leader'
-/** What was asked for is done by then, or never. */
+/** An election request takes effect within this time, or never. */
 const REQUEST_MS = 2000
-/** Of so many voters the command knows by itself who is lost. */
+/** With up to this many voters, the recovery command works out which ones are lost. */
 const KNOWN_VOTERS_MAX = 3
 
 interface Found extends Stored {
   readonly node: SimNode
 }
 
-/** `lost`: nodes whose disks are gone. Returns the node whose metadata count from now on. */
+/** Recovers the quorum from the surviving nodes, and returns the one whose metadata is used. */
 export async function recoverQuorum(
   left: readonly SimNode[],
   lost: readonly SimNode[],
@@ -45,7 +46,7 @@ export async function recoverQuorum(
   return node
 }
 
-/** In a process of its own. */
+/** Runs a recovery step in a separate process on the node's machine. */
 async function onNode<T>(
   { id: nodeId, host, directories, metadataDirectory: wanted }: SimNode,
   run: (options: Parameters<typeof readStored>[0]) => Promise<T>,
@@ -59,7 +60,7 @@ async function onNode<T>(
   return result
 }
 
-/** Where topics, or who coordinates what, matter more than records. */
+/** History entries that a metadata rollback can invalidate. */
 const OF_METADATA: ReadonlySet<string> = new Set([
   'admin',
   'remade',
@@ -68,13 +69,13 @@ const OF_METADATA: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Without what somebody has given up in so many words: what was decided lately, when most voters were
- * lost; what was written to a topic before a replica was told to lead that may lack it.
+ * Removes the entries whose guarantees the operator has explicitly given up: metadata and
+ * transaction results after a quorum recovery, and writes made before an unclean leader election.
  */
 export function withoutLost(history: History, topics: readonly Topic[]): History {
   const faults = entriesOf(history, 'fault')
   const isRecovered = faults.some(({ name }) => name === RECOVERED)
-  // Also when nobody heard of the answer; then it may have been done a little later.
+  // Include elections that got no response, since they may have taken effect shortly afterwards.
   const forcedMs = faults.findLast(({ name }) => name.startsWith(FORCED))?.atMs
   const lostMs = (forcedMs ?? Number.NEGATIVE_INFINITY) + REQUEST_MS
   const expendable = topics.filter(({ mayLose }) => mayLose === true).map(({ name }) => name)

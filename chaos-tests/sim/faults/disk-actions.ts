@@ -1,6 +1,6 @@
 /**
- * What an operator does to the disks of a node that is down: each act is done when `Cover` admits the
- * copies that it destroys, and else left out.
+ * Implements the operator's actions on the disks of a stopped node. An action is skipped unless
+ * `Cover` confirms that the data it destroys survives elsewhere.
  */
 import type { SimCopy } from '../../../base/sim/world.ts'
 import { RECOVERY_POINTS } from '../../../log/store/checkpoints.ts'
@@ -16,37 +16,37 @@ import type { Cover, Harm } from './surviving-copies.ts'
 const DISKS_MAX = 3
 const CHECKPOINT = /\/(leader-epoch-checkpoint|[a-z-]+-offset-checkpoint)(\.sum)?$/
 
-/** The marks of a run count on so often, while records are written, and it takes a moment. */
+/** Disk generations advance only periodically, so a more recent backup may go undetected. */
 const YOUNG_COPY_MS = 6000
-/** What a node has of the metadata, and of its votes. */
+/** The files that hold a node's metadata log and its Raft votes. */
 const METADATA = [`${METADATA_TOPIC}-0`, QUORUM_STATE, VOTER_ID]
-/** Others have objected by then, or it has caught up. */
+/** Time by which other replicas have objected to a stale replica, or it has caught up. */
 const SETTLED_MS = 15_000
 
-/** What somebody has made a copy of. */
+/** A backup that the operator has taken. */
 export interface SavedFiles {
   readonly atMs: number
   readonly byPath: ReadonlyMap<string, SimCopy>
 }
 
-/** How an act goes on, with the node down once more. Returns what was done. */
+/** The second half of an action, run with the node stopped again. Returns a description. */
 export type Return = () => string
 
 export interface Done {
   readonly what: string
-  /** For `runsMs` the node runs without it. */
+  /** Undoes the action after the node has run for `runsMs`. */
   readonly comesBack?: Return
-  /** It can't start before that: the end of all faults does not leave it so. */
+  /** True if the node cannot start until `comesBack` has run, so healing must run it. */
   readonly isNeeded?: boolean
 }
 
-const NOTHING: Done = { what: 'nothing is there' }
-const SPARED_COPY: Done = { what: 'the only whole copy: left alone' }
+const NOTHING: Done = { what: 'skipped: nothing to act on' }
+const SPARED_COPY: Done = { what: 'skipped: this is the only intact copy' }
 
 export class DiskWork {
   readonly #cover: Cover
   readonly #nowMs: () => number
-  /** Nodes that got an older state of their metadata, and have not started since. */
+  /** Nodes whose metadata was restored from a backup and that have not started since. */
   readonly #setBack = new Set<SimNode>()
   #diskCount = 0
 
@@ -55,7 +55,7 @@ export class DiskWork {
     this.#nowMs = nowMs
   }
 
-  /** What `restore` puts back later. */
+  /** Takes the backup that a `restore` action puts back later. */
   save(node: SimNode, act: Restore): SavedFiles {
     const folder = folderOf(node, act)
     const paths = {
@@ -87,11 +87,12 @@ export class DiskWork {
   }
 
   /**
-   * The manual's rule for a voter whose metadata are older than what it had: it starts while the
-   * others run, or without metadata. No voter can find that out by itself. It has acknowledged entries
-   * that it lacks now, and with one more voter that was away elects a leader without them; the
-   * only one who knows better may be down. To wait for so many others that one of them must know
-   * would hold up every restart while a node is away.
+   * Applies the manual's rule for restoring a voter: it must either start while all other voters
+   * are running, or start without metadata.
+   *
+   * A restored voter cannot detect that it has lost entries it once acknowledged. Together with a
+   * lagging voter, it could elect a leader that lacks them while the only up-to-date voter is down.
+   * Waiting for enough voters to rule that out would block every restart while a node is offline.
    */
   beforeStart(node: SimNode): void {
     if (!this.#setBack.delete(node) || this.#cover.areOthersWhole(node.id)) return
@@ -102,7 +103,7 @@ export class DiskWork {
   }
 
   #addDisk(node: SimNode, isInFront: boolean): string {
-    if (node.disks.length >= DISKS_MAX) return 'it has enough'
+    if (node.disks.length >= DISKS_MAX) return 'skipped: the node has enough disks'
     const disk = `/more${++this.#diskCount}`
     node.disks = isInFront ? [disk, ...node.disks] : [...node.disks, disk]
     return disk
@@ -113,7 +114,7 @@ export class DiskWork {
     const disk = diskOf(node, act)
     const rest = node.disks.filter((one) => one !== disk)
     if (isRepaired && (rest.length === 0 || disk === node.metadataDisk)) {
-      return { what: 'it has no other' }
+      return { what: 'skipped: the node has no other disk' }
     }
     if (!this.#harm(node, [disk])) return SPARED_COPY
     const copy = node.host.copy(disk)
@@ -121,9 +122,9 @@ export class DiskWork {
     if (isRepaired) node.disks = rest
     if (act.name === 'swap-disk') return { what: `${disk} is empty` }
     return {
-      what: `${disk} is away`,
+      what: `${disk} is missing`,
       comesBack: () => {
-        // What the node has written in its place is hidden from then on.
+        // Mounting the disk again hides whatever the node has written to the mount point.
         if (!isRepaired && !this.#harm(node, [disk])) return SPARED_COPY.what
         node.host.replace(disk, copy)
         node.diskLife++
@@ -135,7 +136,7 @@ export class DiskWork {
 
   #restore(node: SimNode, act: Restore, saved: SavedFiles | undefined): Done {
     if (saved === undefined) return NOTHING
-    // The folder of a partition goes where there is one now.
+    // Restore a partition's directory to wherever the partition is now.
     const folder = act.what === 'partition' ? folderOf(node, act) : undefined
     const targets = new Map([...saved.byPath].map(([path, copy]) => [folder ?? path, copy]))
     if (targets.size === 0) return NOTHING
@@ -145,7 +146,8 @@ export class DiskWork {
     const isOf = (path: string) => disk.exists(`${path}/${QUORUM_STATE}`)
     if ([...targets.keys()].some(isOf)) this.#setBack.add(node)
     if (this.#nowMs() - saved.atMs < YOUNG_COPY_MS) this.#isOlder(node, act)
-    return { what: `${[...targets.keys()].join(', ')} as it was at ${act.ofMs} ms` }
+    const paths = [...targets.keys()].join(', ')
+    return { what: `restored ${paths} from a backup taken at ${act.ofMs} ms` }
   }
 
   #lose(node: SimNode, act: Lose): Done {
@@ -164,7 +166,7 @@ export class DiskWork {
     if (path === undefined) return NOTHING
     const harm = { node, has: isOf(act), isMetadataHarmed: false, isHidden: act.what === 'segment' }
     if (act.what !== 'checkpoint' && !this.#cover.admit(harm)) return SPARED_COPY
-    // Checkpoints are some seconds old: what is cut off behind them, or not in them, they don't know.
+    // Checkpoints lag by a few seconds, so they cannot reveal the loss of more recent data.
     if (act.isShorter || !hasRecoveryPoint(node, directory, act)) this.#isOlder(node, act)
     return { what: remove(node, path, act) }
   }
@@ -173,7 +175,7 @@ export class DiskWork {
     node.isOlderUntilMs = this.#nowMs() + forMs + SETTLED_MS
   }
 
-  /** The node says what is missing, and somebody puts it there. */
+  /** Removes `meta.properties`. The node reports it as missing, and the operator puts it back. */
   #loseIdentity(node: SimNode, act: Lose): Done {
     const path = `${diskOf(node, { disk: Math.floor(act.draw * DISKS_MAX) })}/${META_PROPERTIES}`
     if (!node.host.disk.exists(path)) return NOTHING
@@ -185,7 +187,7 @@ export class DiskWork {
     return { what: remove(node, path, act), comesBack, isNeeded: true }
   }
 
-  /** All that lies at these paths goes, or becomes older. */
+  /** Asks `Cover` whether everything under these paths may be lost or rolled back. */
   #harm(node: SimNode, paths: readonly string[]): boolean {
     const { disk } = node.host
     const isMetadataHarmed = paths.some((path) => disk.exists(`${path}/quorum-state`))
@@ -207,7 +209,7 @@ function diskOf({ directories }: SimNode, { disk }: { readonly disk: number }): 
   return directories[disk % directories.length]!
 }
 
-/** Where the log of a partition lies on a node. */
+/** Returns the directory of a partition's log on a node. */
 function folderOf({ host, disks }: SimNode, { topic, partition }: Place): string | undefined {
   const folders = disks.map((disk) => `${disk}/${topic}-${partition}`)
   return folders.find((folder) => host.disk.exists(folder))
@@ -227,11 +229,11 @@ function hasRecoveryPoint(
 function remove({ host }: SimNode, path: string, { isShorter, draw }: Lose): string {
   if (!isShorter) {
     host.replace(path, undefined)
-    return `${path} is gone`
+    return `deleted ${path}`
   }
   const size = host.disk.sizeOf(path)
-  // Another number than the one that chose the file.
+  // Derive a second random number, since `draw` has already chosen the file.
   const left = Math.floor(size * ((draw * 1000) % 1))
   host.disk.shorten(path, left)
-  return `${path} has ${left} of ${size} bytes`
+  return `truncated ${path} from ${size} to ${left} bytes`
 }

@@ -1,6 +1,6 @@
 /**
- * What can be done to a cluster, by name. Each fault acts on a target, lasts for a while and is
- * undone; whatever is left of it, `healAll` ends.
+ * Implements the faults. Each fault acts on a target and is undone after its duration. `healAll`
+ * undoes any that are still active.
  */
 import { assert } from '../../../base/assert.ts'
 import type { StorageCode } from '../../../base/errors.ts'
@@ -12,16 +12,16 @@ import { askAndNeverRead } from '../workloads/stalled-clients.ts'
 import { flipBits, harmStore, makeStale, misdirect } from './corruption.ts'
 import { type KeptFrames, replay } from './replays.ts'
 
-/** The clients, as far as faults reach them. */
+/** The interface through which faults act on clients. */
 export interface ClientMachines {
   readonly names: readonly string[]
-  /** Those of them that are in a group, where others take over from who is silent. */
+  /** The clients that are consumer group members. */
   readonly members: readonly string[]
-  /** What they sent. */
+  /** Recent Produce requests, for the `late-replay` fault. */
   readonly kept: KeptFrames
-  /** Ends the client's process and starts it anew. */
+  /** Kills the client's process and restarts it. */
   crash(name: string): void
-  /** Its machine falls silent without a word, and comes back after a while. */
+  /** Powers off the client's machine without closing its connections, and restarts it later. */
   vanish(name: string): void
 }
 
@@ -31,28 +31,28 @@ export interface FaultDeps {
   readonly random: SimRandom
 }
 
-/** How a fault is undone. */
+/** Undoes a fault. */
 type Undo = () => void
 
 type DiskFaultRule = (operation: DiskOperation, path: string) => StorageCode | undefined
 
 const FREE_BYTES_WHEN_FULL = 2000
 const NEEDS_DESCRIPTOR: ReadonlySet<DiskOperation> = new Set(['open', 'list', 'syncDirectory'])
-/** Behind the name of a node that was not hit, since it has the only copy of something. */
+/** Appended to a fault's target if the fault was skipped to protect the only copy of data. */
 export const SPARED = '(spared)'
-/** From SIGTERM to SIGKILL. */
+/** Time from SIGTERM to SIGKILL. */
 const GRACE_MS = 5000
 const ROLL_LOOK_US = 500_000
-/** Of a slow node: how long it runs and stands still by turns. */
+/** A slow node alternates between running and being suspended for these times. */
 const RUNS_US = 10_000
 const STANDS_US = 60_000
-/** What is on its way stays there when the faults end: not for long. */
+/** Kept short, because healing does not speed up messages that are already in flight. */
 const CLOG_MAX_MS = 2000
-/** Whoever sends again what he overheard. */
+/** The machine that replays captured requests. */
 const REPLAYER = 'replayer'
 const DEAF = 'deaf'
 
-/** What ends processes. */
+/** Matches the faults that end processes. */
 const ENDING = /^(kill|power-loss|restart|rolling-restart|upgrade|wipe)/
 
 export class Faults {
@@ -60,9 +60,9 @@ export class Faults {
   readonly #clients: ClientMachines
   readonly #random: SimRandom
   readonly #active = new Set<Undo>()
-  /** Nodes whose disk refused something: an operator starts them again. */
+  /** Nodes that had disk errors or corruption. The operator restarts them when the faults end. */
   readonly #suspects = new Set<SimNode>()
-  /** Nodes with flipped bits. */
+  /** Nodes with corrupt files. */
   readonly #damaged = new Set<SimNode>()
 
   constructor(deps: FaultDeps) {
@@ -71,14 +71,14 @@ export class Faults {
     this.#random = deps.random
   }
 
-  /** Begins a fault now; it ends by itself. Returns whom it hit, for the history. */
+  /** Starts a fault and schedules its end. Returns the target's name for the history. */
   begin(step: FaultStep): string {
     const node = this.#resolve(step.target)
-    // The fault atlas: what is destroyed is intact elsewhere, so that recovery is a duty.
+    // Destroy only data that is intact elsewhere, so that recovery is always possible.
     if (DESTROYING.has(step.name) && !this.#cluster.isCovered(node)) return `${node.name} ${SPARED}`
-    // Or whoever recovers the metadata there would have to begin again.
+    // Killing a node now would interrupt the operator's metadata recovery.
     const isWorkedOn = this.#cluster.nodes.some(({ isInRepair }) => isInRepair)
-    if (isWorkedOn && ENDING.test(step.name)) return 'nobody: somebody works on a node'
+    if (isWorkedOn && ENDING.test(step.name)) return 'no node (skipped during a repair)'
     const undo = this.#apply(step, node)
     if (undo === undefined) return node.name
     this.#active.add(undo)
@@ -86,12 +86,12 @@ export class Faults {
     return node.name
   }
 
-  /** For what only the end of all ends. */
+  /** Registers an undo function that only `healAll` runs. */
   untilHealed(undo: Undo): void {
     this.#active.add(undo)
   }
 
-  /** Ends all faults, and starts all nodes; those whose disk failed anew. */
+  /** Ends all faults, starts all nodes, and restarts those that had disk errors. */
   healAll(): void {
     for (const undo of [...this.#active]) this.#undo(undo)
     this.#cluster.sim.links.healAll()
@@ -102,8 +102,8 @@ export class Faults {
   }
 
   /**
-   * What an operator does with a node that does not come up on a damaged disk while the others are
-   * whole: an empty disk in its place. Returns whom.
+   * Gives an empty disk to each node that cannot start because of corruption, as an operator would.
+   * Returns the names of those nodes.
    */
   replaceDamaged(): string[] {
     const replaced: string[] = []
@@ -147,7 +147,7 @@ interface Act {
   readonly random: SimRandom
   readonly suspects: Set<SimNode>
   readonly damaged: Set<SimNode>
-  /** For what does not end after the step's time. */
+  /** Registers an undo function for effects that outlast the step's duration. */
   untilHealed(undo: Undo): void
   readonly node: SimNode
   readonly step: FaultStep
@@ -234,7 +234,7 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
   'no-descriptors': (act) =>
     sometimes(act, (operation) => (NEEDS_DESCRIPTOR.has(operation) ? 'EMFILE' : undefined)),
   'low-memory': ({ cluster, node, step }) => {
-    // As a limit of the system does it: the process is killed, and comes back to less.
+    // As with an out-of-memory kill, the process dies and restarts with less memory.
     const bytes = Math.ceil(20_000 + step.draw * 500_000)
     node.settings = { 'queued.max.request.bytes': `${bytes}` }
     startAnew(cluster, node)
@@ -282,14 +282,14 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
     return cut(cluster, left, right, 'both')
   },
   bridge: ({ cluster, node, random }) => {
-    // Two halves that don't see each other; one node sees all.
+    // Partition the other nodes into two halves, both of which still reach this node.
     const rest = others(cluster, node)
     const left = rest.filter((_, index) => index % 2 === (random.chance(0.5) ? 0 : 1))
     const right = rest.filter((name) => !left.includes(name))
     return cut(cluster, left, right, 'both')
   },
   clog: ({ cluster, node, step }) => {
-    // What is sent to it arrives, all at once, when the link is free again.
+    // Hold back all traffic to the node, and deliver it in a burst when the link clears.
     const freeUs = cluster.sim.scheduler.nowUs + Math.min(step.forMs, CLOG_MAX_MS) * 1000
     return withLatency(cluster, (usual, _, to) => {
       const leftUs = to === node.name ? freeUs - cluster.sim.scheduler.nowUs : 0
@@ -330,7 +330,7 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
     return () => cluster.restoreDisk(node)
   },
   'short-write': (act) => {
-    // A part of it is written; there is room again for the next one.
+    // Part of the write succeeds, and the next write may find free space again.
     return sometimes(act, (operation) => (operation === 'write' ? 'ENOSPC' : undefined))
   },
   'write-error': (act) => failing(act, (operation) => (operation === 'write' ? 'EIO' : undefined)),
@@ -422,7 +422,7 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
   },
 }
 
-/** Whatever is done to the disk: the node is to prove that it is whole, and may get another. */
+/** Corrupts a disk, and marks its node for a restart and, if necessary, a disk replacement. */
 function damage(
   { node, suspects, damaged }: Pick<Act, 'node' | 'suspects' | 'damaged'>,
   act: () => void,
@@ -448,7 +448,7 @@ function others(cluster: SimCluster, node: SimNode): string[] {
 
 function otherOf(cluster: SimCluster, node: SimNode, step: FaultStep): string {
   const names = others(cluster, node)
-  assert(names.length > 0, 'a fault between nodes needs two')
+  assert(names.length > 0, 'a network fault needs at least two nodes')
   return names[Math.floor(step.draw * names.length)]!
 }
 
@@ -481,13 +481,13 @@ function withLatency(
   }
 }
 
-/** The same, and an operator looks after the disk when it is over. */
+/** Like `sometimes`, but the operator restarts the node when the faults end. */
 function failing(act: Act, rule: DiskFaultRule): Undo {
   act.suspects.add(act.node)
   return sometimes(act, rule)
 }
 
-/** Some of the operations on some of the files fail. */
+/** Makes a random fraction of a node's disk operations fail according to `rule`. */
 function sometimes({ cluster, node, random, step }: Act, rule: DiskFaultRule): Undo {
   const { disk } = node.host
   const chance = step.draw < 0.3 ? 1 : step.draw * 0.2

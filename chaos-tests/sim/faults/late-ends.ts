@@ -1,7 +1,7 @@
 /**
- * The network of a client, on which the end of a transaction is late now and then: it leaves when its
- * client has given it up, has sent it again on another connection, and writes for the next transaction
- * (KAFKA-17754). The connection lives until then.
+ * A client network that occasionally delays an EndTxn request. The request is delivered after the
+ * client has timed out, retried on another connection and started producing for its next
+ * transaction (KAFKA-17754). The old connection stays open until then.
  */
 import type { Clock } from '../../../base/clock.ts'
 import type { Connection, Network } from '../../../base/network.ts'
@@ -12,13 +12,13 @@ const PRODUCE = 0
 const END_TXN = 26
 const API_KEY_AT = 4
 const LATE_CHANCE = 0.2
-/** Then nothing waits for the next transaction any more, nor for an answer. */
+/** How long an abandoned connection is kept open. */
 const KEPT_MS = 10_000
 
 export class LateEnds extends WrappedNetwork {
   readonly clock: Clock
   readonly random: SimRandom
-  /** Given up by their client. */
+  /** Connections that the client has abandoned with a request still held back. */
   readonly late = new Set<LateConnection>()
 
   constructor(deps: { network: Network; clock: Clock }, random: SimRandom) {
@@ -34,7 +34,7 @@ export class LateEnds extends WrappedNetwork {
 
 class LateConnection extends WrappedConnection {
   readonly #ends: LateEnds
-  /** What has not left yet, from the late end on. */
+  /** The delayed EndTxn request and everything written after it. */
   #held: Uint8Array[] = []
 
   constructor(connection: Connection, ends: LateEnds) {
@@ -42,7 +42,7 @@ class LateConnection extends WrappedConnection {
     this.#ends = ends
   }
 
-  /** Clients write whole frames. */
+  /** Relies on clients writing whole frames. */
   override write(buffers: readonly Uint8Array[]): void {
     const { random, late } = this.#ends
     const apiKey = Buffer.from(buffers[0]!).readInt16BE(API_KEY_AT)

@@ -1,7 +1,7 @@
 /**
- * The rpc of a node to which markers of transactions come late now and then: the coordinator hears that
- * the connection broke, and asks again on the next one, while what it sent still waits here to be read.
- * By then the producer may have its next transaction open.
+ * Wraps a node's RPC server to delay some transaction markers. The coordinator sees a broken
+ * connection and retries, while the original request is handled later. By then, the producer may
+ * have opened its next transaction.
  */
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { type Rpc, RpcError, type RpcServer, type RpcService } from '../../../base/rpc.ts'
@@ -52,7 +52,7 @@ export class LateMarkers implements Rpc {
   }
 }
 
-/** Only calls with markers are numbered. */
+/** Only calls that carry markers have a sequence number. */
 function hasMarkers(method: string, request: Buffer): boolean {
   return method === CLUSTER_TRANSACT && transactRequest.decode(request).sequence > 0
 }

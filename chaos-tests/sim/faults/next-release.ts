@@ -1,6 +1,6 @@
 /**
- * A node of the release after this one, as the others hear it: it speaks a version of the protocol
- * more, knows a level of metadata more, and its messages have fields that nobody here knows yet.
+ * Makes a node look like the next release to its peers: it advertises one more protocol version and
+ * metadata version, and its messages carry an unknown field.
  */
 import type { Rpc, RpcPeer, RpcServer, RpcService, RpcStream } from '../../../base/rpc.ts'
 import { firstFrame } from '../../../proto/codecs.ts'
@@ -59,7 +59,7 @@ class NextStream implements RpcStream {
       this.#isGreeted = true
       return this.#stream.send(extended(newer(message)))
     }
-    // Records go in a frame of their own, which has a version byte and no room for more.
+    // Replicated records use a custom frame format, which cannot carry unknown fields.
     return this.#stream.send(this.#method === REPLICATION_FETCH ? message : extended(message))
   }
 
@@ -72,7 +72,7 @@ class NextStream implements RpcStream {
   }
 }
 
-/** The first message on each stream, in both directions. */
+/** Raises the versions in the hello message that opens each stream in both directions. */
 function newer(message: Uint8Array): Buffer {
   const { hello } = firstFrame.decode(Buffer.from(message))
   return firstFrame.encode({

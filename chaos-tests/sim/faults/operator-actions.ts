@@ -1,6 +1,6 @@
 /**
- * What somebody does who operates the cluster, as a part of the plan: each act with all that it
- * needs, so that a plan can be read, cut smaller and written by hand.
+ * Defines and generates the operator actions of a plan. Each action carries all of its parameters,
+ * so that plans can be read, shrunk and written by hand.
  */
 import type { SimRandom } from '../../../base/sim/random.ts'
 import type { Topic } from '../runner/plan.ts'
@@ -10,13 +10,13 @@ export interface Place {
   readonly partition: number
 }
 
-/** Other replicas, more, or fewer; the first of them is to lead. */
+/** Reassigns a partition. The first replica is the preferred leader. */
 interface Move extends Place {
   readonly name: 'move'
   readonly replicas: readonly number[]
 }
 
-/** Back to the replicas before the move that is under way. */
+/** Cancels the reassignment that is in progress. */
 interface Cancel extends Place {
   readonly name: 'cancel'
 }
@@ -25,19 +25,19 @@ interface Prefer extends Place {
   readonly name: 'prefer'
 }
 
-/** Any replica that is there is to lead, when no other can: of topics that may lose records. */
+/** Runs an unclean leader election. Used only on topics that may lose records. */
 interface ForceLeader extends Place {
   readonly name: 'force-leader'
 }
 
-/** So many partitions, when there are fewer. */
+/** Increases a topic's partition count to `count`. */
 export interface Grow {
   readonly name: 'grow'
   readonly topic: string
   readonly count: number
 }
 
-/** Its vote on metadata is taken. */
+/** Removes a node from the voters of the metadata quorum. */
 interface RemoveVoter {
   readonly name: 'remove-voter'
   readonly node: number
@@ -48,7 +48,7 @@ interface AddVoter {
   readonly node: number
 }
 
-/** Nodes are down together for a while: killed, or asked to stop. */
+/** Takes nodes down together for a while, by killing them or stopping them gracefully. */
 export interface Outage {
   readonly nodes: readonly number[]
   readonly forMs: number
@@ -59,27 +59,27 @@ interface Away extends Outage {
   readonly name: 'away'
 }
 
-/** The cluster forgets the first node while it is down; it comes back with all that it had. */
+/** Unregisters the first node while it is down. The node then returns with its data intact. */
 interface Unregister extends Outage {
   readonly name: 'unregister'
 }
 
-/** All nodes are down, and the disks of these are gone: most voters, or it is not done. */
+/** Kills all nodes and erases the disks of `nodes`. Skipped unless that breaks the quorum. */
 export interface LoseQuorum extends Outage {
   readonly name: 'lose-quorum'
 }
 
-/** All of them get one more directory. */
+/** Adds a directory to each of the nodes. */
 interface AddDisk extends Outage {
   readonly name: 'add-disk' | 'add-metadata-disk'
   readonly isInFront: boolean
 }
 
-/** Of the first node: one of its directories, counted from 0. */
+/** Acts on one directory of the first node. `disk` is its zero-based index. */
 export interface OfDisk extends Outage {
   /**
-   * `swap-disk`: an empty one is in its place from now on. `miss-disk`: only until the next start,
-   * after `runsMs`. `repair-disk`: the settings are without it as long, and it comes back.
+   * `swap-disk` replaces the disk with an empty one. `miss-disk` leaves it unmounted for `runsMs`.
+   * `repair-disk` removes it from the settings for `runsMs`, then adds it back.
    */
   readonly name: 'swap-disk' | 'miss-disk' | 'repair-disk'
   readonly disk: number
@@ -87,7 +87,7 @@ export interface OfDisk extends Outage {
   readonly isInFront: boolean
 }
 
-/** The first node gets back what it had at `ofMs`: all, a directory, or the folder of a partition. */
+/** Restores all of the first node, one disk or one partition from a backup taken at `ofMs`. */
 export interface Restore extends Outage, Place {
   readonly name: 'restore'
   readonly what: 'node' | 'disk' | 'partition'
@@ -95,12 +95,12 @@ export interface Restore extends Outage, Place {
   readonly ofMs: number
 }
 
-/** Something on a disk of the first node is gone, or only its beginning is left. */
+/** Deletes or truncates a file or directory of the first node. */
 export interface Lose extends Outage, Place {
   readonly name: 'lose'
   readonly what: 'partition' | 'segment' | 'checkpoint' | 'identity'
   readonly isShorter: boolean
-  /** Which of several; from 0 to 1. */
+  /** A random number from 0 to 1 that selects the file. */
   readonly draw: number
 }
 
@@ -128,10 +128,10 @@ export type Act =
   | SetClock
 export type ActName = Act['name']
 
-/** After the topics were made. */
+/** An action and its time, measured from the creation of the topics. */
 export type ActStep = Act & { readonly atMs: number }
 
-/** How often each is drawn beside the others. */
+/** The relative frequency of each action. */
 const WEIGHTS: Readonly<Record<ActName, number>> = {
   move: 10,
   cancel: 2,
@@ -159,7 +159,7 @@ export interface Site {
   readonly nodes: number
   readonly topics: readonly Topic[]
   readonly safetyMs: number
-  /** Only these. */
+  /** The actions to choose from. */
   readonly names: readonly ActName[]
 }
 
@@ -167,7 +167,10 @@ const REPLICAS_MAX = 3
 const KINDS_MAX = 5
 const DAY_MS = 86_400_000
 
-/** The acts of a plan: a few kinds, most about one partition, since acts that meet find the most. */
+/**
+ * Generates a plan's actions. It uses a few kinds and aims most of them at one partition, because
+ * overlapping actions find the most bugs.
+ */
 export function makeActs(random: SimRandom, site: Site): ActStep[] {
   const { topics, names, safetyMs } = site
   const steps: ActStep[] = []
@@ -196,7 +199,7 @@ export function makeActs(random: SimRandom, site: Site): ActStep[] {
 class Drawer {
   readonly #random: SimRandom
   readonly #nodes: number
-  /** Whom the last move named: what happens to them matters most. */
+  /** The replicas of the last reassignment, which are the most interesting nodes to take down. */
   #named: readonly number[] = [1]
 
   constructor(random: SimRandom, nodes: number) {
@@ -258,7 +261,7 @@ class Drawer {
     }
   }
 
-  /** `allChance`: that it is all nodes; else it is one or, seldom, two. */
+  /** Takes down all nodes with probability `allChance`, and otherwise one or sometimes two. */
   #outage(allChance: number): Outage {
     const random = this.#random
     const first = random.chance(0.7) ? random.pick(this.#named) : 1 + random.below(this.#nodes)
@@ -280,7 +283,7 @@ class Drawer {
   }
 }
 
-/** The acts that a cluster of so many nodes can be asked for. */
+/** Drops or trims the actions that involve nodes with an ID above `nodes`. */
 export function withinNodes(steps: readonly ActStep[], nodes: number): ActStep[] {
   const isThere = (id: number) => id <= nodes
   return steps.flatMap((step): ActStep[] => {

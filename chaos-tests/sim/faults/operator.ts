@@ -1,4 +1,4 @@
-/** Somebody who operates the cluster: does each act of the plan when its time comes. */
+/** The simulated operator, which performs each action of the plan at its scheduled time. */
 import { StorageError } from '../../../base/errors.ts'
 import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
 import {
@@ -30,21 +30,21 @@ export interface OperatorDeps {
   readonly cluster: SimCluster
   readonly cover: Cover
   readonly voterIds: readonly number[]
-  /** On a machine of its own. */
+  /** The operator's own client machine. */
   readonly context: ClientContext
-  /** For what only the end of all faults ends. */
+  /** Registers an undo function that runs when all faults are healed. */
   untilHealed(undo: () => void): void
 }
 
 const REQUEST_MS = 2000
-/** From SIGTERM to SIGKILL. */
+/** Time from SIGTERM to SIGKILL. */
 const GRACE_MS = 5000
 const LOOK_US = 50_000
 const VOTE_LOOK_MS = 1000
 const RECOVER_AGAIN_MS = 500
-/** As in metadata/partitions/recovered-partitions.ts, with the start before it. */
+/** The wait in metadata/partitions/recovered-partitions.ts, plus time for the nodes to start. */
 const GATHER_MS = 11_000
-/** For a disk that comes back. */
+/** How long a node is down while a disk is put back. */
 const SHORTLY_MS = 300
 
 export class Operator {
@@ -54,9 +54,9 @@ export class Operator {
   readonly #client: Cluster
   readonly #work: DiskWork
   readonly #underWay = new Set<Promise<void>>()
-  /** In the settings of all nodes. */
+  /** The voters listed in every node's settings. */
   #voterIds: readonly number[]
-  /** Until then a cluster whose metadata were recovered waits for brokers that it does not know. */
+  /** After a metadata recovery, the controller waits for unknown brokers until this time. */
   gathersUntilMs = 0
   #isEnded = false
   #isHealed = false
@@ -73,7 +73,7 @@ export class Operator {
     })
   }
 
-  /** Their times count from now. */
+  /** Schedules the actions, with times relative to now. */
   schedule(steps: readonly ActStep[]): void {
     for (const step of steps) {
       let saved: SavedFiles | undefined
@@ -86,7 +86,7 @@ export class Operator {
     }
   }
 
-  /** No act begins any more. */
+  /** Waits for the actions in progress and closes the operator's client. */
   async end(): Promise<void> {
     this.#isEnded = true
     await Promise.all(this.#underWay)
@@ -115,7 +115,7 @@ export class Operator {
     else this.#repair(act, saved)
   }
 
-  /** Not cut short by the end of the faults. */
+  /** Destroys and recovers the quorum. Healing the faults does not interrupt the recovery. */
   #loseQuorum({ name, nodes: ids, forMs }: LoseQuorum): void {
     const { nodes } = this.#cluster
     const lost = ids.map((id) => this.#cluster.node(id))
@@ -147,7 +147,7 @@ export class Operator {
     })
   }
 
-  /** Again and again, while a disk takes nothing. */
+  /** Retries the recovery for as long as disk faults make it fail. */
   async #recover(left: readonly SimNode[], lost: readonly SimNode[]): Promise<SimNode> {
     for (;;) {
       try {
@@ -174,7 +174,7 @@ export class Operator {
           const how = { timeoutMs: REQUEST_MS, ackWhenCommitted: true }
           if (observer !== undefined) await addVoter(this.#client, observer, how)
         } catch (error) {
-          if (error instanceof TypeError) throw error // a fault of this code
+          if (error instanceof TypeError) throw error // a bug in the simulation
         }
         this.#addUntilItVotes(id)
       })
@@ -250,7 +250,7 @@ export class Operator {
       if (comesBack === undefined) return
       let isBack = false
       const comesBackOnce = () => {
-        if (isBack) return 'it is back'
+        if (isBack) return 'already restored'
         isBack = true
         return comesBack()
       }
@@ -274,13 +274,13 @@ export class Operator {
     })
   }
 
-  /** Does `work` when none of them runs, and starts them when their time is over, or all is healed. */
+  /** Stops the nodes and runs `work`. Restarts them after `forMs`, or when faults are healed. */
   #takeDown(
     { nodes: ids, forMs, isKilled }: Outage,
     work: (nodes: readonly SimNode[]) => void,
   ): void {
     const nodes = ids.map((id) => this.#cluster.node(id))
-    // Somebody works on one of them.
+    // Skip the action if the faults are over or another action is using one of the nodes.
     if (this.#isHealed || nodes.some(({ isInRepair }) => isInRepair)) return
     let isOver = false
     const start = () => {
@@ -310,15 +310,15 @@ export class Operator {
     look()
   }
 
-  /** Once: what was refused, or came to nobody, is noted as such. */
+  /** Sends a request once, without retries, and records its success or failure in the history. */
   #ask(name: string, target: string, request: () => Promise<void>): void {
     this.#track(async () => {
       try {
         await request()
         this.#note(name, target)
       } catch (error) {
-        if (error instanceof TypeError) throw error // a fault of this code
-        this.#note(`${name} refused`, `${target}: ${(error as Error).message}`)
+        if (error instanceof TypeError) throw error // a bug in the simulation
+        this.#note(`${name} failed`, `${target}: ${(error as Error).message}`)
       }
     })
   }

@@ -1,7 +1,6 @@
 /**
- * Late replay: whole Produce frames of clients whose retries are recognised are kept as they leave,
- * and sent once more, much later, on a connection of somebody else. A node that takes one for new
- * makes duplicates.
+ * Implements the `late-replay` fault. It captures clients' Produce requests and sends them again
+ * much later on a different connection. A node that fails to deduplicate them writes duplicates.
  */
 import type { Connection, ConnectionHandler, Network } from '../../../base/network.ts'
 import { WrappedConnection, WrappedNetwork } from './wrapped-network.ts'
@@ -11,7 +10,7 @@ const FRAME_BYTES_MAX = 1024 * 1024
 const PRODUCE = 0
 const API_KEY_AT = 4
 
-/** The last frames of a run, whoever sent them. */
+/** The most recent Produce frames from all clients. */
 export class KeptFrames {
   readonly #frames: Buffer[] = []
 
@@ -19,7 +18,7 @@ export class KeptFrames {
     return this.#frames.length
   }
 
-  /** From 0, the oldest. */
+  /** Index 0 is the oldest frame. */
   at(index: number): Buffer | undefined {
     return this.#frames[index]
   }
@@ -30,7 +29,7 @@ export class KeptFrames {
   }
 }
 
-/** The network of a client, listened in on. */
+/** A client network that captures outgoing Produce frames. */
 export class TappedNetwork extends WrappedNetwork {
   readonly #kept: KeptFrames
 
@@ -69,7 +68,7 @@ class TappedConnection extends WrappedConnection {
 
 const DEAF: ConnectionHandler = { onBytes() {}, onDrain() {}, onClose() {} }
 
-/** Sends frames to a node and never reads what it answers. */
+/** Sends frames to a node and ignores the responses. */
 export async function replay(
   network: Network,
   to: { readonly host: string; readonly port: number },
@@ -80,6 +79,6 @@ export async function replay(
     connection.write(frames)
     return connection
   } catch {
-    return undefined // nobody listens there just now
+    return undefined // the node is not listening
   }
 }

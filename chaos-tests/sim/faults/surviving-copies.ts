@@ -1,7 +1,7 @@
 /**
- * Which copies may be destroyed: of all that is committed one intact copy stays, in sync as the newest
- * metadata have it, and of the metadata themselves those of a majority of the voters. So recovery is
- * a duty, and not luck.
+ * Decides which replicas the operator may destroy. Every partition must keep one intact in-sync
+ * replica, and the metadata must stay intact on a majority of the voters. Recovery is then always
+ * possible, so a failure to recover is a bug.
  */
 import {
   type MetadataImage,
@@ -12,13 +12,13 @@ import { wantedReplicas } from '../../../metadata/partitions/partition-change.ts
 import type { SimCluster, SimNode } from '../runner/cluster.ts'
 import { VOTERS_MIN } from '../workloads/make-clients.ts'
 
-/** What somebody is about to take from a node. */
+/** Describes the data that an action is about to destroy on a node. */
 export interface Harm {
   readonly node: SimNode
-  /** Its copies of these partitions. */
+  /** Returns whether the node's replica of this partition is affected. */
   has(topic: string, partition: number): boolean
   readonly isMetadataHarmed: boolean
-  /** What is missing may not be found, so the copy counts never again. */
+  /** True if the node may never detect the loss, so that the replica is never trusted again. */
   readonly isHidden?: boolean
 }
 
@@ -28,16 +28,16 @@ export class Cover {
   readonly #cluster: SimCluster
   #image: MetadataImage | undefined
   #voterIds: readonly number[] = []
-  /** Copies that are not whole, by `keyOf`. */
+  /** Replicas that have lost data, indexed by `keyOf`. */
   readonly #harmed = new Map<string, State>()
-  /** Nodes whose metadata are not whole, with the end that they have to reach. */
+  /** Nodes that have lost metadata, with the offset that each must catch up to. */
   readonly #forgetful = new Map<number, number>()
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
   }
 
-  /** The newest metadata that any node has applied. */
+  /** Takes note of the newest metadata image that any node has applied. */
   apply(image: MetadataImage): void {
     this.#image = image
     this.#lookAtVoters()
@@ -51,7 +51,7 @@ export class Cover {
     }
   }
 
-  /** True: it may be done, and counts as done. */
+  /** Returns whether the data may be destroyed and, if so, records it as destroyed. */
   admit(harm: Harm): boolean {
     this.#lookAtVoters()
     if (this.#image === undefined) return false
@@ -70,8 +70,8 @@ export class Cover {
   }
 
   /**
-   * Would the loss of these disks, all at once, leave too few voters, and one whole copy of everything
-   * else? It counts as done then.
+   * Returns whether losing these disks together would break the quorum but leave an intact replica
+   * of every partition. If so, records their replicas as destroyed.
    */
   admitDisaster(lost: readonly SimNode[]): boolean {
     this.#lookAtVoters()
@@ -94,7 +94,7 @@ export class Cover {
     this.#voterIds = [nodeId]
   }
 
-  /** Do all other voters run, and know all? */
+  /** Returns whether all other voters are running and have the newest metadata. */
   areOthersWhole(nodeId: number): boolean {
     this.#lookAtVoters()
     const endOffset = this.#image?.offset ?? Number.POSITIVE_INFINITY
@@ -104,7 +104,7 @@ export class Cover {
     })
   }
 
-  /** Can the others go on without its vote, and do they know all? */
+  /** Returns whether enough voters with intact metadata would remain without this node. */
   mayRemoveVoter(nodeId: number): boolean {
     this.#lookAtVoters()
     const left = this.#voterIds.filter((id) => id !== nodeId)
@@ -127,8 +127,8 @@ export class Cover {
   #isCovered(id: string, partition: PartitionImage, lostIds: readonly number[]): boolean {
     const { isr, removingReplicas } = partition
     const lastMs = Math.max(...isr.filter((one) => lostIds.includes(one)).map(this.#endOf))
-    // Whoever lived longer may have gone on without it, in metadata that nobody has applied yet.
-    // There a move may have ended too.
+    // The surviving replica must have run at least as long as the lost ones. Otherwise, metadata
+    // that no node has applied yet may have dropped it from the ISR, or completed a reassignment.
     return isr.some((other) => {
       if (removingReplicas.includes(other) && isMoved(partition, lostIds)) return false
       const isWhole = !lostIds.includes(other) && !this.#harmed.has(keyOf(id, partition, other))
@@ -142,19 +142,19 @@ export class Cover {
 
   #isMetadataCovered(nodeId: number): boolean {
     if (this.#voterIds.length === 0) return false
-    // The last controller may have changed the voters just before it went.
+    // The last controller may have changed the voters just before it went down.
     const isSecond = [...this.#forgetful.keys()].some((id) => id !== nodeId)
     if (isSecond && this.#cluster.controller() === undefined) return false
     return !this.#voterIds.includes(nodeId) || this.#areMost(this.#voterIds, nodeId)
   }
 
-  /** That a majority of them knows all, without one of them. */
+  /** Returns whether a majority of the voters, not counting `withoutId`, has intact metadata. */
   #areMost(voterIds: readonly number[], withoutId = 0): boolean {
     const whole = voterIds.filter((id) => id !== withoutId && !this.#forgetful.has(id))
     return whole.length * 2 > voterIds.length
   }
 
-  /** Who votes, and who of them has all metadata again. */
+  /** Refreshes the list of voters, and notes which nodes have caught up on metadata again. */
   #lookAtVoters(): void {
     const quorum = this.#cluster.controller()?.running?.quorum
     if (quorum === undefined) return
@@ -164,14 +164,14 @@ export class Cover {
       const own = this.#cluster.node(nodeId).running?.quorum
       if (own === undefined || own.image.offset < endOffset) continue
       const isIt = (one: { readonly nodeId: number }) => one.nodeId === nodeId
-      // The node itself names the log that it has now, the controller the one that votes.
+      // The node counts again once its current directory ID is the one that the controller lists.
       const [has, votes] = [own.describe().voters.find(isIt), voters.find(isIt)]
       if (has?.directoryId === votes?.directoryId) this.#forgetful.delete(nodeId)
     }
   }
 }
 
-/** To these nodes alone. */
+/** Returns whether all target replicas of the partition are on these nodes. */
 function isMoved(partition: PartitionImage, nodeIds: readonly number[]): boolean {
   return wantedReplicas(partition).every((id) => nodeIds.includes(id))
 }

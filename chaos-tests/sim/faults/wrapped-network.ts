@@ -1,4 +1,4 @@
-/** The network of a client with something between: each connection passes on all that is not overridden. */
+/** Base class for client networks that intercept connections and forward calls by default. */
 import type { Connection, ConnectionHandler, Network } from '../../../base/network.ts'
 
 export abstract class WrappedNetwork implements Network {

@@ -1,4 +1,4 @@
-/** What each node has of each partition after everything, for a comparison. */
+/** Records the contents of every replica at the end of a run, so that they can be compared. */
 import { CorruptionError } from '../../../base/errors.ts'
 import { decodeBatches } from '../../../log/format/records.ts'
 import type { Table } from '../../checkers/history.ts'
@@ -31,7 +31,7 @@ export function noteReplicas(
         continue
       }
       if (isSwapping(host.disk, directory)) continue
-      // Each node compacts when it likes: the same keys, not the same batches.
+      // Nodes compact independently, so replicas have the same keys but not the same batches.
       const rows = rowsOf(contents)
       if (rows === undefined) continue
       const atMs = recorder.nowMs
@@ -50,7 +50,7 @@ export function noteReplicas(
   }
 }
 
-/** undefined: there is damage that no reader has met yet. */
+/** Returns undefined if the segments contain corruption that has not been detected yet. */
 function rowsOf(contents: readonly Buffer[]): Table['rows'] | undefined {
   try {
     return contents.flatMap((content) => {

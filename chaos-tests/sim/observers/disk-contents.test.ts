@@ -5,7 +5,7 @@ import { batchesOf } from './disk-contents.ts'
 const LENGTH_AT = 8
 
 describe('chaos-tests/sim/observers/disk-contents', () => {
-  it('finds the batches behind one whose length is damaged', () => {
+  it('finds the batches after one whose length field is corrupt', () => {
     const batches = [1, 2, 3].map((size) => {
       return encodeBatch([{ timestampMs: 0, key: null, value: Buffer.alloc(size * 10, 2) }])
     })

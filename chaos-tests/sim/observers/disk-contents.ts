@@ -1,6 +1,6 @@
 /**
- * Looks at the disks: what a partition's segment files hold, batch by batch. The strongest check
- * that there is: an acknowledgement is worth what the disks hold at that moment.
+ * Parses segment files directly from the simulated disks. This verifies that acknowledged records
+ * are durable at the moment of the acknowledgement, without relying on the product's own code.
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
@@ -17,7 +17,7 @@ const LAST_OFFSET_DELTA_AT = 23
 
 export type DiskBatch = readonly [baseOffset: number, lastOffset: number, crc: number]
 
-/** Whole batches, in the order of the file. A length that is damaged hides none behind it. */
+/** Returns the complete batches in file order, resynchronizing after a corrupt length field. */
 export function batchesOf(content: Buffer): DiskBatch[] {
   const batches: DiskBatch[] = []
   for (let at = 0; at + HEADER_BYTES <= content.length; ) {
@@ -34,7 +34,7 @@ export function batchesOf(content: Buffer): DiskBatch[] {
   return batches
 }
 
-/** Where the next batch begins whose CRC is right; the end when there is none. */
+/** Returns the position of the next batch with a valid CRC, or the end of the file. */
 function nextWhole(content: Buffer, from: number): number {
   for (let at = from; at + HEADER_BYTES <= content.length; at++) {
     if (content[at + MAGIC_AT] !== MAGIC) continue
@@ -58,7 +58,7 @@ export function segmentsOf(
     .map((name) => `${directory}/${name}`)
 }
 
-/** Compaction is putting a segment in the place of others: for a moment some have no name of theirs. */
+/** Returns whether compaction is swapping segments, during which some have temporary names. */
 export function isSwapping(disk: SimDisk, directory: string): boolean {
   return namesIn(disk, directory).some((name) => name.endsWith('.log.swap'))
 }
@@ -102,7 +102,7 @@ function isDurableIn(
   return false
 }
 
-/** undefined, or the complaint: fewer than `wanted` disks hold what was acknowledged just now. */
+/** Returns a violation if fewer than `wanted` disks durably hold the acknowledged records. */
 export function undurableAck(
   cluster: SimCluster,
   ack: {
@@ -116,7 +116,9 @@ export function undurableAck(
   const holders = cluster.nodes.filter((node) => isDurable(node, ack, ack.from, ack.to))
   if (holders.length >= wanted) return undefined
   const on = holders.map(({ name }) => name).join(', ') || 'no disk'
-  const message = `${ack.topic}-${ack.partition}: offsets ${ack.from} to ${ack.to} were acknowledged at ${cluster.nowMs} ms, and are on ${on}`
+  const message =
+    `${ack.topic}-${ack.partition}: offsets ${ack.from} to ${ack.to} were acknowledged at ` +
+    `${cluster.nowMs} ms, but are durable on ${on} (replicas required: ${wanted})`
   return { checker: 'ack-not-durable', message }
 }
 

@@ -1,6 +1,6 @@
 /**
- * After everything: reads each partition from its start to its end, each group's committed offsets,
- * and what the disks of the nodes hold, as evidence for the checkers.
+ * Reads every partition and every group's committed offsets at the end of a run, and records them
+ * for the checkers.
  */
 import type { Cluster } from '../../../kafka/client/cluster.ts'
 import { Consumer } from '../../../kafka/client/consumer.ts'
@@ -13,12 +13,12 @@ import { decodePayload } from '../workloads/payload.ts'
 
 const TIMEOUT_MS = 3000
 const PAUSE_MS = 200
-/** In each partition. */
+/** Number of random timestamp lookups in each partition. */
 const SEARCHES = 4
 /** ListOffsets: the record with the highest timestamp (KIP-734). */
 const NEWEST = -3
 
-/** Ends when all has been read; the caller sets a limit. */
+/** Retries until everything has been read. The caller must apply a timeout. */
 export async function readEverything(
   context: ClientContext,
   topics: readonly Topic[],
@@ -43,7 +43,7 @@ async function persist(context: ClientContext, attempt: () => Promise<void>): Pr
     try {
       return await attempt()
     } catch (error) {
-      if (error instanceof TypeError) throw error // a fault of this code lasts
+      if (error instanceof TypeError) throw error // a bug in the simulation
       context.recorder.unread(context.name, error)
       await context.pause(PAUSE_MS)
     }
@@ -101,7 +101,7 @@ interface Dated {
   readonly timestampMs: number
 }
 
-/** Asks for the offsets of some times, of which `times` knows all. */
+/** Looks up some timestamps with ListOffsets. `times` lists every record of the partition. */
 async function searchTimes(
   { random, recorder, name: client }: ClientContext,
   consumer: Consumer,
@@ -116,7 +116,7 @@ async function searchTimes(
     const sinceMs = timestampMs === NEWEST ? newestMs : timestampMs
     const startMs = recorder.nowMs
     const offset = await consumer.offset(topic, partition, timestampMs)
-    // A send that its client had given up may be written still.
+    // A send that timed out may have been written since the partition was read.
     if (offset > times.at(-1)!.offset) continue
     const expected = times.find((one) => one.timestampMs >= sinceMs)?.offset ?? -1
     const found = { topic, partition, timestampMs, offset, expected }
@@ -124,7 +124,7 @@ async function searchTimes(
   }
 }
 
-/** What is committed of a group, as its coordinator tells it. */
+/** Fetches a group's committed offsets from its coordinator and records them. */
 export async function readCommitted(
   context: ClientContext,
   cluster: Cluster,
@@ -133,7 +133,7 @@ export async function readCommitted(
   const { recorder, name: client } = context
   const startMs = recorder.nowMs
   const { errorCode, nodeId } = await lookUpCoordinator(cluster, group)
-  if (errorCode !== 0) throw new Error(`coordinator of ${group}: ${errorCode}`)
+  if (errorCode !== 0) throw new Error(`FindCoordinator for ${group} returned error ${errorCode}`)
   await cluster.metadata([])
   const connection = await cluster.node(nodeId)
   const found = await fetchCommitted(connection, group, null, {
@@ -142,7 +142,7 @@ export async function readCommitted(
   })
   const offsets = found.flatMap(({ name: topic, partitions }) => {
     return partitions.map(({ partitionIndex, committedOffset, errorCode: error }) => {
-      if (error !== 0) throw new Error(`committed offset of ${topic}: ${error}`)
+      if (error !== 0) throw new Error(`OffsetFetch for topic ${topic} returned error ${error}`)
       return { topic, partition: partitionIndex, offset: committedOffset }
     })
   })

@@ -1,7 +1,7 @@
 /**
- * Looks at those who may lead each partition next, ISR and ELR, as the newest metadata has them: each
- * that runs has all that is below the highest watermark that any node has shown, and has the directory
- * still in which its replica lay. What a reader was given once is never in doubt, whoever leads next.
+ * Observes the ISR and ELR of each partition, as listed in the newest metadata. Each running member
+ * must have all records below the highest high watermark seen on any node, and must still have its
+ * log directory. A record that was served then survives any leader election.
  */
 
 import {
@@ -20,7 +20,7 @@ import type { Recorder } from './recorder.ts'
 export type Replica =
   ReturnType<Node['partitions']['all']> extends Iterable<infer One> ? One : never
 
-/** A node that runs, and what it has of partitions. */
+/** A running node and its replicas. */
 export interface Host {
   readonly id: number
   readonly replicas: readonly Replica[]
@@ -32,7 +32,7 @@ export function hostsOf({ running }: SimCluster): Host[] {
   })
 }
 
-/** The highest watermark of a partition, and when it was first seen. */
+/** A partition's highest observed high watermark, and when it was first seen. */
 interface Shown {
   readonly highWatermark: number
   readonly shownAtMs: number
@@ -44,11 +44,11 @@ export class InSync {
   /** By topic id, then by partition. */
   readonly #watermarks = new Map<string, Shown[]>()
   readonly #noted = new Set<string>()
-  /** Told of metadata that are newer than all before. */
+  /** Called with each metadata image that is newer than all earlier ones. */
   onNewest: (image: MetadataImage) => void = () => {}
-  /** Of the metadata log: the last that any node has applied. */
+  /** The highest metadata offset that any node has applied. */
   #applied = -1
-  /** The newest that any node has applied. */
+  /** The newest metadata image that any node has applied. */
   image: MetadataImage | undefined
 
   constructor(cluster: SimCluster, recorder: Recorder) {
@@ -56,7 +56,7 @@ export class InSync {
     this.#recorder = recorder
   }
 
-  /** A node has begun to serve. */
+  /** Subscribes to the metadata of a node that has started serving. */
   follow({ quorum }: Node): void {
     quorum.onApplied((image, { changedBrokers, changedPartitions }) => {
       if (image.offset <= this.#applied) return
@@ -69,16 +69,16 @@ export class InSync {
     this.look(hostsOf(this.#cluster))
   }
 
-  /** Whoever has a replica no more, gave it up to others that have everything. */
+  /** Records removed replicas, so that a checker can verify that the rest were in sync. */
   #lookForFewer(image: MetadataImage, topicId: string, indexes: ReadonlySet<number>): void {
     const before = this.image && topicById(this.image, topicId)?.partitions
     const after = topicById(image, topicId)
     for (const index of indexes) {
       const [old, partition] = [before?.[index], after?.partitions[index]]
-      // Between images that are farther apart the in-sync set may have changed again.
+      // Compare only consecutive partition epochs, since the ISR may have changed again otherwise.
       if (old === undefined || partition?.partitionEpoch !== old.partitionEpoch + 1) continue
       const { replicas, isr } = partition
-      // A copy that a move had just begun is no loss.
+      // Removing a replica that a reassignment had only begun to copy loses nothing.
       const isWhole = (id: number) =>
         !old.addingReplicas.includes(id) || mayLead(id, old) || old.lastKnownElr.includes(id)
       const gone = old.replicas.filter((id) => !replicas.includes(id) && isWhole(id))
@@ -89,14 +89,15 @@ export class InSync {
     }
   }
 
-  /** Whoever comes back without a directory has lost what lay there. */
+  /** Records ISR and ELR members whose broker has registered without their log directory. */
   #lookAtDirectories({ topics, brokers }: MetadataImage): void {
     const atMs = this.#recorder.nowMs
     for (const { name, partitions } of topics.values()) {
       for (const partition of partitions) {
         const { index, replicas, directories } = partition
         for (const node of eligibleOf(partition)) {
-          // Nobody else has everything: it leads nothing until its directory is back.
+          // The last complete replica stays eligible, and does not lead until its directory is
+          // back.
           if (partition.leader === NO_LEADER && isLastWithAll(partition, node)) continue
           const directory = directories[replicas.indexOf(node)]!
           const found = brokers.get(node)?.logDirs
@@ -110,7 +111,7 @@ export class InSync {
     }
   }
 
-  /** At one partition. */
+  /** Checks one partition. */
   lookAt(topic: string, index: number): void {
     const hosts = this.#cluster.running.map(({ id, running: node }) => {
       const one = node!.partitions.find(topic, index)
@@ -119,7 +120,7 @@ export class InSync {
     this.look(hosts)
   }
 
-  /** At all that the nodes that run have, or at a part of it. */
+  /** Checks the given replicas against the highest observed high watermarks. */
   look(hosts: readonly Host[]): void {
     const newest = this.#newest()
     if (newest === undefined) return
@@ -131,16 +132,17 @@ export class InSync {
         known[index] = { highWatermark, shownAtMs: this.#recorder.nowMs }
       }
     }
-    // It may lead, and the others be cut to it, before one that has more is back.
+    // A replica restored from a recent backup may lead, and make the others truncate, before a more
+    // complete replica returns.
     const { nowMs, nodes } = this.#cluster
     if (nodes.some(({ isOlderUntilMs }) => nowMs < isOlderUntilMs)) return
     const { image } = newest.quorum
     for (const { id, replicas } of hosts) {
-      // Who has begun anew and is not known yet may have less than it had: it counts when it is back.
+      // A restarted broker may have lost data, so it is checked only once it is unfenced.
       if (image.brokers.get(id)?.isFenced !== false) continue
       for (const one of replicas) {
         const topic = image.topics.get(one.topic)
-        // A node that is slow may still have the one before it of that name.
+        // A lagging node may still hold a deleted topic of the same name.
         const partition = topic?.id === one.topicId ? topic.partitions[one.index] : undefined
         if (partition !== undefined && mayLead(id, partition)) this.#compare(id, one, partition)
       }
@@ -169,7 +171,10 @@ export class InSync {
     return known
   }
 
-  /** All images are beginnings of one log. None, when those who know more than the rest are down. */
+  /**
+   * Returns the running node with the newest metadata, or undefined if a stopped node may have
+   * newer metadata.
+   */
   #newest(): Node | undefined {
     const { running, nodes } = this.#cluster
     if (running.length * 2 <= nodes.length) return undefined

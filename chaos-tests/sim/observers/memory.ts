@@ -1,21 +1,21 @@
 /**
- * What nodes hold for others: the accountant's word for it, and what the simulated sockets and streams
- * have not taken yet, which needs nobody's word.
+ * Observes each node's memory use: both what its own accounting reports, and the bytes queued in
+ * its simulated sockets and streams, which do not depend on that accounting.
  */
 import type { SimCluster, SimNode } from '../runner/cluster.ts'
 import type { Recorder } from './recorder.ts'
 
-/** One more request or answer may come in when the budget is used up but for a byte. */
+/** Allowance for one more request or response, admitted when the budget is almost used up. */
 const LAST_BYTES = 2 * 1024 * 1024
-/** Whoever sends on a stream stops when it is full, in the middle of a round. */
+/** Limit for one stream's queue. A sender must stop when the stream signals backpressure. */
 const STREAM_BYTES_MAX = 4 * 1024 * 1024
-/** A new height is worth a note when it is so much above the last one. */
+/** A new peak is recorded only if it exceeds the previous one by this factor. */
 const GROWTH = 1.5
 
 export class MemoryWatch {
   readonly #cluster: SimCluster
   readonly #recorder: Recorder
-  /** Of each process that ran: by what is held. */
+  /** The recorded peaks of each node process, by kind of buffer. */
   readonly #highest = new WeakMap<object, Map<string, number>>()
 
   constructor(cluster: SimCluster, recorder: Recorder) {
@@ -28,8 +28,8 @@ export class MemoryWatch {
       const { usedBytes, budgetBytes } = node.running!.server.memory
       const { connections, longestStream } = node.host.unsentBytes()
       const limitBytes = budgetBytes + LAST_BYTES
-      this.#note(node, 'requests and answers', usedBytes, limitBytes)
-      this.#note(node, 'answers that clients do not take', connections, limitBytes)
+      this.#note(node, 'requests and responses', usedBytes, limitBytes)
+      this.#note(node, 'unread responses', connections, limitBytes)
       this.#note(node, 'messages to one node', longestStream, STREAM_BYTES_MAX)
     }
   }

@@ -1,4 +1,4 @@
-/** Gathers the history of a run. Entries are added when they begin and completed in place. */
+/** Collects the history of a run. Entries are added when they begin and completed in place. */
 import { CorruptionError } from '../../../base/errors.ts'
 import type { Admin, Bookmark, Commit, Entry, Put, Send, Trim } from '../../checkers/history.ts'
 
@@ -6,7 +6,7 @@ type Operation = Send | Put | Commit | Admin | Trim | Bookmark
 
 export class Recorder {
   readonly entries: Entry[] = []
-  /** Told of each acknowledgement in the moment in which it arrives. */
+  /** Called at the moment each acknowledgement arrives. */
   onAcknowledged: (write: Send | Put) => void = () => {}
   readonly #nowMs: () => number
 
@@ -22,13 +22,13 @@ export class Recorder {
     this.entries.push(entry)
   }
 
-  /** An operation that begins now, with an outcome that is not known yet. */
+  /** Records the start of an operation whose outcome is not known yet. */
   begin<E extends Operation>(entry: E): E {
     this.entries.push(entry)
     return entry
   }
 
-  /** `offset`: of the first value; -1 where nobody tells. */
+  /** Records an acknowledgement. `offset` is that of the first value, or -1 if unknown. */
   sent(write: Send | Put, offset: number): void {
     write.endMs = this.nowMs
     write.outcome = 'ok'
@@ -36,7 +36,7 @@ export class Recorder {
     this.onAcknowledged(write)
   }
 
-  /** An error of a reader is its own affair, unless it was sent damaged bytes. */
+  /** Records a consumer's error if it was caused by corrupt data. Other errors are expected. */
   unread(client: string, error: unknown): void {
     if (!(error instanceof CorruptionError)) return
     this.add({ op: 'damaged', client, error: error.message, atMs: this.nowMs })

@@ -1,6 +1,6 @@
 /**
- * Retention deletes by itself what nobody asked for: so it is noted when a log begins later than
- * before, for those who miss its records, and for the checker of their age.
+ * Records each advance of a log start offset as a deletion by retention. The checkers use these
+ * entries to excuse missing records, and to verify that those records had expired.
  */
 import type { SimCluster } from '../runner/cluster.ts'
 import type { Recorder } from './recorder.ts'
@@ -10,11 +10,11 @@ export class RetentionWatch {
   readonly #recorder: Recorder
   readonly #topic: string
   readonly #retentionMs: number
-  /** Where any replica has begun, by partition. */
+  /** The highest log start offset seen on any replica, by partition. */
   readonly #starts: number[] = []
   #lookedMs = 0
 
-  /** `retentionMs`: the shortest that the topic ever has. */
+  /** `retentionMs` is the shortest retention that the topic has during the run. */
   constructor(
     cluster: SimCluster,
     recorder: Recorder,

@@ -1,17 +1,17 @@
 /**
- * Rejections that nobody handles while a simulation runs: in a real process each would be the end.
- * Those of a simulated process that has ended are no news.
+ * Catches unhandled rejections during a simulation, each of which would end a real process. Storage
+ * errors from simulated processes that have already ended are ignored.
  */
 import { StorageError } from '../../../base/errors.ts'
 
 const OF_THE_DEAD = 'by a process that has ended'
 
-/** The process has ended, or ends with this: a failed metadata log is fatal. */
+/** Returns whether the process has ended, or is about to because its metadata log failed. */
 function isOfNoInterest({ message, path }: StorageError): boolean {
   return message.includes(OF_THE_DEAD) || path.includes('__cluster_metadata')
 }
 
-/** Runs `run`; errors that surface beside it go to `report`, and to nobody else. */
+/** Runs `run`, and routes unhandled rejections to `report` instead of the usual listeners. */
 export async function watchRejections<T>(
   run: () => Promise<T>,
   report: (error: unknown) => void,

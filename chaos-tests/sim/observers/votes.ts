@@ -1,6 +1,6 @@
 /**
- * Reads the term and the vote that a node's disk would have after a power loss now. It knows the
- * layout of `quorum-state` by itself, so that it is no witness in its own cause.
+ * Reads the term and vote that would survive a power loss on a node's disk. It parses
+ * `quorum-state` itself, so that the check does not depend on the code under test.
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import type { SimNode } from '../runner/cluster.ts'
@@ -15,20 +15,20 @@ const VOTED_ID_AT = 28
 
 export interface DurableVote {
   readonly term: number
-  /** -1: nobody in this term. */
+  /** -1 if the node has not voted in this term. */
   readonly votedId: number
 }
 
 /**
- * The id that a node took when it found its vote or its log damaged, and so gave up its vote; empty
- * on one that votes under the id of its directory.
+ * Returns the new voter ID that a node adopted after finding its vote or log corrupt, or an empty
+ * string if it still votes under its directory ID.
  */
 export function durableVoter(node: SimNode): string {
   const path = pathOf(node, VOTER)
   return path === undefined ? '' : node.host.disk.durableContent(path).toString('latin1').trim()
 }
 
-/** The metadata may lie in another directory than the settings say. */
+/** Searches all directories, because the metadata may not be where the settings say. */
 function pathOf({ host: { disk }, directories }: SimNode, name: string): string | undefined {
   for (const directory of directories) {
     const path = `${directory}/${name}`
@@ -37,10 +37,10 @@ function pathOf({ host: { disk }, directories }: SimNode, name: string): string 
   return undefined
 }
 
-/** By the mark of the durable file: votes are asked for much more often than they change. */
+/** Caches the parsed vote for each durable version of the file, which rarely changes. */
 const votes = new WeakMap<object, { readonly vote: DurableVote | undefined }>()
 
-/** undefined: there is no file yet, or none of its slots can be read. */
+/** Returns undefined if the file does not exist yet or has no valid slot. */
 export function durableVote(node: SimNode): DurableVote | undefined {
   const { disk } = node.host
   const path = pathOf(node, STATE)

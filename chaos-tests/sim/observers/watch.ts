@@ -1,6 +1,6 @@
 /**
- * Looks into the nodes while they run, now and then: who claims to lead what, and how far each
- * watermark is. What must never happen at all is found by checkers of what is noted here.
+ * Periodically samples the running nodes and records their leadership claims, votes and high
+ * watermarks in the history, where the checkers verify them.
  */
 import type { Put, Send } from '../../checkers/history.ts'
 import type { SimCluster } from '../runner/cluster.ts'
@@ -11,11 +11,11 @@ import { durableVote, durableVoter } from './votes.ts'
 
 const LOOK_US = 100_000
 
-/** What was noted last of a replica. One that was moved away and back is another. */
+/** The last recorded state of a replica. A replica that is reassigned back is a new instance. */
 interface Seen {
   readonly boot: number
   readonly scope: string
-  /** In which it led. */
+  /** The last leader epoch in which the replica was the leader. */
   epoch: number
   watermark: number
 }
@@ -56,7 +56,7 @@ export class Watch {
     })
   }
 
-  /** Looks at something else too. */
+  /** Adds a function to call at every sample. */
   also(look: () => void): void {
     this.#others.push(look)
   }
@@ -65,7 +65,7 @@ export class Watch {
     this.#isOver = true
   }
 
-  /** Something was acknowledged just now: all who may lead next have it. */
+  /** Checks that all ISR and ELR members have a write that was just acknowledged. */
   acknowledged({ topic, partition }: Send | Put): void {
     if (!this.#isOver) this.inSync.lookAt(topic, partition)
   }
@@ -104,7 +104,7 @@ export class Watch {
     return seen
   }
 
-  /** Whose disks remember that they voted for it: those that forgot by a fault are believed. */
+  /** Records which voters durably voted for a leader. Those that lost state count as votes. */
   #elected(node: number, term: number, voters: readonly number[]): void {
     const backers = this.#cluster.nodes.filter((one) => {
       if (!voters.includes(one.id)) return false
@@ -126,7 +126,7 @@ export class Watch {
       const who = `${life}/${voter}`
       const what = `${vote?.term}/${vote?.votedId}`
       const before = this.#votes.get(id)
-      // Its new id is on the disk before the state that goes with it.
+      // A new voter ID reaches the disk before its state does, so wait for the state to change.
       const isNews = before?.what !== what || (before.who !== who && voter === '')
       if (vote === undefined || !isNews) continue
       this.#votes.set(id, { who, what })

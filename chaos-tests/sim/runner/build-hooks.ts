@@ -1,9 +1,9 @@
 /**
- * For `node:module`'s register: modules of another build whose classes tell errors apart are those of
- * this one, since the simulated world throws them and the other build's nodes look at them.
+ * Module hooks for loading another build. The modules that define error classes resolve to this
+ * build's copies, so that `instanceof` in the other build recognises the simulation's errors.
  */
 interface Places {
-  /** Folders, as URLs with a slash at the end. */
+  /** The `dist` directories of the two builds, as URLs with a trailing slash. */
   readonly other: string
   readonly own: string
 }

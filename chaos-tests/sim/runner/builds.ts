@@ -1,4 +1,4 @@
-/** The code that nodes run: this one, or another build that takes part in the same cluster. */
+/** The code that a node runs: either this build or another one in a mixed-version cluster. */
 import { existsSync } from 'node:fs'
 import { register } from 'node:module'
 import { resolve } from 'node:path'
@@ -14,14 +14,14 @@ export interface Build {
 export const OWN_BUILD: Build = { loadSettings, start: Node.start.bind(Node) }
 
 /**
- * `directory`: a checkout of another release or commit, built, with its packages. One in a process.
- * Throws what `import` throws.
+ * Loads the build in `directory`, a built checkout of another release or commit with its
+ * dependencies installed. Call it at most once per process.
  */
 export async function loadBuild(directory: string): Promise<Build> {
   const other = `${pathToFileURL(resolve(directory, 'dist')).href}/`
   const own = new URL('../../../', import.meta.url).href
   register('./build-hooks.js', import.meta.url, { data: { other, own } })
-  // Builds of before the settings had a folder of their own take part too.
+  // Older builds keep the settings code in node/config.
   const config = existsSync(resolve(directory, 'dist/config')) ? 'config' : 'node/config'
   const settings = (await import(`${other}${config}/load.js`)) as Pick<Build, 'loadSettings'>
   const node = (await import(`${other}node/node.js`)) as { Node: typeof Node }

@@ -1,8 +1,8 @@
 /**
- * A whole cluster in one process on virtual time: each node is the product itself, on a simulated
- * machine. A supervisor starts again what ended by itself, as systemd would, and counts it.
+ * Runs a whole cluster in one process on virtual time. Each node is the production code on a
+ * simulated machine. Like systemd, a supervisor restarts nodes that crash, and records the crashes.
  *
- * Invariant: what happens follows from the seed and the calls; nothing here looks at a real clock.
+ * Everything that happens follows from the seed and the calls made; no real clock is read.
  */
 import { AssertionFailed } from '../../../base/assert.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
@@ -17,7 +17,7 @@ import { type Build, OWN_BUILD } from './builds.ts'
 export const KAFKA_PORT = 9092
 export const PEER_PORT = 9192
 export const DATA_DIRECTORY = '/data'
-/** Directories of logs: a node has one, or more of them. */
+/** The log directories that a node can start with. */
 export const DISKS = [DATA_DIRECTORY, '/data2', '/data3']
 export const METADATA_DISK = '/metadata'
 
@@ -29,26 +29,26 @@ type Latency = (random: SimRandom, from: string, to: string) => number
 
 export interface ClusterOptions {
   readonly nodes: number
-  /** How often `world.maybe` says yes. */
+  /** Probability that `world.maybe` returns true. */
   readonly maybeProbability: number
   readonly latencyUs?: Latency
   readonly diskLatencyUs?: SimDisk['latencyUs']
-  /** Beyond what a node of a test needs. */
+  /** Settings for all nodes, on top of the test defaults. */
   readonly settings: Readonly<Record<string, string>>
-  /** Of one node, in place of what it would have: asked at each start. */
+  /** Returns per-node overrides. Called at each start. */
   readonly settingsOf?: (nodeId: number) => Readonly<Record<string, string>>
-  /** Directories of logs on each node; one when absent. */
+  /** Number of log directories on each node. Default: 1. */
   readonly disks?: number | undefined
   readonly hasMetadataDisk?: boolean | undefined
-  /** Disks find names in any letter case. */
+  /** Makes the file systems case-insensitive. */
   readonly ignoresCase?: boolean | undefined
-  /** Markers of transactions come when they are sent. */
+  /** Disables the random delay of transaction markers. */
   readonly isPunctual?: boolean | undefined
-  /** Another release: every second node begins with it, and those that are upgraded get it. */
+  /** Another release, which every second node starts with and the `upgrade` fault installs. */
   readonly otherBuild?: Build | undefined
 }
 
-/** A process that ended by itself; never expected unless its disk was at fault. */
+/** A node process that exited on its own. Only disk faults can justify that. */
 export interface Crash {
   readonly node: number
   readonly atMs: number
@@ -57,7 +57,7 @@ export interface Crash {
   readonly isStarting: boolean
 }
 
-/** A process that has stopped as it was asked to, and still holds something. */
+/** Resources that a process still held after a graceful shutdown. */
 export interface Leak {
   readonly node: number
   readonly atMs: number
@@ -67,32 +67,33 @@ export interface Leak {
 export class SimNode {
   readonly id: number
   readonly host: SimHost
-  /** Present while it serves. */
+  /** The node, while it is serving. */
   running: Node | undefined
-  /** Processes that were started; tells one life from the next. */
+  /** Number of times the process has been started. */
   boots = 0
-  /** When the last process ended that served; undefined while one does. */
+  /** When the node last stopped serving; undefined while it is serving. */
   endedAtMs: number | undefined
-  /** False: held down by a fault. */
+  /** False while a fault keeps the node down. */
   isWanted = true
   startFailures = 0
-  /** Directories of its logs, in the order of the settings; asked at each start. */
+  /** The node's `log.dirs`. Read at each start. */
   disks: readonly string[]
-  /** A directory for the metadata alone, when it has one. */
+  /** The node's `metadata.log.dir`, if it has one. */
   metadataDisk: string | undefined
-  /** Who votes on metadata, when somebody has changed that in its settings. */
+  /** Overrides the node's `controller.quorum.voters` after the operator has changed them. */
   voterIds: readonly number[] | undefined
-  /** Somebody works on it: it starts when that is done. */
+  /** True while the operator works on the node, which prevents it from starting. */
   isInRepair = false
-  /** Of its own, while a fault lasts; asked at each start. */
+  /** Settings that a fault overrides on this node. Read at each start. */
   settings: Readonly<Record<string, string>> = {}
-  /** Whether another release is installed, by default one after this; asked at each start. */
+  /** Whether another release is installed, by default a simulated next one. Read at each start. */
   isUpgraded = false
-  /** Counts what makes its disk forget: a new one, or damage. */
+  /** Incremented whenever the disk may lose state, by being replaced or corrupted. */
   diskLife = 1
   /**
-   * Until then it may be in sync with less than it had: somebody put back a copy that is too young to
-   * be found out at the start (node/replicas/disk-generations.ts), so others have to object.
+   * Until this time, the node may be in the ISR while missing records. It was restored from a
+   * backup too recent to be detected at startup (node/replicas/disk-generations.ts), so the other
+   * replicas have to object.
    */
   isOlderUntilMs = 0
 
@@ -111,7 +112,7 @@ export class SimNode {
     return this.host.name
   }
 
-  /** Where the settings have its metadata. */
+  /** The directory that the settings name for the metadata log. */
   get metadataDirectory(): string {
     return this.metadataDisk ?? this.disks[0]!
   }
@@ -121,7 +122,7 @@ export class SimNode {
   }
 }
 
-/** After its stop a node holds nothing; its connections' ends may still be on their way to it. */
+/** How long to wait for connection closes to arrive before checking a stopped node for leaks. */
 const SETTLED_US = 50_000
 
 export class SimCluster {
@@ -129,13 +130,13 @@ export class SimCluster {
   readonly nodes: readonly SimNode[]
   readonly crashes: Crash[] = []
   readonly leaks: Leak[] = []
-  /** Of the links, when no fault bends it. */
+  /** Network latency when no fault is active. */
   readonly usualLatencyUs: Latency
-  /** Of the disks; undefined: as they are made. */
+  /** Disk latency when no fault is active; undefined uses the simulated disk's default. */
   readonly usualDiskLatencyUs: SimDisk['latencyUs'] | undefined
   /** Times at which a node began to serve, for the report. */
   readonly starts: { readonly node: number; readonly atMs: number; readonly tookMs: number }[] = []
-  /** Told of each node that begins to serve. */
+  /** Called whenever a node starts serving. */
   onStarted: (node: SimNode, running: Node) => void = () => {}
   readonly #options: ClusterOptions
 
@@ -165,16 +166,16 @@ export class SimCluster {
 
   node(id: number): SimNode {
     const node = this.nodes[id - 1]
-    if (node === undefined) throw new Error(`there is no node ${id}`)
+    if (node === undefined) throw new Error(`Node ${id} does not exist`)
     return node
   }
 
-  /** Nodes that serve. */
+  /** The nodes that are serving. */
   get running(): SimNode[] {
     return this.nodes.filter(({ running }) => running !== undefined)
   }
 
-  /** The disk is as quick, large and sound as it was. */
+  /** Removes injected errors, latency and capacity limits from a node's disk. */
   restoreDisk({ host: { disk, kv } }: SimNode): void {
     disk.fault = () => undefined
     kv.fault = () => undefined
@@ -182,7 +183,7 @@ export class SimCluster {
     if (this.usualDiskLatencyUs !== undefined) disk.latencyUs = this.usualDiskLatencyUs
   }
 
-  /** The running node that plays a part just now. */
+  /** Returns a running node that currently has the given role. */
   playing(part: 'controller' | 'leader' | 'coordinator'): SimNode | undefined {
     if (part === 'controller') return this.controller()
     return this.running.find(({ running }) => {
@@ -194,14 +195,14 @@ export class SimCluster {
     })
   }
 
-  /** Whoever leads the Raft group, and knows it. */
+  /** Returns a running node that considers itself the Raft leader. */
   controller(): SimNode | undefined {
     return this.running.find(({ id, running }) => running!.quorum.leaderId === id)
   }
 
   /**
-   * Is there an intact copy elsewhere of all that this node has? As the controller knows it; not,
-   * when there is none.
+   * Returns whether all nodes are running and each of this node's partitions has another in-sync
+   * replica, according to the controller. Returns false if there is no controller.
    */
   isCovered({ id }: SimNode): boolean {
     const image = this.controller()?.running?.quorum.image
@@ -214,15 +215,15 @@ export class SimCluster {
     return true
   }
 
-  /** Takes a node's process up, now. Nothing when it is up; see `stop` for one that is ending. */
+  /** Starts a node's process, unless it is running. See `stop` for a node that is stopping. */
   start(node: SimNode): void {
     node.isWanted = true
     if (node.host.isRunning || node.isInRepair) return
     const boot = ++node.boots
     const startedMs = this.nowMs
     const isCurrent = () => node.boots === boot && node.host.isRunning
-    // Between two events, as every end: code that goes on after its process has ended would use
-    // the disk of the next one.
+    // Kill the process between two events. Otherwise its code could keep running after the kill,
+    // and use the disk of its successor.
     const onFatal = (error: unknown) => {
       this.sim.scheduler.after(0, 'fatal', () => {
         if (isCurrent()) this.#crashed(node, error)
@@ -252,14 +253,14 @@ export class SimCluster {
     )
   }
 
-  /** kill -9; it stays down until it is started. */
+  /** Simulates `kill -9`. The node stays down until it is started. */
   kill(node: SimNode): void {
     node.isWanted = false
     this.#end(node)
     node.host.kill()
   }
 
-  /** kill -9, and an empty disk; it stays down until it is started. */
+  /** Kills the node and erases its disk. The node stays down until it is started. */
   wipe(node: SimNode): void {
     this.kill(node)
     node.host.wipe()
@@ -273,8 +274,8 @@ export class SimCluster {
   }
 
   /**
-   * SIGTERM: what is left after `graceMs` is killed. It stays down until it is started; one that is
-   * wanted again before it has ended starts when it has.
+   * Simulates SIGTERM, followed by SIGKILL after `graceMs`. The node stays down until it is
+   * started. If `start` is called during the shutdown, the node restarts as soon as it has stopped.
    */
   stop(node: SimNode, graceMs = 10_000): void {
     node.isWanted = false
@@ -290,7 +291,7 @@ export class SimCluster {
       if (isWanted) this.start(node)
     }
     const stopped = () => {
-      // What was closed is told so in the moments after it.
+      // Close events are delivered shortly after the shutdown completes.
       this.sim.scheduler.after(SETTLED_US, 'settled', () => {
         if (node.host.isFrozen) {
           stopped()
@@ -308,14 +309,14 @@ export class SimCluster {
     this.sim.scheduler.after(graceMs * 1000, 'grace', end)
   }
 
-  /** Whatever is started is stopped: timers, connections, streams, files. */
+  /** Records any timers, connections, streams or files that a stopped node still holds. */
   #lookForLeaks(node: SimNode, boots: number): void {
     if (node.boots !== boots || !node.host.isRunning) return
     const holdings = node.host.holdings()
     if (holdings.length > 0) this.leaks.push({ node: node.id, atMs: this.nowMs, holdings })
   }
 
-  /** The world of a process of a client, on a machine of its own. */
+  /** Returns the world of a client process, which runs on its own machine. */
   clientWorld(name: string): SimNodeWorld {
     return this.sim.host(name).world
   }
@@ -330,7 +331,7 @@ export class SimCluster {
     )
     const { boots } = node
     this.sim.scheduler.after(pauseMs * 1000, 'supervisor', () => {
-      // Who was started by somebody else meanwhile has a supervisor of its own.
+      // Skip the restart if something else has restarted the node in the meantime.
       if (node.isWanted && node.boots === boots) this.start(node)
     })
   }

@@ -1,6 +1,6 @@
 /**
- * The end of a run whose faults do not all end: a connected core of nodes is whole and has to serve,
- * while the others are down, stand still, or are cut off for good.
+ * Tests liveness under permanent faults. A connected core of healthy nodes must keep serving while
+ * the other nodes stay down, suspended or partitioned.
  */
 import type { SimRandom } from '../../../base/sim/random.ts'
 import type { SimCluster, SimNode } from './cluster.ts'
@@ -15,8 +15,8 @@ export interface Broken {
 }
 
 /**
- * Who stays broken, and how: one at least, and as many as leave a majority of the voters and enough
- * replicas of every partition. Empty when the metadata is unknown.
+ * Picks the nodes that stay broken, and how. Leaves a majority of the voters and `minIsr` in-sync
+ * replicas of every partition. Returns none if there is no controller.
  */
 export function pickBroken(cluster: SimCluster, random: SimRandom, minIsr: number): Broken[] {
   const controller = cluster.controller()?.running
@@ -39,7 +39,7 @@ export function pickBroken(cluster: SimCluster, random: SimRandom, minIsr: numbe
   return broken
 }
 
-/** Returns how it is undone, as far as starting all nodes and mending all links does not. */
+/** Breaks a node, and returns a function that repairs it. */
 export function breakOff(cluster: SimCluster, { node, way }: Broken, clients: readonly string[]) {
   const { host, name } = node
   switch (way) {

@@ -1,36 +1,36 @@
 /**
- * What runs are like: how long they last, how much is asked of the cluster meanwhile, and how much
- * fails. Each kind finds what the others do not, so a row of seeds has all of them.
+ * A pace is a profile for a run: its length, its load and its fault rate. Each pace finds bugs that
+ * the others miss, so a series of seeds mixes them.
  */
 const HOUR_MS = 3_600_000
 
 export interface Pace {
-  /** One of these is the size of the cluster. */
+  /** Cluster sizes to choose from. */
   readonly nodes: readonly number[]
   readonly safetyMs: readonly [least: number, most: number]
-  /** How much farther faults lie apart, and segments last, than in a crowded run. */
+  /** Multiplies the time between faults and the segment lifetime, relative to `crowded`. */
   readonly gapFactor: number
   readonly faultFactor: number
-  /** Of all clients together, about: one of these. */
+  /** Limits to choose from for the approximate request rate of all clients together. */
   readonly requestsPerSecondMax: readonly number[]
-  /** How much seldomer a rare path is taken than in a short run: one of them ends a segment. */
+  /** Divides the probability of `world.maybe`, so that long runs do not roll too many segments. */
   readonly rarity: number
   readonly topicsMax: number
-  /** Of those that write, read and change the cluster; one of them writes. */
+  /** Maximum number of clients of all kinds. At least one is a producer. */
   readonly clientsMax: number
-  /** Kinds of faults. */
+  /** Maximum number of different fault kinds. */
   readonly kindsMax: number
-  /** That somebody changes settings, retention among them. */
+  /** Probability that a client changes topic configs, including retention. */
   readonly tunerChance: number
-  /** To read all again every ten seconds would be most of the work of hours. */
+  /** Lengthens the scrub interval, because scrubbing every 10 s would dominate a long run. */
   readonly scrubsSeldom: boolean
-  /** Somebody operates the cluster: see operator-actions.ts. */
+  /** Whether a simulated operator takes part. See operator-actions.ts. */
   readonly isOperated: boolean
 }
 
 /**
- * Much of everything. Where clients ask for little, sessions end and groups change between two
- * requests. Not often: of most bugs a run with many requests finds more than it costs more.
+ * Many clients and many faults. One run in five has a low request rate, so that sessions expire and
+ * groups rebalance between requests. The rest are unthrottled, which finds most bugs faster.
  */
 const CROWDED: Pace = {
   nodes: [1, 3, 3, 3, 4, 5],
@@ -57,7 +57,7 @@ const HOURS: Pace = {
   scrubsSeldom: true,
 }
 
-/** Few of everything: a log may be empty, a leader alone, and nobody ask for a while. */
+/** Few clients and faults, so that logs may be empty and the cluster may be idle for a while. */
 const SMALL: Pace = {
   ...CROWDED,
   safetyMs: [10_000, 30_000],
@@ -71,7 +71,7 @@ const SMALL: Pace = {
 export const PACES = {
   crowded: CROWDED,
   small: SMALL,
-  /** Somebody changes the cluster all the time, and little else happens. */
+  /** Continuous operator actions, with little other activity. */
   operated: {
     ...SMALL,
     nodes: [3, 4, 5, 5],
@@ -79,7 +79,7 @@ export const PACES = {
     tunerChance: 0.25,
     isOperated: true,
   },
-  /** Little is asked, for long: what comes with time alone. */
+  /** A long run with a light load, for bugs that depend on elapsed time. */
   hour: { ...HOURS, safetyMs: [HOUR_MS / 6, HOUR_MS] },
   hours: HOURS,
 } satisfies Record<string, Pace>
@@ -88,14 +88,14 @@ export type PaceName = keyof typeof PACES
 
 export const PACE_NAMES = Object.keys(PACES) as PaceName[]
 
-/** Throws a RangeError when there is none of that name. */
+/** Throws a RangeError for an unknown name. */
 export function paceNamed(name: string): PaceName {
   const found = PACE_NAMES.find((known) => known === name)
-  if (found === undefined) throw new RangeError(`there is no pace '${name}'`)
+  if (found === undefined) throw new RangeError(`Unknown pace '${name}'`)
   return found
 }
 
-/** One of these for each seed. Hours are nearly half of the work. */
+/** Each seed picks one of these. The `hour` runs take nearly half of the CPU time. */
 export const MIX: readonly PaceName[] = [
   ...Array<PaceName>(5).fill('crowded'),
   ...Array<PaceName>(4).fill('small'),

@@ -1,7 +1,7 @@
 /**
- * What a run does, as a list that is made before it: the swarm of options of a seed, its clients
- * and its faults. A plan can be written down, cut smaller and run again; the seed in it still
- * decides what the plan does not (delays, chunks, what a power loss keeps).
+ * A plan lists everything that a run does: its settings, clients and faults. It is generated from a
+ * seed before the run, and can be saved, shrunk and run again. The seed in the plan still decides
+ * the details, such as delays, chunk sizes and what survives a power loss.
  */
 import type { SimRandom } from '../../../base/sim/random.ts'
 import {
@@ -53,11 +53,11 @@ export type ActorSpec =
   | TableReaderSpec
 
 export interface Actor {
-  /** The name of its machine. */
+  /** The name of the client's machine. */
   readonly id: string
-  /** After the topics were made. */
+  /** Start time, measured from the creation of the topics. */
   readonly fromMs: number
-  /** Of its client, when that is an old one. */
+  /** The older Kafka release whose client this one imitates, if any. */
   readonly release?: Release
   readonly spec: ActorSpec
 }
@@ -66,14 +66,14 @@ export interface Topic {
   readonly name: string
   readonly partitions: number
   readonly configs: Readonly<Record<string, string>>
-  /** Somebody may have it led by a replica that lacks records. */
+  /** Whether the operator may run an unclean leader election on this topic. */
   readonly mayLose?: boolean
 }
 
-/** Its old rows go, the newest of each key stays. */
+/** Returns whether a topic is compacted. */
 export const isTable = ({ configs }: Topic): boolean => configs['cleanup.policy'] === 'compact'
 
-/** A node by its number, or whoever plays a part when the fault begins. */
+/** A node ID, or the node that has the given role when the fault begins. */
 export type Target = number | 'controller' | 'leader' | 'coordinator'
 
 export const FAULT_NAMES = [
@@ -133,22 +133,22 @@ export interface FaultStep {
   readonly atMs: number
   readonly forMs: number
   readonly target: Target
-  /** Another node, a client's number, an amount: whatever the fault needs; from 0 to 1. */
+  /** A random number from 0 to 1, which the fault uses to pick a peer or an intensity. */
   readonly draw: number
 }
 
 export interface Plan {
   readonly seed: number
   readonly nodes: number
-  /** So many vote on metadata, the others are brokers alone; absent: all. */
+  /** Number of metadata voters; the other nodes are only brokers. Default: all nodes. */
   readonly voters?: number
-  /** Nodes stand in so many racks, and readers read in theirs (KIP-392); absent: in none. */
+  /** Number of racks. If set, consumers fetch from a replica in their own rack (KIP-392). */
   readonly racks?: number
-  /** Directories of logs on each node at the beginning; absent: one. */
+  /** Initial number of log directories on each node. Default: 1. */
   readonly disks?: number
-  /** The metadata have a directory of their own. */
+  /** Whether the metadata log has its own directory. */
   readonly hasMetadataDisk?: boolean
-  /** Disks find names in any letter case, as on a Mac. */
+  /** Whether file systems are case-insensitive, as on macOS. */
   readonly ignoresCase?: boolean
   readonly maybeProbability: number
   readonly settings: Readonly<Record<string, string>>
@@ -157,32 +157,32 @@ export interface Plan {
   readonly topics: readonly Topic[]
   readonly actors: readonly Actor[]
   readonly faults: readonly FaultStep[]
-  /** Of somebody who operates the cluster; absent: nobody does. */
+  /** The operator's actions, if the run has an operator. */
   readonly acts?: readonly ActStep[]
-  /** While anything may fail. */
+  /** Length of the safety phase, in which faults are injected. */
   readonly safetyMs: number
-  /** Whether some nodes stay broken while a connected core of the others has to serve. */
+  /** Whether some nodes stay broken during the liveness phase. See liveness-core.ts. */
   readonly isCoreOnly: boolean
-  /** After the faults, until the load ends. */
+  /** How long the load continues after the cluster has had time to recover. */
   readonly livenessMs: number
 }
 
 export interface PlanOptions {
-  /** Number of nodes; drawn when absent. */
+  /** Number of nodes. Default: chosen by the seed. */
   readonly nodes?: number
-  /** Number of virtual seconds under faults; drawn when absent. */
+  /** Virtual time during which faults are injected. Default: chosen by the seed. */
   readonly safetyMs?: number
-  /** The load after the time that recovery may take. */
+  /** How long the load continues after the cluster has had time to recover. */
   readonly livenessMs?: number
-  /** Only these. */
+  /** Restricts the run to these faults. */
   readonly faults?: readonly FaultName[]
-  /** Of an operator, where there is one: only these, also such as are not drawn by default. */
+  /** Restricts the operator, if there is one, to these actions. */
   readonly acts?: readonly ActName[]
-  /** What the run is like: crowded when absent. */
+  /** Default: `crowded`. */
   readonly pace?: PaceName
 }
 
-/** Harm to a copy that nothing but another copy mends. */
+/** Faults that destroy data, which only another replica can restore. */
 export const DESTROYING: ReadonlySet<FaultName> = new Set<FaultName>([
   'wipe',
   'flip',
@@ -202,7 +202,7 @@ const NEEDS_SEVERAL_NODES: ReadonlySet<FaultName> = new Set<FaultName>([
   'upgrade',
 ])
 
-/** After these, nodes do not agree on how old a record is. */
+/** Faults that make nodes disagree about the age of a record. */
 const CLOCKS: ReadonlySet<FaultName> = new Set<FaultName>([
   'clock-jump',
   'clock-skew',
@@ -214,7 +214,7 @@ const WEEK_MS = 7 * 24 * HOUR_MS
 
 const TARGETS: readonly Target[] = ['controller', 'leader', 'coordinator']
 
-/** The plan of a seed. */
+/** Generates the plan for a seed. */
 export function makePlan(seed: number, random: SimRandom, options: PlanOptions = {}): Plan {
   const pace: Pace = PACES[options.pace ?? 'crowded']
   const swarm = random.split('swarm')
@@ -252,10 +252,10 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
   return withOperator(plan, random.split('operator'), options.acts ?? ACT_NAMES)
 }
 
-/** Another topic under a name of the first, as far as a disk may see it. */
+/** A topic name that collides with `t0` on a case-insensitive file system. */
 const TWIN = 'T0'
 
-/** The same with disks to work on, somebody who does, and topics for what only he does. */
+/** Extends a plan with operator actions, and with the disks and topics that they need. */
 function withOperator(plan: Plan, random: SimRandom, names: readonly ActName[]): Plan {
   const { nodes, safetyMs, settings } = plan
   const expendable: Topic[] = random.chance(0.4)
@@ -293,7 +293,7 @@ function scrubIntervalMs(faults: readonly FaultStep[]): number {
   return faults.some(({ name }) => DESTROYING.has(name)) ? HOUR_MS / 6 : HOUR_MS
 }
 
-/** The same with the nodes up to this one, and without what needs more of them. */
+/** Reduces a plan to its first `nodes` nodes, dropping whatever needs more. */
 export function withFewerNodes(plan: Plan, nodes: number): Plan {
   const isThere = ({ name, target }: FaultStep) =>
     (typeof target !== 'number' || target <= nodes) && (nodes > 2 || !NEEDS_SEVERAL_NODES.has(name))
@@ -350,7 +350,7 @@ function makeTopics(random: SimRandom, nodes: number, pace: Pace): Topic[] {
   }))
 }
 
-/** A compacted topic, with segments that are closed soon: what is open is never cleaned. */
+/** May add a compacted topic. Its segments roll quickly, as the active one is never cleaned. */
 function makeTables(random: SimRandom, { gapFactor }: Pace): Topic[] {
   if (!random.chance(0.4)) return []
   const configs = {
@@ -376,14 +376,14 @@ function makeFaults(
     if (pace.isOperated && DESTROYING.has(name)) return false
     return nodes > 2 || !NEEDS_SEVERAL_NODES.has(name)
   })
-  // Which faults exist at all in this run: few kinds together find more than all at once. Of those
-  // that somebody asked for there are few already.
+  // Swarm testing: a few fault kinds per run find more bugs than all kinds together. A list given
+  // by the user is already short, so more of it is kept.
   const chance = only === undefined ? 0.25 : 0.5
   const kinds = possible.filter(() => random.chance(chance))
   if (kinds.length === 0 && possible.length > 0) kinds.push(random.pick(possible))
   while (kinds.length > pace.kindsMax) kinds.splice(random.below(kinds.length), 1)
   const meanGapMs = random.pick([300, 1000, 3000, 8000]) * pace.gapFactor
-  // A disk that is wiped or damaged is always the same one: the others hold an intact copy.
+  // Only one node's disk is ever wiped or corrupted, so the others hold an intact copy.
   const victim = 1 + random.below(nodes)
   const faults: FaultStep[] = []
   let atMs = 0

@@ -34,7 +34,7 @@ const history = [send(['p:0', 'p:1'], 0), send(['p:2'], 2), send(['p:3'], 3), po
 const of = (message: string) => concerned(history, { checker: 'lost-write', message })
 
 describe('chaos-tests/sim/runner/related-operations', () => {
-  it('shows who wrote a value that is named, and who read it, with its neighbours', () => {
+  it('returns the send and poll of a value named in the message, with neighbouring records', () => {
     const [first, second, ...more] = of('t-0: p:2 was acknowledged at 2 (1 to 2 ms) and is gone')
     assert.deepEqual(first, history[1])
     assert.equal(second?.op, 'poll')
@@ -45,11 +45,11 @@ describe('chaos-tests/sim/runner/related-operations', () => {
     assert.deepEqual(more, [])
   })
 
-  it('shows the operations at an offset that is named, where no value is', () => {
+  it('falls back to the operations at a named offset if the message names no value', () => {
     assert.deepEqual(of('t-0: nothing is at 3'), [history[2]])
   })
 
-  it('shows none for another partition', () => {
+  it('returns nothing for another partition', () => {
     assert.deepEqual(of('t-1: nothing is at 3'), [])
   })
 })

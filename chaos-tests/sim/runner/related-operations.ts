@@ -1,14 +1,14 @@
 /**
- * The operations that a sentence about a failure speaks of: those that wrote or read a value that it
- * names, and else those of the partition that it names, at the offsets that it names.
+ * Finds the operations related to a violation: those that wrote or read a value named in its
+ * message or, failing that, those at the partition and offsets that it names.
  */
 import type { Entry, History, Violation } from '../../checkers/history.ts'
 
 const SHOWN_MAX = 40
-/** Of a long answer, around what is meant. */
+/** Number of records to show on each side of a matching record. */
 const RECORDS_AROUND = 2
 
-/** In the order of the history, the first ones; without the records that are not meant. */
+/** Returns the first related operations in history order, with polls trimmed to the matches. */
 export function concerned(history: History, { message }: Violation): Entry[] {
   const words = new Set(message.split(/[\s,;()[\]{}"]+/).map((word) => word.replace(/[.:]+$/, '')))
   const numbers = new Set([...words].filter((word) => /^\d+$/.test(word)).map(Number))
@@ -37,7 +37,7 @@ interface Placed {
   readonly offset?: number
 }
 
-/** At an offset that is named; when none is, anywhere in the partition. */
+/** Matches an operation at a named offset, or anywhere in the partition if none is named. */
 function isAt(
   { topic, partition, offset }: Placed,
   words: ReadonlySet<string>,

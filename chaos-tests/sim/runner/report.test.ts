@@ -18,7 +18,7 @@ const send = (offset: number, endMs: number): Send => ({
 })
 
 describe('chaos-tests/sim/runner/report', () => {
-  it('shows faults, leaders, rates, gaps and what was broken, on one page by itself', () => {
+  it('shows faults, leaders, throughput, gaps and violations on one self-contained page', () => {
     const page = reportPage({
       title: 'seed 1',
       history: [
@@ -32,17 +32,17 @@ describe('chaos-tests/sim/runner/report', () => {
       violations: [{ checker: 'lost-write', message: 'a & b of t<1>-0' }],
     })
     assert.match(page, /<b>lost-write<\/b> a &amp; b of t&lt;1&gt;-0/)
-    assert.match(page, /Operations concerned[\s\S]*"offset":4/)
+    assert.match(page, /Related operations[\s\S]*"offset":4/)
     assert.match(page, /<polyline stroke="#d9534f" points="[\d., ]+"/)
-    assert.match(page, /kill of n1, 500 ms, for 2000 ms/)
+    assert.match(page, /kill on n1 at 500 ms for 2000 ms/)
     assert.match(page, /node 2 leads raft in epoch 2 since 900 ms/)
     assert.match(page, /<td>t&lt;1&gt;-0<\/td><td>2500<\/td><td>400<\/td>/)
     assert.doesNotMatch(page, /https?:|NaN|undefined/)
   })
 
-  it('takes an empty history', () => {
+  it('accepts an empty history', () => {
     const page = reportPage({ title: 'seed 2', history: [], violations: [] })
-    assert.match(page, /Every promise was kept/)
+    assert.match(page, /No guarantee was violated/)
     assert.doesNotMatch(page, /NaN|undefined/)
   })
 })

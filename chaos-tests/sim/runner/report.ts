@@ -1,7 +1,6 @@
 /**
- * One page about a run that needs no network: what was broken and which operations are concerned,
- * when faults were, who led, how many records were acknowledged and how quickly, and the longest
- * time without one for each partition.
+ * Renders a self-contained HTML report of a run: the violations and their related operations,
+ * timelines of faults and leaders, throughput, latency, and each partition's longest stall.
  */
 import {
   entriesOf,
@@ -45,19 +44,19 @@ td, th { padding: 2px 12px 2px 0; text-align: left }
 polyline { fill: none; stroke-width: 1.5 } pre { font: 12px ui-monospace, monospace }
 </style></head><body>
 <h1>${asText(title)}</h1>
-<ul>${list || '<li>Every promise was kept.</li>'}</ul>
+<ul>${list || '<li>No guarantee was violated.</li>'}</ul>
 ${concernedOf(history, violations)}
 <h2>Faults</h2>${page.faults()}
 <h2>Leaders</h2>${page.leaders()}
-<h2>Acknowledged records, each ${BUCKET_MS} ms</h2>${page.rate()}
-<h2>Milliseconds until the acknowledgement: median, 99 %, longest, each ${LATENCY_BUCKET_MS} ms</h2>
+<h2>Acknowledged records per ${BUCKET_MS} ms</h2>${page.rate()}
+<h2>Produce latency per ${LATENCY_BUCKET_MS} ms: median (green), p99 (orange), maximum (red)</h2>
 ${page.latency()}
 <h2>Longest time without an acknowledgement</h2>${page.gaps()}
 </body></html>
 `
 }
 
-/** The operations that the sentences about a failure speak of. */
+/** Renders the operations related to each violation. */
 function concernedOf(history: History, violations: readonly Violation[]): string {
   const parts = violations.flatMap((violation) => {
     const entries = concerned(history, violation)
@@ -65,7 +64,7 @@ function concernedOf(history: History, violations: readonly Violation[]): string
     const lines = entries.map((entry) => asText(JSON.stringify(entry))).join('\n')
     return [`<h3>${asText(violation.message)}</h3><pre>${lines}</pre>`]
   })
-  return parts.length === 0 ? '' : `<h2>Operations concerned</h2>${parts.join('\n')}`
+  return parts.length === 0 ? '' : `<h2>Related operations</h2>${parts.join('\n')}`
 }
 
 class Page {
@@ -83,11 +82,11 @@ class Page {
   }
 
   faults(): string {
-    const rows = [...new Set(this.#faults.map(({ name, target }) => `${name} of ${target}`))]
+    const rows = [...new Set(this.#faults.map(({ name, target }) => `${name} on ${target}`))]
     const bars = this.#faults.map((fault) => {
-      const row = rows.indexOf(`${fault.name} of ${fault.target}`)
+      const row = rows.indexOf(`${fault.name} on ${fault.target}`)
       const width = Math.max(2, this.#x(endOf(fault)) - this.#x(fault.atMs))
-      const tip = `${fault.name} of ${fault.target}, ${round(fault.atMs)} ms, for ${fault.forMs} ms`
+      const tip = `${fault.name} on ${fault.target} at ${round(fault.atMs)} ms for ${fault.forMs} ms`
       return bar('fault', { x: this.#x(fault.atMs), row, width, tip })
     })
     return this.#chart(rows, bars)
@@ -121,11 +120,11 @@ class Page {
       const size = `width="${round(width)}" height="${round(height)}"`
       return `<rect class="rate" x="${x}" y="${y}" ${size}><title>${count}</title></rect>`
     })
-    const label = `<text x="0" y="12">at most ${most}</text>`
+    const label = `<text x="0" y="12">peak: ${most}</text>`
     return svg(RATE_HEIGHT, label + bars.join(''))
   }
 
-  /** On a scale of powers of ten: a failover beside a normal answer. */
+  /** Uses a logarithmic scale, so that normal latency stays visible next to a failover. */
   latency(): string {
     const buckets: number[][] = []
     for (const { startMs, endMs } of this.#acked) {
@@ -138,7 +137,7 @@ class Page {
     const y = (ms: number) => round(RATE_HEIGHT * (1 - Math.log10(1 + ms) / scale))
     const sorted = buckets.map((row) => row.toSorted((a, b) => a - b))
     const lines = SHARES.map((share, at) => {
-      // Seconds without an answer have no point: the line goes straight over them.
+      // Intervals without an acknowledgement have no point, so the line skips them.
       const points = sorted.flatMap((row, bucket) => {
         const x = this.#x(Math.min(this.#endMs, (bucket + 0.5) * LATENCY_BUCKET_MS))
         const ms = row[Math.ceil(share * row.length) - 1]!
@@ -146,7 +145,7 @@ class Page {
       })
       return `<polyline stroke="${COLORS[at]}" points="${points.join(' ')}"/>`
     })
-    const label = `<text x="0" y="12">at most ${round(most)} ms</text>`
+    const label = `<text x="0" y="12">peak: ${round(most)} ms</text>`
     return svg(RATE_HEIGHT, label + lines.join(''))
   }
 
@@ -173,7 +172,8 @@ class Page {
       .map(({ name, fromMs, gapMs }) => {
         return `<tr><td>${asText(name)}</td><td>${round(gapMs)}</td><td>${round(fromMs)}</td></tr>`
       })
-    return `<table><tr><th>partition</th><th>ms</th><th>from</th></tr>${rows.join('')}</table>`
+    const header = '<tr><th>Partition</th><th>Duration (ms)</th><th>Start (ms)</th></tr>'
+    return `<table>${header}${rows.join('')}</table>`
   }
 
   #x(atMs: number): number {

@@ -1,14 +1,14 @@
-/** A seed from its number to its plan, and the sentence for one that fails. */
+/** Turns a seed into a plan, and describes plans and failures in one line. */
 import { SimRandom } from '../../../base/sim/random.ts'
 import { MIX, type PaceName } from './paces.ts'
 import { makePlan, type Plan, type PlanOptions } from './plan.ts'
 import type { RunResult } from './sim-run.ts'
 
-/** What a run is like when nobody says. */
+/** Returns the default pace of a seed. */
 export const paceOfSeed = (seed: number): PaceName => new SimRandom(seed).split('mix').pick(MIX)
 
 export function planOfSeed(seed: number, options: PlanOptions = {}): Plan {
-  // A time that somebody wants is a short one.
+  // An explicit duration implies a short run.
   const pace = options.safetyMs === undefined ? paceOfSeed(seed) : 'crowded'
   return makePlan(seed, new SimRandom(seed), { pace, ...options })
 }
@@ -16,11 +16,11 @@ export function planOfSeed(seed: number, options: PlanOptions = {}): Plan {
 export function describePlan(plan: Plan): string {
   const kinds = [...new Set(plan.faults.map(({ name }) => name))].join(' ')
   const { nodes, actors, faults, acts } = plan
-  const operator = acts === undefined ? '' : `, ${acts.length} acts`
+  const operator = acts === undefined ? '' : `, ${acts.length} operator actions`
   return `${nodes} nodes, ${actors.length} clients, ${faults.length} faults (${kinds})${operator}`
 }
 
-/** undefined: all promises were kept. */
+/** Describes a run's first violation, or returns undefined if there is none. */
 export function complaintOf({ plan, violations }: RunResult): string | undefined {
   const [first] = violations
   if (first === undefined) return undefined

@@ -1,4 +1,4 @@
-/** How quick links and disks are, by the names that plans use. */
+/** Latency distributions for networks and disks, under the names that plans use. */
 import type { DiskOperation } from '../../../base/sim/disk.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
 

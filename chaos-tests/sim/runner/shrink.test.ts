@@ -4,7 +4,7 @@ import { makePlan, type Plan } from './plan.ts'
 import { shrink } from './shrink.ts'
 
 describe('chaos-tests/sim/runner/shrink', () => {
-  it('leaves what the failure needs, and not much more', async () => {
+  it('keeps only the faults and clients that the failure needs', async () => {
     const plan = makePlan(7, new SimRandom(7), { nodes: 3 })
     const faults = Array.from({ length: 40 }, (_, index) => ({
       name: index === 11 ? ('kill' as const) : index === 23 ? ('cut' as const) : ('reset' as const),
@@ -38,7 +38,7 @@ describe('chaos-tests/sim/runner/shrink', () => {
     assert.ok(runs < 150, `${runs} runs`)
   })
 
-  it('leaves out nodes, with all that was done to them', async () => {
+  it('removes nodes together with their faults', async () => {
     const plan = makePlan(9, new SimRandom(9), { nodes: 5 })
     const faults = [1, 5, 2].map((target) => {
       return { name: 'kill' as const, atMs: 100, forMs: 100, target, draw: 0.5 }
@@ -59,7 +59,7 @@ describe('chaos-tests/sim/runner/shrink', () => {
     )
   })
 
-  it('stops when there are no runs left', async () => {
+  it('stops when the budget of runs is used up', async () => {
     const plan = makePlan(8, new SimRandom(8), { nodes: 3 })
     let runs = 0
     await shrink(plan, {

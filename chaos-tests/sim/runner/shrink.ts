@@ -1,19 +1,18 @@
 /**
- * Makes the plan of a failure smaller: without faults that don't matter, without clients, topics,
- * nodes and time. Delta debugging: halves are left out first, then quarters, down to single entries.
- *
- * A smaller plan counts when it fails too, in a way that `isSame` accepts.
+ * Shrinks a failing plan by removing the faults, clients, topics, nodes and time that the failure
+ * does not need. It uses delta debugging: first it removes halves, then quarters, and finally
+ * single entries. A smaller plan is kept if `fails` reports that it still fails.
  */
 import type { ActStep } from '../faults/operator-actions.ts'
 import { type Actor, type FaultStep, type Plan, withFewerNodes } from './plan.ts'
 
-/** Sizes of a cluster that are worth a try, the smallest first. */
+/** Cluster sizes to try, smallest first. */
 const NODES = [1, 3, 4]
 
 export interface ShrinkOptions {
   /** Runs a plan; true when it still shows the failure. */
   readonly fails: (plan: Plan) => Promise<boolean>
-  /** Runs at most. */
+  /** Maximum number of runs. */
   readonly runsMax: number
   readonly progress?: (plan: Plan, runs: number) => void
 }
@@ -34,7 +33,7 @@ class Shrinking {
     this.#options = options
   }
 
-  /** Until nothing more can be left out, or there are no runs left. */
+  /** Shrinks until nothing more can be removed or the budget of runs is used up. */
   async run(): Promise<void> {
     for (let before = Number.POSITIVE_INFINITY; sizeOf(this.plan) < before && this.#isAllowed; ) {
       before = sizeOf(this.plan)
@@ -52,7 +51,7 @@ class Shrinking {
     return this.#runs < this.#options.runsMax
   }
 
-  /** Takes the smaller plan when it fails too. */
+  /** Adopts the smaller plan if it still fails. */
   async #try(smaller: Plan): Promise<boolean> {
     if (!this.#isAllowed) return false
     this.#runs++
@@ -79,7 +78,7 @@ class Shrinking {
     }
   }
 
-  /** Ends the faults soon after the last that matters; faults that come later go along. */
+  /** Shortens the safety phase, dropping the faults and actions that fall after its new end. */
   async #cutTime(): Promise<void> {
     for (const part of [0.25, 0.5, 0.75, 0.9]) {
       const safetyMs = Math.ceil(this.plan.safetyMs * part)
@@ -109,7 +108,7 @@ class Shrinking {
     }
   }
 
-  /** Options that make a run harder to understand. */
+  /** Resets options that make a run harder to understand. */
   async #simplify(): Promise<void> {
     const { plan } = this
     if (plan.maybeProbability > 0) await this.#try({ ...plan, maybeProbability: 0 })

@@ -1,6 +1,7 @@
 /**
- * One run of a plan: safety (anything may fail), liveness (a core that is whole has to serve), then
- * all is healed, read and checked. The same plan gives the same run, to the last event.
+ * Runs one plan. In the safety phase anything may fail; in the liveness phase the healthy nodes
+ * must serve clients. Then all faults are healed, everything is read back, and the checkers run.
+ * The same plan always produces exactly the same events.
  */
 import { isShortage } from '../../../base/errors.ts'
 import { hashText, SimRandom } from '../../../base/sim/random.ts'
@@ -48,17 +49,17 @@ import { breakOff, pickBroken } from './liveness-core.ts'
 import { type Actor, type ActorSpec, DESTROYING, type FaultName, type Plan } from './plan.ts'
 import { DISKS, LATENCIES } from './shapes.ts'
 
-/** After the last fault: how long until every write has to be taken again. */
+/** Time after the last fault by which all writes must succeed again. */
 const RECOVERY_MS = 10_000
 const DISK_LOOK_CHANCE = 0.01
 const RACK_AWARE = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'
-/** A node on a damaged disk that is not up by then gets an empty one. */
+/** A node with a corrupt disk gets an empty one if it has not started within this time. */
 const REPLACE_AFTER_MS = 3000
-/** After all has been healed: until every replica is expected in sync. */
+/** Time allowed for all replicas to rejoin the ISR after the faults are healed. */
 const CALM_MS = 10_000
-/** Nodes read all their logs so often, where the plan says nothing else. */
+/** The scrub interval, unless the plan overrides it. */
 const SCRUB_INTERVAL_MS = 10_000
-/** Until what a node finds by reading is mended, too. */
+/** Time allowed for repairing the corruption that a scrub finds. */
 const MENDED_MS = 10_000
 const SETUP_LIMIT_MS = 60_000
 const DRAIN_LIMIT_MS = 70_000
@@ -72,13 +73,16 @@ export interface RunResult {
   readonly virtualMs: number
   readonly eventCount: number
   readonly acknowledged: number
-  /** Where `world.maybe` said yes. */
+  /** The names for which `world.maybe` returned true. */
   readonly maybes: readonly string[]
-  /** Lines of the nodes' logs, by node. */
+  /** Each node's log output, by node name. */
   readonly logs: ReadonlyMap<string, string>
 }
 
-/** Runs the plan to its end, with `otherBuild` on some nodes. Never throws: what the product throws is a violation. */
+/**
+ * Runs a plan to its end, with `otherBuild` on some nodes. Never throws: an exception from the
+ * product is reported as a violation.
+ */
 export async function runPlan(plan: Plan, otherBuild?: Build): Promise<RunResult> {
   const run = new SimRun(plan, otherBuild)
   return watchRejections(
@@ -91,7 +95,7 @@ interface Client {
   readonly actor: Actor
   context: ClientContext | undefined
   lives: number
-  /** Resolves when the present life is over. */
+  /** True once the client's current process has finished. */
   ended: boolean
 }
 
@@ -136,7 +140,7 @@ class SimRun {
       this.#watch.also(() => watch.look())
     }
     this.#recorder.onAcknowledged = (write) => {
-      // Of a compacted log the disks may have less by now.
+      // Compacted topics are not checked, because the cleaner may already have removed the record.
       if (write.op === 'send') this.#lookAtDisks(write)
       this.#watch.acknowledged(write)
     }
@@ -167,7 +171,7 @@ class SimRun {
     }
   }
 
-  /** Something was thrown that nobody caught: a real process would have ended. */
+  /** Records an uncaught error, which would have ended a real process. */
   crashed(error: unknown): void {
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
     this.#violations.push({ checker: 'crash', message: text })
@@ -186,7 +190,7 @@ class SimRun {
       this.#violations.push({ checker: 'crash', message: `node ${node} at ${atMs} ms: ${text}` })
     }
     for (const { node, atMs, holdings } of this.#cluster.leaks) {
-      const message = `node ${node} has stopped at ${atMs} ms and holds ${holdings.join(', ')}`
+      const message = `node ${node} stopped at ${atMs} ms but still holds ${holdings.join(', ')}`
       this.#violations.push({ checker: 'leak', message })
     }
     const history = this.#recorder.entries
@@ -215,7 +219,7 @@ class SimRun {
     await sim.run(beganMs + plan.safetyMs)
     await this.#heal()
     await sim.runFor(RECOVERY_MS)
-    // Who does not retry would hear of it by a write that fails.
+    // Detect dead connections now, or a client that does not retry would fail its next write.
     sim.keepAlive()
     this.#isCalm = true
     for (const { context } of this.#clients) if (context !== undefined) context.isCalm = true
@@ -224,7 +228,7 @@ class SimRun {
     this.#isLoadOver = true
     for (const { context } of this.#clients) if (context !== undefined) context.isOver = true
     await this.#expect(
-      'the clients end',
+      'all clients to finish',
       () => this.#clients.every(({ ended }) => ended),
       DRAIN_LIMIT_MS,
     )
@@ -240,10 +244,10 @@ class SimRun {
     void reading.then(() => {
       isRead = true
     })
-    await this.#expect('everything is read', () => isRead, FINALE_LIMIT_MS)
+    await this.#expect('the final read to complete', () => isRead, FINALE_LIMIT_MS)
     if (!isRead) this.#blameLeaderless()
-    // Who was down for good is up again for a moment only: what is damaged there and read by nobody
-    // is found in the background. So it is where logs are read through seldom.
+    // A node that stayed down has only just restarted, and corruption that no client reads is found
+    // only by the scrubber. Wait for a scrub in that case, and when the scrub interval is long.
     const isDamaged = plan.faults.some(({ name }) => DESTROYING.has(name))
     const scrubMs = Number(plan.settings['log.scrub.interval.ms'] ?? SCRUB_INTERVAL_MS)
     const isSeldom = scrubMs > SCRUB_INTERVAL_MS
@@ -256,11 +260,11 @@ class SimRun {
     const deadlineMs = this.#cluster.nowMs + limitMs
     while (!condition() && this.#cluster.nowMs < deadlineMs) await this.#cluster.sim.runFor(100)
     if (condition()) return
-    const message = `not within ${limitMs} ms after all faults: ${what}`
+    const message = `timed out after ${limitMs} ms waiting for ${what}, although the faults had ended`
     this.#violations.push({ checker: 'unavailable', message })
   }
 
-  /** Says who could lead what can't be read. */
+  /** Reports the state of each leaderless partition, to explain why the final read failed. */
   #blameLeaderless(): void {
     for (const { name, partitions } of this.#watch.inSync.image?.topics.values() ?? []) {
       for (const partition of partitions) {
@@ -271,7 +275,7 @@ class SimRun {
     }
   }
 
-  /** Now and then: are the records of this acknowledgement on enough disks? */
+  /** Checks, for a sample of acknowledgements, that the records are durable on enough disks. */
   #lookAtDisks(send: Send): void {
     const { topic, partition, offset, acks, values } = send
     const plan = this.#plan
@@ -304,7 +308,7 @@ class SimRun {
     this.#operator?.schedule(this.#plan.acts!)
   }
 
-  /** Everywhere; then, when the plan says so, some stay broken and the others have to serve. */
+  /** Heals all faults. If the plan has `isCoreOnly`, then breaks some nodes permanently. */
   async #heal(): Promise<void> {
     const { sim } = this.#cluster
     this.#faults.healAll()
@@ -313,7 +317,8 @@ class SimRun {
     this.#isHealed = true
     for (const { context } of this.#clients) if (context !== undefined) context.isHealed = true
     if (this.#plan.isCoreOnly) {
-      // Long enough for all to be in sync again: else the one that goes may be the last that was.
+      // Wait until all replicas are in sync, or the node that is broken could be the last in an
+      // ISR.
       await sim.runFor(REPLACE_AFTER_MS)
       this.#replaceDamaged()
       await sim.runFor(CALM_MS)
@@ -379,7 +384,7 @@ class SimRun {
   #contextOf(host: string, name: string, actor?: Actor): ClientContext {
     const world = this.#cluster.clientWorld(host)
     const isReplayed = this.#plan.faults.some((step) => step.name === 'late-replay')
-    // Requests that name a topic by its name are good for the next one of that name too.
+    // A replayed request names its topic by name, so it would also be valid for a recreated topic.
     const isKept = isReplayed && actor?.spec.kind !== 'remaker'
     return new ClientContext({
       name,
@@ -409,7 +414,7 @@ class SimRun {
           const answer = await cluster.request(undefined, createTopics, request)
           const code = answer.topics[0]?.errorCode
           if (code === 0 || code === 36) break
-          if (code === 40) throw new RangeError(`bad settings of ${name}`)
+          if (code === 40) throw new RangeError(`Topic ${name} has an invalid config`)
         } catch (error) {
           if (error instanceof RangeError) throw error
         }
@@ -420,7 +425,7 @@ class SimRun {
   }
 }
 
-/** Its part in the cluster, and its place. */
+/** Returns the settings for a node's roles and rack. */
 function settingsOf({ nodes, voters = nodes, racks }: Plan, id: number): Record<string, string> {
   const quorum = Array.from({ length: voters }, (_, index) => {
     return `${index + 1}@n${index + 1}:${PEER_PORT}`
@@ -434,7 +439,7 @@ function settingsOf({ nodes, voters = nodes, racks }: Plan, id: number): Record<
   }
 }
 
-/** That have an acknowledged record, whatever the operator has done by then. */
+/** Returns how many replicas must hold an acknowledged record, allowing for reassignments. */
 function leastCopies({ settings, acts = [] }: Plan): number {
   const moves = acts.flatMap((act) => (act.name === 'move' ? [act.replicas.length] : []))
   return Math.min(Number(settings['min.insync.replicas'] ?? 1), ...moves)
@@ -469,7 +474,7 @@ const MAY_END_A_NODE: ReadonlySet<FaultName> = new Set<FaultName>([
   'read-error',
 ])
 
-/** A node may end itself when its disk fails; and only then. */
+/** A node may exit on its own only because of a disk fault. */
 function isExpectedCrash(
   error: unknown,
   isStarting: boolean,
@@ -484,7 +489,7 @@ function isExpectedCrash(
     faults.some((fault) => DESTROYING.has(fault.name)) || acts.some((act) => act.name === 'lose')
   const mayFail = isDamaged || faults.some((fault) => MAY_END_A_NODE.has(fault.name))
   if (mayFail && (name === 'StorageError' || name === 'CorruptionError')) return true
-  // A node that refuses a damaged directory says so to the person at the keyboard.
+  // A node reports a corrupt data directory to the operator with a UserError.
   return isDamaged && name === 'UserError'
 }
 

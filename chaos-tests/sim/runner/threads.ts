@@ -1,4 +1,4 @@
-/** Plays plans beside each other, each on a thread that has a simulation to itself. */
+/** Runs plans in parallel, with one simulation per worker thread. */
 import { isMainThread, parentPort, Worker } from 'node:worker_threads'
 import type { Plan } from './plan.ts'
 import { type RunResult, runPlan } from './sim-run.ts'
@@ -6,12 +6,12 @@ import { type RunResult, runPlan } from './sim-run.ts'
 export class SimThread {
   readonly #worker: Worker
 
-  /** `script`: this file, here or in a copy of the whole. */
+  /** `script` is this file, or its counterpart in a mutated copy of the build. */
   constructor(script = new URL(import.meta.url)) {
     this.#worker = new Worker(script)
   }
 
-  /** One plan at a time. */
+  /** Runs a plan. Only one call may be in progress at a time. */
   run(plan: Plan): Promise<RunResult> {
     return new Promise((resolve, reject) => {
       this.#worker.once('error', reject)

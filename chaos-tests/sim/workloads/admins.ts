@@ -1,7 +1,6 @@
 /**
- * Somebody who makes, grows, changes, deletes and looks at topics of his own, one call at a time.
- * Each topic name is used by one client only, so his own calls and their answers are a history that
- * can be checked.
+ * An admin client that creates, grows, configures, deletes and describes topics, one request at a
+ * time. Each topic name belongs to one client, whose requests form a history that can be checked.
  */
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../../kafka/api/20-delete-topics.ts'
@@ -18,7 +17,7 @@ export interface AdminSpec {
   readonly prefix: string
   readonly pauseMs: number
   readonly timeoutMs: number
-  /** How far the image of a node that nothing troubles may lag behind. */
+  /** How far the metadata image of a healthy node may lag. */
   readonly staleMs: number
 }
 
@@ -43,7 +42,7 @@ export async function runAdmin(context: ClientContext, spec: AdminSpec): Promise
         'describe',
       ]),
       topic: `${spec.prefix}-${client}-${random.below(NAMES)}`,
-      // A node that is cut off shows what it knew, as a broker does, however long ago that was.
+      // A partitioned broker serves its last known metadata, however old that is.
       staleMs: spec.staleMs > 0 && !context.isCalm ? recorder.nowMs : spec.staleMs,
       startMs: recorder.nowMs,
       outcome: 'unknown',
@@ -107,7 +106,7 @@ async function act(cluster: Cluster, context: ClientContext, entry: Admin): Prom
 
 const SETTING = 'flush.ms'
 const TOPIC = 2
-/** Where a value comes from: the topic itself. */
+/** The config source of a value that is set on the topic itself. */
 const DYNAMIC_TOPIC_CONFIG = 1
 
 async function configure(cluster: Cluster, name: string, value: number): Promise<void> {
@@ -119,7 +118,7 @@ async function configure(cluster: Cluster, name: string, value: number): Promise
   check(answer.responses[0]?.errorCode ?? -1, name)
 }
 
-/** 0: nobody has set it. */
+/** Returns the topic's value for the config, or 0 if it is not set. */
 async function describe(cluster: Cluster, name: string): Promise<number> {
   const answer = await cluster.request(undefined, describeConfigs, {
     resources: [{ resourceType: TOPIC, resourceName: name, configurationKeys: [SETTING] }],
@@ -132,7 +131,7 @@ async function describe(cluster: Cluster, name: string): Promise<number> {
   return setting?.configSource === DYNAMIC_TOPIC_CONFIG ? Number(setting.value) : 0
 }
 
-/** The controller looked at the topic and said no: nothing has changed. */
+/** Returns whether the error is a definite rejection, which means that nothing changed. */
 function isRefusal(code: number): boolean {
   return [3, 36, 37].includes(code)
 }

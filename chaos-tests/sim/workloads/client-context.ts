@@ -1,4 +1,4 @@
-/** What one client of a workload gets: a machine, a name, randomness, and the end of its work. */
+/** The environment of one workload client: its machine, name, randomness and phase flags. */
 import { delay } from '../../../base/clock.ts'
 import type { Network } from '../../../base/network.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
@@ -7,24 +7,24 @@ import type { ClientDeps } from '../../../kafka/client/connection.ts'
 import type { Recorder } from '../observers/recorder.ts'
 import { RELEASES, type Release } from './client-releases.ts'
 
-/** Between two pieces of work, from when nothing fails any more. */
+/** Bounds for the longest pause between operations once the faults have ended. */
 const HEALED_REST_MS = 500
 const HEALED_REST_MS_MAX = 10_000
 
 export class ClientContext {
-  /** Unique in a run, also over restarts of the client: it begins the values that it writes. */
+  /** Unique within a run, even across client restarts. It prefixes every value written. */
   readonly name: string
   readonly world: ClientDeps
   readonly random: SimRandom
   readonly recorder: Recorder
   readonly bootstrap: readonly string[]
   readonly #release: Release | undefined
-  /** Set from outside: finish what is under way and return. */
+  /** Set by the runner to make the client finish its current operation and return. */
   isOver = false
   #isHealed = false
-  /** Those who rest for long. */
+  /** Callbacks that end long pauses early. */
   readonly #resting = new Set<() => void>()
-  /** Set from outside: faults are over, and the time that recovery may take is too. */
+  /** Set by the runner once the faults have ended and the cluster has had time to recover. */
   isCalm = false
 
   constructor(options: {
@@ -33,7 +33,7 @@ export class ClientContext {
     random: SimRandom
     recorder: Recorder
     bootstrap: readonly string[]
-    /** Of the client; absent: it speaks what we speak. */
+    /** The Kafka release whose client to imitate. Default: the newest API versions. */
     release?: Release | undefined
   }) {
     this.name = options.name
@@ -44,7 +44,7 @@ export class ClientContext {
     this.#release = options.release
   }
 
-  /** Set from outside: nothing fails any more. */
+  /** Set by the runner once the faults have ended. */
   get isHealed(): boolean {
     return this.#isHealed
   }
@@ -54,7 +54,7 @@ export class ClientContext {
     if (isHealed) for (const wake of [...this.#resting]) wake()
   }
 
-  /** A client of this machine, which the caller closes. */
+  /** Creates a Kafka client on this machine. The caller must close it. */
   connect(timeoutMs: number, network: Network = this.world.network): Cluster {
     const { bootstrap, name: clientId } = this
     const release = this.#release
@@ -73,7 +73,7 @@ export class ClientContext {
     return delay(this.world.clock, durationMs)
   }
 
-  /** Between two pieces of work. A client that hurries does so for as long as anything may fail. */
+  /** Pauses between operations. Fast clients slow down once the faults have ended. */
   rest(mostMs: number): Promise<void> {
     const healedMs = Math.min(Math.max(mostMs, HEALED_REST_MS), HEALED_REST_MS_MAX)
     const restMs = this.random.below((this.isHealed ? healedMs : mostMs) + 1)

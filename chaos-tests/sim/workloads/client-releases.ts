@@ -1,4 +1,4 @@
-/** What clients of older releases of Apache Kafka speak at most, by API key. */
+/** The highest API versions that clients of older Apache Kafka releases support, by API key. */
 import type { NewestVersions } from '../../../kafka/client/connection.ts'
 
 const PRODUCE = 0
@@ -19,7 +19,7 @@ const UNKNOWN = -1
 export type Release = '1.1' | '2.4'
 
 export const RELEASES: Readonly<Record<Release, NewestVersions>> = {
-  // No leader epochs in what it asks (KIP-320), no member id before the first join (KIP-394).
+  // Predates leader epochs in requests (KIP-320) and member IDs before the first join (KIP-394).
   '1.1': new Map([
     [PRODUCE, 5],
     [FETCH, 7],
@@ -35,7 +35,7 @@ export const RELEASES: Readonly<Record<Release, NewestVersions>> = {
     [INIT_PRODUCER_ID, 0],
     [OFFSET_FOR_LEADER_EPOCH, UNKNOWN],
   ]),
-  // No topic ids (KIP-516), few flexible versions (KIP-482).
+  // Predates topic IDs (KIP-516) and most flexible versions (KIP-482).
   '2.4': new Map([
     [PRODUCE, 8],
     [FETCH, 11],

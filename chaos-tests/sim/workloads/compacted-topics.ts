@@ -1,6 +1,6 @@
 /**
- * Writers and readers of compacted topics: few keys that are written again and again and now and
- * then deleted, and readers that want every key's newest row each time.
+ * Producers and consumers for compacted topics. Producers keep overwriting a few keys and sometimes
+ * delete them. Consumers repeatedly read a whole partition.
  */
 import { Consumer } from '../../../kafka/client/consumer.ts'
 import { Producer } from '../../../kafka/client/producer.ts'
@@ -15,7 +15,7 @@ export interface PutterSpec {
   readonly keys: number
   readonly batchMax: number
   readonly paddingMax: number
-  /** Of a row that deletes its key. */
+  /** Probability that a record is a tombstone. */
   readonly deletionChance: number
   readonly pauseMs: number
   readonly timeoutMs: number
@@ -91,7 +91,7 @@ export async function runTableReader(context: ClientContext, spec: TableReaderSp
   }
 }
 
-/** Reads a partition from its start to the end that it has now. Throws what the client throws. */
+/** Reads a partition from its start to its current end. Client errors propagate. */
 export async function readTable(
   context: ClientContext,
   consumer: Consumer,

@@ -1,6 +1,6 @@
 /**
- * Somebody who changes settings of a topic that others write and read. None of them takes a promise
- * back: more replicas have to have a record, or it is stored in another way, or goes when it is old.
+ * A client that changes the configs of a topic in use: it raises `min.insync.replicas` and changes
+ * storage, throttling and retention settings. No change weakens a durability guarantee.
  */
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
 import { type Cluster, check } from '../../../kafka/client/cluster.ts'
@@ -10,22 +10,22 @@ export interface TunerSpec {
   readonly kind: 'tuner'
   readonly topic: string
   readonly replicas: number
-  /** Records go by retention as well. Only where clocks agree: their age is a matter of clocks. */
+  /** Also changes retention. Only for runs without clock faults, which distort record ages. */
   readonly hasRetention?: boolean
-  /** Longer where a run lasts for hours, or there are thousands of segments. */
+  /** Values for `segment.ms`. Long runs use larger ones to avoid thousands of segments. */
   readonly segmentMs?: readonly number[]
   readonly pauseMs: number
   readonly timeoutMs: number
 }
 
 const TOPIC = 2
-/** With no name: the default of all brokers. */
+/** With an empty resource name, this type addresses the default for all brokers. */
 const BROKER = 4
 const SET = 0
 const DELETE = 1
 const AGAIN_MS = 3000
 export const SEGMENT_MS = [300, 5000]
-/** The shortest that a topic ever has here. */
+/** The shortest retention that this client sets. */
 export const RETENTION_MS = 2000
 
 interface Change {
@@ -46,9 +46,9 @@ export async function runTuner(context: ClientContext, spec: TunerSpec): Promise
     ...(spec.hasRetention === true ? { 'retention.ms': [`${RETENTION_MS}`, '6000'] } : {}),
   }
   const names = Object.keys(choices)
-  // It takes a while until something is old.
+  // Retention is chosen more often, because it takes a while to have an effect.
   const drawn = spec.hasRetention === true ? [...names, 'retention.ms', 'retention.ms'] : names
-  // Of use where replicas of the topic are throttled.
+  // The rate applies whenever the topic's replicas are throttled.
   const rate = {
     name: 'leader.replication.throttled.rate',
     value: random.pick(['20000', '1000000']),
@@ -63,9 +63,9 @@ export async function runTuner(context: ClientContext, spec: TunerSpec): Promise
     await alter(cluster, context, topic, [change])
     await context.rest(spec.pauseMs)
   }
-  // The end has to be calm, with the settings of the beginning.
+  // Restore the original configs for the final checks.
   const back = names.map((name) => ({ name, configOperation: DELETE, value: null }))
-  // The second time for a change that was given up, and came late.
+  // Do it twice, in case an earlier change timed out and is applied late.
   for (let times = 0; times < 2 && !context.isOver; ) {
     if (await alter(cluster, context, topic, back)) times++
     await context.pause(AGAIN_MS)
@@ -73,7 +73,7 @@ export async function runTuner(context: ClientContext, spec: TunerSpec): Promise
   await cluster.close()
 }
 
-/** False when it is not known whether that was done. */
+/** Returns false if the change failed or its outcome is unknown. */
 async function alter(
   cluster: Cluster,
   { recorder }: ClientContext,

@@ -1,4 +1,4 @@
-/** Shares of a group that changes: each place moves by way of a round in which nobody has it. */
+/** A partition that changes owner must be unassigned for one rebalance in between. */
 import assert from 'node:assert/strict'
 import type { Assigned } from '../../../kafka/client/consumer-protocol.ts'
 import { COOPERATIVE } from './cooperative-assignor.ts'
@@ -8,7 +8,7 @@ const PARTITIONS = 7
 describe('chaos-tests/sim/workloads/cooperative-assignor', () => {
   const names = (places: readonly Assigned[]) => places.map(({ partition }) => partition)
 
-  it('moves no partition from one member to another at once, and comes to fair shares', () => {
+  it('never hands a partition directly to another member, and converges to a balance', () => {
     let owned = new Map<string, readonly Assigned[]>()
     let generation = 0
     const joined = [['a'], ['a', 'b'], ['a', 'b', 'c'], ['b', 'c', 'd', 'e'], ['c']]

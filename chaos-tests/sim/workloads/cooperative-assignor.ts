@@ -1,6 +1,6 @@
 /**
- * Shares as cooperative consumers make them (KIP-429): everybody keeps what he has as far as that is
- * fair, and what has to move is nobody's for one round, in which its owner gives it up.
+ * A cooperative sticky assignor (KIP-429). Members keep their partitions as far as balance allows.
+ * A partition that must move is unassigned for one rebalance, in which its owner revokes it.
  */
 import {
   type Assigned,
@@ -25,7 +25,7 @@ export const COOPERATIVE: Assignor = {
   },
 }
 
-/** Of a group whose members all want the same topics. */
+/** Assigns partitions, assuming that all members subscribe to the same topics. */
 function shareOut(members: readonly JoinedMember[], places: readonly Assigned[]): Share[] {
   const owners = ownersOf(members)
   const least = Math.floor(places.length / members.length)
@@ -41,7 +41,7 @@ function shareOut(members: readonly JoinedMember[], places: readonly Assigned[])
     return false
   })
   for (const place of free) {
-    // Its owner has it still: it is given away when he has come back without it.
+    // The partition is still owned. It is assigned once its owner has rejoined without it.
     if (owners.has(nameOf(place))) continue
     const [smallest] = [...shares.values()].sort((a, b) => a.length - b.length)
     smallest!.push(place)
@@ -49,7 +49,7 @@ function shareOut(members: readonly JoinedMember[], places: readonly Assigned[])
   return [...shares].map(([memberId, assigned]) => ({ memberId, assigned }))
 }
 
-/** Whoever claims a place in the newest generation has it; when two do, nobody. */
+/** Maps each partition to the member with the newest claim. A tie leaves it without an owner. */
 function ownersOf(members: readonly JoinedMember[]): Map<string, string> {
   const claims = new Map<string, { memberId: string; generation: number }>()
   for (const { memberId, metadata } of members) {

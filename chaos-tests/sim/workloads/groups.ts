@@ -1,4 +1,4 @@
-/** A member of a consumer group: takes its share, reads, commits, and sometimes goes away. */
+/** A consumer group member that joins, consumes, commits and sometimes leaves. */
 import type { Cluster } from '../../../kafka/client/cluster.ts'
 import { Consumer } from '../../../kafka/client/consumer.ts'
 import { type CommittedPosition, GroupMember } from '../../../kafka/client/group-member.ts'
@@ -14,13 +14,13 @@ export interface MemberSpec {
   readonly pauseMs: number
   readonly timeoutMs: number
   readonly sessionTimeoutMs: number
-  /** Of a commit after a poll. */
+  /** Probability of committing after a poll. */
   readonly commitChance: number
-  /** Of going away after a poll, to join again. */
+  /** Probability of leaving the group after a poll, and then rejoining. */
   readonly leaveChance: number
-  /** Whether it comes back to its share after a restart (group.instance.id). */
+  /** Whether the member uses static membership (`group.instance.id`). */
   readonly isStatic?: boolean
-  /** Whether it reads and commits on while the group changes (KIP-429). */
+  /** Whether the member keeps consuming and committing during a rebalance (KIP-429). */
   readonly isCooperative?: boolean
 }
 
@@ -47,7 +47,7 @@ export async function runMember(context: ClientContext, spec: MemberSpec): Promi
   }
 }
 
-/** The same in each life of the client. */
+/** Returns an instance ID that stays the same across restarts of the client. */
 const instanceOf = ({ name }: ClientContext): string => name.replace(/\..*/, '')
 
 async function live(
@@ -102,7 +102,7 @@ async function live(
     )
     while (!member.mustRejoin && !context.isOver) {
       if (!(await reading.poll())) await context.pause(100)
-      // What was read is worked on, then committed: by then the group may have gone on.
+      // Simulate processing time before the commit, during which the group may rebalance.
       await context.rest(spec.pauseMs)
       if (random.chance(spec.commitChance)) await commit(context, spec, member, reading.places)
       if (random.chance(spec.leaveChance)) return
@@ -110,7 +110,7 @@ async function live(
   }
 }
 
-/** Until the member has joined, or failed to (`joining` tells which), or others have its share. */
+/** Keeps consuming until the join succeeds or fails, or the member loses its assignment. */
 async function readMeanwhile(
   context: ClientContext,
   spec: MemberSpec,
@@ -135,7 +135,7 @@ async function readMeanwhile(
   }
 }
 
-/** What others are to have next is committed first: they go on from there. */
+/** Commits the offsets of revoked partitions, so that their next owners resume from there. */
 async function giveUp(
   context: ClientContext,
   spec: MemberSpec,
@@ -175,7 +175,7 @@ async function commit(
     const isCommitted = await member.commit(offsets)
     entry.endMs = recorder.nowMs
     if (isCommitted) entry.outcome = 'ok'
-    // Who commits while it joins may have done so as a member of the next generation.
+    // A commit made during a join may have been sent with the next generation.
     entry.generation = Math.max(generation, member.identity.generation)
   } catch (error) {
     recorder.failed(entry, error)

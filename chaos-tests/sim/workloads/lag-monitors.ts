@@ -1,4 +1,4 @@
-/** Asks for the committed offsets of a group while it works, as tools do that watch its lag. */
+/** A client that polls the committed offsets of an active group, as lag monitors do. */
 
 import { readCommitted } from '../observers/final-state.ts'
 import type { ClientContext } from './client-context.ts'

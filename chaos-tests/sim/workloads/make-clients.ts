@@ -1,6 +1,6 @@
 /**
- * Who takes part in a run, and what each does: the clients of a plan. Each kind draws from a row of its
- * own, so that one more kind leaves the others as they are.
+ * Generates the clients of a plan. Each kind of client uses its own random stream, so adding a kind
+ * does not change the others.
  */
 import type { SimRandom } from '../../../base/sim/random.ts'
 import type { Pace } from '../runner/paces.ts'
@@ -13,11 +13,11 @@ import type { ProducerSpec } from './producers.ts'
 import type { TopicRecreatorSpec } from './topic-recreators.ts'
 import type { TransactorSpec } from './transactional-producers.ts'
 
-/** A change of metadata is on every node that works after this. */
+/** Time within which a metadata change reaches every healthy node. */
 const STALE_MS = 5000
-/** Of a request, when nothing is slow. */
+/** Typical duration of a request. */
 const REQUEST_MS = 15
-/** As long as that many vote, the loss of one disk is no harm. */
+/** With at least this many voters, the quorum survives the loss of one disk. */
 export const VOTERS_MIN = 3
 
 export interface ClusterShape {
@@ -25,7 +25,7 @@ export interface ClusterShape {
   readonly tables: readonly Topic[]
   readonly nodes: number
   readonly racks: number | undefined
-  /** Nodes agree on how old a record is. */
+  /** True if the run has no clock faults, so that nodes agree on the age of a record. */
   readonly areClocksRight: boolean
   readonly pace: Pace
 }
@@ -47,7 +47,7 @@ export function makeActors(random: SimRandom, shape: ClusterShape): Actor[] {
       ...makeTuners(random.split('tuners'), shape),
     ]),
   ]
-  // The first of them writes.
+  // Always keep the first client, which is a producer.
   const few = random.split('few')
   while (actors.length > pace.clientsMax) actors.splice(1 + few.below(actors.length - 1), 1)
   return [...actors, ...makeTransactors(random.split('transactors'), nodes, pace)]
@@ -134,7 +134,7 @@ function makeCustomers(random: SimRandom, topics: readonly Topic[], nodes: numbe
   return actors
 }
 
-/** The same with longer pauses, when they would ask for more than that between them. */
+/** Lengthens the clients' pauses so that their total request rate stays within the limit. */
 function unhurried(requestsPerSecondMax: number, actors: readonly Actor[]): Actor[] {
   const requestsPerSecond = actors.reduce((sum, { spec }) => sum + requestsPerSecondOf(spec), 0)
   const stretch = Math.max(1, requestsPerSecond / requestsPerSecondMax)
@@ -144,20 +144,20 @@ function unhurried(requestsPerSecondMax: number, actors: readonly Actor[]): Acto
   })
 }
 
-/** Who changes the cluster does it as often between two faults as ever. */
+/** Scales admin clients' pauses with the time between faults. */
 function rested(factor: number, actors: readonly Actor[]): Actor[] {
   return actors.map((actor) => {
     return { ...actor, spec: { ...actor.spec, pauseMs: actor.spec.pauseMs * factor } }
   })
 }
 
-/** A client rests for half of its pause on average. */
+/** Estimates a client's request rate. On average, a client waits for half of `pauseMs`. */
 function requestsPerSecondOf(spec: ActorSpec): number {
   const lanes = spec.kind === 'producer' ? Math.min(spec.lanes, spec.partitions) : 1
   return (lanes * 1000) / (spec.pauseMs / 2 + REQUEST_MS)
 }
 
-/** One for every second group. */
+/** Gives each group a lag monitor with a probability of one half. */
 function makeMonitors(random: SimRandom, actors: readonly Actor[]): Actor[] {
   const groups = new Map<string, string>()
   for (const { spec } of actors) if (spec.kind === 'member') groups.set(spec.group, spec.topic)
@@ -178,7 +178,7 @@ function makeBookmarkers(random: SimRandom): Actor[] {
   })
 }
 
-/** Where nobody operates the cluster. */
+/** May add a transactional producer, but only to runs without an operator. */
 function makeTransactors(random: SimRandom, nodes: number, pace: Pace): Actor[] {
   if (pace.isOperated || !random.chance(0.3)) return []
   const spec: TransactorSpec = {
@@ -211,7 +211,7 @@ export function makeTopicRecreator(
   return { id, fromMs: random.below(2000), spec }
 }
 
-/** Those who move partitions, delete records that others use, and change who votes. */
+/** Generates the clients that reassign partitions, delete records and change the voters. */
 function makeOperators(random: SimRandom, topics: readonly Topic[], nodes: number): Actor[] {
   const actors: Actor[] = []
   const add = (spec: ActorSpec) => {

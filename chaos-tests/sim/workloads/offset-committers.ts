@@ -1,7 +1,7 @@
 /**
- * Somebody who keeps positions in groups without members, as tools do that choose partitions
- * themselves, and deletes them again. It waits for each answer, so that what a group has is known;
- * one whose last change was not answered is left alone, and another takes its place.
+ * A client that commits, fetches and deletes offsets in groups without members, as consumers with
+ * manual assignment do. It waits for each response, so the expected state is always known. After a
+ * change with an unknown outcome, it abandons that group and uses a new one.
  */
 import { offsetCommit } from '../../../kafka/api/08-offset-commit.ts'
 import { deleteGroups } from '../../../kafka/api/42-delete-groups.ts'
@@ -16,7 +16,7 @@ export interface BookmarkerSpec {
   readonly kind: 'bookmarker'
   readonly topic: string
   readonly groups: number
-  /** Of what it does, how much is to look. */
+  /** Fraction of the operations that are fetches. */
   readonly looks: number
   readonly pauseMs: number
   readonly timeoutMs: number
@@ -66,7 +66,7 @@ class Place {
     })
   }
 
-  /** False when it is not known what the group has now. */
+  /** Commits or deletes the offset. Returns false if the group's state is now unknown. */
   change(): Promise<boolean> {
     const { random } = this.#context
     if (this.#offset === -1 || random.chance(0.5)) return this.#set(random.below(1_000_000))
@@ -129,7 +129,7 @@ class Place {
     } catch (error) {
       this.#link.forget()
       recorder.failed(entry, error)
-      // What was to be deleted is not there: that is as good as a look.
+      // GROUP_ID_NOT_FOUND is equivalent to a fetch that finds no offset.
       if (did === 'delete' && (error as { code?: unknown }).code === GROUP_ID_NOT_FOUND) {
         Object.assign(entry, { did: 'look', offset: -1, outcome: 'ok' })
       }

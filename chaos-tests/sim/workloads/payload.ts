@@ -1,10 +1,10 @@
 /**
- * Values that tell who wrote them, with padding that follows from the name, so that a reader knows
- * a damaged byte from a good one.
+ * Record values that identify their writer. The padding is derived from the name, so a consumer can
+ * detect any corrupt byte.
  */
 const SEPARATOR = 0x7c
 
-/** `name` must be without '|'. */
+/** `name` must not contain '|'. */
 export function encodePayload(name: string, paddingBytes: number): Buffer {
   const head = Buffer.from(`${name}|`)
   const payload = Buffer.allocUnsafe(head.length + paddingBytes)
@@ -13,7 +13,7 @@ export function encodePayload(name: string, paddingBytes: number): Buffer {
   return payload
 }
 
-/** The name, or 'damaged ...' with what was found. */
+/** Returns the name, or 'damaged: ' followed by the start of a corrupt payload. */
 export function decodePayload(payload: Buffer | null): string {
   if (payload === null) return 'damaged: no value'
   const end = payload.indexOf(SEPARATOR)

@@ -1,6 +1,6 @@
 /**
- * A producer without retries, sequences and patience, in any version of the protocol: what an old
- * client or a script does. With acks=0 it never learns what became of its records.
+ * A producer without retries, idempotence or linger that can use any Produce version, like an old
+ * client or a script. With acks=0, it never learns whether its records were written.
  */
 import { produce } from '../../../kafka/api/00-produce.ts'
 import type { Cluster } from '../../../kafka/client/cluster.ts'

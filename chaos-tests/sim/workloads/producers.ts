@@ -1,4 +1,4 @@
-/** Writers of a workload: one with retries and sequences, one plain and without. */
+/** A producer with retries, which is either idempotent with acks=all or uses acks=1. */
 import { Producer } from '../../../kafka/client/producer.ts'
 import type { Send } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
@@ -13,7 +13,7 @@ export interface ProducerSpec {
   readonly batchMax: number
   readonly paddingMax: number
   readonly pauseMs: number
-  /** Batches under way at a time. */
+  /** Number of batches in flight at a time. */
   readonly lanes: number
   readonly timeoutMs: number
   readonly deliveryTimeoutMs: number
@@ -29,7 +29,7 @@ export async function runProducer(context: ClientContext, spec: ProducerSpec): P
     deliveryTimeoutMs: spec.deliveryTimeoutMs,
   })
   let sequence = 0
-  // Each lane has partitions of its own, so that the order within a partition is that of the calls.
+  // Each lane has its own partitions, so that a partition's records are sent in call order.
   const laneCount = Math.min(spec.lanes, spec.partitions)
   const lanes = Array.from({ length: laneCount }, async (_, lane) => {
     const own = Math.ceil((spec.partitions - lane) / laneCount)

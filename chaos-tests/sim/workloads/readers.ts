@@ -1,4 +1,4 @@
-/** Readers of a workload: of all partitions of a topic in order, and of their ends. */
+/** Clients that consume all partitions of a topic, or poll their latest offsets. */
 import { type ConsumedRecord, Consumer } from '../../../kafka/client/consumer.ts'
 import type { ClientContext } from './client-context.ts'
 import { decodePayload } from './payload.ts'
@@ -19,7 +19,7 @@ export interface Place {
   readonly offset: number
 }
 
-/** One consumer that goes on where it was after each error. */
+/** Wraps a consumer to record its polls and to resume from the same position after an error. */
 export class Reading {
   readonly #context: ClientContext
   readonly #session: string
@@ -36,7 +36,7 @@ export class Reading {
     return this.#places
   }
 
-  /** `offset` undefined: from the first record on. */
+  /** A partition without an `offset` is read from its first record. */
   async assign(
     partitions: readonly { topic: string; partition: number; offset?: number | undefined }[],
   ): Promise<void> {
@@ -44,7 +44,7 @@ export class Reading {
     this.#places = copyOf(this.#consumer.positions())
   }
 
-  /** False after an error, which is what it costs. */
+  /** Polls once and records the result. Returns false if the poll failed. */
   async poll(): Promise<boolean> {
     const { recorder } = this.#context
     const startMs = recorder.nowMs
@@ -114,7 +114,7 @@ export interface WatcherSpec {
   readonly timeoutMs: number
 }
 
-/** Asks for the ends of partitions. */
+/** Repeatedly requests the latest offset of a random partition. */
 export async function runWatcher(context: ClientContext, spec: WatcherSpec): Promise<void> {
   const { recorder, random } = context
   const cluster = context.connect(spec.timeoutMs)

@@ -1,6 +1,6 @@
 /**
- * Somebody who moves the partitions of a topic that others write and read: other replicas, another
- * order of them, back before the move is done, or the leadership where it belongs.
+ * A client that reassigns the partitions of a topic in use. It changes or reorders replicas,
+ * cancels reassignments and runs preferred leader elections.
  */
 import { electLeaders } from '../../../kafka/api/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
@@ -22,7 +22,7 @@ const PREFERRED = 0
 export async function runMover(context: ClientContext, spec: MoverSpec): Promise<void> {
   const { random, recorder } = context
   const cluster = context.connect(spec.timeoutMs)
-  // The end has to be calm.
+  // Stop when the faults end, so that the cluster can settle.
   while (!context.isOver && !context.isHealed) {
     const partition = random.below(spec.partitions)
     try {
@@ -37,7 +37,7 @@ export async function runMover(context: ClientContext, spec: MoverSpec): Promise
   await cluster.close()
 }
 
-/** Returns what was asked for. */
+/** Returns a description of the request, for the history. */
 async function move(
   cluster: Cluster,
   { random }: ClientContext,

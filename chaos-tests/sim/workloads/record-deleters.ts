@@ -1,4 +1,4 @@
-/** Somebody who has the oldest records of a topic deleted while others write and read it. */
+/** A client that sends DeleteRecords requests for a topic in use. */
 import { deleteRecords } from '../../../kafka/api/21-delete-records.ts'
 import { type Cluster, check } from '../../../kafka/client/cluster.ts'
 import { Consumer } from '../../../kafka/client/consumer.ts'
@@ -9,7 +9,7 @@ export interface TrimmerSpec {
   readonly kind: 'trimmer'
   readonly topic: string
   readonly partitions: number
-  /** Of what is there, at most so much at once. */
+  /** Largest fraction of a partition's records to delete in one request. */
   readonly share: number
   readonly pauseMs: number
   readonly timeoutMs: number

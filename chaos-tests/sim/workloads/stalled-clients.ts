@@ -1,4 +1,4 @@
-/** A client that asks for all there is, again and again, and takes none of the answers. */
+/** A client that sends many large Fetch requests and never reads the responses. */
 import type { Connection, ConnectionHandler, Network } from '../../../base/network.ts'
 import { fetch } from '../../../kafka/api/01-fetch.ts'
 import { requestHeaderCodecs } from '../../../wire/header.ts'
@@ -7,11 +7,11 @@ import { Writer } from '../../../wire/writer.ts'
 const VERSION = 4
 const HEADER_VERSION = 1
 const BYTES_MAX = 1024 * 1024
-/** More than a node has to take from one connection. */
+/** More requests than a node must accept from one connection. */
 const REQUESTS = 300
 const DEAF: ConnectionHandler = { onBytes() {}, onDrain() {}, onClose() {} }
 
-/** undefined when nobody listens there just now. The caller ends the connection. */
+/** Returns the connection, which the caller must close, or undefined if connecting fails. */
 export async function askAndNeverRead(
   network: Network,
   to: { readonly host: string; readonly port: number },

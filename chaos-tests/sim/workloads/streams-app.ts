@@ -1,4 +1,4 @@
-/** An application whose processes come and go on virtual time, and what it makes of each record. */
+/** A streams application that counts records per key while its instances start and stop. */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
@@ -14,14 +14,14 @@ export const PARTITIONS = 6
 export const SESSION_MS = 3000
 const COMMIT_EVERY_MS = 20
 const SEND_EVERY_MS = 40
-/** Of the client beside it. */
+/** Timeout for the test's own producer and consumer. */
 const WAIT_LIMIT_MS = 400_000
 
 interface Result {
   readonly count: number
   /** When the record was sent. */
   readonly sentMs: number
-  /** The process that has made it. */
+  /** The instance that produced this result. */
   readonly by: string
 }
 
@@ -33,7 +33,7 @@ interface Seen extends Result {
 export const numbers = topic('numbers', { key: string, value: json<number>() })
 const totals = topic('totals', { key: string, value: json<Result>() })
 
-/** A key of each partition. */
+/** One key for each partition. */
 const KEYS = Array.from({ length: PARTITIONS }, (_, partition) => {
   for (let i = 0; ; i++) {
     if (partitionForKey(Buffer.from(`key-${i}`), PARTITIONS) === partition) return `key-${i}`
@@ -58,7 +58,7 @@ export class Shop {
   #started = 0
   #sent = 0
   #isOver = false
-  /** The last one is counted too. */
+  /** True once the last send has completed and is included in `#sent`. */
   #isAllSent = false
   #work: Promise<unknown> = Promise.resolve()
 
@@ -71,7 +71,7 @@ export class Shop {
     return this.#all.cluster.nowMs
   }
 
-  /** `isFed`: records come all the time, and results are read. */
+  /** Creates the topics. With `isFed`, also starts producing input and consuming results. */
   async open(isFed: boolean): Promise<void> {
     const topics = ['numbers', 'totals'].map((name) => {
       const rest = {
@@ -93,7 +93,7 @@ export class Shop {
     await this.#all.ask(this.#client.close())
   }
 
-  /** On this machine, or on one of its own. Resolves when it has its share. */
+  /** Starts an instance on the named machine, or a new one, and waits for its assignment. */
   async start(name = `shop-${++this.#started}`, definition = counting(name)): Promise<string> {
     const { clock, network, disk, kv, random } = this.#all.cluster.clientWorld(name)
     const { bootstrap } = this.#all.cluster
@@ -125,12 +125,12 @@ export class Shop {
     this.#all.cluster.sim.host(name).kill()
   }
 
-  /** Which process has made the last result of each key. */
+  /** Returns the instance that produced the latest result for each key. */
   owners(): Map<string, string> {
     return new Map(this.seen.map(({ key, by }) => [key, by]))
   }
 
-  /** Each record once, in order. */
+  /** Asserts that each record was counted exactly once, in order. */
   check(): void {
     for (const key of KEYS) {
       const counts = this.seen.filter((one) => one.key === key).map(({ count }) => count)
@@ -167,13 +167,13 @@ export interface PlayOptions {
   readonly seed: string
   /** Default: 1. */
   readonly nodes?: number
-  /** Everything takes as long as the last time: for figures. */
+  /** Uses constant latencies, for tests that measure durations. */
   readonly isEven?: boolean
-  /** Records come all the time, and results are read. Default: true. */
+  /** Whether to produce input and consume results continuously. Default: true. */
   readonly isFed?: boolean
 }
 
-/** Each record has to count once, in order, when the story is over. */
+/** Runs a scenario, then checks that each record was counted exactly once, in order. */
 export async function play(
   options: PlayOptions,
   story: (shop: Shop, all: Operated, random: SimRandom) => Promise<void>,
@@ -205,7 +205,7 @@ export async function play(
 const IDS = [1, 2, 3]
 const STEPS = 10
 
-/** Processes start, stop and are killed, and so are nodes. */
+/** Randomly starts, stops and kills application instances, and kills and restarts nodes. */
 export async function playAtRandom(seed: number): Promise<void> {
   await play({ seed: `${seed}`, nodes: IDS.length }, async (shop, all, random) => {
     await shop.start()
@@ -226,7 +226,7 @@ export async function playAtRandom(seed: number): Promise<void> {
 
 const SLOW_US = 50_000
 
-/** Those of the state: they are full or fail for a while, and lose keys, or power. */
+/** Injects faults into the state stores: full disks, I/O errors, lost keys and power loss. */
 export async function playWithBadDisks(seed: number): Promise<void> {
   await play({ seed: `disks ${seed}` }, async (shop, all, random) => {
     for (let i = 0; i < 2; i++) await shop.start()
@@ -234,7 +234,7 @@ export async function playWithBadDisks(seed: number): Promise<void> {
       await all.cluster.sim.runFor(random.between(1, 1000))
       const name = random.pick([...shop.running.keys()])
       const host = all.cluster.sim.host(name)
-      // So slow that the next commit is under way when it fails.
+      // Slow the store down, so that the next commit is in flight when a write fails.
       const { scheduler } = all.cluster.sim
       host.kv.tell = (settle) => scheduler.after(random.below(SLOW_US), 'slow disk', settle)
       const act = random.pick(['full', 'broken', 'power', 'harm'] as const)

@@ -1,6 +1,6 @@
 /**
- * Somebody who makes a topic, writes to it, reads it, deletes it, and makes it again under the same
- * name: nothing of the one before may come back, whatever a disk or a node remembers.
+ * A client that repeatedly creates a topic, writes to it, reads it and deletes it, always under the
+ * same name. Records of an earlier incarnation must never reappear.
  */
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../../kafka/api/20-delete-topics.ts'
@@ -21,7 +21,7 @@ export interface TopicRecreatorSpec {
 }
 
 const ADMIN_TIMEOUT_MS = 3000
-/** Until all that was acknowledged has to be read, when nothing fails any more. */
+/** Time allowed for reading all acknowledged records from a healthy cluster. */
 const READ_MS = 15_000
 
 export async function runTopicRecreator(
@@ -59,7 +59,7 @@ export async function runTopicRecreator(
   await cluster.close()
 }
 
-/** Its id; undefined when the run is over. One of that name that is there already goes first. */
+/** Creates the topic, replacing any existing one. Returns its ID, or undefined if the run ends. */
 async function make(
   cluster: Cluster,
   context: ClientContext,
@@ -84,7 +84,7 @@ async function make(
   return undefined
 }
 
-/** By its id: a request that comes late can't harm its successor. */
+/** Deletes the topic by ID, so that a delayed request cannot delete its successor. */
 async function remove(cluster: Cluster, context: ClientContext, topicId: string): Promise<void> {
   const topics = [{ name: null, topicId }]
   const request = { topics, topicNames: [], timeoutMs: ADMIN_TIMEOUT_MS }
@@ -101,7 +101,7 @@ async function remove(cluster: Cluster, context: ClientContext, topicId: string)
   }
 }
 
-/** Until everything that was acknowledged is found. Undefined when that can't be known now. */
+/** Reads until all acknowledged records are found. Returns undefined if that is inconclusive. */
 async function read(
   cluster: Cluster,
   context: ClientContext,
@@ -124,7 +124,7 @@ async function read(
       await context.pause(100)
     }
   }
-  // Nodes that were cut off may still show the one before.
+  // A partitioned node may still serve the previous incarnation.
   if (cluster.known(topic)?.id !== made.topicId || (!isWhole() && !isCalm)) return undefined
   return { op: 'remade', client, topic, ...made, found, startMs, endMs: recorder.nowMs }
 }

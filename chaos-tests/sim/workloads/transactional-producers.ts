@@ -1,7 +1,7 @@
 /**
- * Somebody who writes each value to two topics in one transaction, and gives some up. Sometimes another
- * producer takes over the transactional id while a transaction is open, and the one before goes on: it
- * must not succeed. The topics are its own.
+ * A transactional producer that writes each value to two topics of its own, and aborts some
+ * transactions. Sometimes a second producer takes over the transactional ID while a transaction is
+ * open. The first producer then tries to commit, which must fail.
  */
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { type Cluster, KafkaError } from '../../../kafka/client/cluster.ts'
@@ -14,11 +14,11 @@ import type { ClientContext } from './client-context.ts'
 
 export interface TransactorSpec {
   readonly kind: 'transactor'
-  /** Begins the names of its topics, and is its transactional id. */
+  /** The transactional ID, which is also the prefix of the topic names. */
   readonly topic: string
   readonly replicas: number
   readonly abortChance: number
-  /** Of another producer in the midst of a transaction. */
+  /** Probability that another producer takes over in the middle of a transaction. */
   readonly successionChance: number
   readonly pauseMs: number
   readonly timeoutMs: number
@@ -27,7 +27,7 @@ export interface TransactorSpec {
 
 const ADMIN_TIMEOUT_MS = 3000
 const TRANSACTION_TIMEOUT_MS = 5000
-/** In the end, for the last producer to begin and for readers to see everything. */
+/** Time allowed at the end for the last producer to initialize and for the final read. */
 const LAST_MS = 20_000
 
 export async function runTransactor(context: ClientContext, spec: TransactorSpec): Promise<void> {
@@ -62,7 +62,7 @@ class Transactor {
     this.#topics = [`${spec.topic}-a`, `${spec.topic}-b`]
   }
 
-  /** False: the run was over before. */
+  /** Creates the topics. Returns false if the run ends first. */
   async makeTopics(): Promise<boolean> {
     const { replicas: replicationFactor } = this.#spec
     const shape = { numPartitions: 1, replicationFactor, assignments: [], configs: [] }
@@ -100,7 +100,7 @@ class Transactor {
     return entry
   }
 
-  /** Begins a transaction and writes everything. */
+  /** Begins a transaction and writes the value to every topic. */
   async #write({ value }: Transacted): Promise<TransactionalProducer> {
     this.#producer ??= await this.#open()
     const producer = this.#producer
@@ -110,7 +110,7 @@ class Transactor {
     return producer
   }
 
-  /** `meanwhile` is done when everything is written. */
+  /** Runs one transaction. `meanwhile` runs after the writes and before the commit or abort. */
   async transact(meanwhile = async () => {}): Promise<void> {
     const { recorder, random } = this.#context
     const entry = this.#enter()
@@ -136,7 +136,7 @@ class Transactor {
     }
   }
 
-  /** The program vanishes in the midst of it. */
+  /** Leaves a transaction open, as a producer that crashes would. */
   async leaveOpen(): Promise<void> {
     const entry = this.#enter()
     entry.outcome = 'aborted'
@@ -148,7 +148,7 @@ class Transactor {
     entry.endMs = this.#context.recorder.nowMs
   }
 
-  /** Another has its transactional id, and a transaction open. */
+  /** Tries to commit with a producer that has been fenced by one with an open transaction. */
   async #goOn(producer: TransactionalProducer, entry: Transacted): Promise<void> {
     entry.isFenced = true
     try {
@@ -159,7 +159,7 @@ class Transactor {
     }
   }
 
-  /** Goes on with the same producer, which finds out how it ended, or leaves that to the next one. */
+  /** After an error, either aborts to learn the outcome or leaves that to the next producer. */
   async #giveUp(entry: Transacted): Promise<void> {
     const producer = this.#producer
     this.#producer = undefined
@@ -175,7 +175,7 @@ class Transactor {
     }
   }
 
-  /** What readers of committed records are shown meanwhile. */
+  /** Polls a `read_committed` consumer once and records what it sees. */
   async look(): Promise<void> {
     const { recorder, name: client } = this.#context
     const startMs = recorder.nowMs
@@ -198,7 +198,7 @@ class Transactor {
     return reader
   }
 
-  /** New values of each topic. */
+  /** Returns the new values of each topic. */
   async #poll(reader: Consumer): Promise<string[][]> {
     const records = await reader.poll()
     return this.#topics.map((name) => {
@@ -207,12 +207,12 @@ class Transactor {
     })
   }
 
-  /** When nobody writes any more. Nothing is said where too much is broken to know it. */
+  /** Performs the final read. Records nothing if faults make the result inconclusive. */
   async readAll(): Promise<void> {
     const { recorder, name: client, isCalm } = this.#context
     const startMs = recorder.nowMs
     const untilMs = startMs + LAST_MS
-    // Whoever wrote last can write no more, and what was open is over.
+    // Initializing a new producer fences the previous one and aborts its open transaction.
     if ((await this.#persist(() => this.#open(), untilMs)) === undefined) return
     const found: string[][] = this.#topics.map(() => [])
     const reader = await this.#persist(() => this.#read(), untilMs)
@@ -238,7 +238,7 @@ class Transactor {
     recorder.add({ op: 'committed-read', client, ...common, startMs, endMs: recorder.nowMs })
   }
 
-  /** Of all records, committed or not. */
+  /** Returns each topic's high watermark, which includes uncommitted records. */
   #ends(): Promise<number[]> {
     const all = new Consumer(this.#cluster, { startAt: 'earliest' })
     return Promise.all(this.#topics.map((topic) => all.offset(topic, 0, 'latest')))

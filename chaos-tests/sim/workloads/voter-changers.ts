@@ -1,4 +1,4 @@
-/** Somebody who takes the vote on metadata from nodes, and gives it back (KIP-853). */
+/** A client that removes voters from the metadata quorum and adds them back (KIP-853). */
 import { describeQuorum } from '../../../kafka/api/55-describe-quorum.ts'
 import { addRaftVoter } from '../../../kafka/api/80-add-raft-voter.ts'
 import { removeRaftVoter } from '../../../kafka/api/81-remove-raft-voter.ts'
@@ -7,7 +7,7 @@ import type { ClientContext } from './client-context.ts'
 
 export interface ElectorSpec {
   readonly kind: 'elector'
-  /** Fewer never vote: a node whose disk is lost may be one of them. */
+  /** Minimum number of voters to keep, so that the quorum survives the loss of a disk. */
   readonly votersMin: number
   readonly pauseMs: number
   readonly timeoutMs: number
@@ -16,7 +16,7 @@ export interface ElectorSpec {
 export async function runElector(context: ClientContext, spec: ElectorSpec): Promise<void> {
   const { recorder } = context
   const cluster = context.connect(spec.timeoutMs)
-  // The end has to be calm.
+  // Stop when the faults end, so that the cluster can settle.
   while (!context.isOver && !context.isHealed) {
     try {
       const { name, target } = await change(cluster, context, spec)
@@ -29,7 +29,7 @@ export async function runElector(context: ClientContext, spec: ElectorSpec): Pro
   await cluster.close()
 }
 
-/** Returns what was done. */
+/** Removes or adds one voter, and returns a description for the history. */
 async function change(
   cluster: Cluster,
   { random }: ClientContext,
@@ -46,7 +46,7 @@ async function change(
   return { name: 'add-voter', target: `n${observer.replicaId}` }
 }
 
-/** A member of the quorum, or who follows it. */
+/** A voter or an observer of the metadata quorum. */
 interface QuorumReplica {
   readonly replicaId: number
   readonly replicaDirectoryId?: string
@@ -57,7 +57,7 @@ interface Quorum {
   readonly observers: readonly QuorumReplica[]
 }
 
-/** As the controller has it. Throws KafkaError. */
+/** Fetches the controller's view of the quorum. Throws a KafkaError on failure. */
 export async function quorumOf(cluster: Cluster): Promise<Quorum> {
   const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
   const description = await cluster.request(undefined, describeQuorum, { topics })
