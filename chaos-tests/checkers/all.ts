@@ -4,13 +4,13 @@ import { disorderedRows, lostKeys, unwrittenRows } from './compacted-topics.ts'
 import { endsThatGoBack, staleLatest, watermarksThatGoBack, wrongSearches } from './ends.ts'
 import { commitsThatRegress, doubleOwners, staleCommits, wrongBookmarks } from './groups.ts'
 import type { History, Violation } from './history.ts'
-import { membersBehind, membersWithoutDisk, replicasGivenUp } from './in-sync.ts'
+import { membersBehind, membersWithoutDisk, prematureReplicaRemovals } from './in-sync.ts'
 import { twoLeaders } from './leaders.ts'
 import { memoryBeyondLimit } from './memory.ts'
 import { metadataOrder } from './metadata.ts'
 import { externalPolls, internalPolls, skippedRecords } from './polls.ts'
 import {
-  damagedReads,
+  corruptReads,
   duplicates,
   inconsistentOffsets,
   lostWrites,
@@ -22,7 +22,7 @@ import {
 } from './records.ts'
 import { divergedReplicas } from './replicas.ts'
 import { abortedReads, stuckStableOffsets, tornTransactions, zombies } from './transactions.ts'
-import { deletedRecords, earlyDeletions, lostStarts, remadeTopics } from './trims.ts'
+import { deletedRecords, earlyDeletions, lostStarts, recreatedTopics } from './trims.ts'
 import { leadersWithoutVotes, votesThatGoBack } from './votes.ts'
 
 export type Checker = (history: History) => Violation[]
@@ -36,14 +36,14 @@ export const CHECKERS: readonly Checker[] = [
   lostStarts,
   deletedRecords,
   earlyDeletions,
-  remadeTopics,
+  recreatedTopics,
   zombies,
   abortedReads,
   tornTransactions,
   stuckStableOffsets,
   vanishedReads,
   unwrittenReads,
-  damagedReads,
+  corruptReads,
   producerOrder,
   realtimeInversions,
   internalPolls,
@@ -58,7 +58,7 @@ export const CHECKERS: readonly Checker[] = [
   wrongSearches,
   membersBehind,
   membersWithoutDisk,
-  replicasGivenUp,
+  prematureReplicaRemovals,
   doubleOwners,
   commitsThatRegress,
   staleCommits,

@@ -327,7 +327,7 @@ const BROKEN: Readonly<Record<string, () => Entry[]>> = {
 }
 
 /** Returns a history of operations that may look wrong but are allowed. */
-function sound(): Entry[] {
+function validHistory(): Entry[] {
   return [
     send(['a', 'b'], 0),
     // With acks=1, a record may be lost and its offset reused.
@@ -411,7 +411,7 @@ describe('chaos-tests/checkers', () => {
     }
   })
 
-  it('finds no violation in a valid history', () => assert.deepEqual(checkAll(sound()), []))
+  it('finds no violation in a valid history', () => assert.deepEqual(checkAll(validHistory()), []))
 
   it('ignores members that were removed from the group before their assignment arrived', () => {
     const lost = [assign('m', -1, -1), assign('n', -1, -1), commit('n', 1, 3)]
@@ -518,5 +518,5 @@ describe('chaos-tests/checkers', () => {
   })
 
   it('parses a serialized history', () =>
-    assert.deepEqual(parse(serialize(sound())).length, sound().length))
+    assert.deepEqual(parse(serialize(validHistory())).length, validHistory().length))
 })

@@ -6,20 +6,20 @@ import { indexPartitions, isAcknowledgedByAll } from './log-index.ts'
 export function staleLatest(history: History): Violation[] {
   const violations: Violation[] = []
   const partitions = indexPartitions(history)
-  for (const [name, answers] of byPartition(history)) {
+  for (const [name, responses] of byPartition(history)) {
     const acked = (partitions.get(name)?.sends ?? [])
       .filter((send) => isAcknowledgedByAll(send) && send.offset !== undefined)
       .sort((a, b) => a.endMs! - b.endMs!)
     let highest = -1
     let ended = 0
-    for (const answer of answers.toSorted((a, b) => a.startMs - b.startMs)) {
-      for (; ended < acked.length && acked[ended]!.endMs! < answer.startMs; ended++) {
+    for (const response of responses.toSorted((a, b) => a.startMs - b.startMs)) {
+      for (; ended < acked.length && acked[ended]!.endMs! < response.startMs; ended++) {
         highest = Math.max(highest, acked[ended]!.offset! + acked[ended]!.values.length - 1)
       }
-      if (answer.offset > highest) continue
+      if (response.offset > highest) continue
       const message =
-        `${name}: ${answer.client} received latest offset ${answer.offset} at ${answer.endMs} ` +
-        `ms, after offset ${highest} was acknowledged`
+        `${name}: ${response.client} received latest offset ${response.offset} ` +
+        `at ${response.endMs} ms, after offset ${highest} was acknowledged`
       violations.push({ checker: 'stale-latest', message })
     }
   }
@@ -29,21 +29,21 @@ export function staleLatest(history: History): Violation[] {
 /** The latest offset that one client sees must never decrease. */
 export function endsThatGoBack(history: History): Violation[] {
   const violations: Violation[] = []
-  for (const [name, answers] of byPartition(history)) {
+  for (const [name, responses] of byPartition(history)) {
     const last = new Map<string, Latest>()
-    for (const answer of answers) {
-      const before = last.get(answer.client)
+    for (const response of responses) {
+      const before = last.get(response.client)
       if (
         before !== undefined &&
-        before.endMs! <= answer.startMs &&
-        before.offset > answer.offset
+        before.endMs! <= response.startMs &&
+        before.offset > response.offset
       ) {
         const message =
-          `${name}: ${answer.client} received latest offset ${before.offset} at ` +
-          `${before.endMs} ms, then ${answer.offset} at ${answer.endMs} ms`
+          `${name}: ${response.client} received latest offset ${before.offset} at ` +
+          `${before.endMs} ms, then ${response.offset} at ${response.endMs} ms`
         violations.push({ checker: 'end-goes-back', message })
       }
-      last.set(answer.client, answer)
+      last.set(response.client, response)
     }
   }
   return violations

@@ -9,24 +9,24 @@ import {
 } from './history.ts'
 
 /** `offsets.retention.check.interval.ms`: the earliest time at which a group can expire. */
-const FORGETS_AFTER_MS = 600_000
+const GROUP_EXPIRY_MS = 600_000
 
 /** An assignment, tagged with the incarnation of its group. */
-interface Share extends Assign {
-  readonly life: number
+interface Assignment extends Assign {
+  readonly incarnation: number
 }
 
 /**
  * Returns the assignments in order of completion. An empty group without committed offsets
  * eventually expires, and its next incarnation starts again at generation 1.
  */
-function sharesOf(history: History): Share[] {
+function assignmentsOf(history: History): Assignment[] {
   const keptSinceMs = new Map<string, number>()
   for (const { group, outcome, endMs } of entriesOf(history, 'commit')) {
     if (outcome !== 'ok') continue
     keptSinceMs.set(group, Math.min(endMs!, keptSinceMs.get(group) ?? Number.POSITIVE_INFINITY))
   }
-  const last = new Map<string, Share>()
+  const last = new Map<string, Assignment>()
   // Generation -1 means that the member was removed before it had fetched its committed offsets.
   const inOrder = entriesOf(history, 'assign')
     .filter(({ generation }) => generation >= 0)
@@ -34,13 +34,13 @@ function sharesOf(history: History): Share[] {
   return inOrder.map((assign) => {
     const { group, startMs, endMs } = assign
     const before = last.get(group)
-    const isForgotten =
-      endMs! >= FORGETS_AFTER_MS &&
+    const isExpired =
+      endMs! >= GROUP_EXPIRY_MS &&
       (keptSinceMs.get(group) ?? Number.POSITIVE_INFINITY) >= startMs &&
       isFirstAgain(assign, before)
-    const share = { ...assign, life: (before?.life ?? 1) + (isForgotten ? 1 : 0) }
-    last.set(group, share)
-    return share
+    const assignment = { ...assign, incarnation: (before?.incarnation ?? 1) + (isExpired ? 1 : 0) }
+    last.set(group, assignment)
+    return assignment
   })
 }
 
@@ -54,11 +54,13 @@ function isFirstAgain({ generation, startMs }: Assign, before: Assign | undefine
 export function doubleOwners(history: History): Violation[] {
   const violations: Violation[] = []
   const owners = new Map<string, string>()
-  for (const { group, life, generation, member, instance, owned } of sharesOf(history)) {
+  for (const { group, incarnation, generation, member, instance, owned } of assignmentsOf(
+    history,
+  )) {
     const who = instance ?? member
     for (const { topic, partition } of owned) {
       const where = `group ${group}, generation ${generation}, ${topic}-${partition}`
-      const key = `${life} ${where}`
+      const key = `${incarnation} ${where}`
       const owner = owners.get(key)
       if (owner !== undefined && owner !== who) {
         const message = `${where} is assigned to both ${owner} and ${who}`
@@ -79,7 +81,7 @@ export function commitsThatRegress(history: History): Violation[] {
   const commits = entriesOf(history, 'commit')
     .filter(({ outcome }) => outcome === 'ok')
     .sort((a, b) => a.endMs! - b.endMs!)
-  const looks = [
+  const fetches = [
     ...entriesOf(history, 'assign').map(({ group, owned, startMs, client }) => {
       return { group, offsets: owned, startMs, client }
     }),
@@ -87,7 +89,7 @@ export function commitsThatRegress(history: History): Violation[] {
   ].sort((a, b) => a.startMs - b.startMs)
   const highest = new Map<string, { offset: number; commit: Commit }>()
   let ended = 0
-  for (const { group, offsets, startMs, client } of looks) {
+  for (const { group, offsets, startMs, client } of fetches) {
     for (; ended < commits.length && commits[ended]!.endMs! < startMs; ended++) {
       remember(highest, commits[ended]!)
     }
@@ -110,26 +112,26 @@ export function commitsThatRegress(history: History): Violation[] {
  */
 export function staleCommits(history: History): Violation[] {
   const violations: Violation[] = []
-  const shares = sharesOf(history)
-  const newest = new Map<string, Share>()
+  const assignments = assignmentsOf(history)
+  const newest = new Map<string, Assignment>()
   let ended = 0
   for (const commit of entriesOf(history, 'commit').sort((a, b) => a.startMs - b.startMs)) {
-    for (; ended < shares.length && shares[ended]!.endMs! < commit.startMs; ended++) {
-      const share = shares[ended]!
-      const before = newest.get(share.group)
+    for (; ended < assignments.length && assignments[ended]!.endMs! < commit.startMs; ended++) {
+      const assignment = assignments[ended]!
+      const before = newest.get(assignment.group)
       const isNewer =
         before === undefined ||
-        share.life > before.life ||
-        (share.life === before.life && share.generation > before.generation)
-      if (isNewer) newest.set(share.group, share)
+        assignment.incarnation > before.incarnation ||
+        (assignment.incarnation === before.incarnation && assignment.generation > before.generation)
+      if (isNewer) newest.set(assignment.group, assignment)
     }
-    const share = newest.get(commit.group)
-    if (commit.outcome !== 'ok' || share === undefined) continue
-    if (commit.generation >= share.generation) continue
+    const assignment = newest.get(commit.group)
+    if (commit.outcome !== 'ok' || assignment === undefined) continue
+    if (commit.generation >= assignment.generation) continue
     const message =
       `group ${commit.group}: ${commit.client} committed in generation ${commit.generation} ` +
-      `at ${commit.startMs} ms, after ${share.client} received its assignment for generation ` +
-      `${share.generation} at ${share.endMs} ms`
+      `at ${commit.startMs} ms, after ${assignment.client} received its assignment for ` +
+      `generation ${assignment.generation} at ${assignment.endMs} ms`
     violations.push({ checker: 'stale-commit', message })
   }
   return violations

@@ -77,7 +77,7 @@ export interface Poll extends Timed {
 }
 
 /** A client received a batch with a wrong checksum. */
-export interface Damaged {
+export interface CorruptRead {
   readonly op: 'damaged'
   readonly client: string
   readonly error: string
@@ -335,7 +335,7 @@ export type Entry =
   | Put
   | Table
   | Poll
-  | Damaged
+  | CorruptRead
   | Latest
   | Search
   | Bookmark

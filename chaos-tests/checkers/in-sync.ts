@@ -25,7 +25,7 @@ export function membersWithoutDisk(history: History): Violation[] {
 }
 
 /** Replicas may be removed only when all remaining ones are in sync, or data could be lost. */
-export function replicasGivenUp(history: History): Violation[] {
+export function prematureReplicaRemovals(history: History): Violation[] {
   return entriesOf(history, 'fewer')
     .filter(({ replicas, isr }) => !replicas.every((node) => isr.includes(node)))
     .map(({ scope, gone, replicas, isr, atMs }) => {

@@ -3,7 +3,7 @@ import { entriesOf, type History, type Poll, type Send } from './history.ts'
 
 export const FINAL_SESSION = 'final'
 
-export interface Sighting {
+export interface Observation {
   readonly offset: number
   readonly value: string
   /** 'sent by p1' or 'read by c2', for messages. */
@@ -18,7 +18,7 @@ export class PartitionIndex {
   final: Poll | undefined
   readonly finalAt = new Map<number, string>()
   /** The first value that any client observed at each offset. */
-  readonly seenAt = new Map<number, Sighting>()
+  readonly seenAt = new Map<number, Observation>()
 
   constructor(name: string) {
     this.name = name
@@ -60,8 +60,8 @@ function makeIndex(history: History): Map<string, PartitionIndex> {
     }
   }
   for (const index of partitions.values()) {
-    for (const sighting of sightings(index)) {
-      if (!index.seenAt.has(sighting.offset)) index.seenAt.set(sighting.offset, sighting)
+    for (const observation of observations(index)) {
+      if (!index.seenAt.has(observation.offset)) index.seenAt.set(observation.offset, observation)
     }
   }
   return partitions
@@ -71,7 +71,7 @@ function makeIndex(history: History): Map<string, PartitionIndex> {
  * Yields every offset and value that was read, or acknowledged with acks=all. Writes with acks=1
  * are left out, because they may be lost and their offsets reused.
  */
-export function* sightings(index: PartitionIndex): Generator<Sighting> {
+export function* observations(index: PartitionIndex): Generator<Observation> {
   for (const send of index.sends) {
     const { values, offset, producer } = send
     if (offset === undefined || !isAcknowledgedByAll(send)) continue

@@ -21,7 +21,7 @@ export function metadataOrder(history: History): Violation[] {
     else row.push(entry)
   }
   for (const [topic, entries] of topics) {
-    const message = new Search(entries).complaint()
+    const message = new Search(entries).findViolation()
     if (message === undefined) continue
     violations.push({ checker: 'metadata-not-linear', message: `topic ${topic}: ${message}` })
   }
@@ -37,16 +37,16 @@ class Search {
 
   constructor(entries: readonly Admin[]) {
     this.#entries = entries
-      .filter(({ action, outcome }) => !isReading(action) || outcome === 'ok')
+      .filter(({ action, outcome }) => !isRead(action) || outcome === 'ok')
       // Reads and rejections may come from a stale image, so they may take effect earlier.
       .map((entry) => {
-        const isOld = isReading(entry.action) || entry.outcome === 'refused'
+        const isOld = isRead(entry.action) || entry.outcome === 'refused'
         return isOld ? { ...entry, startMs: entry.startMs - (entry.staleMs ?? 0) } : entry
       })
       .sort((a, b) => a.startMs - b.startMs)
   }
 
-  complaint(): string | undefined {
+  findViolation(): string | undefined {
     const isFound = this.#search(new Set(), 0)
     if (this.#steps > STEPS_MAX)
       return `the linearizability search gave up after ${STEPS_MAX} steps`
@@ -105,7 +105,7 @@ class Search {
   }
 }
 
-const isReading = (action: Admin['action']): boolean => action === 'read' || action === 'describe'
+const isRead = (action: Admin['action']): boolean => action === 'read' || action === 'describe'
 
 /** Returns the state after the operation, or undefined if its response contradicts `state`. */
 function step(entry: Admin, state: State): State | undefined {

@@ -6,8 +6,8 @@ import { entriesOf, type History, type Send, type Violation } from './history.ts
 import {
   indexPartitions,
   isAcknowledgedByAll,
+  observations,
   type PartitionIndex,
-  sightings,
 } from './log-index.ts'
 
 /** Maximum number of violations reported per code and partition. */
@@ -34,7 +34,7 @@ function checkerOf(checker: string, rule: Rule) {
 
 /** Finds two different values at one offset. */
 export const inconsistentOffsets = checkerOf('inconsistent-offsets', function* (index) {
-  for (const { offset, value, by } of sightings(index)) {
+  for (const { offset, value, by } of observations(index)) {
     const first = index.seenAt.get(offset)!
     if (first.value !== value) {
       yield `offset ${offset} holds both ${first.value} (${first.by}) and ${value} (${by})`
@@ -116,7 +116,7 @@ export const unwrittenReads = checkerOf('unwritten-read', function* (index) {
 })
 
 /** Corrupt data must never be served. */
-export function damagedReads(history: History): Violation[] {
+export function corruptReads(history: History): Violation[] {
   return entriesOf(history, 'damaged').map(({ client, error, atMs }) => {
     const message = `${client} received a corrupt batch at ${atMs} ms: ${error}`
     return { checker: 'damaged-read', message }

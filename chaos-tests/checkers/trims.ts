@@ -72,7 +72,7 @@ export function earlyDeletions(history: History): Violation[] {
 }
 
 /** A recreated topic must hold its own acknowledged records and none of its predecessor's. */
-export function remadeTopics(history: History): Violation[] {
+export function recreatedTopics(history: History): Violation[] {
   const violations: Violation[] = []
   for (const remade of entriesOf(history, 'remade')) {
     const { topic, topicId, values, acknowledged, found, endMs } = remade

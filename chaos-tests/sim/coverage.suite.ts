@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { missedIn, reachedIn } from './observers/sometimes.ts'
-import { complaintOf, planOfSeed } from './runner/run-seed.ts'
+import { describeFailure, planOfSeed } from './runner/run-seed.ts'
 import { runPlan } from './runner/sim-run.ts'
 
 const FIRST_SEED = 5000
@@ -17,7 +17,7 @@ describe('chaos-tests/sim/sometimes', function () {
     const reached = new Set<string>()
     for (let i = 0; i < SEEDS_MAX && missedIn(reached).length > 0; i++) {
       const result = await runPlan(planOfSeed(FIRST_SEED + i, { pace: 'crowded' }))
-      assert.equal(complaintOf(result), undefined)
+      assert.equal(describeFailure(result), undefined)
       for (const name of reachedIn(result)) reached.add(name)
     }
     assert.deepEqual(missedIn(reached), [])

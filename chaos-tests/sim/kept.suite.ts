@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Plan } from './runner/plan.ts'
-import { complaintOf, describePlan } from './runner/run-seed.ts'
+import { describeFailure, describePlan } from './runner/run-seed.ts'
 import { runPlan } from './runner/sim-run.ts'
 
 const FOLDER = join(dirname(fileURLToPath(import.meta.url)), '../../../chaos-tests/sim/kept')
@@ -18,7 +18,7 @@ describe('chaos-tests/sim/kept', function () {
   for (const name of readdirSync(FOLDER)) {
     const plan = JSON.parse(readFileSync(join(FOLDER, name), 'utf8')) as Plan
     it(`${name}: seed ${plan.seed} [${describePlan(plan)}]`, async () => {
-      assert.equal(complaintOf(await runPlan(plan)), undefined)
+      assert.equal(describeFailure(await runPlan(plan)), undefined)
     })
   }
 })

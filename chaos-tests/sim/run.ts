@@ -71,7 +71,7 @@ function wrapNames(names: readonly string[]): string {
 }
 
 /** The minimum value of each numeric flag. */
-const LEAST = {
+const MINIMUMS = {
   ...{ seeds: 1, seed: 0, from: 0, hours: 0, nodes: 1, seconds: 0 },
   ...{ parallel: 1, failures: 1, shrink: 0 },
 }
@@ -116,8 +116,8 @@ function parseFlags() {
         help: { type: 'boolean', default: false },
       },
     })
-    for (const [name, least] of Object.entries(LEAST)) {
-      const text = values[name as keyof typeof LEAST]
+    for (const [name, least] of Object.entries(MINIMUMS)) {
+      const text = values[name as keyof typeof MINIMUMS]
       const isWhole = !TIMES.has(name)
       if (text === undefined || isNumber(text, least, isWhole)) continue
       const what = isWhole ? `a whole number of at least ${least}` : 'a number'
@@ -193,7 +193,7 @@ function commit(): string {
 }
 
 /** Writes a run's plan, history, logs and report to a directory, and returns its path. */
-function keep(result: RunResult): string {
+function saveRun(result: RunResult): string {
   const { plan, violations, traceHash } = result
   const folder = join(values.out, `seed-${plan.seed}`)
   mkdirSync(folder, { recursive: true })
@@ -214,7 +214,7 @@ function keep(result: RunResult): string {
 
 function report(result: RunResult): void {
   const { plan, violations } = result
-  const folder = keep(result)
+  const folder = saveRun(result)
   const [first] = violations
   const summary = first?.message.split('\n')[0]?.slice(0, 200)
   print(
@@ -223,7 +223,7 @@ function report(result: RunResult): void {
   )
 }
 
-function otherRun({ plan, traceHash }: RunResult, again: RunResult): string {
+function describeNondeterminism({ plan, traceHash }: RunResult, again: RunResult): string {
   return (
     `FAIL seed ${plan.seed} is not deterministic: the trace hashes of two runs are ` +
     `${traceHash} and ${again.traceHash}`
@@ -271,7 +271,7 @@ class Tally {
 }
 
 /** Runs `--parallel` copies of `work` concurrently, each with its own simulation thread. */
-async function besideEachOther(work: (play: Play) => Promise<void>): Promise<void> {
+async function inParallel(work: (play: Play) => Promise<void>): Promise<void> {
   const lanes = Number(values.parallel)
   if (!(lanes > 1)) return work(playHere)
   if (otherBuild !== undefined) throw new Error('--beside and --parallel cannot be used together')
@@ -308,12 +308,12 @@ async function runSeeds(): Promise<number> {
   const count = Number.isFinite(seeds) || Number.isFinite(hours) ? seeds : DEFAULT_SEEDS
   const tally = new Tally()
   let begun = 0
-  let saidMs = cpuMs()
+  let lastProgressMs = cpuMs()
   const isOver = () =>
     begun >= count ||
     tally.virtualMs >= hours * HOUR_MS ||
     tally.failures >= Number(values.failures)
-  await besideEachOther(async (play) => {
+  await inParallel(async (play) => {
     while (!isOver()) {
       const result = await runPlan(planOf(from + begun++), play)
       const { plan, traceHash, violations } = result
@@ -325,12 +325,12 @@ async function runSeeds(): Promise<number> {
         tally.addTime(again)
         if (again.traceHash !== traceHash) {
           tally.failedSeeds.add(plan.seed)
-          print(otherRun(result, again))
+          print(describeNondeterminism(result, again))
         }
       }
-      if (cpuMs() - saidMs < LINE_CPU_MS) continue
+      if (cpuMs() - lastProgressMs < LINE_CPU_MS) continue
       print(tally.line())
-      saidMs = cpuMs()
+      lastProgressMs = cpuMs()
     }
   })
   print(tally.line())
@@ -353,17 +353,17 @@ async function runOne(plan: Plan): Promise<number> {
     `seed ${plan.seed} ${result.traceHash} ${describePlan(plan)}, ${result.acknowledged} records ` +
       `acknowledged, ${result.eventCount} events, ${ratio.toFixed(0)} x real time on one core`,
   )
-  if (!isSame) print(otherRun(result, again))
+  if (!isSame) print(describeNondeterminism(result, again))
   if (result.violations.length > 0) report(result)
-  else print(`The history and logs are in ${keep(result)}`)
+  else print(`The history and logs are in ${saveRun(result)}`)
   for (const { checker, message } of result.violations.slice(0, 10)) print(`${checker}: ${message}`)
-  if (result.violations.length > 0 && Number(values.shrink) > 0) await makeSmaller(result)
+  if (result.violations.length > 0 && Number(values.shrink) > 0) await shrinkFailure(result)
   const isPassed = isSame && result.violations.length === 0
   print(isPassed ? verdictOf(1, [], 0) : `FAILED: seed ${plan.seed} did not pass.`)
   return isPassed ? 0 : 1
 }
 
-async function makeSmaller({ plan, violations }: RunResult): Promise<void> {
+async function shrinkFailure({ plan, violations }: RunResult): Promise<void> {
   const wanted = violations[0]!.checker
   const small = await shrink(plan, {
     runsMax: Number(values.shrink),

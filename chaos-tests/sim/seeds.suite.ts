@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { paceNamed } from './runner/paces.ts'
 import type { PlanOptions } from './runner/plan.ts'
-import { complaintOf, describePlan, planOfSeed } from './runner/run-seed.ts'
+import { describeFailure, describePlan, planOfSeed } from './runner/run-seed.ts'
 import { runPlan } from './runner/sim-run.ts'
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
@@ -17,7 +17,7 @@ const SEED_LIMIT_MS = 600_000
 interface Kept {
   readonly seed: number
   readonly options: PlanOptions
-  readonly story: string
+  readonly description: string
 }
 
 function kept(): Kept[] {
@@ -26,22 +26,22 @@ function kept(): Kept[] {
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith('#'))
     .map((line) => {
-      const [seed, nodes, pace, ...story] = line.split(' ')
+      const [seed, nodes, pace, ...description] = line.split(' ')
       const options = {
         ...(nodes === '-' ? {} : { nodes: Number(nodes) }),
         pace: paceNamed(pace!),
       }
-      return { seed: Number(seed), options, story: story.join(' ') }
+      return { seed: Number(seed), options, description: description.join(' ') }
     })
 }
 
 describe('chaos-tests/sim/seeds.txt', function () {
   this.timeout(SEED_LIMIT_MS)
-  for (const { seed, options, story } of kept()) {
+  for (const { seed, options, description } of kept()) {
     const plan = planOfSeed(seed, options)
-    it(`seed ${seed}: ${story} [${describePlan(plan)}]`, async () => {
+    it(`seed ${seed}: ${description} [${describePlan(plan)}]`, async () => {
       const first = await runPlan(plan)
-      assert.equal(complaintOf(first), undefined)
+      assert.equal(describeFailure(first), undefined)
       assert.equal(
         (await runPlan(plan)).traceHash,
         first.traceHash,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { missedIn, reachedIn } from './observers/sometimes.ts'
 import { loadBuild } from './runner/builds.ts'
-import { complaintOf, describePlan, planOfSeed } from './runner/run-seed.ts'
+import { describeFailure, describePlan, planOfSeed } from './runner/run-seed.ts'
 import { runPlan } from './runner/sim-run.ts'
 
 const SHORT = { safetyMs: 4000, livenessMs: 1000 }
@@ -46,7 +46,7 @@ describe('chaos-tests/sim', () => {
     }
     const plan = planOfSeed(18, { safetyMs: 1000, livenessMs: 500, nodes: 3, faults: [] })
     const run = await runPlan({ ...plan, isCoreOnly: false }, { ...build, start })
-    assert.equal(complaintOf(run), undefined)
+    assert.equal(describeFailure(run), undefined)
     assert.deepEqual(started, [2])
   })
 
@@ -57,7 +57,7 @@ describe('chaos-tests/sim', () => {
   ] as const) {
     const plan = planOfSeed(seed, { ...SHORT, nodes })
     it(`violates no guarantee: seed ${seed}, ${describePlan(plan)}`, async () => {
-      assert.equal(complaintOf(await runPlan(plan)), undefined)
+      assert.equal(describeFailure(await runPlan(plan)), undefined)
     })
   }
 })

@@ -42,7 +42,7 @@ export function makeStale(disk: SimDisk, random: SimRandom): void {
  * Corrupts a key-value store: either values fail their checksum or keys silently disappear. The
  * store can be rebuilt from the log, so no other replica is needed.
  */
-export function harmStore(
+export function corruptStore(
   stores: SimKvStores,
   directory: string,
   random: SimRandom,

@@ -13,7 +13,7 @@ import {
 import { forceQuorum } from '../../../metadata/quorum/forced-quorum.ts'
 import { type Entry, entriesOf, type History } from '../../checkers/history.ts'
 import type { SimNode } from '../runner/cluster.ts'
-import type { Topic } from '../runner/plan.ts'
+import type { Topic } from '../runner/topics.ts'
 
 /** The name of the history entry that marks a completed recovery. */
 export const RECOVERED = 'recovered'

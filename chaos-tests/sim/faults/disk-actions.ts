@@ -1,6 +1,6 @@
 /**
  * Implements the operator's actions on the disks of a stopped node. An action is skipped unless
- * `Cover` confirms that the data it destroys survives elsewhere.
+ * `SurvivingCopies` confirms that the data it destroys survives elsewhere.
  */
 import type { SimCopy } from '../../../base/sim/world.ts'
 import { RECOVERY_POINTS } from '../../../log/store/checkpoints.ts'
@@ -11,13 +11,13 @@ import { METADATA_TOPIC } from '../../../metadata/quorum/raft-log.ts'
 import { METADATA_DISK, type SimNode } from '../runner/cluster.ts'
 import { filesBelow } from './corruption.ts'
 import type { DiskAct, Lose, OfDisk, Place, Restore } from './operator-actions.ts'
-import type { Cover, Harm } from './surviving-copies.ts'
+import type { DataLoss, SurvivingCopies } from './surviving-copies.ts'
 
 const DISKS_MAX = 3
 const CHECKPOINT = /\/(leader-epoch-checkpoint|[a-z-]+-offset-checkpoint)(\.sum)?$/
 
 /** Disk generations advance only periodically, so a more recent backup may go undetected. */
-const YOUNG_COPY_MS = 6000
+const RECENT_BACKUP_MS = 6000
 /** The files that hold a node's metadata log and its Raft votes. */
 const METADATA = [`${METADATA_TOPIC}-0`, QUORUM_STATE, VOTER_ID]
 /** Time by which other replicas have objected to a stale replica, or it has caught up. */
@@ -44,14 +44,14 @@ const NOTHING: Done = { what: 'skipped: nothing to act on' }
 const SPARED_COPY: Done = { what: 'skipped: this is the only intact copy' }
 
 export class DiskWork {
-  readonly #cover: Cover
+  readonly #copies: SurvivingCopies
   readonly #nowMs: () => number
   /** Nodes whose metadata was restored from a backup and that have not started since. */
-  readonly #setBack = new Set<SimNode>()
+  readonly #rolledBack = new Set<SimNode>()
   #diskCount = 0
 
-  constructor(cover: Cover, nowMs: () => number) {
-    this.#cover = cover
+  constructor(copies: SurvivingCopies, nowMs: () => number) {
+    this.#copies = copies
     this.#nowMs = nowMs
   }
 
@@ -95,7 +95,7 @@ export class DiskWork {
    * Waiting for enough voters to rule that out would block every restart while a node is offline.
    */
   beforeStart(node: SimNode): void {
-    if (!this.#setBack.delete(node) || this.#cover.areOthersWhole(node.id)) return
+    if (!this.#rolledBack.delete(node) || this.#copies.areOthersCaughtUp(node.id)) return
     node.diskLife++
     for (const directory of node.directories) {
       for (const name of METADATA) node.host.replace(`${directory}/${name}`, undefined)
@@ -116,7 +116,7 @@ export class DiskWork {
     if (isRepaired && (rest.length === 0 || disk === node.metadataDisk)) {
       return { what: 'skipped: the node has no other disk' }
     }
-    if (!this.#harm(node, [disk])) return SPARED_COPY
+    if (!this.#admitLoss(node, [disk])) return SPARED_COPY
     const copy = node.host.copy(disk)
     node.host.replace(disk, undefined)
     if (isRepaired) node.disks = rest
@@ -125,7 +125,7 @@ export class DiskWork {
       what: `${disk} is missing`,
       comesBack: () => {
         // Mounting the disk again hides whatever the node has written to the mount point.
-        if (!isRepaired && !this.#harm(node, [disk])) return SPARED_COPY.what
+        if (!isRepaired && !this.#admitLoss(node, [disk])) return SPARED_COPY.what
         node.host.replace(disk, copy)
         node.diskLife++
         if (isRepaired) node.disks = act.isInFront ? [disk, ...node.disks] : [...node.disks, disk]
@@ -140,12 +140,12 @@ export class DiskWork {
     const folder = act.what === 'partition' ? folderOf(node, act) : undefined
     const targets = new Map([...saved.byPath].map(([path, copy]) => [folder ?? path, copy]))
     if (targets.size === 0) return NOTHING
-    if (!this.#harm(node, [...targets.keys()])) return SPARED_COPY
+    if (!this.#admitLoss(node, [...targets.keys()])) return SPARED_COPY
     for (const [path, copy] of targets) node.host.replace(path, copy)
     const { disk } = node.host
     const isOf = (path: string) => disk.exists(`${path}/${QUORUM_STATE}`)
-    if ([...targets.keys()].some(isOf)) this.#setBack.add(node)
-    if (this.#nowMs() - saved.atMs < YOUNG_COPY_MS) this.#isOlder(node, act)
+    if ([...targets.keys()].some(isOf)) this.#rolledBack.add(node)
+    if (this.#nowMs() - saved.atMs < RECENT_BACKUP_MS) this.#markStale(node, act)
     const paths = [...targets.keys()].join(', ')
     return { what: `restored ${paths} from a backup taken at ${act.ofMs} ms` }
   }
@@ -161,18 +161,18 @@ export class DiskWork {
         return act.what === 'checkpoint' ? CHECKPOINT.test(path) : path.endsWith('.log')
       },
     )
-    const isWhole = act.what === 'partition' && !act.isShorter
-    const path = isWhole ? folder : files[Math.floor(act.draw * files.length)]
+    const isIntact = act.what === 'partition' && !act.isShorter
+    const path = isIntact ? folder : files[Math.floor(act.draw * files.length)]
     if (path === undefined) return NOTHING
-    const harm = { node, has: isOf(act), isMetadataHarmed: false, isHidden: act.what === 'segment' }
-    if (act.what !== 'checkpoint' && !this.#cover.admit(harm)) return SPARED_COPY
+    const loss = { node, has: isOf(act), isMetadataLost: false, isHidden: act.what === 'segment' }
+    if (act.what !== 'checkpoint' && !this.#copies.admit(loss)) return SPARED_COPY
     // Checkpoints lag by a few seconds, so they cannot reveal the loss of more recent data.
-    if (act.isShorter || !hasRecoveryPoint(node, directory, act)) this.#isOlder(node, act)
+    if (act.isShorter || !hasRecoveryPoint(node, directory, act)) this.#markStale(node, act)
     return { what: remove(node, path, act) }
   }
 
-  #isOlder(node: SimNode, { forMs }: DiskAct): void {
-    node.isOlderUntilMs = this.#nowMs() + forMs + SETTLED_MS
+  #markStale(node: SimNode, { forMs }: DiskAct): void {
+    node.mayBeStaleUntilMs = this.#nowMs() + forMs + SETTLED_MS
   }
 
   /** Removes `meta.properties`. The node reports it as missing, and the operator puts it back. */
@@ -187,21 +187,21 @@ export class DiskWork {
     return { what: remove(node, path, act), comesBack, isNeeded: true }
   }
 
-  /** Asks `Cover` whether everything under these paths may be lost or rolled back. */
-  #harm(node: SimNode, paths: readonly string[]): boolean {
+  /** Asks `SurvivingCopies` whether everything under these paths may be lost or rolled back. */
+  #admitLoss(node: SimNode, paths: readonly string[]): boolean {
     const { disk } = node.host
-    const isMetadataHarmed = paths.some((path) => disk.exists(`${path}/quorum-state`))
-    const has: Harm['has'] = (topic, partition) => {
+    const isMetadataLost = paths.some((path) => disk.exists(`${path}/quorum-state`))
+    const has: DataLoss['has'] = (topic, partition) => {
       const name = `${topic}-${partition}`
       return paths.some((path) => path.endsWith(`/${name}`) || disk.exists(`${path}/${name}`))
     }
-    if (!this.#cover.admit({ node, has, isMetadataHarmed })) return false
+    if (!this.#copies.admit({ node, has, isMetadataLost })) return false
     node.diskLife++
     return true
   }
 }
 
-const isOf = (act: Lose): Harm['has'] => {
+const isOf = (act: Lose): DataLoss['has'] => {
   return (topic, partition) => topic === act.topic && partition === act.partition
 }
 

@@ -7,10 +7,10 @@ import type { StorageCode } from '../../../base/errors.ts'
 import type { DiskOperation } from '../../../base/sim/disk.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import { KAFKA_PORT, type SimCluster, type SimNode } from '../runner/cluster.ts'
-import { DESTROYING, type FaultName, type FaultStep, type Target } from '../runner/plan.ts'
-import { askAndNeverRead } from '../workloads/stalled-clients.ts'
-import { flipBits, harmStore, makeStale, misdirect } from './corruption.ts'
-import { type KeptFrames, replay } from './replays.ts'
+import { DESTRUCTIVE_FAULTS, type FaultName, type FaultStep, type Target } from '../runner/plan.ts'
+import { fetchWithoutReading } from '../workloads/stalled-clients.ts'
+import { corruptStore, flipBits, makeStale, misdirect } from './corruption.ts'
+import { type CapturedFrames, replay } from './replays.ts'
 
 /** The interface through which faults act on clients. */
 export interface ClientMachines {
@@ -18,7 +18,7 @@ export interface ClientMachines {
   /** The clients that are consumer group members. */
   readonly members: readonly string[]
   /** Recent Produce requests, for the `late-replay` fault. */
-  readonly kept: KeptFrames
+  readonly kept: CapturedFrames
   /** Kills the client's process and restarts it. */
   crash(name: string): void
   /** Powers off the client's machine without closing its connections, and restarts it later. */
@@ -42,10 +42,10 @@ const NEEDS_DESCRIPTOR: ReadonlySet<DiskOperation> = new Set(['open', 'list', 's
 export const SPARED = '(spared)'
 /** Time from SIGTERM to SIGKILL. */
 const GRACE_MS = 5000
-const ROLL_LOOK_US = 500_000
+const ROLL_POLL_US = 500_000
 /** A slow node alternates between running and being suspended for these times. */
 const RUNS_US = 10_000
-const STANDS_US = 60_000
+const SUSPENDED_US = 60_000
 /** Kept short, because healing does not speed up messages that are already in flight. */
 const CLOG_MAX_MS = 2000
 /** The machine that replays captured requests. */
@@ -63,7 +63,7 @@ export class Faults {
   /** Nodes that had disk errors or corruption. The operator restarts them when the faults end. */
   readonly #suspects = new Set<SimNode>()
   /** Nodes with corrupt files. */
-  readonly #damaged = new Set<SimNode>()
+  readonly #corrupted = new Set<SimNode>()
 
   constructor(deps: FaultDeps) {
     this.#cluster = deps.cluster
@@ -75,7 +75,8 @@ export class Faults {
   begin(step: FaultStep): string {
     const node = this.#resolve(step.target)
     // Destroy only data that is intact elsewhere, so that recovery is always possible.
-    if (DESTROYING.has(step.name) && !this.#cluster.isCovered(node)) return `${node.name} ${SPARED}`
+    if (DESTRUCTIVE_FAULTS.has(step.name) && !this.#cluster.isCovered(node))
+      return `${node.name} ${SPARED}`
     // Killing a node now would interrupt the operator's metadata recovery.
     const isWorkedOn = this.#cluster.nodes.some(({ isInRepair }) => isInRepair)
     if (isWorkedOn && ENDING.test(step.name)) return 'no node (skipped during a repair)'
@@ -105,15 +106,15 @@ export class Faults {
    * Gives an empty disk to each node that cannot start because of corruption, as an operator would.
    * Returns the names of those nodes.
    */
-  replaceDamaged(): string[] {
+  replaceCorruptDisks(): string[] {
     const replaced: string[] = []
-    for (const node of this.#damaged) {
+    for (const node of this.#corrupted) {
       if (node.running !== undefined || !node.isWanted) continue
       this.#cluster.wipe(node)
       this.#cluster.start(node)
       replaced.push(node.name)
     }
-    this.#damaged.clear()
+    this.#corrupted.clear()
     return replaced
   }
 
@@ -133,7 +134,7 @@ export class Faults {
       clients: this.#clients,
       random: this.#random,
       suspects: this.#suspects,
-      damaged: this.#damaged,
+      corrupted: this.#corrupted,
       untilHealed: (undo) => this.#active.add(undo),
       node,
       step,
@@ -146,7 +147,7 @@ interface Act {
   readonly clients: ClientMachines
   readonly random: SimRandom
   readonly suspects: Set<SimNode>
-  readonly damaged: Set<SimNode>
+  readonly corrupted: Set<SimNode>
   /** Registers an undo function for effects that outlast the step's duration. */
   untilHealed(undo: Undo): void
   readonly node: SimNode
@@ -174,7 +175,7 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
   },
   restart: ({ cluster, node }) => {
     cluster.stop(node, GRACE_MS)
-    return () => startAnew(cluster, node)
+    return () => restart(cluster, node)
   },
   'rolling-restart': ({ cluster, untilHealed }) => {
     const waiting = [...cluster.nodes]
@@ -183,13 +184,13 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
       const node = isOver ? undefined : waiting.shift()
       if (node === undefined) return
       cluster.stop(node, GRACE_MS)
-      const look = () => {
+      const poll = () => {
         if (isOver) return
         if (!node.host.isRunning) cluster.start(node)
         const isBack = node.running !== undefined
-        cluster.sim.scheduler.after(ROLL_LOOK_US, 'rolling restart', isBack ? next : look)
+        cluster.sim.scheduler.after(ROLL_POLL_US, 'rolling restart', isBack ? next : poll)
       }
-      look()
+      poll()
     }
     next()
     untilHealed(() => {
@@ -215,16 +216,16 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
   'slow-node': ({ cluster, node }) => {
     const { scheduler } = cluster.sim
     let isOver = false
-    const stand = () => {
+    const suspend = () => {
       if (isOver) return
       node.host.freeze()
-      scheduler.after(STANDS_US, 'slow node', run)
+      scheduler.after(SUSPENDED_US, 'slow node', run)
     }
     const run = () => {
       node.host.thaw()
-      scheduler.after(RUNS_US, 'slow node', stand)
+      scheduler.after(RUNS_US, 'slow node', suspend)
     }
-    stand()
+    suspend()
     return () => {
       isOver = true
       node.host.thaw()
@@ -237,10 +238,10 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
     // As with an out-of-memory kill, the process dies and restarts with less memory.
     const bytes = Math.ceil(20_000 + step.draw * 500_000)
     node.settings = { 'queued.max.request.bytes': `${bytes}` }
-    startAnew(cluster, node)
+    restart(cluster, node)
     return () => {
       node.settings = {}
-      startAnew(cluster, node)
+      restart(cluster, node)
     }
   },
   upgrade: ({ cluster, node }) => {
@@ -339,17 +340,17 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
       return operation === 'sync' || operation === 'syncDirectory' ? 'EIO' : undefined
     }),
   'read-error': (act) => failing(act, (operation) => (operation === 'read' ? 'EIO' : undefined)),
-  flip: ({ node, random, suspects, damaged }) => {
-    return damage({ node, suspects, damaged }, () => flipBits(node.host.disk, random))
+  flip: ({ node, random, suspects, corrupted }) => {
+    return corrupt({ node, suspects, corrupted }, () => flipBits(node.host.disk, random))
   },
-  'misdirected-write': ({ node, random, suspects, damaged }) => {
-    return damage({ node, suspects, damaged }, () => misdirect(node.host.disk, random))
+  'misdirected-write': ({ node, random, suspects, corrupted }) => {
+    return corrupt({ node, suspects, corrupted }, () => misdirect(node.host.disk, random))
   },
-  'stale-read': ({ node, random, suspects, damaged }) => {
-    return damage({ node, suspects, damaged }, () => makeStale(node.host.disk, random))
+  'stale-read': ({ node, random, suspects, corrupted }) => {
+    return corrupt({ node, suspects, corrupted }, () => makeStale(node.host.disk, random))
   },
   'store-damage': ({ node, random, step }) => {
-    harmStore(node.host.kv, `${node.metadataDirectory}/state`, random, step.draw)
+    corruptStore(node.host.kv, `${node.metadataDirectory}/state`, random, step.draw)
     return undefined
   },
   'store-error': ({ cluster, node, random, step }) => {
@@ -409,9 +410,9 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
       .filter(({ isLeader }) => isLeader)
       .map(({ topic, index }) => ({ topic, partition: index }))
     const to = { host: node.name, port: KAFKA_PORT }
-    const asking = askAndNeverRead(cluster.clientWorld(DEAF).network, to, places)
+    const fetching = fetchWithoutReading(cluster.clientWorld(DEAF).network, to, places)
     return () => {
-      void asking.then((connection) => connection?.destroy())
+      void fetching.then((connection) => connection?.destroy())
     }
   },
   'slow-reader': ({ cluster, clients, random }) => {
@@ -423,17 +424,17 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
 }
 
 /** Corrupts a disk, and marks its node for a restart and, if necessary, a disk replacement. */
-function damage(
-  { node, suspects, damaged }: Pick<Act, 'node' | 'suspects' | 'damaged'>,
+function corrupt(
+  { node, suspects, corrupted }: Pick<Act, 'node' | 'suspects' | 'corrupted'>,
   act: () => void,
 ): undefined {
   act()
   node.diskLife++
   suspects.add(node)
-  damaged.add(node)
+  corrupted.add(node)
 }
 
-function startAnew(cluster: SimCluster, node: SimNode): void {
+function restart(cluster: SimCluster, node: SimNode): void {
   if (node.host.isRunning) cluster.kill(node)
   cluster.start(node)
 }

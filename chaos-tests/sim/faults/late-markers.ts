@@ -31,12 +31,12 @@ export class LateMarkers implements Rpc {
     const server = await this.#rpc.serve(options, {
       onStream: (method, stream) => service.onStream(method, stream),
       onCall: async (method, request, remote, identity) => {
-        const answer = () => service.onCall(method, request, remote, identity)
-        if (!hasMarkers(method, request) || !this.#random.chance(LATE_CHANCE)) return answer()
+        const response = () => service.onCall(method, request, remote, identity)
+        if (!hasMarkers(method, request) || !this.#random.chance(LATE_CHANCE)) return response()
         const lateMs = this.#random.between(LATE_MS_MIN, LATE_MS_MAX)
         const timer = this.#clock.after(lateMs, () => {
           waiting.delete(timer)
-          answer().catch((error: unknown) => {
+          response().catch((error: unknown) => {
             if (!(error instanceof RpcError)) throw error
           })
         })

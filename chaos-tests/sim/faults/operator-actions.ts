@@ -3,7 +3,7 @@
  * so that plans can be read, shrunk and written by hand.
  */
 import type { SimRandom } from '../../../base/sim/random.ts'
-import type { Topic } from '../runner/plan.ts'
+import type { Topic } from '../runner/topics.ts'
 
 export interface Place {
   readonly topic: string
@@ -185,18 +185,18 @@ export function makeActs(random: SimRandom, site: Site): ActStep[] {
   while (kinds.length > KINDS_MAX) kinds.splice(random.below(kinds.length), 1)
   const favourite = random.pick(kinds.includes('force-leader') ? expendable : places)
   const deck = kinds.flatMap((name) => Array<ActName>(WEIGHTS[name]).fill(name))
-  const drawer = new Drawer(random, site.nodes)
+  const generator = new ActGenerator(random, site.nodes)
   for (let atMs = 0; ; ) {
     atMs += Math.ceil(-Math.log(1 - random.unit()) * gapMs)
     if (atMs >= safetyMs) return steps
     const name = random.pick(deck)
     const isFavourite = name === 'force-leader' || random.chance(0.8)
     const place = isFavourite ? favourite : random.pick(places)
-    steps.push({ ...drawer.draw(name, { place, atMs }), atMs })
+    steps.push({ ...generator.draw(name, { place, atMs }), atMs })
   }
 }
 
-class Drawer {
+class ActGenerator {
   readonly #random: SimRandom
   readonly #nodes: number
   /** The replicas of the last reassignment, which are the most interesting nodes to take down. */

@@ -24,11 +24,11 @@ import type {
   Place,
   SetClock,
 } from './operator-actions.ts'
-import type { Cover } from './surviving-copies.ts'
+import type { SurvivingCopies } from './surviving-copies.ts'
 
 export interface OperatorDeps {
   readonly cluster: SimCluster
-  readonly cover: Cover
+  readonly copies: SurvivingCopies
   readonly voterIds: readonly number[]
   /** The operator's own client machine. */
   readonly context: ClientContext
@@ -39,8 +39,8 @@ export interface OperatorDeps {
 const REQUEST_MS = 2000
 /** Time from SIGTERM to SIGKILL. */
 const GRACE_MS = 5000
-const LOOK_US = 50_000
-const VOTE_LOOK_MS = 1000
+const POLL_US = 50_000
+const VOTER_POLL_MS = 1000
 const RECOVER_AGAIN_MS = 500
 /** The wait in metadata/partitions/recovered-partitions.ts, plus time for the nodes to start. */
 const GATHER_MS = 11_000
@@ -53,7 +53,7 @@ export class Operator {
   readonly #deps: OperatorDeps
   readonly #client: Cluster
   readonly #work: DiskWork
-  readonly #underWay = new Set<Promise<void>>()
+  readonly #inFlight = new Set<Promise<void>>()
   /** The voters listed in every node's settings. */
   #voterIds: readonly number[]
   /** After a metadata recovery, the controller waits for unknown brokers until this time. */
@@ -66,7 +66,7 @@ export class Operator {
     this.#cluster = deps.cluster
     this.#context = deps.context
     this.#client = deps.context.connect(REQUEST_MS)
-    this.#work = new DiskWork(deps.cover, () => this.#cluster.nowMs)
+    this.#work = new DiskWork(deps.copies, () => this.#cluster.nowMs)
     this.#voterIds = deps.voterIds
     deps.untilHealed(() => {
       this.#isHealed = true
@@ -89,7 +89,7 @@ export class Operator {
   /** Waits for the actions in progress and closes the operator's client. */
   async end(): Promise<void> {
     this.#isEnded = true
-    await Promise.all(this.#underWay)
+    await Promise.all(this.#inFlight)
     await this.#client.close()
   }
 
@@ -108,7 +108,7 @@ export class Operator {
     else if (act.name === 'set-clock') this.#setClock(act)
     else if (act.name === 'away' || act.name === 'unregister') {
       this.#takeDown(act, (nodes) => {
-        this.#note('away', nodes.map(({ name }) => name).join(', '), act.forMs)
+        this.#record('away', nodes.map(({ name }) => name).join(', '), act.forMs)
         if (act.name === 'unregister') this.#unregister(nodes[0]!.id)
       })
     } else if (act.name === 'lose-quorum') this.#loseQuorum(act)
@@ -120,24 +120,24 @@ export class Operator {
     const { nodes } = this.#cluster
     const lost = ids.map((id) => this.#cluster.node(id))
     if (this.#isHealed || nodes.some(({ isInRepair }) => isInRepair)) return
-    if (!this.#deps.cover.admitDisaster(lost)) return
+    if (!this.#deps.copies.admitDisaster(lost)) return
     for (const node of nodes) {
       node.isInRepair = true
       this.#cluster.kill(node)
     }
     for (const node of lost) this.#cluster.wipe(node)
-    this.#note(name, lost.map((node) => node.name).join(', '), forMs)
+    this.#record(name, lost.map((node) => node.name).join(', '), forMs)
     const left = nodes.filter((node) => !lost.includes(node))
     const votersBefore = this.#voterIds
     this.#track(async () => {
       const leader = await this.#recover(left, lost)
-      this.#deps.cover.onRecovered(leader.id)
+      this.#deps.copies.onRecovered(leader.id)
       this.#voterIds = [...new Set([...votersBefore, leader.id])]
       for (const node of nodes) {
         node.voterIds = lost.includes(node) ? [leader.id, node.id] : this.#voterIds
         node.diskLife++
       }
-      this.#note(RECOVERED, leader.name)
+      this.#record(RECOVERED, leader.name)
       this.#after(forMs, () => {
         for (const node of nodes) node.isInRepair = false
         for (const node of nodes) this.#cluster.start(node)
@@ -161,7 +161,7 @@ export class Operator {
   }
 
   #addUntilItVotes(id: number): void {
-    this.#after(VOTE_LOOK_MS, () => {
+    this.#after(VOTER_POLL_MS, () => {
       if (this.#isEnded) return
       this.#track(async () => {
         try {
@@ -182,17 +182,17 @@ export class Operator {
   }
 
   #grow({ topic, count }: Grow): void {
-    this.#ask('grow', `${topic} to ${count}`, async () => {
+    this.#send('grow', `${topic} to ${count}`, async () => {
       const topics = [{ name: topic, count, assignments: null }]
       const request = { topics, timeoutMs: REQUEST_MS, validateOnly: false }
-      const answer = await this.#client.request(undefined, createPartitions, request)
-      check(answer.results[0]?.errorCode ?? -1, topic)
+      const response = await this.#client.request(undefined, createPartitions, request)
+      check(response.results[0]?.errorCode ?? -1, topic)
     })
   }
 
   #removeVoter(id: number): void {
-    if (!this.#deps.cover.mayRemoveVoter(id)) return
-    this.#ask('remove-voter', `n${id}`, async () => {
+    if (!this.#deps.copies.mayRemoveVoter(id)) return
+    this.#send('remove-voter', `n${id}`, async () => {
       const { currentVoters } = await quorumOf(this.#client)
       const voter = currentVoters.find(({ replicaId }) => replicaId === id)
       if (voter !== undefined) await removeVoter(this.#client, voter, REQUEST_MS)
@@ -200,7 +200,7 @@ export class Operator {
   }
 
   #addVoter(id: number): void {
-    this.#ask('add-voter', `n${id}`, async () => {
+    this.#send('add-voter', `n${id}`, async () => {
       const { observers } = await quorumOf(this.#client)
       const observer = observers.find(({ replicaId }) => replicaId === id)
       const how = { timeoutMs: REQUEST_MS, ackWhenCommitted: true }
@@ -209,25 +209,25 @@ export class Operator {
   }
 
   #unregister(brokerId: number): void {
-    this.#ask('unregister', `n${brokerId}`, async () => {
+    this.#send('unregister', `n${brokerId}`, async () => {
       const controller = await this.#client.controller()
-      const answer = await controller.request(unregisterBroker, { brokerId }, REQUEST_MS)
-      check(answer.errorCode, answer.errorMessage ?? 'unregister')
+      const response = await controller.request(unregisterBroker, { brokerId }, REQUEST_MS)
+      check(response.errorCode, response.errorMessage ?? 'unregister')
     })
   }
 
   #move({ topic, partition }: Place, replicas: readonly number[] | null): void {
     const what = replicas === null ? 'back' : `to ${replicas.join(', ')}`
-    this.#ask(`move`, `${topic}-${partition} ${what}`, async () => {
+    this.#send(`move`, `${topic}-${partition} ${what}`, async () => {
       const partitions = [{ partitionIndex: partition, replicas }]
       const request = { timeoutMs: REQUEST_MS, topics: [{ name: topic, partitions }] }
-      const answer = await this.#client.request(undefined, alterPartitionReassignments, request)
-      check(answer.responses[0]?.partitions[0]?.errorCode ?? answer.errorCode, topic)
+      const response = await this.#client.request(undefined, alterPartitionReassignments, request)
+      check(response.responses[0]?.partitions[0]?.errorCode ?? response.errorCode, topic)
     })
   }
 
   #elect(name: string, electionType: number, { topic, partition }: Place): void {
-    this.#ask(name, `${topic}-${partition}`, async () => {
+    this.#send(name, `${topic}-${partition}`, async () => {
       const topicPartitions = [{ topic, partitions: [partition] }]
       const request = { electionType, topicPartitions, timeoutMs: REQUEST_MS }
       await this.#client.request(undefined, electLeaders, request)
@@ -236,7 +236,7 @@ export class Operator {
 
   #setClock({ name, node: id, offsetMs, forMs }: SetClock): void {
     const { host } = this.#cluster.node(id)
-    this.#note(name, `n${id} by ${offsetMs} ms`, forMs)
+    this.#record(name, `n${id} by ${offsetMs} ms`, forMs)
     host.setClock(offsetMs)
     const setRight = () => host.setClock(0)
     this.#after(forMs, setRight)
@@ -246,7 +246,7 @@ export class Operator {
   #repair(act: DiskAct, saved: SavedFiles | undefined): void {
     this.#takeDown(act, (nodes) => {
       const { what, comesBack, isNeeded } = this.#work.do(act, nodes, saved)
-      this.#note(act.name, `${nodes[0]!.name}: ${what}`, act.forMs)
+      this.#record(act.name, `${nodes[0]!.name}: ${what}`, act.forMs)
       if (comesBack === undefined) return
       let isBack = false
       const comesBackOnce = () => {
@@ -270,7 +270,7 @@ export class Operator {
   #comeBack(act: DiskAct, comesBack: Return): void {
     const outage = { nodes: act.nodes.slice(0, 1), forMs: SHORTLY_MS, isKilled: act.isKilled }
     this.#takeDown(outage, ([node]) => {
-      this.#note(act.name, `${node!.name}: ${comesBack()}`)
+      this.#record(act.name, `${node!.name}: ${comesBack()}`)
     })
   }
 
@@ -298,38 +298,38 @@ export class Operator {
       if (isKilled) this.#cluster.kill(node)
       else this.#cluster.stop(node, GRACE_MS)
     }
-    const look = () => {
+    const poll = () => {
       if (isOver) return
       if (nodes.some(({ host }) => host.isRunning)) {
-        this.#cluster.sim.scheduler.after(LOOK_US, 'operator', look)
+        this.#cluster.sim.scheduler.after(POLL_US, 'operator', poll)
         return
       }
       work(nodes)
       this.#after(forMs, start)
     }
-    look()
+    poll()
   }
 
   /** Sends a request once, without retries, and records its success or failure in the history. */
-  #ask(name: string, target: string, request: () => Promise<void>): void {
+  #send(name: string, target: string, request: () => Promise<void>): void {
     this.#track(async () => {
       try {
         await request()
-        this.#note(name, target)
+        this.#record(name, target)
       } catch (error) {
         if (error instanceof TypeError) throw error // a bug in the simulation
-        this.#note(`${name} failed`, `${target}: ${(error as Error).message}`)
+        this.#record(`${name} failed`, `${target}: ${(error as Error).message}`)
       }
     })
   }
 
   #track(run: () => Promise<void>): void {
     const running = run()
-    this.#underWay.add(running)
-    void running.finally(() => this.#underWay.delete(running))
+    this.#inFlight.add(running)
+    void running.finally(() => this.#inFlight.delete(running))
   }
 
-  #note(name: string, target: string, forMs = 0): void {
+  #record(name: string, target: string, forMs = 0): void {
     const { recorder } = this.#context
     recorder.add({ op: 'fault', name, target, atMs: recorder.nowMs, forMs })
   }

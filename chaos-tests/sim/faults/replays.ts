@@ -11,7 +11,7 @@ const PRODUCE = 0
 const API_KEY_AT = 4
 
 /** The most recent Produce frames from all clients. */
-export class KeptFrames {
+export class CapturedFrames {
   readonly #frames: Buffer[] = []
 
   get count(): number {
@@ -31,9 +31,9 @@ export class KeptFrames {
 
 /** A client network that captures outgoing Produce frames. */
 export class TappedNetwork extends WrappedNetwork {
-  readonly #kept: KeptFrames
+  readonly #kept: CapturedFrames
 
-  constructor(network: Network, kept: KeptFrames) {
+  constructor(network: Network, kept: CapturedFrames) {
     super(network)
     this.#kept = kept
   }
@@ -44,10 +44,10 @@ export class TappedNetwork extends WrappedNetwork {
 }
 
 class TappedConnection extends WrappedConnection {
-  readonly #kept: KeptFrames
+  readonly #kept: CapturedFrames
   #pending: Buffer = Buffer.alloc(0)
 
-  constructor(connection: Connection, kept: KeptFrames) {
+  constructor(connection: Connection, kept: CapturedFrames) {
     super(connection)
     this.#kept = kept
   }

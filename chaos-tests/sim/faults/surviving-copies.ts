@@ -13,25 +13,25 @@ import type { SimCluster, SimNode } from '../runner/cluster.ts'
 import { VOTERS_MIN } from '../workloads/make-clients.ts'
 
 /** Describes the data that an action is about to destroy on a node. */
-export interface Harm {
+export interface DataLoss {
   readonly node: SimNode
   /** Returns whether the node's replica of this partition is affected. */
   has(topic: string, partition: number): boolean
-  readonly isMetadataHarmed: boolean
+  readonly isMetadataLost: boolean
   /** True if the node may never detect the loss, so that the replica is never trusted again. */
   readonly isHidden?: boolean
 }
 
 type State = 'in sync still' | 'out of sync' | 'for good'
 
-export class Cover {
+export class SurvivingCopies {
   readonly #cluster: SimCluster
   #image: MetadataImage | undefined
   #voterIds: readonly number[] = []
   /** Replicas that have lost data, indexed by `keyOf`. */
-  readonly #harmed = new Map<string, State>()
+  readonly #incomplete = new Map<string, State>()
   /** Nodes that have lost metadata, with the offset that each must catch up to. */
-  readonly #forgetful = new Map<number, number>()
+  readonly #missingMetadata = new Map<number, number>()
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
@@ -40,32 +40,32 @@ export class Cover {
   /** Takes note of the newest metadata image that any node has applied. */
   apply(image: MetadataImage): void {
     this.#image = image
-    this.#lookAtVoters()
-    for (const [key, state] of this.#harmed) {
+    this.#refreshVoters()
+    for (const [key, state] of this.#incomplete) {
       const [topicId, index, node] = key.split('/')
       const partition = topicById(image, topicId!)?.partitions[Number(index)]
       const isInSync = partition?.isr.includes(Number(node))
-      if (isInSync === undefined) this.#harmed.delete(key)
-      else if (!isInSync && state === 'in sync still') this.#harmed.set(key, 'out of sync')
-      else if (isInSync && state === 'out of sync') this.#harmed.delete(key)
+      if (isInSync === undefined) this.#incomplete.delete(key)
+      else if (!isInSync && state === 'in sync still') this.#incomplete.set(key, 'out of sync')
+      else if (isInSync && state === 'out of sync') this.#incomplete.delete(key)
     }
   }
 
   /** Returns whether the data may be destroyed and, if so, records it as destroyed. */
-  admit(harm: Harm): boolean {
-    this.#lookAtVoters()
+  admit(loss: DataLoss): boolean {
+    this.#refreshVoters()
     if (this.#image === undefined) return false
-    const copies = [...this.#copiesOf(this.#image, harm)]
-    if (harm.isMetadataHarmed && !this.#isMetadataCovered(harm.node.id)) return false
-    if (!copies.every(({ id, partition }) => this.#isCovered(id, partition, [harm.node.id]))) {
+    const copies = [...this.#copiesOf(this.#image, loss)]
+    if (loss.isMetadataLost && !this.#isMetadataCovered(loss.node.id)) return false
+    if (!copies.every(({ id, partition }) => this.#isCovered(id, partition, [loss.node.id]))) {
       return false
     }
     for (const { id, partition } of copies) {
-      const isInSync = partition.isr.includes(harm.node.id)
+      const isInSync = partition.isr.includes(loss.node.id)
       const state = isInSync ? 'in sync still' : 'out of sync'
-      this.#harmed.set(keyOf(id, partition, harm.node.id), harm.isHidden ? 'for good' : state)
+      this.#incomplete.set(keyOf(id, partition, loss.node.id), loss.isHidden ? 'for good' : state)
     }
-    if (harm.isMetadataHarmed) this.#forgetful.set(harm.node.id, this.#image.offset)
+    if (loss.isMetadataLost) this.#missingMetadata.set(loss.node.id, this.#image.offset)
     return true
   }
 
@@ -74,7 +74,7 @@ export class Cover {
    * of every partition. If so, records their replicas as destroyed.
    */
   admitDisaster(lost: readonly SimNode[]): boolean {
-    this.#lookAtVoters()
+    this.#refreshVoters()
     const ids = lost.map(({ id }) => id)
     const left = this.#voterIds.filter((id) => !ids.includes(id))
     if (this.#image === undefined || left.length * 2 > this.#voterIds.length) return false
@@ -83,7 +83,7 @@ export class Cover {
     }
     for (const node of lost) {
       for (const { id, partition } of this.#copiesOf(this.#image, { node, has: () => true })) {
-        this.#harmed.set(keyOf(id, partition, node.id), 'in sync still')
+        this.#incomplete.set(keyOf(id, partition, node.id), 'in sync still')
       }
     }
     return true
@@ -95,8 +95,8 @@ export class Cover {
   }
 
   /** Returns whether all other voters are running and have the newest metadata. */
-  areOthersWhole(nodeId: number): boolean {
-    this.#lookAtVoters()
+  areOthersCaughtUp(nodeId: number): boolean {
+    this.#refreshVoters()
     const endOffset = this.#image?.offset ?? Number.POSITIVE_INFINITY
     return this.#voterIds.every((id) => {
       const own = this.#cluster.node(id).running?.quorum
@@ -106,14 +106,14 @@ export class Cover {
 
   /** Returns whether enough voters with intact metadata would remain without this node. */
   mayRemoveVoter(nodeId: number): boolean {
-    this.#lookAtVoters()
+    this.#refreshVoters()
     const left = this.#voterIds.filter((id) => id !== nodeId)
-    return left.length >= VOTERS_MIN && this.#areMost(left)
+    return left.length >= VOTERS_MIN && this.#hasIntactMajority(left)
   }
 
   *#copiesOf(
     { topics }: MetadataImage,
-    { node, has }: Pick<Harm, 'node' | 'has'>,
+    { node, has }: Pick<DataLoss, 'node' | 'has'>,
   ): Generator<{ readonly id: string; readonly partition: PartitionImage }> {
     for (const { id, name, partitions } of topics.values()) {
       for (const partition of partitions) {
@@ -131,8 +131,9 @@ export class Cover {
     // that no node has applied yet may have dropped it from the ISR, or completed a reassignment.
     return isr.some((other) => {
       if (removingReplicas.includes(other) && isMoved(partition, lostIds)) return false
-      const isWhole = !lostIds.includes(other) && !this.#harmed.has(keyOf(id, partition, other))
-      return isWhole && this.#endOf(other) >= lastMs
+      const isIntact =
+        !lostIds.includes(other) && !this.#incomplete.has(keyOf(id, partition, other))
+      return isIntact && this.#endOf(other) >= lastMs
     })
   }
 
@@ -143,30 +144,30 @@ export class Cover {
   #isMetadataCovered(nodeId: number): boolean {
     if (this.#voterIds.length === 0) return false
     // The last controller may have changed the voters just before it went down.
-    const isSecond = [...this.#forgetful.keys()].some((id) => id !== nodeId)
+    const isSecond = [...this.#missingMetadata.keys()].some((id) => id !== nodeId)
     if (isSecond && this.#cluster.controller() === undefined) return false
-    return !this.#voterIds.includes(nodeId) || this.#areMost(this.#voterIds, nodeId)
+    return !this.#voterIds.includes(nodeId) || this.#hasIntactMajority(this.#voterIds, nodeId)
   }
 
   /** Returns whether a majority of the voters, not counting `withoutId`, has intact metadata. */
-  #areMost(voterIds: readonly number[], withoutId = 0): boolean {
-    const whole = voterIds.filter((id) => id !== withoutId && !this.#forgetful.has(id))
+  #hasIntactMajority(voterIds: readonly number[], withoutId = 0): boolean {
+    const whole = voterIds.filter((id) => id !== withoutId && !this.#missingMetadata.has(id))
     return whole.length * 2 > voterIds.length
   }
 
   /** Refreshes the list of voters, and notes which nodes have caught up on metadata again. */
-  #lookAtVoters(): void {
+  #refreshVoters(): void {
     const quorum = this.#cluster.controller()?.running?.quorum
     if (quorum === undefined) return
     const { voters } = quorum.describe()
     this.#voterIds = voters.map(({ nodeId }) => nodeId)
-    for (const [nodeId, endOffset] of this.#forgetful) {
+    for (const [nodeId, endOffset] of this.#missingMetadata) {
       const own = this.#cluster.node(nodeId).running?.quorum
       if (own === undefined || own.image.offset < endOffset) continue
       const isIt = (one: { readonly nodeId: number }) => one.nodeId === nodeId
       // The node counts again once its current directory ID is the one that the controller lists.
       const [has, votes] = [own.describe().voters.find(isIt), voters.find(isIt)]
-      if (has?.directoryId === votes?.directoryId) this.#forgetful.delete(nodeId)
+      if (has?.directoryId === votes?.directoryId) this.#missingMetadata.delete(nodeId)
     }
   }
 }

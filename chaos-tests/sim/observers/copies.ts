@@ -3,7 +3,7 @@ import { CorruptionError } from '../../../base/errors.ts'
 import { decodeBatches } from '../../../log/format/records.ts'
 import type { Table } from '../../checkers/history.ts'
 import type { SimCluster } from '../runner/cluster.ts'
-import { isTable, type Topic } from '../runner/plan.ts'
+import { isCompacted, type Topic } from '../runner/topics.ts'
 import { decodePayload } from '../workloads/payload.ts'
 import { batchesOf, isSwapping, segmentsOf } from './disk-contents.ts'
 import type { Recorder } from './recorder.ts'
@@ -25,7 +25,7 @@ export function noteReplicas(
       const parent = directory.slice(0, directory.lastIndexOf('/'))
       const paths = segmentsOf(host.disk, topic.name, one.index, parent)
       const contents = paths.map((path) => host.disk.readFile(path))
-      if (!isTable(topic)) {
+      if (!isCompacted(topic)) {
         const batches = contents.flatMap(batchesOf)
         recorder.add({ op: 'replica', ...place, logStartOffset, highWatermark, batches })
         continue

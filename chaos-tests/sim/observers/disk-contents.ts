@@ -23,7 +23,7 @@ export function batchesOf(content: Buffer): DiskBatch[] {
   for (let at = 0; at + HEADER_BYTES <= content.length; ) {
     const end = at + 12 + content.readInt32BE(at + LENGTH_AT)
     if (end > content.length || end < at + HEADER_BYTES) {
-      at = nextWhole(content, at + 1)
+      at = nextValidBatch(content, at + 1)
       continue
     }
     const baseOffset = Number(content.readBigInt64BE(at))
@@ -35,7 +35,7 @@ export function batchesOf(content: Buffer): DiskBatch[] {
 }
 
 /** Returns the position of the next batch with a valid CRC, or the end of the file. */
-function nextWhole(content: Buffer, from: number): number {
+function nextValidBatch(content: Buffer, from: number): number {
   for (let at = from; at + HEADER_BYTES <= content.length; at++) {
     if (content[at + MAGIC_AT] !== MAGIC) continue
     const end = at + 12 + content.readInt32BE(at + LENGTH_AT)

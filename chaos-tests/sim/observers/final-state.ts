@@ -6,7 +6,7 @@ import type { Cluster } from '../../../kafka/client/cluster.ts'
 import { Consumer } from '../../../kafka/client/consumer.ts'
 import { fetchCommitted, lookUpCoordinator } from '../../../kafka/client/coordinator.ts'
 import { FINAL_SESSION } from '../../checkers/log-index.ts'
-import { isTable, type Topic } from '../runner/plan.ts'
+import { isCompacted, type Topic } from '../runner/topics.ts'
 import type { ClientContext } from '../workloads/client-context.ts'
 import { readTable } from '../workloads/compacted-topics.ts'
 import { decodePayload } from '../workloads/payload.ts'
@@ -29,7 +29,7 @@ export async function readEverything(
     const { name, partitions } = topic
     for (let partition = 0; partition < partitions; partition++) {
       await persist(context, () => {
-        if (isTable(topic)) return readLastTable(context, cluster, topic, partition)
+        if (isCompacted(topic)) return readLastTable(context, cluster, topic, partition)
         return readPartition(context, cluster, name, partition)
       })
     }

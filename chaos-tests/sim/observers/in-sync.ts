@@ -61,16 +61,20 @@ export class InSync {
     quorum.onApplied((image, { changedBrokers, changedPartitions }) => {
       if (image.offset <= this.#applied) return
       this.#applied = image.offset
-      if (changedBrokers.size > 0) this.#lookAtDirectories(image)
-      for (const [id, indexes] of changedPartitions) this.#lookForFewer(image, id, indexes)
+      if (changedBrokers.size > 0) this.#checkDirectories(image)
+      for (const [id, indexes] of changedPartitions) this.#recordRemovedReplicas(image, id, indexes)
       this.image = image
       this.onNewest(image)
     })
-    this.look(hostsOf(this.#cluster))
+    this.sample(hostsOf(this.#cluster))
   }
 
   /** Records removed replicas, so that a checker can verify that the rest were in sync. */
-  #lookForFewer(image: MetadataImage, topicId: string, indexes: ReadonlySet<number>): void {
+  #recordRemovedReplicas(
+    image: MetadataImage,
+    topicId: string,
+    indexes: ReadonlySet<number>,
+  ): void {
     const before = this.image && topicById(this.image, topicId)?.partitions
     const after = topicById(image, topicId)
     for (const index of indexes) {
@@ -90,7 +94,7 @@ export class InSync {
   }
 
   /** Records ISR and ELR members whose broker has registered without their log directory. */
-  #lookAtDirectories({ topics, brokers }: MetadataImage): void {
+  #checkDirectories({ topics, brokers }: MetadataImage): void {
     const atMs = this.#recorder.nowMs
     for (const { name, partitions } of topics.values()) {
       for (const partition of partitions) {
@@ -112,16 +116,16 @@ export class InSync {
   }
 
   /** Checks one partition. */
-  lookAt(topic: string, index: number): void {
+  checkPartition(topic: string, index: number): void {
     const hosts = this.#cluster.running.map(({ id, running: node }) => {
       const one = node!.partitions.find(topic, index)
       return { id, replicas: one === undefined ? [] : [one] }
     })
-    this.look(hosts)
+    this.sample(hosts)
   }
 
   /** Checks the given replicas against the highest observed high watermarks. */
-  look(hosts: readonly Host[]): void {
+  sample(hosts: readonly Host[]): void {
     const newest = this.#newest()
     if (newest === undefined) return
     for (const { replicas } of hosts) {
@@ -135,7 +139,7 @@ export class InSync {
     // A replica restored from a recent backup may lead, and make the others truncate, before a more
     // complete replica returns.
     const { nowMs, nodes } = this.#cluster
-    if (nodes.some(({ isOlderUntilMs }) => nowMs < isOlderUntilMs)) return
+    if (nodes.some(({ mayBeStaleUntilMs }) => nowMs < mayBeStaleUntilMs)) return
     const { image } = newest.quorum
     for (const { id, replicas } of hosts) {
       // A restarted broker may have lost data, so it is checked only once it is unfenced.

@@ -23,7 +23,7 @@ export class MemoryWatch {
     this.#recorder = recorder
   }
 
-  look(): void {
+  sample(): void {
     for (const node of this.#cluster.running) {
       const { usedBytes, budgetBytes } = node.running!.server.memory
       const { connections, longestStream } = node.host.unsentBytes()

@@ -12,7 +12,7 @@ export class RetentionWatch {
   readonly #retentionMs: number
   /** The highest log start offset seen on any replica, by partition. */
   readonly #starts: number[] = []
-  #lookedMs = 0
+  #sampledMs = 0
 
   /** `retentionMs` is the shortest retention that the topic has during the run. */
   constructor(
@@ -26,10 +26,10 @@ export class RetentionWatch {
     this.#retentionMs = retentionMs
   }
 
-  look(): void {
-    const startMs = this.#lookedMs
+  sample(): void {
+    const startMs = this.#sampledMs
     const endMs = this.#recorder.nowMs
-    this.#lookedMs = endMs
+    this.#sampledMs = endMs
     for (const { running } of this.#cluster.running) {
       for (const { topic, index: partition, logStartOffset: offset } of running!.partitions.all()) {
         if (topic !== this.#topic || offset <= (this.#starts[partition] ?? 0)) continue

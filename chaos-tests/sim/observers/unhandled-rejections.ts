@@ -4,11 +4,11 @@
  */
 import { StorageError } from '../../../base/errors.ts'
 
-const OF_THE_DEAD = 'by a process that has ended'
+const FROM_ENDED_PROCESS = 'by a process that has ended'
 
 /** Returns whether the process has ended, or is about to because its metadata log failed. */
-function isOfNoInterest({ message, path }: StorageError): boolean {
-  return message.includes(OF_THE_DEAD) || path.includes('__cluster_metadata')
+function isExpected({ message, path }: StorageError): boolean {
+  return message.includes(FROM_ENDED_PROCESS) || path.includes('__cluster_metadata')
 }
 
 /** Runs `run`, and routes unhandled rejections to `report` instead of the usual listeners. */
@@ -19,7 +19,7 @@ export async function watchRejections<T>(
   const usual = process.listeners('unhandledRejection')
   process.removeAllListeners('unhandledRejection')
   const listener = (error: unknown) => {
-    if (error instanceof StorageError && isOfNoInterest(error)) return
+    if (error instanceof StorageError && isExpected(error)) return
     report(error)
   }
   process.on('unhandledRejection', listener)

@@ -9,7 +9,7 @@ import { MemoryWatch } from './memory.ts'
 import type { Recorder } from './recorder.ts'
 import { durableVote, durableVoter } from './votes.ts'
 
-const LOOK_US = 100_000
+const SAMPLE_INTERVAL_US = 100_000
 
 /** The last recorded state of a replica. A replica that is reassigned back is a new instance. */
 interface Seen {
@@ -49,16 +49,16 @@ export class Watch {
   }
 
   start(): void {
-    this.#cluster.sim.scheduler.after(LOOK_US, 'watch', () => {
+    this.#cluster.sim.scheduler.after(SAMPLE_INTERVAL_US, 'watch', () => {
       if (this.#isOver) return
-      this.#look()
+      this.#sample()
       this.start()
     })
   }
 
   /** Adds a function to call at every sample. */
-  also(look: () => void): void {
-    this.#others.push(look)
+  also(sample: () => void): void {
+    this.#others.push(sample)
   }
 
   stop(): void {
@@ -67,15 +67,15 @@ export class Watch {
 
   /** Checks that all ISR and ELR members have a write that was just acknowledged. */
   acknowledged({ topic, partition }: Send | Put): void {
-    if (!this.#isOver) this.inSync.lookAt(topic, partition)
+    if (!this.#isOver) this.inSync.checkPartition(topic, partition)
   }
 
-  #look(): void {
-    this.#lookAtVotes()
+  #sample(): void {
+    this.#sampleVotes()
     const hosts = hostsOf(this.#cluster)
-    this.inSync.look(hosts)
-    this.#memory.look()
-    for (const look of this.#others) look()
+    this.inSync.sample(hosts)
+    this.#memory.sample()
+    for (const sample of this.#others) sample()
     const atMs = this.#recorder.nowMs
     for (const { id, replicas } of hosts) {
       for (const partition of replicas) {
@@ -117,7 +117,7 @@ export class Watch {
     this.#recorder.add({ op: 'elected', term, node, ...poll, atMs: this.#recorder.nowMs })
   }
 
-  #lookAtVotes(): void {
+  #sampleVotes(): void {
     const atMs = this.#recorder.nowMs
     for (const node of this.#cluster.nodes) {
       const vote = durableVote(node)

@@ -95,7 +95,7 @@ export class SimNode {
    * backup too recent to be detected at startup (node/replicas/disk-generations.ts), so the other
    * replicas have to object.
    */
-  isOlderUntilMs = 0
+  mayBeStaleUntilMs = 0
 
   constructor(
     id: number,
@@ -297,7 +297,7 @@ export class SimCluster {
           stopped()
           return
         }
-        this.#lookForLeaks(node, boots)
+        this.#checkForLeaks(node, boots)
         end()
       })
     }
@@ -310,7 +310,7 @@ export class SimCluster {
   }
 
   /** Records any timers, connections, streams or files that a stopped node still holds. */
-  #lookForLeaks(node: SimNode, boots: number): void {
+  #checkForLeaks(node: SimNode, boots: number): void {
     if (node.boots !== boots || !node.host.isRunning) return
     const holdings = node.host.holdings()
     if (holdings.length > 0) this.leaks.push({ node: node.id, atMs: this.nowMs, holdings })

@@ -11,67 +11,15 @@ import {
   makeActs,
   withinNodes,
 } from '../faults/operator-actions.ts'
-import type { AdminSpec } from '../workloads/admins.ts'
-import type { Release } from '../workloads/client-releases.ts'
-import type { PutterSpec, TableReaderSpec } from '../workloads/compacted-topics.ts'
-import type { TunerSpec } from '../workloads/config-changers.ts'
-import type { MemberSpec } from '../workloads/groups.ts'
-import type { MonitorSpec } from '../workloads/lag-monitors.ts'
+import type { Actor } from '../workloads/actors.ts'
 import {
   makeActors,
   makeProducer,
   makeTopicRecreator,
   VOTERS_MIN,
 } from '../workloads/make-clients.ts'
-import type { BookmarkerSpec } from '../workloads/offset-committers.ts'
-import type { PlainProducerSpec } from '../workloads/plain-producers.ts'
-import type { ProducerSpec } from '../workloads/producers.ts'
-import type { ReaderSpec, WatcherSpec } from '../workloads/readers.ts'
-import type { MoverSpec } from '../workloads/reassigners.ts'
-import type { TrimmerSpec } from '../workloads/record-deleters.ts'
-import type { TopicRecreatorSpec } from '../workloads/topic-recreators.ts'
-import type { TransactorSpec } from '../workloads/transactional-producers.ts'
-import type { ElectorSpec } from '../workloads/voter-changers.ts'
 import { PACES, type Pace, type PaceName } from './paces.ts'
-
-export type ActorSpec =
-  | ProducerSpec
-  | PlainProducerSpec
-  | ReaderSpec
-  | WatcherSpec
-  | MemberSpec
-  | MonitorSpec
-  | BookmarkerSpec
-  | AdminSpec
-  | MoverSpec
-  | TrimmerSpec
-  | TunerSpec
-  | TopicRecreatorSpec
-  | TransactorSpec
-  | ElectorSpec
-  | PutterSpec
-  | TableReaderSpec
-
-export interface Actor {
-  /** The name of the client's machine. */
-  readonly id: string
-  /** Start time, measured from the creation of the topics. */
-  readonly fromMs: number
-  /** The older Kafka release whose client this one imitates, if any. */
-  readonly release?: Release
-  readonly spec: ActorSpec
-}
-
-export interface Topic {
-  readonly name: string
-  readonly partitions: number
-  readonly configs: Readonly<Record<string, string>>
-  /** Whether the operator may run an unclean leader election on this topic. */
-  readonly mayLose?: boolean
-}
-
-/** Returns whether a topic is compacted. */
-export const isTable = ({ configs }: Topic): boolean => configs['cleanup.policy'] === 'compact'
+import type { Topic } from './topics.ts'
 
 /** A node ID, or the node that has the given role when the fault begins. */
 export type Target = number | 'controller' | 'leader' | 'coordinator'
@@ -183,7 +131,7 @@ export interface PlanOptions {
 }
 
 /** Faults that destroy data, which only another replica can restore. */
-export const DESTROYING: ReadonlySet<FaultName> = new Set<FaultName>([
+export const DESTRUCTIVE_FAULTS: ReadonlySet<FaultName> = new Set<FaultName>([
   'wipe',
   'flip',
   'misdirected-write',
@@ -191,7 +139,7 @@ export const DESTROYING: ReadonlySet<FaultName> = new Set<FaultName>([
 ])
 
 const NEEDS_SEVERAL_NODES: ReadonlySet<FaultName> = new Set<FaultName>([
-  ...DESTROYING,
+  ...DESTRUCTIVE_FAULTS,
   'bridge',
   'cut',
   'cut-one-way',
@@ -290,7 +238,7 @@ function makeLayout(random: SimRandom, nodes: number): Pick<Plan, 'voters' | 'ra
 }
 
 function scrubIntervalMs(faults: readonly FaultStep[]): number {
-  return faults.some(({ name }) => DESTROYING.has(name)) ? HOUR_MS / 6 : HOUR_MS
+  return faults.some(({ name }) => DESTRUCTIVE_FAULTS.has(name)) ? HOUR_MS / 6 : HOUR_MS
 }
 
 /** Reduces a plan to its first `nodes` nodes, dropping whatever needs more. */
@@ -373,7 +321,7 @@ function makeFaults(
 ): FaultStep[] {
   const { nodes, safetyMs, only, pace } = options
   const possible = (only ?? FAULT_NAMES).filter((name) => {
-    if (pace.isOperated && DESTROYING.has(name)) return false
+    if (pace.isOperated && DESTRUCTIVE_FAULTS.has(name)) return false
     return nodes > 2 || !NEEDS_SEVERAL_NODES.has(name)
   })
   // Swarm testing: a few fault kinds per run find more bugs than all kinds together. A list given
@@ -398,7 +346,7 @@ function makeFaults(
       forMs: Math.ceil(
         -Math.log(1 - random.unit()) * random.pick([100, 1000, 4000]) * pace.faultFactor,
       ),
-      target: DESTROYING.has(name) ? victim : target,
+      target: DESTRUCTIVE_FAULTS.has(name) ? victim : target,
       draw: random.unit(),
     })
   }

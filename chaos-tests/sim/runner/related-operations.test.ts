@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Poll, Send } from '../../checkers/history.ts'
-import { concerned } from './related-operations.ts'
+import { relatedOperations } from './related-operations.ts'
 
 const send = (values: readonly string[], offset: number): Send => ({
   op: 'send',
@@ -31,7 +31,7 @@ const poll: Poll = {
 }
 
 const history = [send(['p:0', 'p:1'], 0), send(['p:2'], 2), send(['p:3'], 3), poll]
-const of = (message: string) => concerned(history, { checker: 'lost-write', message })
+const of = (message: string) => relatedOperations(history, { checker: 'lost-write', message })
 
 describe('chaos-tests/sim/runner/related-operations', () => {
   it('returns the send and poll of a value named in the message, with neighbouring records', () => {

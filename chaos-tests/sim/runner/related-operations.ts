@@ -9,7 +9,7 @@ const SHOWN_MAX = 40
 const RECORDS_AROUND = 2
 
 /** Returns the first related operations in history order, with polls trimmed to the matches. */
-export function concerned(history: History, { message }: Violation): Entry[] {
+export function relatedOperations(history: History, { message }: Violation): Entry[] {
   const words = new Set(message.split(/[\s,;()[\]{}"]+/).map((word) => word.replace(/[.:]+$/, '')))
   const numbers = new Set([...words].filter((word) => /^\d+$/.test(word)).map(Number))
   const byValue: Entry[] = []

@@ -10,7 +10,7 @@ import {
   type Send,
   type Violation,
 } from '../../checkers/history.ts'
-import { concerned } from './related-operations.ts'
+import { relatedOperations } from './related-operations.ts'
 
 const WIDTH = 1100
 const LEFT = 150
@@ -19,7 +19,7 @@ const BUCKET_MS = 250
 const RATE_HEIGHT = 90
 const GAPS_SHOWN = 20
 const LATENCY_BUCKET_MS = 1000
-const SHARES = [0.5, 0.99, 1]
+const QUANTILES = [0.5, 0.99, 1]
 const COLORS = ['#5cb85c', '#f0ad4e', '#d9534f']
 
 export interface ReportOptions {
@@ -45,7 +45,7 @@ polyline { fill: none; stroke-width: 1.5 } pre { font: 12px ui-monospace, monosp
 </style></head><body>
 <h1>${asText(title)}</h1>
 <ul>${list || '<li>No guarantee was violated.</li>'}</ul>
-${concernedOf(history, violations)}
+${relatedOperationsHtml(history, violations)}
 <h2>Faults</h2>${page.faults()}
 <h2>Leaders</h2>${page.leaders()}
 <h2>Acknowledged records per ${BUCKET_MS} ms</h2>${page.rate()}
@@ -57,9 +57,9 @@ ${page.latency()}
 }
 
 /** Renders the operations related to each violation. */
-function concernedOf(history: History, violations: readonly Violation[]): string {
+function relatedOperationsHtml(history: History, violations: readonly Violation[]): string {
   const parts = violations.flatMap((violation) => {
-    const entries = concerned(history, violation)
+    const entries = relatedOperations(history, violation)
     if (entries.length === 0) return []
     const lines = entries.map((entry) => asText(JSON.stringify(entry))).join('\n')
     return [`<h3>${asText(violation.message)}</h3><pre>${lines}</pre>`]
@@ -86,7 +86,7 @@ class Page {
     const bars = this.#faults.map((fault) => {
       const row = rows.indexOf(`${fault.name} on ${fault.target}`)
       const width = Math.max(2, this.#x(endOf(fault)) - this.#x(fault.atMs))
-      const tip = `${fault.name} on ${fault.target} at ${round(fault.atMs)} ms for ${fault.forMs} ms`
+      const tip = `${rows[row]} at ${round(fault.atMs)} ms for ${fault.forMs} ms`
       return bar('fault', { x: this.#x(fault.atMs), row, width, tip })
     })
     return this.#chart(rows, bars)
@@ -136,11 +136,11 @@ class Page {
     const scale = Math.log10(1 + most)
     const y = (ms: number) => round(RATE_HEIGHT * (1 - Math.log10(1 + ms) / scale))
     const sorted = buckets.map((row) => row.toSorted((a, b) => a - b))
-    const lines = SHARES.map((share, at) => {
+    const lines = QUANTILES.map((quantile, at) => {
       // Intervals without an acknowledgement have no point, so the line skips them.
       const points = sorted.flatMap((row, bucket) => {
         const x = this.#x(Math.min(this.#endMs, (bucket + 0.5) * LATENCY_BUCKET_MS))
-        const ms = row[Math.ceil(share * row.length) - 1]!
+        const ms = row[Math.ceil(quantile * row.length) - 1]!
         return [`${round(x)},${y(ms)}`]
       })
       return `<polyline stroke="${COLORS[at]}" points="${points.join(' ')}"/>`

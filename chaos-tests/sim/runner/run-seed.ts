@@ -21,7 +21,7 @@ export function describePlan(plan: Plan): string {
 }
 
 /** Describes a run's first violation, or returns undefined if there is none. */
-export function complaintOf({ plan, violations }: RunResult): string | undefined {
+export function describeFailure({ plan, violations }: RunResult): string | undefined {
   const [first] = violations
   if (first === undefined) return undefined
   const more = violations.length > 1 ? ` and ${violations.length - 1} more` : ''

@@ -4,7 +4,8 @@
  * single entries. A smaller plan is kept if `fails` reports that it still fails.
  */
 import type { ActStep } from '../faults/operator-actions.ts'
-import { type Actor, type FaultStep, type Plan, withFewerNodes } from './plan.ts'
+import type { Actor } from '../workloads/actors.ts'
+import { type FaultStep, type Plan, withFewerNodes } from './plan.ts'
 
 /** Cluster sizes to try, smallest first. */
 const NODES = [1, 3, 4]

@@ -18,8 +18,8 @@ import {
 import { withoutLost } from '../faults/disaster.ts'
 import { Faults } from '../faults/faults.ts'
 import { Operator } from '../faults/operator.ts'
-import { KeptFrames, TappedNetwork } from '../faults/replays.ts'
-import { Cover } from '../faults/surviving-copies.ts'
+import { CapturedFrames, TappedNetwork } from '../faults/replays.ts'
+import { SurvivingCopies } from '../faults/surviving-copies.ts'
 import { noteReplicas } from '../observers/copies.ts'
 import { undurableAck } from '../observers/disk-contents.ts'
 import { readEverything } from '../observers/final-state.ts'
@@ -27,6 +27,7 @@ import { Recorder } from '../observers/recorder.ts'
 import { RetentionWatch } from '../observers/retention.ts'
 import { watchRejections } from '../observers/unhandled-rejections.ts'
 import { Watch } from '../observers/watch.ts'
+import type { Actor, ActorSpec } from '../workloads/actors.ts'
 import { runAdmin } from '../workloads/admins.ts'
 import { ClientContext } from '../workloads/client-context.ts'
 import { runPutter, runTableReader } from '../workloads/compacted-topics.ts'
@@ -46,12 +47,12 @@ import { runElector } from '../workloads/voter-changers.ts'
 import type { Build } from './builds.ts'
 import { PEER_PORT, SimCluster, type SimNode } from './cluster.ts'
 import { breakOff, pickBroken } from './liveness-core.ts'
-import { type Actor, type ActorSpec, DESTROYING, type FaultName, type Plan } from './plan.ts'
+import { DESTRUCTIVE_FAULTS, type FaultName, type Plan } from './plan.ts'
 import { DISKS, LATENCIES } from './shapes.ts'
 
 /** Time after the last fault by which all writes must succeed again. */
 const RECOVERY_MS = 10_000
-const DISK_LOOK_CHANCE = 0.01
+const DISK_CHECK_CHANCE = 0.01
 const RACK_AWARE = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'
 /** A node with a corrupt disk gets an empty one if it has not started within this time. */
 const REPLACE_AFTER_MS = 3000
@@ -60,7 +61,7 @@ const CALM_MS = 10_000
 /** The scrub interval, unless the plan overrides it. */
 const SCRUB_INTERVAL_MS = 10_000
 /** Time allowed for repairing the corruption that a scrub finds. */
-const MENDED_MS = 10_000
+const REPAIR_MS = 10_000
 const SETUP_LIMIT_MS = 60_000
 const DRAIN_LIMIT_MS = 70_000
 const FINALE_LIMIT_MS = 60_000
@@ -108,8 +109,8 @@ class SimRun {
   readonly #random: SimRandom
   readonly #violations: Violation[] = []
   readonly #watch: Watch
-  readonly #looks: SimRandom
-  readonly #kept = new KeptFrames()
+  readonly #diskCheckRandom: SimRandom
+  readonly #kept = new CapturedFrames()
   readonly #operator: Operator | undefined
   #isLoadOver = false
   #isHealed = false
@@ -118,7 +119,7 @@ class SimRun {
   constructor(plan: Plan, otherBuild: Build | undefined) {
     this.#plan = plan
     this.#random = new SimRandom(`${plan.seed}/run`)
-    this.#looks = this.#random.split('looks')
+    this.#diskCheckRandom = this.#random.split('looks')
     this.#cluster = new SimCluster(plan.seed, {
       nodes: plan.nodes,
       maybeProbability: plan.maybeProbability,
@@ -137,11 +138,11 @@ class SimRun {
       if (spec.kind !== 'tuner' || spec.hasRetention !== true) continue
       const retention = { topic: spec.topic, retentionMs: RETENTION_MS }
       const watch = new RetentionWatch(this.#cluster, this.#recorder, retention)
-      this.#watch.also(() => watch.look())
+      this.#watch.also(() => watch.sample())
     }
     this.#recorder.onAcknowledged = (write) => {
       // Compacted topics are not checked, because the cleaner may already have removed the record.
-      if (write.op === 'send') this.#lookAtDisks(write)
+      if (write.op === 'send') this.#checkDurability(write)
       this.#watch.acknowledged(write)
     }
     this.#clients = plan.actors.map((actor) => {
@@ -159,11 +160,11 @@ class SimRun {
       },
     })
     if (plan.acts !== undefined) {
-      const cover = new Cover(this.#cluster)
-      this.#watch.inSync.onNewest = (image) => cover.apply(image)
+      const copies = new SurvivingCopies(this.#cluster)
+      this.#watch.inSync.onNewest = (image) => copies.apply(image)
       this.#operator = new Operator({
         cluster: this.#cluster,
-        cover,
+        copies,
         voterIds: Array.from({ length: plan.voters ?? plan.nodes }, (_, index) => index + 1),
         context: this.#contextOf('operator', 'operator'),
         untilHealed: (undo) => this.#faults.untilHealed(undo),
@@ -180,7 +181,7 @@ class SimRun {
   async complete(): Promise<RunResult> {
     const { sim } = this.#cluster
     try {
-      await this.#play()
+      await this.#runPhases()
     } catch (error) {
       this.crashed(error)
     }
@@ -208,7 +209,7 @@ class SimRun {
     }
   }
 
-  async #play(): Promise<void> {
+  async #runPhases(): Promise<void> {
     const { sim } = this.#cluster
     const plan = this.#plan
     for (const node of this.#cluster.nodes) this.#cluster.start(node)
@@ -235,7 +236,7 @@ class SimRun {
     void this.#operator?.end()
     this.#faults.healAll()
     await sim.runFor(REPLACE_AFTER_MS)
-    this.#replaceDamaged()
+    this.#replaceCorruptDisks()
     let isRead = false
     const groups = new Set(
       plan.actors.flatMap(({ spec }) => (spec.kind === 'member' ? [spec.group] : [])),
@@ -245,13 +246,13 @@ class SimRun {
       isRead = true
     })
     await this.#expect('the final read to complete', () => isRead, FINALE_LIMIT_MS)
-    if (!isRead) this.#blameLeaderless()
+    if (!isRead) this.#reportLeaderless()
     // A node that stayed down has only just restarted, and corruption that no client reads is found
     // only by the scrubber. Wait for a scrub in that case, and when the scrub interval is long.
-    const isDamaged = plan.faults.some(({ name }) => DESTROYING.has(name))
+    const isCorrupted = plan.faults.some(({ name }) => DESTRUCTIVE_FAULTS.has(name))
     const scrubMs = Number(plan.settings['log.scrub.interval.ms'] ?? SCRUB_INTERVAL_MS)
-    const isSeldom = scrubMs > SCRUB_INTERVAL_MS
-    if (isDamaged && (plan.isCoreOnly || isSeldom)) await sim.runFor(scrubMs + MENDED_MS)
+    const isScrubRare = scrubMs > SCRUB_INTERVAL_MS
+    if (isCorrupted && (plan.isCoreOnly || isScrubRare)) await sim.runFor(scrubMs + REPAIR_MS)
     noteReplicas(this.#cluster, this.#recorder, plan.topics)
     this.#watch.stop()
   }
@@ -260,12 +261,12 @@ class SimRun {
     const deadlineMs = this.#cluster.nowMs + limitMs
     while (!condition() && this.#cluster.nowMs < deadlineMs) await this.#cluster.sim.runFor(100)
     if (condition()) return
-    const message = `timed out after ${limitMs} ms waiting for ${what}, although the faults had ended`
+    const message = `the faults have ended, but waiting for ${what} timed out after ${limitMs} ms`
     this.#violations.push({ checker: 'unavailable', message })
   }
 
   /** Reports the state of each leaderless partition, to explain why the final read failed. */
-  #blameLeaderless(): void {
+  #reportLeaderless(): void {
     for (const { name, partitions } of this.#watch.inSync.image?.topics.values() ?? []) {
       for (const partition of partitions) {
         if (partition.leader !== -1) continue
@@ -276,11 +277,12 @@ class SimRun {
   }
 
   /** Checks, for a sample of acknowledgements, that the records are durable on enough disks. */
-  #lookAtDisks(send: Send): void {
+  #checkDurability(send: Send): void {
     const { topic, partition, offset, acks, values } = send
     const plan = this.#plan
-    if (acks !== -1 || offset === undefined || !this.#looks.chance(DISK_LOOK_CHANCE)) return
-    if (plan.faults.some(({ name }) => DESTROYING.has(name))) return
+    if (acks !== -1 || offset === undefined || !this.#diskCheckRandom.chance(DISK_CHECK_CHANCE))
+      return
+    if (plan.faults.some(({ name }) => DESTRUCTIVE_FAULTS.has(name))) return
     const isDeleted = this.#recorder.entries.some((entry) => {
       const isHere = entry.op === 'trim' && entry.topic === topic && entry.partition === partition
       return isHere && entry.offset > offset
@@ -288,15 +290,15 @@ class SimRun {
     if (isDeleted) return
     const ack = { topic, partition, from: offset, to: offset + values.length }
     const wanted = leastCopies(plan)
-    const complaint = undurableAck(this.#cluster, ack, wanted)
-    if (complaint !== undefined) this.#violations.push(complaint)
+    const violation = undurableAck(this.#cluster, ack, wanted)
+    if (violation !== undefined) this.#violations.push(violation)
   }
 
   #scheduleAll(): void {
     const { scheduler } = this.#cluster.sim
     for (const client of this.#clients) {
       client.ended = false
-      scheduler.after(client.actor.fromMs * 1000, 'client', () => this.#live(client))
+      scheduler.after(client.actor.fromMs * 1000, 'client', () => this.#startClient(client))
     }
     for (const step of this.#plan.faults) {
       scheduler.after(step.atMs * 1000, 'fault', () => {
@@ -320,12 +322,12 @@ class SimRun {
       // Wait until all replicas are in sync, or the node that is broken could be the last in an
       // ISR.
       await sim.runFor(REPLACE_AFTER_MS)
-      this.#replaceDamaged()
+      this.#replaceCorruptDisks()
       await sim.runFor(CALM_MS)
       this.#breakSome()
     } else {
       this.#cluster.sim.scheduler.after(REPLACE_AFTER_MS * 1000, 'operator', () => {
-        this.#replaceDamaged()
+        this.#replaceCorruptDisks()
       })
     }
     while (this.#cluster.nodes.some(({ isInRepair }) => isInRepair)) await sim.runFor(100)
@@ -343,9 +345,9 @@ class SimRun {
     }
   }
 
-  #replaceDamaged(): void {
+  #replaceCorruptDisks(): void {
     const atMs = this.#cluster.nowMs
-    for (const target of this.#faults.replaceDamaged()) {
+    for (const target of this.#faults.replaceCorruptDisks()) {
       this.#recorder.add({ op: 'fault', name: 'replaced', target, atMs, forMs: 0 })
     }
   }
@@ -354,7 +356,7 @@ class SimRun {
     return { op: 'fault', name, target: 'all', atMs: this.#cluster.nowMs, forMs }
   }
 
-  #live(client: Client): void {
+  #startClient(client: Client): void {
     if (this.#isLoadOver) {
       client.ended = true
       return
@@ -378,7 +380,7 @@ class SimRun {
     if (client?.context === undefined || client.ended) return
     end(this.#cluster.sim.host(name))
     client.context = undefined
-    this.#cluster.sim.scheduler.after(200_000, 'client again', () => this.#live(client))
+    this.#cluster.sim.scheduler.after(200_000, 'client again', () => this.#startClient(client))
   }
 
   #contextOf(host: string, name: string, actor?: Actor): ClientContext {
@@ -411,8 +413,8 @@ class SimRun {
       for (;;) {
         try {
           const request = { topics: [topic], timeoutMs: 2000, validateOnly: false }
-          const answer = await cluster.request(undefined, createTopics, request)
-          const code = answer.topics[0]?.errorCode
+          const response = await cluster.request(undefined, createTopics, request)
+          const code = response.topics[0]?.errorCode
           if (code === 0 || code === 36) break
           if (code === 40) throw new RangeError(`Topic ${name} has an invalid config`)
         } catch (error) {
@@ -485,12 +487,13 @@ function isExpectedCrash(
   if (isShortage(error))
     return isStarting && (error.code === 'EMFILE' || FORMATTING.test(error.path))
   const name = error instanceof Error ? error.name : ''
-  const isDamaged =
-    faults.some((fault) => DESTROYING.has(fault.name)) || acts.some((act) => act.name === 'lose')
-  const mayFail = isDamaged || faults.some((fault) => MAY_END_A_NODE.has(fault.name))
+  const isCorrupted =
+    faults.some((fault) => DESTRUCTIVE_FAULTS.has(fault.name)) ||
+    acts.some((act) => act.name === 'lose')
+  const mayFail = isCorrupted || faults.some((fault) => MAY_END_A_NODE.has(fault.name))
   if (mayFail && (name === 'StorageError' || name === 'CorruptionError')) return true
   // A node reports a corrupt data directory to the operator with a UserError.
-  return isDamaged && name === 'UserError'
+  return isCorrupted && name === 'UserError'
 }
 
 function countAcknowledged(history: readonly Entry[]): number {

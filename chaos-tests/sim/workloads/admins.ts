@@ -53,7 +53,7 @@ export async function runAdmin(context: ClientContext, spec: AdminSpec): Promise
       entry.endMs = recorder.nowMs
     } catch (error) {
       recorder.failed(entry, error)
-      if (error instanceof KafkaError && isRefusal(error.code)) entry.outcome = 'refused'
+      if (error instanceof KafkaError && isRejection(error.code)) entry.outcome = 'refused'
       await context.pause(100)
     }
     await context.rest(spec.pauseMs)
@@ -70,19 +70,19 @@ async function act(cluster: Cluster, context: ClientContext, entry: Admin): Prom
       entry.partitions = 1 + random.below(3)
       const wanted = { name, numPartitions: entry.partitions, replicationFactor: -1 }
       const topics = [{ ...wanted, assignments: [], configs: [] }]
-      const answer = await cluster.request(undefined, createTopics, {
+      const response = await cluster.request(undefined, createTopics, {
         topics,
         timeoutMs,
         validateOnly: false,
       })
-      return check(answer.topics[0]?.errorCode ?? -1, name)
+      return check(response.topics[0]?.errorCode ?? -1, name)
     }
     case 'grow': {
       entry.partitions = 2 + random.below(4)
       const topics = [{ name, count: entry.partitions, assignments: null }]
       const request = { topics, timeoutMs, validateOnly: false }
-      const answer = await cluster.request(undefined, createPartitions, request)
-      return check(answer.results[0]?.errorCode ?? -1, name)
+      const response = await cluster.request(undefined, createPartitions, request)
+      return check(response.results[0]?.errorCode ?? -1, name)
     }
     case 'configure':
       entry.config = 1000 * (1 + random.below(1000))
@@ -93,8 +93,8 @@ async function act(cluster: Cluster, context: ClientContext, entry: Admin): Prom
     case 'delete': {
       const topics = [{ name, topicId: ZERO_UUID }]
       const request = { topics, topicNames: [name], timeoutMs }
-      const answer = await cluster.request(undefined, deleteTopics, request)
-      return check(answer.responses[0]?.errorCode ?? -1, name)
+      const response = await cluster.request(undefined, deleteTopics, request)
+      return check(response.responses[0]?.errorCode ?? -1, name)
     }
     case 'read': {
       const found = (await cluster.metadata([name])).topics[0]
@@ -111,27 +111,27 @@ const DYNAMIC_TOPIC_CONFIG = 1
 
 async function configure(cluster: Cluster, name: string, value: number): Promise<void> {
   const configs = [{ name: SETTING, configOperation: 0, value: `${value}` }]
-  const answer = await cluster.request(undefined, incrementalAlterConfigs, {
+  const response = await cluster.request(undefined, incrementalAlterConfigs, {
     resources: [{ resourceType: TOPIC, resourceName: name, configs }],
     validateOnly: false,
   })
-  check(answer.responses[0]?.errorCode ?? -1, name)
+  check(response.responses[0]?.errorCode ?? -1, name)
 }
 
 /** Returns the topic's value for the config, or 0 if it is not set. */
 async function describe(cluster: Cluster, name: string): Promise<number> {
-  const answer = await cluster.request(undefined, describeConfigs, {
+  const response = await cluster.request(undefined, describeConfigs, {
     resources: [{ resourceType: TOPIC, resourceName: name, configurationKeys: [SETTING] }],
     includeSynonyms: false,
     includeDocumentation: false,
   })
-  const [found] = answer.results
+  const [found] = response.results
   check(found?.errorCode ?? -1, name)
   const [setting] = found!.configs
   return setting?.configSource === DYNAMIC_TOPIC_CONFIG ? Number(setting.value) : 0
 }
 
 /** Returns whether the error is a definite rejection, which means that nothing changed. */
-function isRefusal(code: number): boolean {
+function isRejection(code: number): boolean {
   return [3, 36, 37].includes(code)
 }

@@ -85,8 +85,8 @@ async function alter(
   try {
     const resources = [{ resourceType, resourceName, configs }]
     const request = { resources, validateOnly: false }
-    const answer = await cluster.request(undefined, incrementalAlterConfigs, request)
-    check(answer.responses[0]?.errorCode ?? -1, resourceName)
+    const response = await cluster.request(undefined, incrementalAlterConfigs, request)
+    check(response.responses[0]?.errorCode ?? -1, resourceName)
     return true
   } catch {
     return false

@@ -15,7 +15,7 @@ describe('chaos-tests/sim/workloads/cooperative-assignor', () => {
     for (const members of joined) {
       for (let round = 0; round < 3; round++) {
         const before = owned
-        const shares = COOPERATIVE.assign(
+        const assignments = COOPERATIVE.assign(
           members.map((memberId) => {
             const had = before.get(memberId) ?? []
             return { memberId, metadata: COOPERATIVE.subscribe(['t'], had, generation) }
@@ -23,7 +23,7 @@ describe('chaos-tests/sim/workloads/cooperative-assignor', () => {
           new Map([['t', PARTITIONS]]),
         )
         generation++
-        owned = new Map(shares.map(({ memberId, assigned }) => [memberId, assigned]))
+        owned = new Map(assignments.map(({ memberId, assigned }) => [memberId, assigned]))
         for (const [memberId, assigned] of owned) {
           const others = members.filter((other) => other !== memberId)
           const taken = others.flatMap((other) => names(before.get(other) ?? []))

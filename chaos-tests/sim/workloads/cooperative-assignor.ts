@@ -21,32 +21,33 @@ export const COOPERATIVE: Assignor = {
     const places = [...partitionCounts].flatMap(([topic, count]) => {
       return Array.from({ length: count }, (_, partition) => ({ topic, partition }))
     })
-    return shareOut(members, places)
+    return assignPartitions(members, places)
   },
 }
 
 /** Assigns partitions, assuming that all members subscribe to the same topics. */
-function shareOut(members: readonly JoinedMember[], places: readonly Assigned[]): Share[] {
+function assignPartitions(members: readonly JoinedMember[], places: readonly Assigned[]): Share[] {
   const owners = ownersOf(members)
   const least = Math.floor(places.length / members.length)
   let extra = places.length % members.length
-  const shares = new Map<string, Assigned[]>(members.map(({ memberId }) => [memberId, []]))
+  const assignments = new Map<string, Assigned[]>(members.map(({ memberId }) => [memberId, []]))
   const free = places.filter((place) => {
-    const share = shares.get(owners.get(nameOf(place)) ?? '')
+    const assignment = assignments.get(owners.get(nameOf(place)) ?? '')
     const isFair =
-      share !== undefined && (share.length < least || (share.length === least && extra > 0))
+      assignment !== undefined &&
+      (assignment.length < least || (assignment.length === least && extra > 0))
     if (!isFair) return true
-    if (share.length === least) extra--
-    share.push(place)
+    if (assignment.length === least) extra--
+    assignment.push(place)
     return false
   })
   for (const place of free) {
     // The partition is still owned. It is assigned once its owner has rejoined without it.
     if (owners.has(nameOf(place))) continue
-    const [smallest] = [...shares.values()].sort((a, b) => a.length - b.length)
+    const [smallest] = [...assignments.values()].sort((a, b) => a.length - b.length)
     smallest!.push(place)
   }
-  return [...shares].map(([memberId, assigned]) => ({ memberId, assigned }))
+  return [...assignments].map(([memberId, assigned]) => ({ memberId, assigned }))
 }
 
 /** Maps each partition to the member with the newest claim. A tie leaves it without an owner. */

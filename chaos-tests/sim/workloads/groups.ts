@@ -73,7 +73,7 @@ async function live(
       const isLost = () => member.lossCount > lossCount
       await readMeanwhile(context, spec, { member, reading, joining, isLost })
     }
-    const share = await joining
+    const assignment = await joining
     if (member.lossCount > lossCount) reading = undefined
     lossCount = member.lossCount
     const { memberId, generation } = member.identity
@@ -85,7 +85,7 @@ async function live(
       generation,
       member: memberId,
       ...(spec.isStatic === true ? { instance: instanceOf(context) } : {}),
-      owned: share.map(({ topic, partition, offset }) => {
+      owned: assignment.map(({ topic, partition, offset }) => {
         return { topic, partition, offset: offset ?? -1 }
       }),
       startMs,
@@ -95,10 +95,10 @@ async function live(
     // classic protocol does not check ownership: a later commit would overwrite the new owner's.
     if (member.lossCount > joinedLossCount) continue
     const before: readonly Place[] = reading?.places ?? []
-    if (member.mustRejoin) await giveUp(context, spec, { member, before, share })
+    if (member.mustRejoin) await commitRevoked(context, spec, { member, before, assignment })
     reading = new Reading(context, session, consumer)
     await reading.assign(
-      share.map((one) => (one.isKept === true ? (samePlace(before, one) ?? one) : one)),
+      assignment.map((one) => (one.isKept === true ? (samePlace(before, one) ?? one) : one)),
     )
     while (!member.mustRejoin && !context.isOver) {
       if (!(await reading.poll())) await context.pause(100)
@@ -136,12 +136,12 @@ async function readMeanwhile(
 }
 
 /** Commits the offsets of revoked partitions, so that their next owners resume from there. */
-async function giveUp(
+async function commitRevoked(
   context: ClientContext,
   spec: MemberSpec,
-  deps: { member: GroupMember; before: readonly Place[]; share: readonly CommittedPosition[] },
+  deps: { member: GroupMember; before: readonly Place[]; assignment: readonly CommittedPosition[] },
 ): Promise<void> {
-  const lost = deps.before.filter((one) => samePlace(deps.share, one) === undefined)
+  const lost = deps.before.filter((one) => samePlace(deps.assignment, one) === undefined)
   await commit(context, spec, deps.member, lost)
 }
 

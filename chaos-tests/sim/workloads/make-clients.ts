@@ -4,7 +4,8 @@
  */
 import type { SimRandom } from '../../../base/sim/random.ts'
 import type { Pace } from '../runner/paces.ts'
-import type { Actor, ActorSpec, Topic } from '../runner/plan.ts'
+import type { Topic } from '../runner/topics.ts'
+import type { Actor, ActorSpec } from './actors.ts'
 import { SEGMENT_MS, type TunerSpec } from './config-changers.ts'
 import type { MonitorSpec } from './lag-monitors.ts'
 import type { BookmarkerSpec } from './offset-committers.ts'
@@ -33,16 +34,16 @@ export interface ClusterShape {
 export function makeActors(random: SimRandom, shape: ClusterShape): Actor[] {
   const { logs, tables, nodes, pace } = shape
   const requestsPerSecondMax = random.split('pace').pick(pace.requestsPerSecondMax)
-  const customers = inRacks(makeCustomers(random.split('actors'), logs, nodes), shape.racks)
+  const dataClients = inRacks(makeDataClients(random.split('actors'), logs, nodes), shape.racks)
   const actors = [
-    ...unhurried(requestsPerSecondMax, [
-      ...customers,
-      ...makeMonitors(random.split('monitors'), customers),
+    ...throttled(requestsPerSecondMax, [
+      ...dataClients,
+      ...makeMonitors(random.split('monitors'), dataClients),
       ...makeBookmarkers(random.split('bookmarkers')),
       ...makeTopicRecreators(random.split('remakers'), nodes),
       ...makeTableActors(random.split('table actors'), tables),
     ]),
-    ...rested(pace.gapFactor, [
+    ...withScaledPauses(pace.gapFactor, [
       ...makeOperators(random.split('operators'), [...logs, ...tables], nodes),
       ...makeTuners(random.split('tuners'), shape),
     ]),
@@ -89,7 +90,7 @@ function makeTableActors(random: SimRandom, tables: readonly Topic[]): Actor[] {
   })
 }
 
-function makeCustomers(random: SimRandom, topics: readonly Topic[], nodes: number): Actor[] {
+function makeDataClients(random: SimRandom, topics: readonly Topic[], nodes: number): Actor[] {
   const actors: Actor[] = []
   const add = (spec: ActorSpec) => {
     const id = `c${actors.length + 1}`
@@ -135,7 +136,7 @@ function makeCustomers(random: SimRandom, topics: readonly Topic[], nodes: numbe
 }
 
 /** Lengthens the clients' pauses so that their total request rate stays within the limit. */
-function unhurried(requestsPerSecondMax: number, actors: readonly Actor[]): Actor[] {
+function throttled(requestsPerSecondMax: number, actors: readonly Actor[]): Actor[] {
   const requestsPerSecond = actors.reduce((sum, { spec }) => sum + requestsPerSecondOf(spec), 0)
   const stretch = Math.max(1, requestsPerSecond / requestsPerSecondMax)
   return actors.map((actor) => {
@@ -145,7 +146,7 @@ function unhurried(requestsPerSecondMax: number, actors: readonly Actor[]): Acto
 }
 
 /** Scales admin clients' pauses with the time between faults. */
-function rested(factor: number, actors: readonly Actor[]): Actor[] {
+function withScaledPauses(factor: number, actors: readonly Actor[]): Actor[] {
   return actors.map((actor) => {
     return { ...actor, spec: { ...actor.spec, pauseMs: actor.spec.pauseMs * factor } }
   })

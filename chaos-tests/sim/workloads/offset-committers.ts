@@ -35,7 +35,7 @@ export async function runBookmarker(context: ClientContext, spec: BookmarkerSpec
     await context.rest(spec.pauseMs)
     const index = random.below(places.length)
     const place = places[index]!
-    if (random.chance(spec.looks)) await place.look()
+    if (random.chance(spec.looks)) await place.fetch()
     else if (!(await place.change())) places[index] = next()
   }
   await cluster.close()
@@ -57,8 +57,8 @@ class Place {
     this.#timeoutMs = spec.timeoutMs
   }
 
-  async look(): Promise<void> {
-    await this.#did('look', -1, async () => {
+  async fetch(): Promise<void> {
+    await this.#record('look', -1, async () => {
       const connection = await this.#link.connection()
       const options = { requireStable: false, timeoutMs: this.#timeoutMs }
       const found = await fetchCommitted(connection, this.#group, null, options)
@@ -74,7 +74,7 @@ class Place {
   }
 
   #set(committedOffset: number): Promise<boolean> {
-    return this.#did('set', committedOffset, async () => {
+    return this.#record('set', committedOffset, async () => {
       const partition = { partitionIndex: 0, committedOffset, committedMetadata: '' }
       const body = {
         groupId: this.#group,
@@ -83,28 +83,32 @@ class Place {
         topics: [{ name: this.#topic, partitions: [partition] }],
       }
       const options = { timeoutMs: this.#timeoutMs, newestVersion: BY_NAME }
-      const answer = await this.#link.ask(offsetCommit, () => body, options)
-      this.#check(answer.topics[0]?.partitions[0]?.errorCode)
+      const response = await this.#link.ask(offsetCommit, () => body, options)
+      this.#check(response.topics[0]?.partitions[0]?.errorCode)
       return committedOffset
     })
   }
 
   #deleteGroup(): Promise<boolean> {
-    return this.#did('delete', -1, async () => {
+    return this.#record('delete', -1, async () => {
       const body = { groupsNames: [this.#group] }
-      const answer = await this.#link.ask(deleteGroups, () => body, { timeoutMs: this.#timeoutMs })
-      this.#check(answer.results[0]?.errorCode)
+      const response = await this.#link.ask(deleteGroups, () => body, {
+        timeoutMs: this.#timeoutMs,
+      })
+      this.#check(response.results[0]?.errorCode)
       return -1
     })
   }
 
   #deleteOffset(): Promise<boolean> {
-    return this.#did('delete', -1, async () => {
+    return this.#record('delete', -1, async () => {
       const topics = [{ name: this.#topic, partitions: [{ partitionIndex: 0 }] }]
       const body = { groupId: this.#group, topics }
-      const answer = await this.#link.ask(offsetDelete, () => body, { timeoutMs: this.#timeoutMs })
-      this.#check(answer.errorCode)
-      this.#check(answer.topics[0]?.partitions[0]?.errorCode)
+      const response = await this.#link.ask(offsetDelete, () => body, {
+        timeoutMs: this.#timeoutMs,
+      })
+      this.#check(response.errorCode)
+      this.#check(response.topics[0]?.partitions[0]?.errorCode)
       return -1
     })
   }
@@ -114,7 +118,11 @@ class Place {
     check(errorCode, this.#group)
   }
 
-  async #did(did: Bookmark['did'], offset: number, work: () => Promise<number>): Promise<boolean> {
+  async #record(
+    did: Bookmark['did'],
+    offset: number,
+    work: () => Promise<number>,
+  ): Promise<boolean> {
     const { recorder, name: client } = this.#context
     const entry = recorder.begin<Bookmark>({
       ...{ op: 'bookmark', client, group: this.#group, did, offset },

@@ -82,8 +82,8 @@ async function attempt(
     send.endMs = recorder.nowMs
     return
   }
-  const answer = await connection.request(produce, request, spec.timeoutMs * 2, spec.version)
-  const result = answer.responses[0]?.partitionResponses[0]
+  const response = await connection.request(produce, request, spec.timeoutMs * 2, spec.version)
+  const result = response.responses[0]?.partitionResponses[0]
   if (result?.errorCode === 0) recorder.sent(send, result.baseOffset)
   else recorder.failed(send, `error ${result?.errorCode}`)
 }

@@ -48,8 +48,8 @@ async function trim(cluster: Cluster, context: ClientContext, spec: TrimmerSpec)
   try {
     const { leaderId } = await cluster.leader(topic, partition)
     const topics = [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }]
-    const answer = await cluster.request(leaderId, deleteRecords, { topics, timeoutMs })
-    const result = answer.topics[0]?.partitions[0]
+    const response = await cluster.request(leaderId, deleteRecords, { topics, timeoutMs })
+    const result = response.topics[0]?.partitions[0]
     check(result?.errorCode ?? -1, topic)
     entry.outcome = 'ok'
     entry.endMs = recorder.nowMs

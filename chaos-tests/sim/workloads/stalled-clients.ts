@@ -12,7 +12,7 @@ const REQUESTS = 300
 const DEAF: ConnectionHandler = { onBytes() {}, onDrain() {}, onClose() {} }
 
 /** Returns the connection, which the caller must close, or undefined if connecting fails. */
-export async function askAndNeverRead(
+export async function fetchWithoutReading(
   network: Network,
   to: { readonly host: string; readonly port: number },
   places: readonly { readonly topic: string; readonly partition: number }[],
@@ -27,7 +27,7 @@ export async function askAndNeverRead(
   }
 }
 
-function frameOf(correlationId: number, places: Parameters<typeof askAndNeverRead>[2]): Buffer {
+function frameOf(correlationId: number, places: Parameters<typeof fetchWithoutReading>[2]): Buffer {
   const writer = new Writer()
   writer.int32(0)
   const header = { requestApiKey: fetch.key, requestApiVersion: VERSION, correlationId }

@@ -176,7 +176,7 @@ export interface PlayOptions {
 /** Runs a scenario, then checks that each record was counted exactly once, in order. */
 export async function play(
   options: PlayOptions,
-  story: (shop: Shop, all: Operated, random: SimRandom) => Promise<void>,
+  scenario: (shop: Shop, all: Operated, random: SimRandom) => Promise<void>,
 ): Promise<void> {
   const { seed, nodes = 1, isEven = false, isFed = true } = options
   const copies = String(nodes)
@@ -190,7 +190,7 @@ export async function play(
     const shop = new Shop(all)
     try {
       await shop.open(isFed)
-      await story(shop, all, all.cluster.sim.random.split('streams'))
+      await scenario(shop, all, all.cluster.sim.random.split('streams'))
       await shop.close()
       if (isFed) shop.check()
     } catch (error) {

@@ -37,7 +37,7 @@ export async function runTransactor(context: ClientContext, spec: TransactorSpec
   if (await transactor.makeTopics()) {
     while (!context.isOver) {
       await transactor.transact()
-      await transactor.look()
+      await transactor.fetch()
       await context.rest(spec.pauseMs)
     }
     await transactor.leaveOpen()
@@ -70,8 +70,8 @@ class Transactor {
     const request = { topics, timeoutMs: ADMIN_TIMEOUT_MS, validateOnly: false }
     while (!this.#context.isOver) {
       try {
-        const answer = await this.#cluster.request(undefined, createTopics, request)
-        const areThere = answer.topics.every(({ errorCode }) => {
+        const response = await this.#cluster.request(undefined, createTopics, request)
+        const areThere = response.topics.every(({ errorCode }) => {
           return errorCode === NONE || errorCode === TOPIC_ALREADY_EXISTS
         })
         if (areThere) return true
@@ -120,7 +120,7 @@ class Transactor {
       await meanwhile()
       if (random.chance(this.#spec.successionChance)) {
         this.#producer = undefined
-        await this.transact(() => this.#goOn(producer, entry))
+        await this.transact(() => this.#commitAsZombie(producer, entry))
         return
       }
       isDecided = !random.chance(this.#spec.abortChance)
@@ -130,7 +130,7 @@ class Transactor {
     } catch (error) {
       if (error instanceof TypeError) throw error
       if (!isDecided) entry.outcome = 'aborted'
-      await this.#giveUp(entry)
+      await this.#abortAfterError(entry)
     } finally {
       entry.endMs = recorder.nowMs
     }
@@ -149,7 +149,7 @@ class Transactor {
   }
 
   /** Tries to commit with a producer that has been fenced by one with an open transaction. */
-  async #goOn(producer: TransactionalProducer, entry: Transacted): Promise<void> {
+  async #commitAsZombie(producer: TransactionalProducer, entry: Transacted): Promise<void> {
     entry.isFenced = true
     try {
       await producer.commit()
@@ -160,7 +160,7 @@ class Transactor {
   }
 
   /** After an error, either aborts to learn the outcome or leaves that to the next producer. */
-  async #giveUp(entry: Transacted): Promise<void> {
+  async #abortAfterError(entry: Transacted): Promise<void> {
     const producer = this.#producer
     this.#producer = undefined
     if (producer === undefined || this.#context.random.chance(0.5)) return
@@ -176,7 +176,7 @@ class Transactor {
   }
 
   /** Polls a `read_committed` consumer once and records what it sees. */
-  async look(): Promise<void> {
+  async fetch(): Promise<void> {
     const { recorder, name: client } = this.#context
     const startMs = recorder.nowMs
     try {

@@ -74,8 +74,8 @@ export async function removeVoter(
 ): Promise<void> {
   const controller = await cluster.controller()
   const request = { clusterId: null, voterId, voterDirectoryId: replicaDirectoryId! }
-  const answer = await controller.request(removeRaftVoter, request, timeoutMs)
-  check(answer.errorCode, answer.errorMessage ?? 'remove')
+  const response = await controller.request(removeRaftVoter, request, timeoutMs)
+  check(response.errorCode, response.errorMessage ?? 'remove')
 }
 
 /** Throws KafkaError. */
@@ -87,6 +87,6 @@ export async function addVoter(
   const controller = await cluster.controller()
   const voter = { voterId, voterDirectoryId: replicaDirectoryId!, listeners: [] }
   const request = { clusterId: null, ...voter, ...how }
-  const answer = await controller.request(addRaftVoter, request, how.timeoutMs)
-  check(answer.errorCode, answer.errorMessage ?? 'add')
+  const response = await controller.request(addRaftVoter, request, how.timeoutMs)
+  check(response.errorCode, response.errorMessage ?? 'add')
 }
