@@ -1,7 +1,7 @@
-/*
- * The benchmark: rows of load and stories against one Odradek node, with Apache Kafka beside it on
- * request. Prints a table and writes everything as JSON. Figures carry the machine's state: a
- * calibration loop before and after, and the time stolen in each run.
+/**
+ * Runs the benchmarks against Odradek and, on request, against Apache Kafka. Prints a table and
+ * writes the results as JSON. To show how noisy the machine was, the output includes a calibration
+ * before and after, and the CPU steal time of each run.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
@@ -14,26 +14,31 @@ import {
   startServer,
 } from '../chaos-tests/cluster/processes.ts'
 import { prepareKafkaLibs } from '../chaos-tests/cluster/toolchains.ts'
+import { BENCHMARKS } from './benchmarks.ts'
+import type { Benchmark, BenchmarkContext, Results } from './harness/benchmark.ts'
 import { calibrate, spread } from './harness/measure.ts'
 import { fillPageCache } from './harness/page-cache.ts'
-import { type Figures, ROWS, type Row, type RowContext } from './rows.ts'
 
-const HELP = `npm run bench -- [ROW or prefix...] [flags]
-  --peer kafka     measure Apache Kafka from its published jars beside, in turn
-  --only-peer      measure the peer alone
-  --seconds S      measured seconds of one load (4)
-  --runs N         repetitions of a load (3)
-  --faults N       of a failover row (20 or 10; the goals are for 100)
-  --warm S         seconds of warm-up of Kafka before the first row (30); 10 for Odradek
-  --fresh-memory   do not fill the page cache first: memory that no process has touched costs the
-                   first server up to twice the CPU
-  --short          a few seconds a row, one run: shows that the bench works
-  --output FILE    the JSON (default: a file in the temporary directory)
-rows: ROWS`
+const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
+
+  --peer kafka     Also run each benchmark against Apache Kafka, from its published jars
+  --only-peer      Run against the peer only
+  --seconds S      Duration of each measurement (default: 4)
+  --runs N         Repetitions of each benchmark (default: 3)
+  --faults N       Faults per failover benchmark (default: 20 or 10)
+  --warm S         Seconds to warm up Kafka before the first benchmark (default: 30);
+                   Odradek is warmed up for 10 seconds
+  --fresh-memory   Do not fill the page cache first. Untouched memory can double the CPU
+                   usage of the first server.
+  --short          Run a subset once, for a few seconds each, as a smoke test
+  --output FILE    Write the JSON results to FILE (default: a file in the temporary directory)
+
+Benchmarks: BENCHMARKS`
 
 const ODRADEK_WARM_SECONDS = 10
 
 interface Measured {
+  /** The name of the benchmark. */
   row: string
   peer: Peer
   figures: Record<string, { median: number; min: number; max: number }>
@@ -61,17 +66,17 @@ function parseFlags() {
     },
   })
   if (values.help === true) {
-    print(HELP.replace('ROWS', ROWS.map((row) => row.name).join(' ')))
+    print(HELP.replace('BENCHMARKS', BENCHMARKS.map((benchmark) => benchmark.name).join(' ')))
     process.exit(0)
   }
   const isShort = values.short === true
-  const isWanted = (row: Row) =>
+  const isWanted = (benchmark: Benchmark) =>
     positionals.length === 0
-      ? !isShort || row.inShort
-      : positionals.some((name) => row.name.startsWith(name))
+      ? !isShort || benchmark.inShort
+      : positionals.some((name) => benchmark.name.startsWith(name))
   return {
     peers: peersOf(values.peer, values['only-peer'] === true),
-    rows: ROWS.filter(isWanted),
+    benchmarks: BENCHMARKS.filter(isWanted),
     seconds: isShort ? 1 : Number(values.seconds),
     warmSeconds: isShort ? 0.5 : 1.5,
     runs: isShort ? 1 : Number(values.runs),
@@ -87,7 +92,7 @@ function parseFlags() {
 
 function peersOf(peer: string | undefined, isAlone: boolean): Peer[] {
   if (peer === undefined) return ['odradek']
-  if (peer !== 'kafka') throw new Error(`there is no peer ${peer}; kafka is one`)
+  if (peer !== 'kafka') throw new Error(`unknown peer ${peer}; the only supported peer is kafka`)
   return isAlone ? ['kafka'] : ['odradek', 'kafka']
 }
 
@@ -97,21 +102,25 @@ async function optionsOf(peer: Peer): Promise<ServerOptions> {
   return { peer, properties, kafkaLibs: await prepareKafkaLibs() }
 }
 
-/** Repeats a row on one peer; an error ends the row, not the benchmark. */
-async function measure(row: Row, context: RowContext, runs: number): Promise<Measured> {
+/** Repeats a benchmark on one server. An error fails this benchmark, and the others still run. */
+async function measure(
+  benchmark: Benchmark,
+  context: BenchmarkContext,
+  runs: number,
+): Promise<Measured> {
   const { peer } = context.target.options
-  const seen: Figures[] = []
-  const count = row.isStory ? Math.min(runs, row.runs ?? 1) : runs
+  const seen: Results[] = []
+  const count = benchmark.startsOwnServers ? Math.min(runs, benchmark.runs ?? 1) : runs
   try {
-    for (let i = 0; i < count; i++) seen.push(await row.run(context))
+    for (let i = 0; i < count; i++) seen.push(await benchmark.run(context))
   } catch (error) {
-    return { row: row.name, peer, figures: {}, error: String(error) }
+    return { row: benchmark.name, peer, figures: {}, error: String(error) }
   }
   const names = Object.keys(seen[0] ?? {})
   const figures = Object.fromEntries(
     names.map((name) => [name, spread(seen.map((run) => run[name]!))]),
   )
-  return { row: row.name, peer, figures }
+  return { row: benchmark.name, peer, figures }
 }
 
 function show(value: number): string {
@@ -119,16 +128,16 @@ function show(value: number): string {
   return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toPrecision(2)
 }
 
-function printMeasured({ row, peer, figures, error }: Measured): void {
+function printMeasured({ row: benchmark, peer, figures, error }: Measured): void {
   if (error !== undefined) {
-    print(`${row.padEnd(20)} ${peer.padEnd(8)} failed: ${error}`)
+    print(`${benchmark.padEnd(20)} ${peer.padEnd(8)} failed: ${error}`)
     return
   }
   const cells = Object.entries(figures).map(([name, { median, min, max }]) => {
     const range = min === max ? '' : ` (${show(min)} to ${show(max)})`
     return `${name} ${show(median)}${range}`
   })
-  print(`${row.padEnd(20)} ${peer.padEnd(8)} ${cells.join(', ')}`)
+  print(`${benchmark.padEnd(20)} ${peer.padEnd(8)} ${cells.join(', ')}`)
 }
 
 async function printCalibration(when: string): Promise<unknown> {
@@ -138,23 +147,23 @@ async function printCalibration(when: string): Promise<unknown> {
   return result
 }
 
-/** A JVM gets faster for minutes, V8 for seconds; the same requests as the rows send. */
+/** Warm up with the benchmarks' own requests. A JVM needs minutes to settle, and V8 seconds. */
 const WARM_UP = ['produce-100b-8x5', 'produce-64k-6', 'produce-64k-6-lz4', 'fetch-cached']
 
-async function warmUp(context: RowContext, seconds: number): Promise<void> {
+async function warmUp(context: BenchmarkContext, seconds: number): Promise<void> {
   if (seconds === 0) return
-  const share = { ...context, seconds: seconds / WARM_UP.length, warmSeconds: 0 }
+  const shortened = { ...context, seconds: seconds / WARM_UP.length, warmSeconds: 0 }
   for (const name of WARM_UP) {
-    const row = ROWS.find((one) => one.name === name)
-    await row?.run(share)
+    const benchmark = BENCHMARKS.find((one) => one.name === name)
+    await benchmark?.run(shortened)
   }
 }
 
 async function main(): Promise<void> {
   const flags = parseFlags()
-  const needsServer = flags.rows.some((row) => !row.isStory)
+  const needsServer = flags.benchmarks.some((benchmark) => !benchmark.startsOwnServers)
   const servers: ServerProcess[] = []
-  const contexts: RowContext[] = []
+  const contexts: BenchmarkContext[] = []
   for (const peer of flags.peers) {
     const options = await optionsOf(peer)
     const server = needsServer ? await startServer(options) : undefined
@@ -174,9 +183,9 @@ async function main(): Promise<void> {
     for (const context of contexts) {
       if (needsServer) await warmUp(context, flags.warmUpSeconds[context.target.options.peer])
     }
-    for (const row of flags.rows) {
+    for (const benchmark of flags.benchmarks) {
       for (const context of contexts) {
-        const measured = await measure(row, context, flags.runs)
+        const measured = await measure(benchmark, context, flags.runs)
         printMeasured(measured)
         results.push(measured)
       }

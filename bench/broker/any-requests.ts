@@ -1,7 +1,7 @@
-/*
- * What the memory of a node does under requests of all kinds, most of them damaged. Each connection
- * sends one request after the other; one that is not answered soon, or closes the connection, is
- * followed by a new connection.
+/**
+ * Measures a node's memory growth under fuzzed requests for all APIs, most of them malformed. Each
+ * connection sends one request at a time. The client reconnects when a response is late or the node
+ * closes the connection.
  */
 import { connect } from 'node:net'
 import { SimRandom } from '../../base/sim/random.ts'
@@ -9,14 +9,14 @@ import { prepareServer } from '../../chaos-tests/cluster/processes.ts'
 import { makeTopic } from '../../chaos-tests/cluster/wire.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import { Fuzzer } from '../../kafka/api/testing/fuzz.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { peakResidentBytes, residentBytes } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const REQUESTS = 180_000
 const CONNECTIONS = 24
 const PER_CONNECTION_MAX = 40
-const ANSWER_MS_MAX = 30
-/** Of which the requests speak. */
+const RESPONSE_TIMEOUT_MS = 30
+/** The topic names that the fuzzer puts in its requests. */
 const TOPICS = ['a', 'topic-1', 'group']
 
 class Sender {
@@ -34,11 +34,11 @@ class Sender {
     while (this.#left > 0) await this.#connect()
   }
 
-  /** Resolves when the connection has ended; rejects when there is no server. */
+  /** Resolves when the connection closes. Rejects if the server is unreachable. */
   #connect(): Promise<void> {
     return new Promise((resolve, reject) => {
       const socket = connect({ port: this.#port, host: '127.0.0.1', noDelay: true })
-      const timer = setTimeout(() => socket.destroy(), ANSWER_MS_MAX)
+      const timer = setTimeout(() => socket.destroy(), RESPONSE_TIMEOUT_MS)
       let count = 0
       const send = () => {
         if (this.#left === 0 || count === PER_CONNECTION_MAX) {
@@ -63,7 +63,7 @@ class Sender {
   }
 }
 
-export async function anyRequestsRow({ target }: RowContext): Promise<Figures> {
+export async function anyRequestsBenchmark({ target }: BenchmarkContext): Promise<Results> {
   const server = await prepareServer(target.options)
   try {
     await server.start()
@@ -71,8 +71,11 @@ export async function anyRequestsRow({ target }: RowContext): Promise<Figures> {
     for (const name of TOPICS) await makeTopic(kafka, { name, partitions: 4 })
     const before = residentBytes(server.pid)
     const beganMs = performance.now()
-    const share = REQUESTS / CONNECTIONS
-    const senders = Array.from({ length: CONNECTIONS }, (_, i) => new Sender(kafka, `${i}`, share))
+    const perConnection = REQUESTS / CONNECTIONS
+    const senders = Array.from(
+      { length: CONNECTIONS },
+      (_, i) => new Sender(kafka, `${i}`, perConnection),
+    )
     await Promise.all(senders.map((sender) => sender.run()))
     return {
       'requests/s': REQUESTS / ((performance.now() - beganMs) / 1000),

@@ -1,6 +1,6 @@
-/*
- * Logins a second by SCRAM over TLS, each on a new connection, while the node takes 50 MB/s of records
- * on another listener; and what the records wait longer for that.
+/**
+ * Measures SCRAM authentications per second over TLS, each on a new connection, while the node
+ * receives 50 MB/s on another listener. Also reports the effect on produce latency.
  */
 import { fork } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -11,23 +11,23 @@ import { recordBatch, sampleValues } from '../../chaos-tests/cluster/frames.ts'
 import { freePorts, prepareServer, sleep } from '../../chaos-tests/cluster/processes.ts'
 import { makeTopic } from '../../chaos-tests/cluster/wire.ts'
 import { prepareSecurity, secureSettings } from '../../cli/dev/dev-security.ts'
-import type { LoginJob, LoginResult } from '../clients/authentication-load.ts'
+import type { AuthenticationJob, AuthenticationResult } from '../clients/authentication-load.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const TOPIC = 'beside-logins'
 const PARTITIONS = 6
-/** Each 5 ms: 50 MB/s. */
+/** One batch every 5 ms gives 50 MB/s. */
 const BATCH_RECORDS = 250
 const VALUE_BYTES = 1000
-const AT_ONCE = 16
+const CONCURRENCY = 16
 const STOP_MS = 5000
 
-export async function loginsRow(
-  { target, seconds, warmSeconds }: RowContext,
+export async function authenticationBenchmark(
+  { target, seconds, warmSeconds }: BenchmarkContext,
   perSecond: number,
-): Promise<Figures> {
+): Promise<Results> {
   const folder = mkdtempSync(join(tmpdir(), 'odradek-logins-'))
   const security = prepareSecurity(folder, [1])
   const [kafka, controller, http, secured] = await freePorts(4)
@@ -62,14 +62,14 @@ export async function loginsRow(
     await sleep(seconds * 1000)
     const alone = sender.take()
     const middle = cpuSeconds(server.pid)
-    const result = await runLogins({
+    const result = await runAuthentications({
       port: secured!,
       mechanism: 'SCRAM-SHA-512',
       user: security.user,
       password: security.password,
       authorities: readFileSync(security.authority, 'utf8'),
       seconds,
-      atOnce: AT_ONCE,
+      concurrency: CONCURRENCY,
       perSecond,
     })
     const beside = sender.take()
@@ -90,11 +90,13 @@ export async function loginsRow(
   }
 }
 
-function runLogins(job: LoginJob): Promise<LoginResult> {
+function runAuthentications(job: AuthenticationJob): Promise<AuthenticationResult> {
   const child = fork(fileURLToPath(new URL('../clients/authentication-load.js', import.meta.url)))
   return new Promise((resolve, reject) => {
-    child.once('message', (result) => resolve(result as LoginResult))
-    child.once('exit', (code) => reject(new Error(`the logins ended with ${code}`)))
+    child.once('message', (result) => resolve(result as AuthenticationResult))
+    child.once('exit', (code) =>
+      reject(new Error(`the authentication load exited with code ${code}`)),
+    )
     child.send(job)
   })
 }

@@ -1,6 +1,6 @@
-/*
- * What the check of rights costs, without a server around it: with 100,000 ACLs of 10,000 users,
- * for topics that a client has used before and for new ones, and after a change.
+/**
+ * Measures ACL checks in isolation, with 100,000 ACLs for 10,000 users: for topics that the client
+ * has used before, for new topics, and after an ACL change.
  */
 
 import { SILENT } from '../../base/logger.ts'
@@ -13,7 +13,7 @@ import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
 import { decideCreateAcls } from '../../metadata/security/acls.ts'
 import { ImageAuthorizer } from '../../node/adapters/image-authorizer.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
-import type { Figures } from '../rows.ts'
+import type { Results } from '../harness/benchmark.ts'
 
 const ACLS = 100_000
 const USERS = 10_000
@@ -38,7 +38,7 @@ const heapBytes = () => {
   return process.memoryUsage().heapUsed
 }
 
-export async function rightsRow(): Promise<Figures> {
+export async function authorizationBenchmark(): Promise<Results> {
   const quorum = { image: EMPTY_IMAGE }
   const create = (from: number, count: number) => {
     const creations = Array.from({ length: count }, (_, i) => aclOf(from + i))
@@ -62,7 +62,7 @@ export async function rightsRow(): Promise<Figures> {
       if (client.check('write', 'topic', names[i % TOPICS]!)) allowed++
     }
   })
-  if (allowed !== WARM_CHECKS) throw new Error('the rights are there')
+  if (allowed !== WARM_CHECKS) throw new Error('an ACL check that should pass was denied')
   const coldMs = timeMs(() => {
     for (let i = 0; i < COLD_CHECKS; i++) clientOf(i % USERS).allows('write', 'topic', `topic-${i}`)
   })

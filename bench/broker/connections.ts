@@ -1,32 +1,35 @@
-/*
- * What a connection costs that was used once and waits: memory, and CPU time of the node. In the
- * clear, or by TLS.
+/**
+ * Measures the memory and CPU that a node spends on idle connections, with and without TLS. Each
+ * connection sends one request first.
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { connect as connectByTls, createSecureContext } from 'node:tls'
 import { metadataFrame } from '../../chaos-tests/cluster/frames.ts'
 import { prepareServer, sleep } from '../../chaos-tests/cluster/processes.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, residentBytes } from '../harness/measure.ts'
 import { startSecured } from '../harness/tls-server.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const COUNT = 5000
 const TLS_COUNT = 10_000
 const SETTLE_MS = 3000
-/** Handshakes under way. */
-const AT_ONCE = 8
+/** Maximum number of concurrent handshakes. */
+const CONCURRENCY = 8
 
-/** Connects, asks once, and leaves the connection open. */
-async function use(socket: Socket, isConnected: string): Promise<Socket> {
+/** Waits for the connection, sends one request and leaves the connection open. */
+async function use(socket: Socket, connectEvent: string): Promise<Socket> {
   return await new Promise((resolve, reject) => {
-    socket.once(isConnected, () => socket.write(metadataFrame('none')))
+    socket.once(connectEvent, () => socket.write(metadataFrame('none')))
     socket.once('data', () => resolve(socket))
     socket.once('error', reject)
   })
 }
 
-export async function connectionsRow({ target, seconds }: RowContext): Promise<Figures> {
+export async function connectionsBenchmark({
+  target,
+  seconds,
+}: BenchmarkContext): Promise<Results> {
   const server = await prepareServer(target.options)
   try {
     await server.start()
@@ -38,7 +41,10 @@ export async function connectionsRow({ target, seconds }: RowContext): Promise<F
   }
 }
 
-export async function tlsConnectionsRow({ target, seconds }: RowContext): Promise<Figures> {
+export async function tlsConnectionsBenchmark({
+  target,
+  seconds,
+}: BenchmarkContext): Promise<Results> {
   const { pid, port, authority, remove } = await startSecured(target.options)
   try {
     const secureContext = createSecureContext({ ca: readFileSync(authority) })
@@ -55,14 +61,14 @@ async function idle(options: {
   seconds: number
   count: number
   open: () => Promise<Socket>
-}): Promise<Figures> {
+}): Promise<Results> {
   const { pid, seconds, count, open } = options
   const sockets: Socket[] = []
   try {
     await sleep(SETTLE_MS)
     const before = residentBytes(pid)
     let left = count
-    const opening = Array.from({ length: AT_ONCE }, async () => {
+    const opening = Array.from({ length: CONCURRENCY }, async () => {
       while (left-- > 0) sockets.push(await open())
     })
     await Promise.all(opening)

@@ -1,6 +1,7 @@
-/*
- * How long the groups of a partition of __consumer_offsets wait for their coordinator: a million
- * commits of 20,000 offsets, loaded from the table of the newest ones and from the whole log, in turn.
+/**
+ * Measures how long a group coordinator takes to load a partition of __consumer_offsets that holds
+ * a million commits of 20,000 offsets. Runs alternate between loading from the table of latest
+ * offsets and replaying the whole log.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -10,22 +11,22 @@ import { metric } from '../../chaos-tests/hardship/nodes.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { CoordinatorLink } from '../../kafka/client/coordinator.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, residentBytes } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const GROUPS = 200
 const PARTITIONS = 100
 const ROUNDS = 50
-const AT_ONCE = 20
+const CONCURRENCY = 20
 const RESTARTS = 3
 const TIMEOUT_MS = 60_000
-/** By id only from here on. */
+/** Later versions of OffsetCommit identify topics by id instead of by name. */
 const NEWEST_BY_NAME = 9
 const QUIET_MS = 3000
 const MIN_BYTES = 'offsets.table.min.bytes'
 
-/** Kafka tells nobody how long it loads: no figures. */
-export async function coordinatorLoadRow({ target }: RowContext): Promise<Figures> {
+/** Returns no results for Kafka, which does not expose the metrics that this benchmark reads. */
+export async function coordinatorLoadBenchmark({ target }: BenchmarkContext): Promise<Results> {
   if (target.options.peer === 'kafka') return {}
   const properties: Record<string, string> = { 'offsets.topic.num.partitions': '1' }
   const options = { ...target.options, properties, readyTimeoutMs: 180_000 }
@@ -35,7 +36,7 @@ export async function coordinatorLoadRow({ target }: RowContext): Promise<Figure
     const cpuBefore = cpuSeconds(server.pid)
     await commitAll(server)
     const committedSeconds = cpuSeconds(server.pid) - cpuBefore
-    const madeSeconds = await untilQuiet(server)
+    const tableSeconds = await untilQuiet(server)
     const took: Record<string, number[]> = { table: [], log: [] }
     for (let i = 0; i < 2 * RESTARTS; i++) {
       const from = i % 2 === 0 ? 'table' : 'log'
@@ -47,12 +48,12 @@ export async function coordinatorLoadRow({ target }: RowContext): Promise<Figure
       if (tables !== (from === 'table' ? 1 : 0))
         throw new Error(`the load was not from the ${from}`)
     }
-    const middle = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
+    const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
     return {
-      'from the table ms': middle(took['table']!),
-      'from the log ms': middle(took['log']!),
+      'from the table ms': median(took['table']!),
+      'from the log ms': median(took['log']!),
       'commits CPU s': committedSeconds,
-      'rest of the table CPU s': madeSeconds,
+      'rest of the table CPU s': tableSeconds,
       'memory MB': residentBytes(server.pid) / 1e6,
     }
   } finally {
@@ -62,7 +63,7 @@ export async function coordinatorLoadRow({ target }: RowContext): Promise<Figure
 
 async function commitAll(server: ServerProcess): Promise<void> {
   const errors = await createTopics(server.ports.kafka, [{ name: 'read', partitions: PARTITIONS }])
-  if (errors?.[0] !== 0) throw new Error(`creation: ${errors}`)
+  if (errors?.[0] !== 0) throw new Error(`CreateTopics failed with error codes ${errors}`)
   const world = { network: realNetwork, clock: realClock }
   const options = { bootstrap: [server.bootstrap], clientId: 'bench', timeoutMs: TIMEOUT_MS }
   const cluster = new Cluster(world, options)
@@ -73,10 +74,10 @@ async function commitAll(server: ServerProcess): Promise<void> {
       const link = new CoordinatorLink(cluster, `group-${index}`)
       for (let at = next++; at < GROUPS * ROUNDS; at = next++) {
         const error = await commit(link, at % GROUPS, Math.floor(at / GROUPS))
-        if (error !== 0) throw new Error(`a commit was answered with ${error}`)
+        if (error !== 0) throw new Error(`OffsetCommit failed with error code ${error}`)
       }
     }
-    await Promise.all(Array.from({ length: AT_ONCE }).map(worker))
+    await Promise.all(Array.from({ length: CONCURRENCY }).map(worker))
   } finally {
     await cluster.close()
   }
@@ -92,7 +93,7 @@ async function commit(link: CoordinatorLink, group: number, offset: number): Pro
   return topics[0]!.partitions.find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0
 }
 
-/** Until nothing is written to the table any more. Returns the CPU seconds that it took. */
+/** Waits until writes to the offsets table stop. Returns the CPU seconds used meanwhile. */
 async function untilQuiet(server: ServerProcess): Promise<number> {
   const before = cpuSeconds(server.pid)
   const count = () => metric(server.ports.http, 'odradek_store_op_seconds_count', 'op="batch"')

@@ -1,25 +1,25 @@
-/*
- * What counting for /metrics costs the produce path: a profile of the node under load, and the share of
- * its busy time that is spent in the functions which count. V8 would make most of them part of their callers,
- * where a profile does not tell them apart: it is told not to, so the share is more than it is in earnest.
- * A bare `count++` in other code is not seen, and costs a nanosecond.
+/**
+ * Measures the overhead of metrics on the produce path. Profiles a node under load and reports the
+ * fraction of its busy time spent in the functions that record metrics. Inlining is disabled so
+ * that these functions appear in the profile, which overstates their cost. A plain `count++`
+ * elsewhere is not included; it costs about a nanosecond.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { prepareServer } from '../../chaos-tests/cluster/processes.ts'
 import { makeTopic } from '../../chaos-tests/cluster/wire.ts'
-import type { LoadJob } from '../clients/load.ts'
+import type { LoadJob } from '../clients/load-job.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { runLoadProcess } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const TOPIC = 'counted'
 const SAMPLE_US = 250
-/** Where histograms and counters are, and what the pages and the console's chart keep. */
+/** The modules that implement histograms, counters and the console's throughput chart. */
 const COUNTING =
   /\/dist\/(base\/metrics|node\/monitoring\/throughput|http\/metrics|.*\/(probe|rpc-probe))\.js$/
-/** Of V8's own, which no code of ours causes. */
-const RESTING = /^\((idle|program|root)\)$/
+/** V8's pseudo-frames, which do not correspond to our code. */
+const PSEUDO_FRAMES = /^\((idle|program|root)\)$/
 
 interface Profile {
   readonly nodes: readonly { id: number; callFrame: { functionName: string; url: string } }[]
@@ -27,11 +27,11 @@ interface Profile {
   readonly timeDeltas: readonly number[]
 }
 
-/** Kafka has no such profile: no figures. */
-export async function countingRow(
-  { target, seconds, warmSeconds }: RowContext,
+/** Returns no results for Kafka, because the benchmark needs a V8 profile. */
+export async function countingBenchmark(
+  { target, seconds, warmSeconds }: BenchmarkContext,
   load: Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'>,
-): Promise<Figures> {
+): Promise<Results> {
   if (target.options.peer === 'kafka') return {}
   const directory = mkdtempSync(join(tmpdir(), 'odradek-profile-'))
   const flags = [
@@ -52,7 +52,7 @@ export async function countingRow(
     const profiles = readdirSync(directory).map((name) => {
       return JSON.parse(readFileSync(join(directory, name), 'utf8')) as Profile
     })
-    if (profiles.length === 0) throw new Error('the node left no profile')
+    if (profiles.length === 0) throw new Error('the node wrote no CPU profile')
     return sharesOf(profiles)
   } finally {
     await server.remove()
@@ -60,14 +60,14 @@ export async function countingRow(
   }
 }
 
-function sharesOf(profiles: readonly Profile[]): Figures {
+function sharesOf(profiles: readonly Profile[]): Results {
   let busyUs = 0
   let countingUs = 0
   for (const { nodes, samples, timeDeltas } of profiles) {
     const frames = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]))
     samples.forEach((id, at) => {
       const { functionName, url } = frames.get(id)!
-      if (RESTING.test(functionName)) return
+      if (PSEUDO_FRAMES.test(functionName)) return
       busyUs += timeDeltas[at]!
       if (COUNTING.test(url)) countingUs += timeDeltas[at]!
     })

@@ -1,25 +1,26 @@
-/*
- * What a scrape costs a node that leads 2,000 partitions: the time of the page, and how long another
- * client waits meanwhile, which is how long the node's loop is held.
+/**
+ * Measures a scrape of /metrics on a node that leads 2,000 partitions: how long it takes, and how
+ * long it blocks the event loop, as seen in the latency of another client.
  */
 import { Worker } from 'node:worker_threads'
 import { prepareServer } from '../../chaos-tests/cluster/processes.ts'
 import { createTopics, waitUntilWritable } from '../../chaos-tests/cluster/wire.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds } from '../harness/measure.ts'
 import type { PingerData } from '../harness/pinger.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const SCRAPES = 20
 const QUIET_MS = 1000
 const TOPICS = Array.from({ length: 20 }, (_, i) => ({ name: `scraped-${i}`, partitions: 100 }))
-/** Kafka has no such page: no figures. */
-export async function scrapeRow({ target }: RowContext): Promise<Figures> {
+/** Returns no results for Kafka, which has no /metrics endpoint. */
+export async function scrapeBenchmark({ target }: BenchmarkContext): Promise<Results> {
   if (target.options.peer === 'kafka') return {}
   const server = await prepareServer({ ...target.options, readyTimeoutMs: 180_000 })
   try {
     await server.start()
     const errors = await createTopics(server.ports.kafka, TOPICS)
-    if (errors?.some((error) => error !== 0) !== false) throw new Error(`creation: ${errors}`)
+    if (errors?.some((error) => error !== 0) !== false)
+      throw new Error(`CreateTopics failed with error codes ${errors}`)
     await waitUntilWritable(server.ports.kafka, TOPICS)
     return await measure(server.pid, server.ports)
   } finally {
@@ -27,7 +28,7 @@ export async function scrapeRow({ target }: RowContext): Promise<Figures> {
   }
 }
 
-async function measure(pid: number, ports: { kafka: number; http: number }): Promise<Figures> {
+async function measure(pid: number, ports: { kafka: number; http: number }): Promise<Results> {
   const url = `http://127.0.0.1:${ports.http}/metrics`
   const scrape = async () => (await (await fetch(url)).arrayBuffer()).byteLength
   for (let i = 0; i < SCRAPES; i++) await scrape()
@@ -48,11 +49,11 @@ async function measure(pid: number, ports: { kafka: number; http: number }): Pro
       took.push(performance.now() - begin)
       waited.push(longest[0]!)
     }
-    const middle = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
+    const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
     return {
       'page KB': bytes / 1000,
-      'scrape ms': middle(took),
-      'held ms': middle(waited),
+      'scrape ms': median(took),
+      'held ms': median(waited),
       'held at most ms': Math.max(...waited),
       'held without ms': quietMs,
       'CPU ms': ((cpuSeconds(pid) - cpuBefore) * 1000) / SCRAPES,

@@ -1,4 +1,6 @@
-/* Logs in again and again, several at a time, each on a new connection: a process of its own. */
+/**
+ * A child process that authenticates repeatedly and concurrently, each time on a new connection.
+ */
 
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -8,29 +10,29 @@ import { BrokerConnection } from '../../kafka/client/connection.ts'
 import type { PasswordMechanism } from '../../security/mechanisms.ts'
 import { ScramKeys } from '../../security/scram-client.ts'
 
-export interface LoginJob {
+export interface AuthenticationJob {
   readonly port: number
   readonly mechanism: PasswordMechanism
   readonly user: string
   readonly password: string
-  /** PEM; undefined: the listener is not encrypted. */
+  /** CA certificates in PEM format, or undefined if the listener does not use TLS. */
   readonly authorities: string | undefined
   readonly seconds: number
-  readonly atOnce: number
-  /** No more begin in a second. */
+  readonly concurrency: number
+  /** Maximum number of authentications started per second. */
   readonly perSecond: number
 }
 
-export interface LoginResult {
+export interface AuthenticationResult {
   readonly count: number
   readonly seconds: number
-  /** Of each, in milliseconds. */
+  /** The duration of each authentication. */
   readonly tookMs: readonly number[]
 }
 
 const TIMEOUT_MS = 30_000
 
-export async function logIn(job: LoginJob): Promise<LoginResult> {
+export async function runAuthenticationLoad(job: AuthenticationJob): Promise<AuthenticationResult> {
   const { port, mechanism, user, password, authorities } = job
   const network = new RealNetwork({
     ...(authorities && { trust: { authorities, checksHost: true } }),
@@ -58,13 +60,15 @@ export async function logIn(job: LoginJob): Promise<LoginResult> {
       connection.close()
     }
   }
-  await Promise.all(Array.from({ length: job.atOnce }, one))
+  await Promise.all(Array.from({ length: job.concurrency }, one))
   const seconds = (performance.now() - beganMs) / 1000
   return { count: tookMs.length, seconds, tookMs }
 }
 
 if (process.send !== undefined) {
-  process.once('message', (job: LoginJob) => {
-    void logIn(job).then((result) => process.send!(result, () => process.disconnect()))
+  process.once('message', (job: AuthenticationJob) => {
+    void runAuthenticationLoad(job).then((result) =>
+      process.send!(result, () => process.disconnect()),
+    )
   })
 }

@@ -1,7 +1,7 @@
-/*
- * One consumer of the load generator: each request asks for the next records of all its partitions,
- * as clients do that have a backlog. Records are counted and not looked at. Invariant: batches are
- * all of one size, so the length of a partition's records tells its next offset.
+/**
+ * A consumer in the load generator. Like a client with a backlog, it fetches all its partitions in
+ * every request. Records are counted but not decoded: all batches have the same size, so the number
+ * of bytes returned for a partition determines its next offset.
  */
 import { connect, type Socket } from 'node:net'
 import { fetch } from '../../kafka/api/01-fetch.ts'
@@ -9,14 +9,14 @@ import { requestHeaderCodecs } from '../../wire/header.ts'
 import type { Written } from '../../wire/schema.ts'
 import { Writer } from '../../wire/writer.ts'
 import { FetchScan } from './fetch-scan.ts'
-import type { LoadJob } from './load.ts'
+import type { LoadJob } from './load-job.ts'
 
 const VERSION = 12
 const CLIENT_ID = 'bench'
-/** As the Java consumer has it. */
+/** The Java consumer's default for fetch.max.bytes. */
 const RESPONSE_BYTES_MAX = 50 * 1024 * 1024
 
-/** What the load generator is told. */
+/** The load generator, as seen by a consumer. */
 export interface ConsumerOwner {
   readonly job: LoadJob
   readonly isStopping: boolean
@@ -84,7 +84,7 @@ export class Consumer {
   }
 
   #onRecords(partition: number, error: number, recordBytes: number): void {
-    if (error !== 0) this.#owner.fail(`fetch answered error ${error}`)
+    if (error !== 0) this.#owner.fail(`Fetch failed with error code ${error}`)
     const { recordCount, fromOffset, toOffset } = this.#owner.job
     const next =
       this.#offsets[partition]! + Math.floor(recordBytes / this.#batchBytes) * recordCount

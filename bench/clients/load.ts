@@ -1,7 +1,8 @@
-/*
- * The load generator, a process of its own: raw sockets, prebuilt frames, no decoding beyond error
- * codes and lengths. A job comes by IPC and its result goes back the same way. Invariant: answers on
- * one connection come in the order of its requests, so one queue of send times gives the latencies.
+/**
+ * The load generator, which runs as a child process. It writes prebuilt frames to raw sockets and
+ * decodes only error codes and lengths. It receives a job and returns the result over IPC.
+ * Responses on a connection arrive in request order, so a queue of send times is enough to compute
+ * latencies.
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -17,49 +18,15 @@ import {
 } from '../../chaos-tests/cluster/frames.ts'
 import { compress } from '../../log/format/compression.ts'
 import { Consumer } from './consumer.ts'
-
-export interface LoadJob {
-  /** `fetch` asks for one partition a request, `consume` for all of them. */
-  kind: 'produce' | 'fetch' | 'consume'
-  port: number
-  /** The file of an authority: connects by TLS, with one suite whatever the server likes. */
-  authority?: string
-  topic: string
-  partitions: number
-  connections: number
-  inFlight: number
-  /** Measured time; for a fetch of everything once, the upper limit. */
-  seconds: number
-  warmSeconds: number
-  recordCount: number
-  valueBytes: number
-  codec: 'none' | 'lz4'
-  acks: number
-  /** What `consume` asks of each partition. */
-  partitionBytes: number
-  /** First and last offset of each partition to read or write; `isOnce` ends at the last. */
-  fromOffset: number
-  toOffset: number
-  isOnce: boolean
-}
-
-export interface LoadResult {
-  requests: number
-  bytes: number
-  seconds: number
-  p50Ms: number
-  p99Ms: number
-  p999Ms: number
-  error: string | undefined
-}
+import type { LoadJob, LoadResult } from './load-job.ts'
 
 const HEAD_BYTES = 256
 const SAMPLES_MAX = 4_000_000
 const LZ4_CODEC = 3
-/** Room for a batch whose size is not a power of two in a fetch of 1 MB. */
+/** The per-partition fetch size for `fetch`. */
 const FETCH_PARTITION_BYTES = 1024 * 1024
 
-/** What a request of one partition needs, built once. */
+/** The prebuilt request for one partition. */
 interface Target {
   frame: Buffer
   offsetPosition: number
@@ -78,7 +45,7 @@ class Load {
   isStopping = false
   error: string | undefined
   remaining = 0
-  lastAnswerMs = 0
+  lastResponseMs = 0
   readonly ended: Promise<void>
   #end: () => void = () => {}
 
@@ -107,7 +74,7 @@ class Load {
     this.#end()
   }
 
-  /** A partition of a fetch that reads everything once has reached its end. */
+  /** Called in an `isOnce` job when a partition reaches its last offset. */
   partitionDone(): void {
     this.remaining--
     if (this.remaining === 0) this.stop()
@@ -214,12 +181,12 @@ class Connection {
         this.#headLength = 0
         this.#seen = 0
       }
-      if (this.#seen === this.#frameLength) this.#answered()
+      if (this.#seen === this.#frameLength) this.#onResponse()
     }
     this.#socket.uncork()
   }
 
-  #answered(): void {
+  #onResponse(): void {
     const sizeBytes = this.#frameLength
     this.#frameLength = -1
     this.#headLength = 0
@@ -227,31 +194,31 @@ class Connection {
     const nowMs = performance.now()
     const latencyMs = nowMs - this.#sentAtMs.shift()!
     const target = this.#sentTo.shift()!
-    this.#load.lastAnswerMs = nowMs
+    this.#load.lastResponseMs = nowMs
     if (this.#load.job.kind === 'produce') {
       const { error } = produceError(this.#head, 0)
       if (error === 0) this.#load.record(latencyMs, target.batchBytes)
-      else this.#load.fail(`produce answered error ${error}`)
-      if (this.#load.job.isOnce) this.#moveOn(target, this.#load.job.recordCount)
+      else this.#load.fail(`Produce failed with error code ${error}`)
+      if (this.#load.job.isOnce) this.#advance(target, this.#load.job.recordCount)
     } else {
       this.#fetched(target, sizeBytes, latencyMs)
     }
     this.#send()
   }
 
-  /** Batches are all of one size, so the answer's size tells the next offset. */
+  /** All batches have the same size, so the size of the response determines the next offset. */
   #fetched(target: Target, sizeBytes: number, latencyMs: number): void {
     const { job } = this.#load
     const { error, recordBytes } = fetchAnswer(this.#head, 0)
     if (error !== 0) {
-      this.#load.fail(`fetch answered error ${error}`)
+      this.#load.fail(`Fetch failed with error code ${error}`)
       return
     }
     this.#load.record(latencyMs, sizeBytes)
-    this.#moveOn(target, Math.floor(recordBytes / target.batchBytes) * job.recordCount)
+    this.#advance(target, Math.floor(recordBytes / target.batchBytes) * job.recordCount)
   }
 
-  #moveOn(target: Target, records: number): void {
+  #advance(target: Target, records: number): void {
     const { job } = this.#load
     target.offset += records
     if (target.offset < job.toOffset) return
@@ -283,12 +250,12 @@ async function runLoad(job: LoadJob): Promise<LoadResult> {
   load.isMeasuring = true
   await Promise.race([wait(job.seconds), load.ended])
   load.isMeasuring = false
-  const endedMs = job.isOnce ? load.lastAnswerMs : performance.now()
+  const endedMs = job.isOnce ? load.lastResponseMs : performance.now()
   load.stop()
   for (const connection of connections) connection.close()
   const samples = load.samples.subarray(0, load.sampleCount).sort()
-  const at = (share: number) =>
-    samples[Math.min(samples.length - 1, samples.length * share) | 0] ?? 0
+  const at = (fraction: number) =>
+    samples[Math.min(samples.length - 1, samples.length * fraction) | 0] ?? 0
   return {
     requests: load.requests,
     bytes: load.bytes,

@@ -1,6 +1,6 @@
-/*
- * Readers that are far behind, on three nodes: a follower that catches up while clients write, and
- * consumers of Java and librdkafka. One node leads all partitions.
+/**
+ * Measures reads of a large backlog on three nodes: by a follower that catches up while clients
+ * produce, and by the Java and librdkafka consumers. One node leads all partitions.
  */
 import { join } from 'node:path'
 import { recordBatch, sampleValues } from '../../chaos-tests/cluster/frames.ts'
@@ -13,38 +13,38 @@ import {
   run,
 } from '../../chaos-tests/cluster/toolchains.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
-import type { LoadJob } from '../clients/load.ts'
+import type { LoadJob } from '../clients/load-job.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, peakResidentBytes, runLoadProcess } from '../harness/measure.ts'
 import { dropPageCache } from '../harness/page-cache.ts'
-import type { Figures, RowContext } from '../rows.ts'
 import { withGroup } from './bystanders.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 const TOPIC = 'backlog'
-const AWAY_ID = 3
-const GIVE_UP_MS = 600_000
+const FOLLOWER_ID = 3
+const WAIT_LIMIT_MS = 600_000
 const FILL_SECONDS_MAX = 170
 const BACKLOG_GIGABYTES = 10
-/** Of 1,000 B each; one batch in 5 ms makes 10 MB/s. */
+/** With records of 1,000 bytes, one batch every 5 ms gives 10 MB/s. */
 const BATCH_RECORDS = 50
 
 type Load = Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'>
 
-interface Stage {
-  readonly context: RowContext
+interface Setup {
+  readonly context: BenchmarkContext
   readonly group: ServerGroup
   readonly observer: Cluster
   readonly load: Load
 }
 
-export function catchUpRow(context: RowContext, load: Load): Promise<Figures> {
+export function catchUpBenchmark(context: BenchmarkContext, load: Load): Promise<Results> {
   return withGroup(context, (group, observer) => catchUp({ context, group, observer, load }, 2))
 }
 
-export function backlogRow(context: RowContext, load: Load): Promise<Figures> {
+export function backlogBenchmark(context: BenchmarkContext, load: Load): Promise<Results> {
   return withGroup(context, async (group, observer) => {
-    const figures = await catchUp({ context, group, observer, load }, BACKLOG_GIGABYTES)
+    const results = await catchUp({ context, group, observer, load }, BACKLOG_GIGABYTES)
     const pids = group.nodes.map(({ pid }) => pid)
     const records = (BACKLOG_GIGABYTES * 1e9) / load.valueBytes
     const consumers = [
@@ -55,22 +55,22 @@ export function backlogRow(context: RowContext, load: Load): Promise<Figures> {
     dropPageCache()
     for (const [name, read] of consumers) {
       const cpuBefore = cpuSecondsOf(pids)
-      figures[`${name} MB/s`] = (BACKLOG_GIGABYTES * 1000) / (await read(group.bootstrap, records))
-      figures[`${name} CPU s/GB`] = (cpuSecondsOf(pids) - cpuBefore) / BACKLOG_GIGABYTES
+      results[`${name} MB/s`] = (BACKLOG_GIGABYTES * 1000) / (await read(group.bootstrap, records))
+      results[`${name} CPU s/GB`] = (cpuSecondsOf(pids) - cpuBefore) / BACKLOG_GIGABYTES
     }
-    return { ...figures, 'peak MB': Math.max(...pids.map(peakResidentBytes)) / 1e6 }
+    return { ...results, 'peak MB': Math.max(...pids.map(peakResidentBytes)) / 1e6 }
   })
 }
 
-/** A follower stops, `gigabytes` are written, and it returns while 10 MB/s more are. */
-async function catchUp(stage: Stage, gigabytes: number): Promise<Figures> {
-  const { context, group, observer, load } = stage
+/** Stops a follower, produces `gigabytes`, then restarts the follower under a load of 10 MB/s. */
+async function catchUp(setup: Setup, gigabytes: number): Promise<Results> {
+  const { context, group, observer, load } = setup
   await makeReplicatedTopic(group, TOPIC, { partitions: load.partitions, configs: {} })
-  const away = group.nodes[AWAY_ID - 1]!
-  await away.stop()
+  const follower = group.nodes[FOLLOWER_ID - 1]!
+  await follower.stop()
   while (!(await isOutOfSync(observer))) await sleep(20)
-  for (let written = 0; written < gigabytes; written++) await writeGigabyte(stage)
-  // Neither peer still writes the backlog to its disk while it is measured.
+  for (let written = 0; written < gigabytes; written++) await writeGigabyte(setup)
+  // Flush the backlog, so that its writeback does not overlap with the measurement.
   await run('sync', [])
   const port = group.nodes[0]!.ports.kafka
   const sender = new PacedSender(
@@ -79,9 +79,9 @@ async function catchUp(stage: Stage, gigabytes: number): Promise<Figures> {
   )
   try {
     const beganMs = performance.now()
-    await away.launch()
+    await follower.launch()
     sender.take()
-    await waitUntilWhole(observer, [TOPIC], GIVE_UP_MS)
+    await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
     const tookSeconds = (performance.now() - beganMs) / 1000
     const meanwhile = sender.take()
     await run('sync', [])
@@ -95,11 +95,11 @@ async function catchUp(stage: Stage, gigabytes: number): Promise<Figures> {
       failed: sender.failed,
     }
   } finally {
-    await sender.stop(GIVE_UP_MS)
+    await sender.stop(WAIT_LIMIT_MS)
   }
 }
 
-async function writeGigabyte({ group, load }: Stage): Promise<void> {
+async function writeGigabyte({ group, load }: Setup): Promise<void> {
   const { pid, ports } = group.nodes[0]!
   const toOffset = Math.ceil(1e9 / load.valueBytes / load.partitions)
   const job = { ...load, acks: -1, port: ports.kafka, topic: TOPIC, toOffset, isOnce: true }
@@ -111,10 +111,12 @@ async function writeGigabyte({ group, load }: Stage): Promise<void> {
 
 async function isOutOfSync(observer: Cluster): Promise<boolean> {
   const { topics } = await observer.metadata([TOPIC])
-  return topics.every((topic) => topic.partitions.every((one) => !one.isrNodes.includes(AWAY_ID)))
+  return topics.every((topic) =>
+    topic.partitions.every((one) => !one.isrNodes.includes(FOLLOWER_ID)),
+  )
 }
 
-/** Seconds that Kafka's own tool takes for so many records, without joining its group. */
+/** Returns the seconds that ConsumerPerformance takes to fetch, excluding the group join. */
 async function readByJava(bootstrap: string, records: number): Promise<number> {
   const { stdout, stderr } = await run('java', [
     ...['-Xmx1G', '-cp', join(await prepareKafkaLibs(), '*')],

@@ -1,5 +1,5 @@
-/*
- * What writers notice of a controller that is killed, when other nodes lead their partitions.
+/**
+ * Measures how killing the controller affects producers whose partitions are led by other nodes.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -8,19 +8,19 @@ import { sleep } from '../../chaos-tests/cluster/processes.ts'
 import { ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-group.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
-import type { Figures, RowContext } from '../rows.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { controllerOf, makeReplicatedTopic } from './failover.ts'
 
 const TOPIC = 'bystanders'
 const NODES = 3
 const PARTITIONS = 6
-const GIVE_UP_MS = 120_000
-/** How long is looked at behind a kill: longer than it takes until another node is the controller. */
+const WAIT_LIMIT_MS = 120_000
+/** How long to measure after a kill. Longer than a controller election takes. */
 const AFTER_MS = 3000
 
-/** Three nodes, and a client that looks on. */
+/** Calls `run` with a three-node cluster and a client for observing it. */
 export async function withGroup<T>(
-  { target }: RowContext,
+  { target }: BenchmarkContext,
   run: (group: ServerGroup, observer: Cluster) => Promise<T>,
 ): Promise<T> {
   const group = await ServerGroup.start({ ...target.options, count: NODES })
@@ -35,8 +35,11 @@ export async function withGroup<T>(
   }
 }
 
-/** The controller is killed `faults` times; a small record goes to a partition of another every 5 ms. */
-export function controllerRow(context: RowContext): Promise<Figures> {
+/**
+ * Kills the controller `faults` times while a small record is produced every 5 ms to partitions
+ * that other nodes lead.
+ */
+export function controllerBenchmark(context: BenchmarkContext): Promise<Results> {
   return withGroup(context, async (group, observer) => {
     await makeReplicatedTopic(group, TOPIC, { partitions: PARTITIONS, configs: {}, isSpread: true })
     const batch = recordBatch({ values: sampleValues(1, 100) })
@@ -44,7 +47,7 @@ export function controllerRow(context: RowContext): Promise<Figures> {
     const after: number[] = []
     let failed = 0
     for (let fault = 0; fault < (context.faults ?? 5); fault++) {
-      await waitUntilWhole(observer, [TOPIC], GIVE_UP_MS)
+      await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
       const controller = await controllerOf(group)
       const leaders = await observer.leaders(TOPIC)
       const targets = leaders
@@ -58,7 +61,7 @@ export function controllerRow(context: RowContext): Promise<Figures> {
       before.push(...sender.take())
       await group.nodes[controller - 1]!.kill()
       await sleep(AFTER_MS)
-      await sender.stop(GIVE_UP_MS)
+      await sender.stop(WAIT_LIMIT_MS)
       after.push(...sender.take())
       failed += sender.failed
       await group.nodes[controller - 1]!.start()

@@ -1,7 +1,7 @@
-/*
- * Replication alone: a topic on one node is given a second replica, and what that costs both nodes
- * is measured until it is in sync. No client writes meanwhile, so nothing else is in the figure but
- * reading, gRPC, checking, writing and syncing.
+/**
+ * Measures replication in isolation. A topic with one replica is reassigned to two, and both nodes
+ * are measured until the new replica is in sync. No client produces meanwhile, so the result covers
+ * only reading, gRPC, validation, writing and fsync.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -11,21 +11,24 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
 import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
-import type { LoadJob } from '../clients/load.ts'
+import type { LoadJob } from '../clients/load-job.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, runLoadProcess, stealSeconds } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const PARTITIONS = 6
 const TIMEOUT_MS = 60_000
-const POLL_AGAIN_MS = 20
+const POLL_MS = 20
 
 type Load = Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'>
 
 /**
- * Fills a topic for the measured time, then copies it. Another one goes first: both nodes have just
- * been started, and what V8 compiles would be half of the figure.
+ * Fills a topic for the configured time, then replicates it. A warm-up topic goes first, because
+ * JIT compilation would otherwise account for half of the result.
  */
-export async function copyRow({ target, seconds }: RowContext, load: Load): Promise<Figures> {
+export async function copyBenchmark(
+  { target, seconds }: BenchmarkContext,
+  load: Load,
+): Promise<Results> {
   const group = await ServerGroup.start({ ...target.options, count: 3 })
   const bootstrap = group.nodes.map((node) => node.bootstrap)
   const world = { network: realNetwork, clock: realClock }
@@ -43,7 +46,7 @@ async function copy(
   group: ServerGroup,
   cluster: Cluster,
   job: Load & { readonly topic: string; readonly seconds: number },
-): Promise<Figures> {
+): Promise<Results> {
   const { topic: name } = job
   const partitions = Array.from({ length: PARTITIONS }, (_, partitionIndex) => partitionIndex)
   const assignments = partitions.map((partitionIndex) => ({ partitionIndex, brokerIds: [1] }))
@@ -57,12 +60,13 @@ async function copy(
   const [cpuBefore, stealBefore] = [cpuSecondsOf(pids), stealSeconds()]
   const beganMs = performance.now()
   const wanted = partitions.map((partitionIndex) => ({ partitionIndex, replicas: [1, 2] }))
-  const answer = await cluster.request(undefined, alterPartitionReassignments, {
+  const response = await cluster.request(undefined, alterPartitionReassignments, {
     timeoutMs: TIMEOUT_MS,
     topics: [{ name, partitions: wanted }],
   })
-  if (answer.errorCode !== 0) throw new Error(`the copy was refused with ${answer.errorCode}`)
-  while (await isCopying(cluster)) await sleep(POLL_AGAIN_MS)
+  if (response.errorCode !== 0)
+    throw new Error(`the reassignment failed with error code ${response.errorCode}`)
+  while (await isCopying(cluster)) await sleep(POLL_MS)
   const tookSeconds = (performance.now() - beganMs) / 1000
   return {
     'MB/s': filled.bytes / 1e6 / tookSeconds,

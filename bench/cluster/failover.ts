@@ -1,6 +1,7 @@
-/*
- * What a producer notices when a node of three goes: one record at a time with acks=all, quick
- * retries, and the time between the last acknowledgement before and the first one after.
+/**
+ * Measures the pause that a producer sees when one of three nodes fails. The producer sends one
+ * record at a time with acks=all and retries quickly. The result is the longest gap between two
+ * acknowledgements.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -9,38 +10,41 @@ import { ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-gr
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster, type ClusterOptions } from '../../kafka/client/cluster.ts'
 import { Producer } from '../../kafka/client/producer.ts'
-import type { Figures, RowContext } from '../rows.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 
 export type Fault = 'kill' | 'stop' | 'restart'
 
 const NODES = 3
 const TOPIC = 'failover'
-/** Of a request of the observer: the machine may be busy, and it looks on only. */
+/** The observer's request timeout. It is generous, because the machine may be busy. */
 const OBSERVER_TIMEOUT_MS = 5000
-/** As our own tools have it: a leader that is silent is left when others say that it leads no more. */
+/**
+ * As in our CLI, the producer abandons an unresponsive leader as soon as other nodes report a new
+ * one, without waiting for this timeout.
+ */
 const WRITER_TIMEOUT_MS = 5000
 const SETTLE_MS = 1500
-const GIVE_UP_MS = 60_000
+const WAIT_LIMIT_MS = 60_000
 const ACKS_AFTER = 20
 
-/** Sends one record after the other, and remembers when each was acknowledged. */
+/** Sends one record at a time and tracks the gaps between acknowledgements. */
 class Writer {
   lastAckMs = 0
   count = 0
   longestGapMs = 0
-  /** Of the next record. */
+  /** The partition that the next record goes to. */
   partition = 0
   readonly #producer: Producer
   #isStopped = false
   #ended: Promise<void> = Promise.resolve()
 
   constructor(cluster: Cluster) {
-    this.#producer = new Producer(cluster, { deliveryTimeoutMs: GIVE_UP_MS })
+    this.#producer = new Producer(cluster, { deliveryTimeoutMs: WAIT_LIMIT_MS })
   }
 
   start(): void {
     this.#ended = this.#run()
-    this.#ended.catch(() => undefined) // told when it is stopped
+    this.#ended.catch(() => undefined) // stop() reports the error
   }
 
   stop(): Promise<void> {
@@ -70,20 +74,20 @@ export async function controllerOf(group: ServerGroup): Promise<number> {
   return leader
 }
 
-async function inflict(fault: Fault, node: ServerProcess): Promise<void> {
+async function inject(fault: Fault, node: ServerProcess): Promise<void> {
   if (fault === 'kill') await node.kill()
   else if (fault === 'stop') node.signal('SIGSTOP')
   else await node.stop()
 }
 
-async function mend(fault: Fault, node: ServerProcess): Promise<void> {
+async function recover(fault: Fault, node: ServerProcess): Promise<void> {
   if (fault === 'stop') node.signal('SIGCONT')
   else await node.start()
 }
 
 /**
- * Kept by three nodes, led by the first, or (`isSpread`) by all in turn; resolves when it takes
- * records.
+ * Creates a topic with three replicas and waits until it accepts records. The first node leads all
+ * partitions, unless `isSpread` distributes the leaders round-robin.
  */
 export async function makeReplicatedTopic(
   group: ServerGroup,
@@ -98,27 +102,27 @@ export async function makeReplicatedTopic(
   const bootstrap = group.nodes.map((node) => node.bootstrap)
   const cluster = new Cluster(
     { network: realNetwork, clock: realClock },
-    { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS },
+    { bootstrap, clientId: 'bench', timeoutMs: WAIT_LIMIT_MS },
   )
   const assignments = Array.from({ length: partitions }, (_, partitionIndex) => ({
     partitionIndex,
     brokerIds: [0, 1, 2].map((at) => 1 + ((at + (isSpread ? partitionIndex : 0)) % NODES)),
   }))
-  const rows = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
+  const entries = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
   await cluster.request(undefined, createTopics, {
-    topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: rows }],
-    timeoutMs: GIVE_UP_MS,
+    topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: entries }],
+    timeoutMs: WAIT_LIMIT_MS,
     validateOnly: false,
   })
-  const producer = new Producer(cluster, { deliveryTimeoutMs: GIVE_UP_MS })
+  const producer = new Producer(cluster, { deliveryTimeoutMs: WAIT_LIMIT_MS })
   for (let partition = 0; partition < partitions; partition++) {
     await producer.send(name, [{ value: Buffer.from('first'), partition }])
   }
   await cluster.close()
 }
 
-/** What the faults of the partition's leader did, one entry each. */
-interface Found {
+/** The outcome of one fault injected into the partition leader. */
+interface Outcome {
   readonly gapMs: number
   readonly wasController: boolean
 }
@@ -130,10 +134,10 @@ async function makeTopic(observer: Cluster): Promise<void> {
     createTopics,
     {
       topics: [{ ...topic, assignments: [], configs: [] }],
-      timeoutMs: GIVE_UP_MS,
+      timeoutMs: WAIT_LIMIT_MS,
       validateOnly: false,
     },
-    GIVE_UP_MS,
+    WAIT_LIMIT_MS,
   )
 }
 
@@ -141,11 +145,11 @@ async function measureOne(
   { group, observer, writer }: { group: ServerGroup; observer: Cluster; writer: Writer },
   fault: Fault,
   wantsController: boolean,
-): Promise<Found> {
-  await waitUntilWhole(observer, [TOPIC], GIVE_UP_MS)
+): Promise<Outcome> {
+  await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
   const leaders = await observer.leaders(TOPIC)
   const controller = await controllerOf(group)
-  // Where no partition is led by the one that is wanted, another one is as good.
+  // If no partition has the desired kind of leader, use the first partition.
   const wanted = leaders.findIndex((leader) => (leader === controller) === wantsController)
   const partition = Math.max(0, wanted)
   const leader = leaders[partition]!
@@ -155,20 +159,23 @@ async function measureOne(
   await sleep(SETTLE_MS)
   writer.longestGapMs = 0
   const countBefore = writer.count
-  await inflict(fault, node)
-  const until = performance.now() + GIVE_UP_MS
+  await inject(fault, node)
+  const until = performance.now() + WAIT_LIMIT_MS
   while (writer.count < countBefore + ACKS_AFTER && performance.now() < until) await sleep(5)
   await sleep(SETTLE_MS)
   const gapMs = writer.longestGapMs
-  // Else the fault has hit a node that did not matter to the writer.
+  // If the leader did not change, the run did not measure a failover.
   if ((await observer.leaders(TOPIC))[partition] === leader)
     throw new Error(`node ${leader} still leads`)
-  await mend(fault, node)
+  await recover(fault, node)
   return { gapMs, wasController }
 }
 
-/** `count` faults of whoever leads the writer's partition; every other one of the controller too. */
-async function faults(group: ServerGroup, fault: Fault, count: number): Promise<Found[]> {
+/**
+ * Injects `count` faults into the leader of the producer's partition. Every second fault targets a
+ * leader that is also the controller.
+ */
+async function faults(group: ServerGroup, fault: Fault, count: number): Promise<Outcome[]> {
   const bootstrap = group.nodes.map((node) => node.bootstrap)
   const deps = { network: realNetwork, clock: realClock }
   const clientOf = (clientId: string, timeoutMs: number) =>
@@ -176,33 +183,33 @@ async function faults(group: ServerGroup, fault: Fault, count: number): Promise<
   const observer = clientOf('observer', OBSERVER_TIMEOUT_MS)
   const own = clientOf('failover', WRITER_TIMEOUT_MS)
   const writer = new Writer(own)
-  const found: Found[] = []
+  const outcomes: Outcome[] = []
   try {
     await makeTopic(observer)
     writer.start()
     for (let i = 0; i < count; i++) {
-      found.push(await measureOne({ group, observer, writer }, fault, i % 2 === 1))
+      outcomes.push(await measureOne({ group, observer, writer }, fault, i % 2 === 1))
     }
-    await waitUntilWhole(observer, [TOPIC], GIVE_UP_MS)
+    await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
   } finally {
     await writer.stop()
     await own.close()
     await observer.close()
   }
-  return found
+  return outcomes
 }
 
-export async function failoverRow(
-  { target }: RowContext,
+export async function failoverBenchmark(
+  { target }: BenchmarkContext,
   fault: Fault,
   count: number,
-): Promise<Figures> {
+): Promise<Results> {
   const group = await ServerGroup.start({ ...target.options, count: NODES })
-  let found: Found[]
+  let outcomes: Outcome[]
   try {
-    found = await faults(group, fault, count)
+    outcomes = await faults(group, fault, count)
   } catch (error) {
-    // What the nodes said is of use now.
+    // Keep the nodes' directories, so that their logs can be inspected.
     await Promise.all(group.nodes.map((node) => node.kill()))
     const logs = group.nodes.map(({ logFile }) => logFile).join(' ')
     throw new Error(`${error instanceof Error ? error.message : error}; see ${logs}`, {
@@ -210,17 +217,17 @@ export async function failoverRow(
     })
   }
   await group.remove()
-  const sorted = found.map(({ gapMs }) => gapMs).sort((a, b) => a - b)
+  const sorted = outcomes.map(({ gapMs }) => gapMs).sort((a, b) => a - b)
   return {
     'p50 ms': sorted[Math.floor(sorted.length / 2)]!,
     'p90 ms': sorted[Math.floor(sorted.length * 0.9)]!,
     'max ms': sorted.at(-1)!,
     faults: count,
-    'of the controller': found.filter(({ wasController }) => wasController).length,
+    'of the controller': outcomes.filter(({ wasController }) => wasController).length,
   }
 }
 
-/** False while nobody listens, or nobody leads. */
+/** Returns false if no broker is reachable or the partition has no leader yet. */
 async function sendsOne(options: ClusterOptions): Promise<boolean> {
   const cluster = new Cluster({ network: realNetwork, clock: realClock }, options)
   try {
@@ -233,8 +240,8 @@ async function sendsOne(options: ClusterOptions): Promise<boolean> {
   }
 }
 
-/** Seconds from the start of three processes to the first record that all three have. */
-export async function groupStartRow({ target }: RowContext): Promise<Figures> {
+/** Measures the time from launching three nodes to the first fully replicated record. */
+export async function groupStartBenchmark({ target }: BenchmarkContext): Promise<Results> {
   const group = await ServerGroup.prepare({ ...target.options, count: NODES })
   const options = {
     bootstrap: group.nodes.map((node) => node.bootstrap),
@@ -245,7 +252,7 @@ export async function groupStartRow({ target }: RowContext): Promise<Figures> {
     const beganMs = performance.now()
     await Promise.all(group.nodes.map((node) => node.launch()))
     while (!(await sendsOne(options))) {
-      if (performance.now() - beganMs > GIVE_UP_MS) throw new Error('no record was acknowledged')
+      if (performance.now() - beganMs > WAIT_LIMIT_MS) throw new Error('no record was acknowledged')
       await sleep(5)
     }
     return (performance.now() - beganMs) / 1000

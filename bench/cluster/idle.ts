@@ -1,21 +1,24 @@
-/* What nodes take of memory and CPU while no client asks anything of them. */
+/** Measures the memory and CPU usage of idle nodes. */
 import { sleep } from '../../chaos-tests/cluster/processes.ts'
 import { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, residentBytes } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
-/** Until the runtime has compiled and collected what the start left. */
+/** Time for JIT compilation and garbage collection to settle after startup. */
 const SETTLE_MS = 20_000
-/** CPU time is counted in hundredths of a second, so it takes a while to add up. */
-const TIMES_AS_LONG = 5
+/** CPU time has a resolution of 10 ms, so an idle node needs a longer measurement. */
+const DURATION_FACTOR = 5
 
-export async function idleRow({ target, seconds }: RowContext, count: number): Promise<Figures> {
+export async function idleBenchmark(
+  { target, seconds }: BenchmarkContext,
+  count: number,
+): Promise<Results> {
   const group = await ServerGroup.start({ ...target.options, count })
   try {
     await sleep(SETTLE_MS)
     const pids = group.nodes.map(({ pid }) => pid)
     const before = pids.map(cpuSeconds)
-    const watchedSeconds = seconds * TIMES_AS_LONG
+    const watchedSeconds = seconds * DURATION_FACTOR
     await sleep(watchedSeconds * 1000)
     const percents = pids.map((pid, at) => ((cpuSeconds(pid) - before[at]!) / watchedSeconds) * 100)
     return {

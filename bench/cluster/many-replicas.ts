@@ -1,7 +1,7 @@
-/*
- * Thousands of partitions with three replicas on three nodes: made, written to for the first time,
- * a node that stops and returns, and deleted. Beside the times: the longest time that a node's loop stood
- * still, how often a broker was fenced, and how the partitions are led in the end.
+/**
+ * Measures a three-node cluster with thousands of replicated partitions: creating them, producing
+ * to each, restarting a node, and deleting them. Also reports the longest event loop stall, how
+ * often a broker was fenced, and the leader balance.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,23 +15,23 @@ import { sendAll } from '../../chaos-tests/cluster/wire.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { removeTopics } from '../broker/deletions.ts'
-import type { Figures, RowContext } from '../rows.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 
 const NODES = 3
-/** Kafka refuses a request that makes more than 10,000 records of metadata. */
+/** Kafka rejects a request that generates more than 10,000 metadata records. */
 const KAFKA_REQUESTS = 4
-const GIVE_UP_MS = 180_000
-const POLL_AGAIN_MS = 100
-/** What follows a change, on nodes that have much to do. */
+const WAIT_LIMIT_MS = 180_000
+const POLL_MS = 100
+/** Time for busy nodes to finish the work that follows a change. */
 const SETTLE_MS = 3000
 
-/** With `--import`, a node is started without its own first file, which says this. */
+/** With `--import`, the thread pool starts before the node's entry point can set its size. */
 const ENVIRONMENT = { UV_THREADPOOL_SIZE: '16' }
 const loopFileOf = (directory: string) => join(directory, 'loop-delay.txt')
 
 export interface Shape {
   readonly topics: number
-  /** Of each topic. */
+  /** Partitions per topic. */
   readonly partitions: number
 }
 
@@ -40,12 +40,15 @@ interface Topics {
   readonly partitions: number
 }
 
-export async function manyReplicasRow({ target }: RowContext, shape: Shape): Promise<Figures> {
+export async function manyReplicasBenchmark(
+  { target }: BenchmarkContext,
+  shape: Shape,
+): Promise<Results> {
   const isOurs = target.options.peer === 'odradek'
   const group = await ServerGroup.start({
     ...target.options,
     count: NODES,
-    readyTimeoutMs: GIVE_UP_MS,
+    readyTimeoutMs: WAIT_LIMIT_MS,
     ...(isOurs && {
       runtimeArguments: [
         '--import',
@@ -57,7 +60,7 @@ export async function manyReplicasRow({ target }: RowContext, shape: Shape): Pro
   })
   const bootstrap = group.nodes.map((node) => node.bootstrap)
   const deps = { network: realNetwork, clock: realClock }
-  const observer = new Cluster(deps, { bootstrap, clientId: 'bench', timeoutMs: GIVE_UP_MS })
+  const observer = new Cluster(deps, { bootstrap, clientId: 'bench', timeoutMs: WAIT_LIMIT_MS })
   try {
     return await measure(group, observer, shape)
   } finally {
@@ -66,18 +69,18 @@ export async function manyReplicasRow({ target }: RowContext, shape: Shape): Pro
   }
 }
 
-async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Promise<Figures> {
+async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Promise<Results> {
   const names = Array.from({ length: shape.topics }, (_, at) => `many-${at}`)
   const topics = { names, partitions: shape.partitions }
   const [, , last] = group.nodes
   await sleep(SETTLE_MS)
   const startedAtMs = Date.now()
   const requests = last!.peer === 'kafka' ? KAFKA_REQUESTS : 1
-  const createdS = await timed(() => make(observer, topics, requests))
+  const createdS = await timed(() => createAll(observer, topics, requests))
   const createdAtMs = Date.now()
   const writtenS = await timed(() => writeToEach(group, observer, topics))
   await sleep(SETTLE_MS)
-  await waitUntilWhole(observer, names, GIVE_UP_MS)
+  await waitUntilWhole(observer, names, WAIT_LIMIT_MS)
   const writtenAtMs = Date.now()
   const leaders = await leadersOf(observer, topics)
   const led = group.nodes.map((_, at) => leaders.filter((leader) => leader === at + 1).length)
@@ -85,7 +88,7 @@ async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Pro
   const stopS = await timed(() => last!.stop())
   await sleep(SETTLE_MS)
   const returnS = await timed(() => last!.start())
-  await waitUntilWhole(observer, names, GIVE_UP_MS)
+  await waitUntilWhole(observer, names, WAIT_LIMIT_MS)
   const returnedAtMs = Date.now()
   await sleep(SETTLE_MS)
   await removeTopics(observer, names)
@@ -110,8 +113,8 @@ async function timed(run: () => Promise<unknown>): Promise<number> {
   return (performance.now() - beganMs) / 1000
 }
 
-/** Resolves when each partition has a leader. */
-async function make(
+/** Creates the topics and waits until every partition has a leader. */
+async function createAll(
   observer: Cluster,
   { names, partitions }: Topics,
   requests: number,
@@ -122,15 +125,16 @@ async function make(
   for (let at = 0; at < topics.length; at += size) {
     const request = {
       topics: topics.slice(at, at + size),
-      timeoutMs: GIVE_UP_MS,
+      timeoutMs: WAIT_LIMIT_MS,
       validateOnly: false,
     }
-    const answer = await observer.request(undefined, createTopics, request, GIVE_UP_MS)
-    const bad = answer.topics.find(({ errorCode }) => errorCode !== 0)
-    if (bad !== undefined) throw new Error(`${bad.name} was not made: ${bad.errorMessage}`)
+    const response = await observer.request(undefined, createTopics, request, WAIT_LIMIT_MS)
+    const bad = response.topics.find(({ errorCode }) => errorCode !== 0)
+    if (bad !== undefined)
+      throw new Error(`failed to create topic ${bad.name}: ${bad.errorMessage}`)
   }
   while ((await leadersOf(observer, { names, partitions })).some((leader) => leader < 0))
-    await sleep(POLL_AGAIN_MS)
+    await sleep(POLL_MS)
 }
 
 async function leadersOf(
@@ -144,16 +148,16 @@ async function leadersOf(
   })
 }
 
-/** One record with acks=all to each partition, of whose leader the metadata tell. */
+/** Produces one record with acks=all to every partition, retrying until all succeed. */
 async function writeToEach(group: ServerGroup, observer: Cluster, topics: Topics): Promise<void> {
   const batch = recordBatch({ values: [Buffer.from('x')] })
   const frames = topics.names.flatMap((name) =>
     Array.from({ length: topics.partitions }, (_, index) => produceFrame(name, index, batch, -1)),
   )
-  const untilMs = performance.now() + GIVE_UP_MS
+  const untilMs = performance.now() + WAIT_LIMIT_MS
   const missing = new Set(frames)
   while (missing.size > 0) {
-    if (performance.now() > untilMs) throw new Error(`${missing.size} partitions take no record`)
+    if (performance.now() > untilMs) throw new Error(`${missing.size} partitions are not writable`)
     const leaders = await leadersOf(observer, topics)
     const sent = group.nodes.map(async ({ ports }, at) => {
       const own = frames.filter((frame, i) => missing.has(frame) && leaders[i] === at + 1)
@@ -161,7 +165,7 @@ async function writeToEach(group: ServerGroup, observer: Cluster, topics: Topics
       for (const frame of own) if (!failed.has(frame)) missing.delete(frame)
     })
     await Promise.all(sent)
-    if (missing.size > 0) await sleep(POLL_AGAIN_MS)
+    if (missing.size > 0) await sleep(POLL_MS)
   }
 }
 
@@ -170,7 +174,7 @@ function countFences(group: ServerGroup): number {
   return logs.join('').split('controller.broker_fenced').length - 1
 }
 
-/** Kafka's nodes have no such file. */
+/** Returns the longest event loop stall in the interval, or 0 for Kafka, which records none. */
 function longestOf(nodes: readonly ServerProcess[], fromMs: number, untilMs: number): number {
   const files = nodes
     .map(({ directory }) => loopFileOf(directory))

@@ -1,36 +1,36 @@
-/*
- * What a person waits for after `npm start` in a built tree: three nodes on this machine that are ready.
- * Beside it how long the cluster itself took, as it says.
+/**
+ * Measures the time from `npm start` in a built tree until the three local nodes are ready. Also
+ * reports the startup time that the cluster itself prints.
  */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import type { Figures } from '../rows.ts'
+import type { Results } from '../harness/benchmark.ts'
 
-/** Compiled, this file is in dist/bench. */
+/** The compiled file is in dist/bench/cluster. */
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const GIVE_UP_MS = 120_000
-/** Likely free, as are those of the other nodes. */
+const WAIT_LIMIT_MS = 120_000
+/** A range in which the ports of all three nodes are likely to be free. */
 const PORTS = { from: 20_000, to: 31_000 }
 const READY = /ready in ([\d.]+) s/
 
-export async function npmStartRow(): Promise<Figures> {
+export async function npmStartBenchmark(): Promise<Results> {
   const port = randomInt(PORTS.from, PORTS.to)
   const beganMs = performance.now()
-  const words = ['start', '--silent', '--', '--ephemeral', '--port', String(port)]
-  const child = spawn('npm', words, { cwd: ROOT, stdio: ['ignore', 'pipe', 'inherit'] })
-  const timer = setTimeout(() => child.kill('SIGTERM'), GIVE_UP_MS)
+  const args = ['start', '--silent', '--', '--ephemeral', '--port', String(port)]
+  const child = spawn('npm', args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'inherit'] })
+  const timer = setTimeout(() => child.kill('SIGTERM'), WAIT_LIMIT_MS)
   const ended = once(child, 'exit')
-  let said = ''
+  let output = ''
   try {
     for await (const chunk of child.stdout) {
-      said += String(chunk)
-      const [, clusterS] = READY.exec(said) ?? []
+      output += String(chunk)
+      const [, clusterS] = READY.exec(output) ?? []
       if (clusterS === undefined) continue
       return { 'ready s': (performance.now() - beganMs) / 1000, 'cluster s': Number(clusterS) }
     }
-    throw new Error(`npm start ended: ${said}`)
+    throw new Error(`npm start exited before it was ready: ${output}`)
   } finally {
     clearTimeout(timer)
     child.kill('SIGTERM')

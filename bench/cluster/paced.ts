@@ -1,8 +1,8 @@
-/*
- * How long records wait on a cluster that has time: three nodes, 10 MB/s in batches of 50 records of
- * 1,000 B, one each 5 ms as a producer with linger.ms=5 sends them, acks=all. The time is from the send of
- * the batch to its acknowledgement, and to when a consumer has its first record; a record that lingers
- * waits up to 5 ms more before that. Producer and consumer are ours and share a core with the nodes.
+/**
+ * Measures latency on a lightly loaded three-node cluster: 10 MB/s with acks=all, sent as one batch
+ * of 50 records of 1,000 bytes every 5 ms, like a producer with linger.ms=5. Latency runs from
+ * sending a batch to its acknowledgement, and to its arrival at a consumer. It excludes the linger
+ * time of up to 5 ms. The producer and consumer are our own and share the CPU with the nodes.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -12,7 +12,7 @@ import { Cluster } from '../../kafka/client/cluster.ts'
 import { Consumer } from '../../kafka/client/consumer.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { quantile } from '../clients/paced-sender.ts'
-import type { Figures, RowContext } from '../rows.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 const TOPIC = 'paced'
@@ -21,10 +21,14 @@ const BATCH_RECORDS = 50
 const VALUE_BYTES = 1000
 const PERIOD_MS = 5
 const WAIT_MS = 30_000
-/** Bytes of a value that say when it was sent, in milliseconds of this process. */
+/** Each value begins with its send time, taken from this process's `performance.now()`. */
 const TIME_BYTES = 8
 
-export async function pacedRow({ target, seconds, warmSeconds }: RowContext): Promise<Figures> {
+export async function pacedBenchmark({
+  target,
+  seconds,
+  warmSeconds,
+}: BenchmarkContext): Promise<Results> {
   const group = await ServerGroup.start({ ...target.options, count: 3 })
   try {
     await makeReplicatedTopic(group, TOPIC, { partitions: PARTITIONS, configs: {} })
@@ -45,7 +49,7 @@ export async function pacedRow({ target, seconds, warmSeconds }: RowContext): Pr
 async function measure(
   [sending, reading]: readonly [Cluster, Cluster],
   { seconds, warmSeconds }: { seconds: number; warmSeconds: number },
-): Promise<Figures> {
+): Promise<Results> {
   const consumer = new Consumer(reading, { startAt: 'latest' })
   const partitions = Array.from({ length: PARTITIONS }, (_, partition) => partition)
   await consumer.assign(partitions.map((partition) => ({ topic: TOPIC, partition })))

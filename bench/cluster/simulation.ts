@@ -1,8 +1,8 @@
-/** What the simulated cluster costs: a fixed row of seeds, in this process and on one core. */
+/** Measures the speed of the cluster simulation on a fixed list of seeds, in this process. */
 import type { PaceName } from '../../chaos-tests/sim/runner/paces.ts'
 import { paceOfSeed, planOfSeed } from '../../chaos-tests/sim/runner/run-seed.ts'
 import { runPlan } from '../../chaos-tests/sim/runner/sim-run.ts'
-import type { Figures } from '../rows.ts'
+import type { Results } from '../harness/benchmark.ts'
 
 const SEEDS = 60
 const HOUR_MS = 3_600_000
@@ -28,9 +28,9 @@ async function costOf(seed: number): Promise<Cost> {
   return cost
 }
 
-/** Of all seeds together, as they are mixed, and how the kinds of runs differ. */
-export async function simulationRow(): Promise<Figures> {
-  // The first one is for the compiler.
+/** Reports the totals over all seeds, and the speed for each pace. */
+export async function simulationBenchmark(): Promise<Results> {
+  // Warm up the JIT compiler.
   await costOf(SEEDS + 1)
   const all = new Cost()
   const byPace = new Map<PaceName, Cost>()

@@ -1,7 +1,7 @@
-/*
- * Where the time of one record with acks=all goes: one request at a time to the leader of three
- * nodes, each of which notes when the record passes its doors (trace.ts). Every figure is the
- * median, in microseconds since the client sent the request.
+/**
+ * Breaks down the latency of one record with acks=all. The client sends one request at a time to
+ * the leader of three nodes, and each node timestamps the record's network and disk I/O (see
+ * harness/trace.ts). Each result is a median, in microseconds since the request was sent.
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -16,22 +16,25 @@ import {
 } from '../../chaos-tests/cluster/frames.ts'
 import { sleep } from '../../chaos-tests/cluster/processes.ts'
 import { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { nowUs, TIMELINE_TOPIC, type TraceEvent, type TraceKind } from '../harness/trace.ts'
-import type { Figures, RowContext } from '../rows.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 const WARM_COUNT = 1000
 const COUNT = 400
-/** Longer than a watermark waits that nothing else carries: its message is in no record's way. */
+/**
+ * Longer than the delay before the leader sends a high watermark update without records, so that
+ * this update does not interfere with the next request.
+ */
 const PAUSE_MS = 12
 
 /** One request, as the client saw it. */
 interface Span {
   readonly sentUs: number
-  readonly answeredUs: number
+  readonly respondedUs: number
 }
 
-export async function timelineRow({ target }: RowContext): Promise<Figures> {
+export async function timelineBenchmark({ target }: BenchmarkContext): Promise<Results> {
   const fileOf = (directory: string) => join(directory, 'timeline.json')
   const group = await ServerGroup.start({
     ...target.options,
@@ -62,7 +65,7 @@ async function produce(port: number): Promise<Span[]> {
       frame.writeInt32BE(i, CORRELATION_POSITION)
       const sentUs = nowUs()
       await exchange(socket, frame)
-      const span = { sentUs, answeredUs: nowUs() }
+      const span = { sentUs, respondedUs: nowUs() }
       if (i < WARM_COUNT) continue
       spans.push(span)
       await sleep(PAUSE_MS)
@@ -73,7 +76,7 @@ async function produce(port: number): Promise<Span[]> {
   return spans
 }
 
-/** The answer is small, and comes in one piece. */
+/** Sends one request. Assumes that the small response arrives in a single chunk. */
 function exchange(socket: Socket, frame: Buffer): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once('error', reject)
@@ -81,14 +84,14 @@ function exchange(socket: Socket, frame: Buffer): Promise<void> {
       socket.off('error', reject)
       const { error } = produceError(chunk, 4)
       if (error === 0) resolve()
-      else reject(new Error(`produce answered error ${error}`))
+      else reject(new Error(`Produce failed with error code ${error}`))
     })
     socket.write(frame)
   })
 }
 
-/** Since the client sent it; what both followers do counts when the later one has done it. */
-function stepsOf(span: Span, [leader, ...followers]: readonly TraceEvent[][]): Figures {
+/** Returns the time of each step since the send. For followers, the slower one is reported. */
+function stepsOf(span: Span, [leader, ...followers]: readonly TraceEvent[][]): Results {
   const first = (events: readonly TraceEvent[], kind: TraceKind) => timesOf(events, kind, span)[0]
   const last = (events: readonly TraceEvent[], kind: TraceKind) =>
     timesOf(events, kind, span).at(-1)
@@ -107,17 +110,17 @@ function stepsOf(span: Span, [leader, ...followers]: readonly TraceEvent[][]): F
     'followers: position sent': later('position sent'),
     'leader: both positions': last(leader!, 'position come') ?? Number.NaN,
     'leader: answered': last(leader!, 'answered') ?? Number.NaN,
-    'client: has it': span.answeredUs - span.sentUs,
+    'client: has it': span.respondedUs - span.sentUs,
   }
 }
 
 function timesOf(events: readonly TraceEvent[], kind: TraceKind, span: Span): number[] {
   return events
-    .filter((one) => one.kind === kind && one.atUs >= span.sentUs && one.atUs <= span.answeredUs)
+    .filter((one) => one.kind === kind && one.atUs >= span.sentUs && one.atUs <= span.respondedUs)
     .map(({ atUs }) => atUs - span.sentUs)
 }
 
-function mediansOf(all: readonly Figures[]): Figures {
+function mediansOf(all: readonly Results[]): Results {
   const names = Object.keys(all[0]!)
   return Object.fromEntries(
     names.map((name) => {

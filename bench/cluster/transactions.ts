@@ -1,6 +1,7 @@
-/*
- * Transactions: how many a second, what one costs the nodes, and whether the end of one that arrives
- * late harms the next. The producers here are thin, so that the nodes are measured and not a client.
+/**
+ * Measures transaction throughput and CPU cost, and checks that a delayed EndTxn request cannot
+ * affect the next transaction. The producers are minimal, so that the results reflect the brokers
+ * rather than a client library.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -23,17 +24,17 @@ import {
   NOT_COORDINATOR,
   NOT_ENOUGH_REPLICAS,
 } from '../../wire/errors.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, stealSeconds } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const TIMEOUT_MS = 20_000
-const ASK_AGAIN_MS = 2
+const RETRY_BACKOFF_MS = 2
 const PRODUCERS = 16
 const VALUE = Buffer.alloc(100, 'v')
 const TRIALS = 1000
 const TOPICS = ['a', 'b']
 
-/** Of clients that name partitions first and keep their epoch, and of those that do not (KIP-890). */
+/** API versions before KIP-890 (explicit AddPartitionsToTxn, constant epoch) and after it. */
 const OLD = { produce: 11, addPartitions: 3, end: 4 }
 const NEW = { produce: 12, end: 5 }
 
@@ -42,7 +43,7 @@ interface Place {
   readonly partition: number
 }
 
-/** A producer with one request under way. Without a transactional id it is an idempotent one. */
+/** A producer with one request in flight. Without a transactional id, it is only idempotent. */
 class ThinProducer {
   readonly #cluster: Cluster
   readonly #id: string | null
@@ -51,7 +52,7 @@ class ThinProducer {
   #producerId = -1
   #epoch = -1
   readonly #sequences = new Map<string, number>()
-  /** Old ones: of the open transaction. */
+  /** Partitions added to the open transaction. Only the old protocol needs them. */
   readonly #added = new Set<string>()
 
   constructor(cluster: Cluster, id: string | null, isOld = false) {
@@ -64,7 +65,7 @@ class ThinProducer {
     return this.#isOld ? OLD.end : NEW.end
   }
 
-  /** The end of the transaction that is open now, as it may be sent at any time. */
+  /** Builds the EndTxn request for the open transaction, so that it can be sent later. */
   endRequest(committed: boolean) {
     const producer = { producerId: this.#producerId, producerEpoch: this.#epoch }
     return { transactionalId: this.#id ?? '', ...producer, committed }
@@ -72,7 +73,7 @@ class ThinProducer {
 
   async open(): Promise<void> {
     this.#coordinator = await this.coordinator('')
-    const answer = await again(() =>
+    const response = await withRetries(() =>
       this.#coordinator!.request(
         initProducerId,
         {
@@ -84,11 +85,11 @@ class ThinProducer {
         TIMEOUT_MS,
       ),
     )
-    this.#follow(answer)
+    this.#adoptEpoch(response)
     this.#added.clear()
   }
 
-  /** A connection of its own for each `lane`. */
+  /** Connects to the coordinator. Each `lane` gets its own connection. */
   async coordinator(lane: string): Promise<BrokerConnection> {
     if (this.#id === null) return await this.#cluster.any()
     for (;;) {
@@ -98,7 +99,7 @@ class ThinProducer {
     }
   }
 
-  /** From now on ends are sent on this one. */
+  /** Sends subsequent coordinator requests on this connection. */
   useCoordinator(connection: BrokerConnection): void {
     this.#coordinator = connection
   }
@@ -124,9 +125,9 @@ class ThinProducer {
     const topicData = [{ name: topic, partitionData: [{ index: partition, records }] }]
     const body = { transactionalId: this.#id, acks: -1, timeoutMs: TIMEOUT_MS, topicData }
     const version = this.#isOld ? OLD.produce : NEW.produce
-    await again(async () => {
-      const answer = await leader.request(produce, body, TIMEOUT_MS, version)
-      return { errorCode: answer.responses[0]!.partitionResponses[0]!.errorCode }
+    await withRetries(async () => {
+      const response = await leader.request(produce, body, TIMEOUT_MS, version)
+      return { errorCode: response.responses[0]!.partitionResponses[0]!.errorCode }
     })
     this.#sequences.set(name, baseSequence + values.length)
   }
@@ -138,32 +139,37 @@ class ThinProducer {
       v3AndBelowProducerEpoch: this.#epoch,
       v3AndBelowTopics: [{ name: topic, partitions: [partition] }],
     }
-    await again(async () => {
+    await withRetries(async () => {
       const version = OLD.addPartitions
-      const answer = await this.#coordinator!.request(addPartitionsToTxn, body, TIMEOUT_MS, version)
-      const result = answer.resultsByTopicV3AndBelow[0]!.resultsByPartition[0]!
+      const response = await this.#coordinator!.request(
+        addPartitionsToTxn,
+        body,
+        TIMEOUT_MS,
+        version,
+      )
+      const result = response.resultsByTopicV3AndBelow[0]!.resultsByPartition[0]!
       return { errorCode: result.partitionErrorCode }
     })
   }
 
   async end(committed: boolean): Promise<void> {
     const body = this.endRequest(committed)
-    const answer = await again(() =>
+    const response = await withRetries(() =>
       this.#coordinator!.request(endTxn, body, TIMEOUT_MS, this.endVersion),
     )
     this.#added.clear()
-    if (!this.#isOld) this.#follow(answer)
+    if (!this.#isOld) this.#adoptEpoch(response)
   }
 
-  #follow({ producerId, producerEpoch }: { producerId: number; producerEpoch: number }): void {
+  #adoptEpoch({ producerId, producerEpoch }: { producerId: number; producerEpoch: number }): void {
     this.#producerId = producerId
     this.#epoch = producerEpoch
     this.#sequences.clear()
   }
 }
 
-/** The transaction before has not ended everywhere; a coordinator, or replicas, are not there yet. */
-const PASSING: ReadonlySet<number> = new Set([
+/** Errors that mean the previous transaction is still completing, or a broker is not ready. */
+const RETRIABLE: ReadonlySet<number> = new Set([
   CONCURRENT_TRANSACTIONS,
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
@@ -171,20 +177,22 @@ const PASSING: ReadonlySet<number> = new Set([
   NOT_ENOUGH_REPLICAS,
 ])
 
-/** Until the answer is final. Throws its error. */
-async function again<T extends { readonly errorCode: number }>(ask: () => Promise<T>): Promise<T> {
+/** Retries on retriable errors and throws on any other error. */
+async function withRetries<T extends { readonly errorCode: number }>(
+  send: () => Promise<T>,
+): Promise<T> {
   for (;;) {
-    const answer = await ask()
-    if (!PASSING.has(answer.errorCode)) {
-      check(answer.errorCode, 'a transaction')
-      return answer
+    const response = await send()
+    if (!RETRIABLE.has(response.errorCode)) {
+      check(response.errorCode, 'a transaction')
+      return response
     }
-    await sleep(ASK_AGAIN_MS)
+    await sleep(RETRY_BACKOFF_MS)
   }
 }
 
 async function withNodes<T>(
-  { target }: RowContext,
+  { target }: BenchmarkContext,
   count: number,
   run: (cluster: Cluster, pids: readonly number[]) => Promise<T>,
 ): Promise<T> {
@@ -203,12 +211,16 @@ async function withNodes<T>(
   }
 }
 
-async function make(cluster: Cluster, names: readonly string[], partitions: number): Promise<void> {
+async function createAll(
+  cluster: Cluster,
+  names: readonly string[],
+  partitions: number,
+): Promise<void> {
   const shape = { numPartitions: partitions, replicationFactor: -1, assignments: [], configs: [] }
   const topics = names.map((name) => ({ name, ...shape }))
   const body = { topics, timeoutMs: TIMEOUT_MS, validateOnly: false }
-  const answer = await cluster.request(undefined, createTopics, body)
-  for (const { errorCode, name } of answer.topics) check(errorCode, name ?? '')
+  const response = await cluster.request(undefined, createTopics, body)
+  for (const { errorCode, name } of response.topics) check(errorCode, name ?? '')
   for (const name of names) {
     while (!(await cluster.leaders(name)).every((leader) => leader >= 0)) await sleep(20)
   }
@@ -217,11 +229,11 @@ async function make(cluster: Cluster, names: readonly string[], partitions: numb
 interface Measured {
   readonly perSecond: number
   readonly cpuUs: number
-  /** Sorted. */
+  /** Latencies in ascending order. */
   readonly tookMs: readonly number[]
 }
 
-/** Each producer does its work again and again, in a partition of its own. */
+/** Runs `work` in a loop for each producer, each on its own partition. */
 async function measure(
   producers: readonly ThinProducer[],
   work: (producer: ThinProducer, partition: number) => Promise<void>,
@@ -248,18 +260,18 @@ async function measure(
   return { perSecond: tookMs.length / seconds, cpuUs: (cpu * 1e6) / tookMs.length, tookMs }
 }
 
-async function opened(cluster: Cluster, count: number, prefix: string | null) {
+async function openProducers(cluster: Cluster, count: number, prefix: string | null) {
   const ids = Array.from({ length: count }, (_, i) => (prefix === null ? null : `${prefix}-${i}`))
   const producers = ids.map((id) => new ThinProducer(cluster, id))
   for (const producer of producers) await producer.open()
   return producers
 }
 
-/** One record each, on three nodes. */
-export function transactionsRow(context: RowContext): Promise<Figures> {
+/** Measures single-record transactions on three nodes. */
+export function transactionsBenchmark(context: BenchmarkContext): Promise<Results> {
   return withNodes(context, 3, async (cluster, pids) => {
-    await make(cluster, ['single'], PRODUCERS)
-    const producers = await opened(cluster, PRODUCERS, 'single')
+    await createAll(cluster, ['single'], PRODUCERS)
+    const producers = await openProducers(cluster, PRODUCERS, 'single')
     const stealBefore = stealSeconds()
     const work = async (producer: ThinProducer, partition: number) => {
       await producer.write({ topic: 'single', partition }, [VALUE])
@@ -276,7 +288,7 @@ export function transactionsRow(context: RowContext): Promise<Figures> {
   })
 }
 
-/** Of all nodes together, when nobody asks for anything. */
+/** Returns the CPU seconds per second that all nodes together use when idle. */
 async function idleCpu(pids: readonly number[], seconds: number): Promise<number> {
   const before = cpuSecondsOf(pids)
   await sleep(seconds * 1000)
@@ -284,18 +296,18 @@ async function idleCpu(pids: readonly number[], seconds: number): Promise<number
 }
 
 /**
- * What 1,000 records cost the nodes in a transaction, and without one, beyond what they need when they
- * are idle; in turn, twice.
+ * Measures the CPU cost of 1,000 records with and without a transaction, after subtracting idle
+ * usage. Each variant runs twice, interleaved.
  */
-export function transactionCostRow(
-  context: RowContext,
+export function transactionCostBenchmark(
+  context: BenchmarkContext,
   { batches, valueBytes }: { readonly batches: number; readonly valueBytes: number },
-): Promise<Figures> {
+): Promise<Results> {
   return withNodes(context, 3, async (cluster, pids) => {
     const lanes = 4
-    await make(cluster, ['plain', 'whole'], lanes)
-    const plain = await opened(cluster, lanes, null)
-    const whole = await opened(cluster, lanes, 'whole')
+    await createAll(cluster, ['plain', 'whole'], lanes)
+    const plain = await openProducers(cluster, lanes, null)
+    const whole = await openProducers(cluster, lanes, 'whole')
     const values = Array<Buffer>(1000 / batches).fill(Buffer.alloc(valueBytes, 'v'))
     const send = async (producer: ThinProducer, topic: string, partition: number) => {
       for (let i = 0; i < batches; i++) await producer.write({ topic, partition }, values)
@@ -323,20 +335,20 @@ interface Trial {
 }
 
 /**
- * The end of a transaction is sent again on another connection, since there was no answer; what was
- * sent first arrives in the midst of the next transaction.
+ * Simulates a client that times out on EndTxn and retries it on another connection. The original
+ * request then arrives in the middle of the next transaction.
  */
-export function delayedEndRow(context: RowContext): Promise<Figures> {
+export function delayedEndBenchmark(context: BenchmarkContext): Promise<Results> {
   const count = context.faults ?? TRIALS
   return withNodes(context, 1, async (cluster) => {
-    await make(cluster, TOPICS, 1)
+    await createAll(cluster, TOPICS, 1)
     const trials: Trial[] = []
     for (const isOld of [true, false]) {
       const id = isOld ? 'old' : 'new'
       let producer = new ThinProducer(cluster, id, isOld)
       await producer.open()
       for (let i = 0; i < count / 2; i++) {
-        // All four kinds of pairs.
+        // Cover all four combinations of commit and abort.
         const pair = [i % 2 === 0, i % 4 < 2].map((isCommitted, at) => {
           return { value: `${id}-${i}-${at}`, isCommitted }
         })
@@ -344,13 +356,13 @@ export function delayedEndRow(context: RowContext): Promise<Figures> {
         try {
           await delayEnd(producer, pair[0]!, pair[1]!, `${i}`)
         } catch {
-          // What came late has harmed it; the next one fences it.
+          // The delayed request broke this producer. Replace it, which also fences it.
           producer = new ThinProducer(cluster, id, isOld)
           await producer.open()
         }
       }
     }
-    return await judge(cluster, trials)
+    return await countAnomalies(cluster, trials)
   })
 }
 
@@ -371,7 +383,7 @@ async function delayEnd(producer: ThinProducer, first: Trial, next: Trial, lane:
   await producer.end(next.isCommitted)
 }
 
-async function judge(cluster: Cluster, trials: readonly Trial[]): Promise<Figures> {
+async function countAnomalies(cluster: Cluster, trials: readonly Trial[]): Promise<Results> {
   const found = await Promise.all(
     TOPICS.map(async (topic) => {
       const records = await readCommitted(cluster, topic)

@@ -1,6 +1,6 @@
-/*
- * Loaded into a node with `--import` by rows that ask how long its loop stands still: writes the
- * longest time of each quarter of a second to the node's own file, one line each.
+/**
+ * Loaded into a node with `--import` by benchmarks that measure event loop stalls. Every 250 ms it
+ * appends a line with the longest delay to the file named by LOOP_DELAY_FILE.
  */
 import { appendFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'

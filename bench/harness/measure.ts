@@ -1,18 +1,18 @@
-/*
- * What is read from the operating system around a run: CPU time and memory of the server, stolen
- * time of the machine; and a calibration loop that tells how fast the machine is at the moment.
+/**
+ * Reads the server's CPU time and memory, and the machine's steal time, from the operating system.
+ * Also provides a calibration loop that measures the machine's current speed.
  */
 import { fork } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { crc32c } from '../../base/crc32c.ts'
-import type { LoadJob, LoadResult } from '../clients/load.ts'
+import type { LoadJob, LoadResult } from '../clients/load-job.ts'
 
 const TICKS_PER_SECOND = 100
 const PAGE_BYTES = 4096
 
-/** User and system seconds of processes together. */
+/** Total user and system CPU seconds of the processes. */
 export function cpuSecondsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0)
 }
@@ -29,13 +29,13 @@ export function residentBytes(pid: number): number {
   return Number(pages) * PAGE_BYTES
 }
 
-/** The most that the process ever had resident. */
+/** The peak resident set size of the process. */
 export function peakResidentBytes(pid: number): number {
   const line = /VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))
   return Number(line?.[1] ?? 0) * 1024
 }
 
-/** Seconds that the hypervisor gave to others, over all cores, since the machine started. */
+/** CPU steal time since boot, summed over all cores. */
 export function stealSeconds(): number {
   const fields = readFileSync('/proc/stat', 'latin1').split('\n')[0]!.trim().split(/\s+/)
   return Number(fields[8] ?? 0) / TICKS_PER_SECOND
@@ -48,7 +48,7 @@ export interface Calibration {
 
 const CALIBRATION_MS = 250
 
-/** CRC-32C over 64 KB, and one byte to and fro over the loopback. */
+/** Measures CRC-32C throughput on 64 KB buffers, and one-byte round trips over loopback. */
 export async function calibrate(): Promise<Calibration> {
   const buffer = Buffer.alloc(65_536, 'calibration')
   let count = 0
@@ -86,7 +86,7 @@ async function echoesPerSecond(): Promise<number> {
   return count / seconds
 }
 
-/** One run of a load against server processes, with what it cost there. */
+/** The result of one load run, with the resources that the servers used. */
 export interface Run extends LoadResult {
   cpuSeconds: number
   stealSeconds: number
@@ -111,7 +111,7 @@ export async function runLoadProcess(job: LoadJob, pids: readonly number[]): Pro
         }
         if (message.result !== undefined) resolve(message.result)
       })
-      child.once('exit', (code) => reject(new Error(`the load generator ended with ${code}`)))
+      child.once('exit', (code) => reject(new Error(`the load generator exited with code ${code}`)))
       child.send(job)
     })
     return {
@@ -125,7 +125,6 @@ export async function runLoadProcess(job: LoadJob, pids: readonly number[]): Pro
   }
 }
 
-/** Median, least and greatest. */
 export function spread(values: readonly number[]): { median: number; min: number; max: number } {
   const sorted = [...values].sort((a, b) => a - b)
   const middle = sorted.length >> 1

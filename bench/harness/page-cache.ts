@@ -1,8 +1,8 @@
-/*
- * A page of memory that a virtual machine has not used yet costs its host a fault of several
- * microseconds, many times what the write to it costs. A machine that has run for a while has used them
- * all: its page cache is full, and a write takes the place of something old. So that is where a
- * benchmark begins; else whoever runs first pays for the pages of those who come later.
+/**
+ * In a virtual machine, the first use of a memory page causes a page fault on the host that takes
+ * several microseconds, far longer than the write itself. A long-running machine has touched all
+ * its pages, because its page cache is full. Benchmarks start from that state; otherwise the first
+ * server to run would pay for the page faults of the later ones.
  */
 import { spawnSync } from 'node:child_process'
 import {
@@ -18,10 +18,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 const PIECE_BYTES = 1024 * 1024
-/** Left for the processes of the benchmark. */
+/** Memory left free for the benchmark's processes. */
 const SPARED_BYTES = 2 * 1024 * 1024 * 1024
 
-/** Reads a file that is one hole: no disk, and pages that anybody may take. Gives what removes it. */
+/**
+ * Fills the page cache by reading a sparse file, which needs no disk I/O and leaves pages that are
+ * cheap to reclaim. Call `remove` to delete the file.
+ */
 export function fillPageCache(): { bytes: number; seconds: number; remove: () => void } {
   const beganMs = performance.now()
   const free = /MemFree:\s+(\d+) kB/.exec(readFileSync('/proc/meminfo', 'latin1'))?.[1]
@@ -36,7 +39,7 @@ export function fillPageCache(): { bytes: number; seconds: number; remove: () =>
   return { bytes, seconds, remove: () => rmSync(path, { force: true }) }
 }
 
-/** Written pages are synced first, then clean pages are dropped; needs root. */
+/** Flushes dirty pages, then drops the page cache. Requires root. */
 export function dropPageCache(): void {
   spawnSync('sync')
   writeFileSync('/proc/sys/vm/drop_caches', '1')

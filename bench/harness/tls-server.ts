@@ -1,4 +1,4 @@
-/* A server of a row's own that speaks TLS on a second port, with what a client needs to trust it. */
+/** Starts a dedicated server with a plaintext listener and a TLS listener. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,10 +11,10 @@ import { prepareSecurity } from '../../cli/dev/dev-security.ts'
 
 export interface Secured {
   readonly pid: number
-  /** Without TLS. */
+  /** The port of the plaintext listener. */
   readonly plainPort: number
   readonly port: number
-  /** The file with the authority's certificate. */
+  /** Path of the CA certificate. */
   readonly authority: string
   remove(): Promise<void>
 }

@@ -1,7 +1,7 @@
-/*
- * Loaded into a node with `--import` by timeline.ts: notes when the records of one topic pass the
- * node's doors (sockets, disk, streams to other nodes). It wraps the doors from outside, so a node
- * without it pays nothing. Times are of the machine's monotonic clock, which all its processes share.
+/**
+ * Loaded into a node with `--import` by timeline.ts. Timestamps the socket, disk and replication
+ * I/O of one topic. It patches the I/O classes from outside, so a normal node has no tracing
+ * overhead. Times come from the monotonic clock that all processes on the machine share.
  */
 import { writeFileSync } from 'node:fs'
 import type { DiskFile } from '../../base/disk.ts'
@@ -14,7 +14,7 @@ import { FORMAT } from '../../replication/stream/messages.ts'
 export const TIMELINE_TOPIC = 'timeline'
 
 export type TraceKind =
-  | 'arrived' // bytes of a client
+  | 'arrived' // bytes arrived from a client
   | 'written'
   | 'sync begun'
   | 'synced'
@@ -31,11 +31,11 @@ export interface TraceEvent {
 
 export const nowUs = (): number => Number(process.hrtime.bigint()) / 1000
 
-/** A node's own file. */
+/** The output file, which differs for each node. */
 const file = process.env['TIMELINE_FILE']
 const DATA = 16
 const POSITION = 4
-/** Shorter ones tell a watermark. */
+/** Shorter data messages carry only a high watermark. */
 const RECORDS_BYTES = 100
 
 if (file !== undefined) {
@@ -71,7 +71,7 @@ function install(note: (kind: TraceKind) => void): void {
   }
 }
 
-/** Messages of replication begin with a byte that no other message of ours begins with. */
+/** Replication messages are recognised by their first byte, which no other message shares. */
 function kindOf(message: Uint8Array): number | undefined {
   if (message[0] !== FORMAT) return undefined
   if (message[1] === POSITION) return POSITION

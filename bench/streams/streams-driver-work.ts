@@ -1,13 +1,13 @@
-/** A test to be measured: `json`, `count` or `each`. It prints its figures as JSON. */
+/** The workload of the test driver benchmark: `json`, `count` or `each`. Prints JSON results. */
 import assert from 'node:assert/strict'
 import type * as Streams from '../../streams/app.ts'
 import type * as Testing from '../../streams/testing/driver.ts'
 
-/** As programs of other people import it. */
+/** Import by package name, as an application would. */
 const PACKAGE = 'odradek/streams'
 const RECORDS = 200_000
 const KEYS = 1000
-/** Makes an order 100 bytes. */
+/** Pads an order to 100 bytes. */
 const ITEM = 'x'.repeat(60)
 
 const [, , work] = process.argv
@@ -50,5 +50,5 @@ for (let i = 0; i < RECORDS; i++) await send(`user-${i % KEYS}`)
 const { user, system } = process.cpuUsage(before)
 assert.equal(d.read(results).length, RECORDS + 1)
 const rate = (RECORDS / (user + system)) * 1e6
-const figures = { 'import ms': importMs, 'ready ms': readyMs, [`${work} records/CPU-s`]: rate }
-process.stdout.write(JSON.stringify(figures))
+const measurements = { 'import ms': importMs, 'ready ms': readyMs, [`${work} records/CPU-s`]: rate }
+process.stdout.write(JSON.stringify(measurements))

@@ -1,4 +1,4 @@
-/** An application that keeps 100 bytes for each key, for benchmarks that kill it. */
+/** An application that stores 100 bytes of state per key. Used by streams-state.ts. */
 import { app, json, string, topic } from '../../streams/app.ts'
 
 interface Visits {

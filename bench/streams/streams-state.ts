@@ -1,6 +1,7 @@
-/*
- * An application of streams with much state on disk: it is killed, and started again at once. What
- * counts is the time from its share in the group to the first result, and the memory that it takes.
+/**
+ * Measures the recovery of a streams application with a large state on disk. The application is
+ * killed and restarted immediately. Reports the time from receiving its assignment to its first
+ * result, and its memory usage.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -15,15 +16,18 @@ import { createTopics } from '../../chaos-tests/cluster/wire.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { Consumer } from '../../kafka/client/consumer.ts'
 import { Producer } from '../../kafka/client/producer.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { peakResidentBytes } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 const PROGRAM = fileURLToPath(new URL('streams-program.js', import.meta.url))
 const PARTITIONS = 4
-const RECORDS_AT_ONCE = 20_000
-const GIVE_UP_MS = 600_000
+const RECORDS_PER_SEND = 20_000
+const WAIT_LIMIT_MS = 600_000
 
-export async function streamsStateRow({ target }: RowContext, keys: number): Promise<Figures> {
+export async function streamsStateBenchmark(
+  { target }: BenchmarkContext,
+  keys: number,
+): Promise<Results> {
   const server = await prepareServer(target.options)
   const state = join(server.directory, 'state')
   let client: StateClient | undefined
@@ -35,19 +39,19 @@ export async function streamsStateRow({ target }: RowContext, keys: number): Pro
     client = new StateClient(server.bootstrap)
     program = start(server.bootstrap, state)
     const beganMs = performance.now()
-    for (let from = 0; from < keys; from += RECORDS_AT_ONCE) await client.visit(from)
-    // One of each partition, behind all others.
-    await client.answers()
+    for (let from = 0; from < keys; from += RECORDS_PER_SEND) await client.visit(from)
+    // Wait for a reply from each partition, which shows that all earlier records were processed.
+    await client.queryAll()
     const filledMs = performance.now() - beganMs
     const filledBytes = memoryOf(program)
     program.kill('SIGKILL')
     await once(program, 'exit')
     program = start(server.bootstrap, state)
-    const hasShare = shareOf(program)
-    const answered = client.answers()
-    await hasShare
+    const assigned = waitForAssignment(program)
+    const replied = client.queryAll()
+    await assigned
     const noticedMs = performance.now()
-    await answered
+    await replied
     return {
       'keys/s': keys / (filledMs / 1000),
       'first result s': (performance.now() - noticedMs) / 1000,
@@ -66,13 +70,13 @@ function start(brokers: string, state: string): ChildProcess {
   return spawn(process.execPath, [PROGRAM, brokers, state], { stdio: ['ignore', 'ignore', 'pipe'] })
 }
 
-/** Resolves when the group has given it its partitions. */
-async function shareOf(program: ChildProcess): Promise<void> {
+/** Resolves when the application logs its partition assignment. */
+async function waitForAssignment(program: ChildProcess): Promise<void> {
   for await (const line of createInterface(program.stderr!)) if (/ reads /.test(line)) return
-  throw new Error('the program has ended')
+  throw new Error('the application exited before it received an assignment')
 }
 
-/** Its own, without the files that the system shows it as memory. */
+/** Returns the anonymous resident memory, which excludes memory-mapped files. */
 function memoryOf(program: ChildProcess): number {
   const status = readFileSync(`/proc/${program.pid}/status`, 'latin1')
   return Number(/RssAnon:\s+(\d+) kB/.exec(status)?.[1]) * 1024
@@ -81,7 +85,7 @@ function memoryOf(program: ChildProcess): number {
 class StateClient {
   readonly #cluster: Cluster
   readonly #producer: Producer
-  #told = 0
+  #queryCount = 0
 
   constructor(bootstrap: string) {
     const deps = { network: realNetwork, clock: realClock }
@@ -90,16 +94,16 @@ class StateClient {
     this.#producer = new Producer(this.#cluster)
   }
 
-  /** Each key once. */
+  /** Sends one record for each of the next keys. */
   async visit(from: number): Promise<void> {
-    const records = Array.from({ length: RECORDS_AT_ONCE }, (_, at) => {
+    const records = Array.from({ length: RECORDS_PER_SEND }, (_, at) => {
       return { key: Buffer.from(`visitor-${from + at}`), value: Buffer.from('') }
     })
     await this.#producer.send('visits', records)
   }
 
-  /** Asks each partition, and waits for all answers. */
-  async answers(): Promise<void> {
+  /** Sends a query to each partition and waits for all replies. */
+  async queryAll(): Promise<void> {
     const value = Buffer.from('tell')
     const records = Array.from({ length: PARTITIONS }, (_, partition) => {
       return { key: Buffer.from(`visitor-${partition}`), value, partition }
@@ -111,10 +115,11 @@ class StateClient {
     })
     await consumer.assign(records.map(({ partition }) => ({ topic: 'answers', partition })))
     await this.#producer.send('visits', records)
-    this.#told += PARTITIONS
-    const untilMs = performance.now() + GIVE_UP_MS
-    for (let count = 0; count < this.#told; count += (await consumer.poll()).length) {
-      if (performance.now() > untilMs) throw new Error(`${count} of ${this.#told} answers`)
+    this.#queryCount += PARTITIONS
+    const untilMs = performance.now() + WAIT_LIMIT_MS
+    for (let count = 0; count < this.#queryCount; count += (await consumer.poll()).length) {
+      if (performance.now() > untilMs)
+        throw new Error(`timed out after ${count} of ${this.#queryCount} replies`)
     }
   }
 

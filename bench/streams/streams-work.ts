@@ -1,4 +1,7 @@
-/** An application to be measured: BOOTSTRAP WORK GUARANTEE STATE. `StreamsLoad.java` does the same. */
+/**
+ * The application that streams.ts measures. Arguments: BOOTSTRAP WORK GUARANTEE STATE.
+ * `StreamsLoad.java` is the Kafka Streams equivalent.
+ */
 import { app, json, string, topic, tumbling } from '../../streams/app.ts'
 
 interface Order {

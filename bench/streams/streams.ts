@@ -1,7 +1,7 @@
-/*
- * Applications on one core: ours and Kafka Streams, at the same work, against an Odradek node of
- * their own. The topic is full before they start. What counts is the CPU time of the process for
- * the second half of the records, once everything is compiled.
+/**
+ * Compares odradek/streams with Kafka Streams. Each runs the same workload on one core against a
+ * dedicated Odradek node, and the input topic is filled in advance. Only the second half of the
+ * records is measured, to exclude JIT compilation.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -20,11 +20,11 @@ import { produce } from '../../kafka/api/00-produce.ts'
 import { Cluster, check } from '../../kafka/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../kafka/client/coordinator.ts'
 import { encodeBatch } from '../../log/format/records.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, stealSeconds } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 
 export interface StreamsWork {
-  /** `json`: in and out, without state. `count`: by key and minute. */
+  /** `json` is a stateless transformation. `count` counts by key in one-minute windows. */
   readonly work: 'json' | 'count'
   readonly guarantee: 'at-least-once' | 'exactly-once'
 }
@@ -32,9 +32,9 @@ export interface StreamsWork {
 const PARTITIONS = 6
 const KEYS = 10_000
 const BATCH_RECORDS = 1000
-/** For each second that a row may take: as many as a core has done at best. */
+/** Input records per second of `--seconds`: the best rate observed on one core. */
 const RECORDS_A_SECOND = 500_000
-/** How many come with one millisecond of their own time. */
+/** Records per millisecond of event time. */
 const RECORDS_A_MS = 300
 const VALUE_BYTES = 100
 const TIMEOUT_MS = 20_000
@@ -42,7 +42,10 @@ const POLL_MS = 20
 const LIMIT_MS = 300_000
 const GROUP = 'load'
 
-export async function streamsRow(context: RowContext, load: StreamsWork): Promise<Figures> {
+export async function streamsBenchmark(
+  context: BenchmarkContext,
+  load: StreamsWork,
+): Promise<Results> {
   const { options } = context.target
   const server = await startServer({ peer: 'odradek' })
   const deps = { network: realNetwork, clock: realClock }
@@ -52,8 +55,8 @@ export async function streamsRow(context: RowContext, load: StreamsWork): Promis
   let program: ChildProcess | undefined
   try {
     const total = await fill(server, cluster, context.seconds * RECORDS_A_SECOND)
-    const words = [server.bootstrap, load.work, load.guarantee, state]
-    program = await start(options.peer === 'kafka' ? await javaCommand() : ourCommand(), words)
+    const args = [server.bootstrap, load.work, load.guarantee, state]
+    program = await start(options.peer === 'kafka' ? await javaCommand() : ourCommand(), args)
     return await measure(cluster, program, total)
   } finally {
     if (program !== undefined) await end(program)
@@ -63,7 +66,7 @@ export async function streamsRow(context: RowContext, load: StreamsWork): Promis
   }
 }
 
-/** Gives how many records there are. */
+/** Fills the input topic and returns the number of records. */
 async function fill(server: ServerProcess, cluster: Cluster, wanted: number): Promise<number> {
   const topics = ['orders', 'doubled'].map((name) => ({ name, partitions: PARTITIONS }))
   await createTopics(server.ports.kafka, topics)
@@ -72,20 +75,20 @@ async function fill(server: ServerProcess, cluster: Cluster, wanted: number): Pr
   let count = 0
   for (; count < wanted; count += PARTITIONS * BATCH_RECORDS) {
     const timestampMs = startMs + Math.floor(count / RECORDS_A_MS)
-    const asked = Array.from({ length: PARTITIONS }, (_, index) => {
+    const requests = Array.from({ length: PARTITIONS }, (_, index) => {
       const batch = encodeBatch(recordsOf(index, count, timestampMs))
       const topicData = [{ name: 'orders', partitionData: [{ index, records: batch }] }]
       const body = { transactionalId: null, acks: 1, timeoutMs: TIMEOUT_MS, topicData }
       return connection.request(produce, body, TIMEOUT_MS, 11)
     })
-    for (const { responses } of await Promise.all(asked)) {
+    for (const { responses } of await Promise.all(requests)) {
       check(responses[0]!.partitionResponses[0]!.errorCode, 'orders')
     }
   }
   return count
 }
 
-/** Each key is in one partition. */
+/** Builds one batch. A key always maps to the same partition. */
 function recordsOf(partition: number, from: number, timestampMs: number) {
   return Array.from({ length: BATCH_RECORDS }, (_, i) => {
     const number = (from / PARTITIONS + i) % Math.floor(KEYS / PARTITIONS)
@@ -108,10 +111,10 @@ async function javaCommand(): Promise<string[]> {
   return ['java', '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), 'StreamsLoad']
 }
 
-/** On one core, where the system can do that. */
-async function start(command: readonly string[], words: string[]): Promise<ChildProcess> {
+/** Starts the application, pinned to one core if `taskset` is available. */
+async function start(command: readonly string[], args: string[]): Promise<ChildProcess> {
   const canPin = spawnSync('taskset', ['--version']).status === 0
-  const [name, ...rest] = [...(canPin ? ['taskset', '-c', '0'] : []), ...command, ...words]
+  const [name, ...rest] = [...(canPin ? ['taskset', '-c', '0'] : []), ...command, ...args]
   return spawn(name!, rest, { stdio: ['ignore', 'ignore', 'inherit'] })
 }
 
@@ -122,7 +125,7 @@ async function end(program: ChildProcess): Promise<void> {
   await ended
 }
 
-async function measure(cluster: Cluster, program: ChildProcess, total: number): Promise<Figures> {
+async function measure(cluster: Cluster, program: ChildProcess, total: number): Promise<Results> {
   const link = new CoordinatorLink(cluster, GROUP)
   const now = async () => {
     const done = await committed(link)
@@ -133,7 +136,8 @@ async function measure(cluster: Cluster, program: ChildProcess, total: number): 
     for (;;) {
       const seen = await now()
       if (seen.done >= count) return seen
-      if (program.exitCode !== null) throw new Error(`the program ended with ${program.exitCode}`)
+      if (program.exitCode !== null)
+        throw new Error(`the application exited with code ${program.exitCode}`)
       if (seen.ms > limitMs) throw new Error(`${seen.done} of ${total} records in time`)
       await sleep(POLL_MS)
     }
@@ -155,7 +159,7 @@ async function committed(link: CoordinatorLink): Promise<number> {
     const orders = topics.find(({ name }) => name === 'orders')?.partitions ?? []
     return orders.reduce((sum, { committedOffset }) => sum + Math.max(0, committedOffset), 0)
   } catch {
-    // The group is not there yet.
+    // The group does not exist yet.
     return 0
   }
 }

@@ -1,11 +1,11 @@
-/*
- * A stream of grpc-js as it comes, which the transport between nodes is compared with: one message,
- * sent again and again as fast as the stream takes it, without a serializer.
+/**
+ * A plain grpc-js stream, the baseline for the replication transport. It sends the same message
+ * repeatedly, as fast as backpressure allows, without serialization.
  */
 import * as grpc from '@grpc/grpc-js'
 
 const PATH = '/bench.Raw/Stream'
-/** As that of `proto/rpc.ts`. */
+/** The same window as in `proto/rpc.ts`. */
 const FLOW_CONTROL_WINDOW_BYTES = 4 * 1024 * 1024
 
 const passThrough = (message: Buffer) => message

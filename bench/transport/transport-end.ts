@@ -1,8 +1,8 @@
-/*
- * One end of a stream between a leader and a follower, in a process of its own, without logs: the
- * leader sends the same batches from memory again and again, in messages as it makes them for six
- * partitions, and the follower takes them and gives credit. `isRaw`: a stream of grpc-js with
- * messages of the same size, which nobody makes or reads.
+/**
+ * One end of a replication stream, run as a child process without partition logs. The leader
+ * repeatedly sends the same in-memory batches for six partitions, and the follower receives them
+ * and grants credit. With `isRaw`, both ends use a plain grpc-js stream with messages of the same
+ * size, which are neither encoded nor parsed.
  */
 import { assert } from '../../base/assert.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -27,14 +27,14 @@ import { rawClient, rawServer } from './raw-stream.ts'
 
 export interface EndJob {
   readonly isRaw: boolean
-  /** Of the leader; undefined: this end is the leader, and says its port. */
+  /** The leader's port. If undefined, this process is the leader and reports its port. */
   readonly port: number | undefined
 }
 
 const BATCH_BYTES = 64 * 1024
 const PARTITIONS = 6
 const MESSAGE_BYTES = HEADER_BYTES + PARTITIONS * (DATA_HEADER_BYTES + BATCH_BYTES)
-/** As those of `replication/leader/session.ts` and `replication/follower/fetcher.ts`. */
+/** The same values as in `replication/leader/session.ts` and `replication/follower/fetcher.ts`. */
 const WINDOW_BYTES = 2 * 1024 * 1024
 const CREDIT_BYTES = 256 * 1024
 const HOST = '127.0.0.1'
@@ -47,7 +47,7 @@ class Leader implements RpcStreamHandler {
   readonly #tail = new LogTail(new TailMemory())
   readonly #sink: FollowerSink
   #sentBytes = 0
-  #dealtWithBytes = 0
+  #processedBytes = 0
   #isBlocked = false
 
   constructor(stream: RpcStream) {
@@ -82,13 +82,13 @@ class Leader implements RpcStreamHandler {
   }
 
   #onCredit(bytes: number): void {
-    this.#dealtWithBytes = bytes
+    this.#processedBytes = bytes
     this.#buffers.dealtWith(bytes)
     this.#send()
   }
 
   #send(): void {
-    while (!this.#isBlocked && this.#sentBytes - this.#dealtWithBytes < WINDOW_BYTES) {
+    while (!this.#isBlocked && this.#sentBytes - this.#processedBytes < WINDOW_BYTES) {
       const buffer = this.#buffers.take(MESSAGE_BYTES)
       this.#write(buffer)
       this.#sentBytes += MESSAGE_BYTES
@@ -113,11 +113,11 @@ class Follower implements RpcStreamHandler {
   readonly #writer = new MessageWriter()
   readonly #sink: LeaderSink
   stream: RpcStream | undefined
-  #dealtWithBytes = 0
-  #toldBytes = 0
+  #processedBytes = 0
+  #creditedBytes = 0
 
   constructor() {
-    const fail = () => assert(false, 'the leader sends records')
+    const fail = () => assert(false, 'the leader must send only data messages')
     const onData: LeaderSink['onData'] = (_handle, _watermark, _logStart, _source, start, end) => {
       receivedBytes += end - start
     }
@@ -126,14 +126,14 @@ class Follower implements RpcStreamHandler {
 
   onMessage(message: Buffer): void {
     readLeaderMessage(message, this.#sink)
-    this.#dealtWithBytes += message.length
-    if (this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES) this.credit()
+    this.#processedBytes += message.length
+    if (this.#processedBytes - this.#creditedBytes >= CREDIT_BYTES) this.credit()
   }
 
-  /** The first one, of nothing, begins it all. */
+  /** Grants credit. The first call acknowledges zero bytes and makes the leader start sending. */
   credit(): void {
-    this.#toldBytes = this.#dealtWithBytes
-    this.#writer.credit(this.#toldBytes)
+    this.#creditedBytes = this.#processedBytes
+    this.#writer.credit(this.#creditedBytes)
     this.stream?.send(this.#writer.take())
   }
 

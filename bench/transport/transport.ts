@@ -1,29 +1,29 @@
-/*
- * What the way between two nodes costs by itself: the real transport of replication, between a
- * leader and a follower that have no logs, and in turn with it a stream of grpc-js as it comes.
+/**
+ * Measures the replication transport in isolation, between a leader and a follower without
+ * partition logs. Runs alternate with a plain grpc-js stream as the baseline.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { sleep } from '../../chaos-tests/cluster/processes.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, stealSeconds } from '../harness/measure.ts'
-import type { Figures, RowContext } from '../rows.ts'
 import type { EndJob } from './transport-end.ts'
 
-/** Until V8 has compiled what is hot. */
+/** Bytes to transfer before measuring, so that V8 has compiled the hot paths. */
 const WARM_BYTES = 600e6
-const POLL_AGAIN_MS = 50
+const POLL_MS = 50
 const TURNS = 2
 
-interface Part {
+interface Totals {
   bytes: number
   seconds: number
   cpuSeconds: number
 }
 
-export async function transportRow({ seconds }: RowContext): Promise<Figures> {
+export async function transportBenchmark({ seconds }: BenchmarkContext): Promise<Results> {
   const stealBefore = stealSeconds()
-  const [ours, raw] = [newPart(), newPart()]
+  const [ours, raw] = [newTotals(), newTotals()]
   for (let turn = 0; turn < TURNS; turn++) {
     await measure(ours, false, seconds / TURNS)
     await measure(raw, true, seconds / TURNS)
@@ -39,23 +39,23 @@ export async function transportRow({ seconds }: RowContext): Promise<Figures> {
   }
 }
 
-const newPart = (): Part => ({ bytes: 0, seconds: 0, cpuSeconds: 0 })
-const rateOf = (part: Part) => part.bytes / 1e6 / part.seconds
-const cpuOf = (part: Part) => part.cpuSeconds / (part.bytes / 1e9)
+const newTotals = (): Totals => ({ bytes: 0, seconds: 0, cpuSeconds: 0 })
+const rateOf = (totals: Totals) => totals.bytes / 1e6 / totals.seconds
+const cpuOf = (totals: Totals) => totals.cpuSeconds / (totals.bytes / 1e9)
 
-async function measure(part: Part, isRaw: boolean, seconds: number): Promise<void> {
+async function measure(totals: Totals, isRaw: boolean, seconds: number): Promise<void> {
   const [leader, follower] = [new End(), new End()]
   try {
-    const port = await leader.ask({ isRaw, port: undefined })
-    await follower.ask({ isRaw, port })
-    while ((await follower.ask('received')) < WARM_BYTES) await sleep(POLL_AGAIN_MS)
+    const port = await leader.call({ isRaw, port: undefined })
+    await follower.call({ isRaw, port })
+    while ((await follower.call('received')) < WARM_BYTES) await sleep(POLL_MS)
     const pids = [leader.pid, follower.pid]
-    const [bytesBefore, cpuBefore] = [await follower.ask('received'), cpuSecondsOf(pids)]
+    const [bytesBefore, cpuBefore] = [await follower.call('received'), cpuSecondsOf(pids)]
     const beganMs = performance.now()
     await sleep(seconds * 1000)
-    part.bytes += (await follower.ask('received')) - bytesBefore
-    part.cpuSeconds += cpuSecondsOf(pids) - cpuBefore
-    part.seconds += (performance.now() - beganMs) / 1000
+    totals.bytes += (await follower.call('received')) - bytesBefore
+    totals.cpuSeconds += cpuSecondsOf(pids) - cpuBefore
+    totals.seconds += (performance.now() - beganMs) / 1000
   } finally {
     follower.kill()
     leader.kill()
@@ -68,7 +68,7 @@ class End {
 
   constructor() {
     this.#process.once('exit', (code) => {
-      this.#exit.abort(new Error(`an end of the stream has ended with ${code}`))
+      this.#exit.abort(new Error(`a transport process exited with code ${code}`))
     })
   }
 
@@ -76,9 +76,9 @@ class End {
     return this.#process.pid!
   }
 
-  /** The answer is a number. */
-  async ask(question: EndJob | 'received'): Promise<number> {
-    this.#process.send(question)
+  /** Sends a command to the child process and returns its numeric reply. */
+  async call(command: EndJob | 'received'): Promise<number> {
+    this.#process.send(command)
     return Number((await once(this.#process, 'message', this.#exit))[0])
   }
 

@@ -1,0 +1,36 @@
+/* The messages exchanged with the load generator process (load.ts). */
+
+export interface LoadJob {
+  /** `fetch` reads one partition per request; `consume` reads all partitions in each request. */
+  kind: 'produce' | 'fetch' | 'consume'
+  port: number
+  /** Path of a CA certificate. If set, connections use TLS with a fixed cipher suite. */
+  authority?: string
+  topic: string
+  partitions: number
+  connections: number
+  inFlight: number
+  /** Duration of the measurement. With `isOnce`, this is an upper limit. */
+  seconds: number
+  warmSeconds: number
+  recordCount: number
+  valueBytes: number
+  codec: 'none' | 'lz4'
+  acks: number
+  /** The per-partition fetch size for `consume`. */
+  partitionBytes: number
+  /** The offset range to read or write in each partition. With `isOnce`, stop at its end. */
+  fromOffset: number
+  toOffset: number
+  isOnce: boolean
+}
+
+export interface LoadResult {
+  requests: number
+  bytes: number
+  seconds: number
+  p50Ms: number
+  p99Ms: number
+  p999Ms: number
+  error: string | undefined
+}
