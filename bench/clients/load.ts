@@ -9,8 +9,8 @@ import { connect, type Socket } from 'node:net'
 import { connect as connectByTls, createSecureContext, type SecureContext } from 'node:tls'
 import {
   CORRELATION_POSITION,
-  fetchAnswer,
   fetchFrame,
+  parseFetchResponse,
   produceError,
   produceFrame,
   recordBatch,
@@ -209,7 +209,7 @@ class Connection {
   /** All batches have the same size, so the size of the response determines the next offset. */
   #fetched(target: Target, sizeBytes: number, latencyMs: number): void {
     const { job } = this.#load
-    const { error, recordBytes } = fetchAnswer(this.#head, 0)
+    const { error, recordBytes } = parseFetchResponse(this.#head, 0)
     if (error !== 0) {
       this.#load.fail(`Fetch failed with error code ${error}`)
       return

@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import { recordBatch, sampleValues } from '../../chaos-tests/cluster/frames.ts'
 import { sleep } from '../../chaos-tests/cluster/processes.ts'
-import { type ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-group.ts'
+import { type ServerGroup, waitUntilInSync } from '../../chaos-tests/cluster/server-group.ts'
 import {
   COMPAT_SOURCES,
   prepareKafkaLibs,
@@ -81,7 +81,7 @@ async function catchUp(setup: Setup, gigabytes: number): Promise<Results> {
     const beganMs = performance.now()
     await follower.launch()
     sender.take()
-    await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
+    await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
     const tookSeconds = (performance.now() - beganMs) / 1000
     const meanwhile = sender.take()
     await run('sync', [])

@@ -5,7 +5,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { recordBatch, sampleValues } from '../../chaos-tests/cluster/frames.ts'
 import { sleep } from '../../chaos-tests/cluster/processes.ts'
-import { ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../../chaos-tests/cluster/server-group.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
@@ -47,7 +47,7 @@ export function controllerBenchmark(context: BenchmarkContext): Promise<Results>
     const after: number[] = []
     let failed = 0
     for (let fault = 0; fault < (context.faults ?? 5); fault++) {
-      await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
+      await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
       const controller = await controllerOf(group)
       const leaders = await observer.leaders(TOPIC)
       const targets = leaders

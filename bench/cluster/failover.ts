@@ -6,7 +6,7 @@
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { type ServerProcess, sleep } from '../../chaos-tests/cluster/processes.ts'
-import { ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../../chaos-tests/cluster/server-group.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster, type ClusterOptions } from '../../kafka/client/cluster.ts'
 import { Producer } from '../../kafka/client/producer.ts'
@@ -146,7 +146,7 @@ async function measureOne(
   fault: Fault,
   wantsController: boolean,
 ): Promise<Outcome> {
-  await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
+  await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
   const leaders = await observer.leaders(TOPIC)
   const controller = await controllerOf(group)
   // If no partition has the desired kind of leader, use the first partition.
@@ -190,7 +190,7 @@ async function faults(group: ServerGroup, fault: Fault, count: number): Promise<
     for (let i = 0; i < count; i++) {
       outcomes.push(await measureOne({ group, observer, writer }, fault, i % 2 === 1))
     }
-    await waitUntilWhole(observer, [TOPIC], WAIT_LIMIT_MS)
+    await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
   } finally {
     await writer.stop()
     await own.close()

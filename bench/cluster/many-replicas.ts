@@ -10,7 +10,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { produceFrame, recordBatch } from '../../chaos-tests/cluster/frames.ts'
 import { type ServerProcess, sleep } from '../../chaos-tests/cluster/processes.ts'
-import { ServerGroup, waitUntilWhole } from '../../chaos-tests/cluster/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../../chaos-tests/cluster/server-group.ts'
 import { sendAll } from '../../chaos-tests/cluster/wire.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
@@ -80,7 +80,7 @@ async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Pro
   const createdAtMs = Date.now()
   const writtenS = await timed(() => writeToEach(group, observer, topics))
   await sleep(SETTLE_MS)
-  await waitUntilWhole(observer, names, WAIT_LIMIT_MS)
+  await waitUntilInSync(observer, names, WAIT_LIMIT_MS)
   const writtenAtMs = Date.now()
   const leaders = await leadersOf(observer, topics)
   const led = group.nodes.map((_, at) => leaders.filter((leader) => leader === at + 1).length)
@@ -88,7 +88,7 @@ async function measure(group: ServerGroup, observer: Cluster, shape: Shape): Pro
   const stopS = await timed(() => last!.stop())
   await sleep(SETTLE_MS)
   const returnS = await timed(() => last!.start())
-  await waitUntilWhole(observer, names, WAIT_LIMIT_MS)
+  await waitUntilInSync(observer, names, WAIT_LIMIT_MS)
   const returnedAtMs = Date.now()
   await sleep(SETTLE_MS)
   await removeTopics(observer, names)

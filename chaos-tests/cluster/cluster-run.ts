@@ -1,7 +1,7 @@
 /**
- * One run against real nodes: a workload of clients, ours and one that is not, one fault after the
- * other, and a reading of everything at the end. What happened is in `recorder`, in the format of the
- * checkers; what was done to the nodes is in `schedule`.
+ * One chaos run against real nodes. It runs a workload with our own clients and optionally kafkajs,
+ * injects one fault at a time, and finally reads back all data. `recorder` holds the history for
+ * the checkers, and `schedule` lists the injected faults.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -19,7 +19,7 @@ import type { ClientKind } from './link-mesh.ts'
 import type { LoopDisk } from './machine.ts'
 import { Deck } from './presets.ts'
 import { type ServerProcess, sleep } from './processes.ts'
-import { type ServerGroup, waitUntilWhole } from './server-group.ts'
+import { type ServerGroup, waitUntilInSync } from './server-group.ts'
 import type { ClusterFault, Stage } from './stage.ts'
 import { runStranger } from './stranger.ts'
 
@@ -31,22 +31,22 @@ export interface RunOptions {
   readonly faults: readonly ClusterFault[]
   readonly targets: readonly Target[]
   readonly minutes: number
-  /** Faults at most. */
+  /** Maximum number of faults to inject. */
   readonly count: number
   readonly groups: number
   readonly hasStranger: boolean
-  /** Of each node, where faults need them. */
+  /** Each node's loop device. Empty unless a selected fault needs one. */
   readonly disks: ReadonlyMap<ServerProcess, LoopDisk>
-  /** Told while it runs. */
+  /** Called after each fault with a line that describes it. */
   onProgress(line: string): void
 }
 
-export interface Inflicted {
+export interface InjectedFault {
   readonly name: string
   readonly target: string
   atMs: number
   forMs: number
-  /** Until every replica was in sync again, from the end of the fault. */
+  /** Time from the end of the fault until all replicas were in sync again. */
   wholeAfterMs?: number
   readonly notes: string[]
 }
@@ -60,7 +60,7 @@ const MEMBERS = 2
 const REPLICAS = 3
 const BETWEEN_MIN_MS = 500
 const BETWEEN_MAX_MS = 3000
-const WHOLE_WITHIN_MS = 60_000
+const SYNC_TIMEOUT_MS = 60_000
 const READ_WITHIN_MS = 120_000
 const STOPPED_WITHIN_MS = 90_000
 const TIMEOUT_MS = 1000
@@ -68,7 +68,7 @@ const POLL_MS = 250
 
 export class ClusterRun {
   readonly recorder: Recorder
-  readonly schedule: Inflicted[] = []
+  readonly schedule: InjectedFault[] = []
   readonly #group: ServerGroup
   readonly #options: RunOptions
   readonly #random: SimRandom
@@ -77,7 +77,7 @@ export class ClusterRun {
   readonly #leaders = new Set<string>()
   #isOver = false
 
-  /** The group is linked. */
+  /** The group must have been prepared with `isLinked`. */
   constructor(group: ServerGroup, options: RunOptions) {
     const beganMs = performance.now()
     this.#group = group
@@ -92,21 +92,21 @@ export class ClusterRun {
     return this.#group.nodes.map((node) => node.bootstrap)
   }
 
-  /** Faults until the time is over. A failure of the run itself is a fault found: it is thrown. */
+  /** Injects faults until the time or count limit. Throws if the cluster fails to recover. */
   async play(): Promise<void> {
     const { minutes, faults, count } = this.#options
     const deck = new Deck(faults, this.#random)
     const untilMs = performance.now() + minutes * 60_000
-    await this.#makeTopics()
+    await this.#createTopics()
     this.#startWorkload()
     const watching = this.#watch()
     try {
       while (performance.now() < untilMs && this.schedule.length < count) {
-        await this.#whole()
+        await this.#waitForSync()
         await sleep(BETWEEN_MIN_MS + this.#random.below(BETWEEN_MAX_MS - BETWEEN_MIN_MS))
         await this.#inflict(deck.draw())
       }
-      await this.#whole()
+      await this.#waitForSync()
       await this.#stopWorkload()
     } finally {
       this.#isOver = true
@@ -122,7 +122,7 @@ export class ClusterRun {
 
   async #inflict(fault: ClusterFault): Promise<void> {
     const { recorder } = this
-    const entry: Inflicted = {
+    const entry: InjectedFault = {
       name: fault.name,
       target: '',
       atMs: recorder.nowMs,
@@ -143,7 +143,7 @@ export class ClusterRun {
     this.#options.onProgress(`${fault.name} of ${entry.target}, ${entry.forMs} ms`)
   }
 
-  #stage(entry: Inflicted, names: string[]): Stage {
+  #stage(entry: InjectedFault, names: string[]): Stage {
     const { nodes, mesh } = this.#group
     return {
       nodes,
@@ -162,7 +162,7 @@ export class ClusterRun {
       ends: () => {
         entry.forMs = Math.round(this.recorder.nowMs - entry.atMs)
       },
-      say: (what) => entry.notes.push(what),
+      note: (what) => entry.notes.push(what),
     }
   }
 
@@ -185,7 +185,7 @@ export class ClusterRun {
     return undefined
   }
 
-  /** As a node that answers sees it. */
+  /** Returns the quorum state reported by the first node that responds. */
   async #quorum(): Promise<{ leader: number; epoch: number } | undefined> {
     for (const node of this.#group.nodes) {
       try {
@@ -194,40 +194,40 @@ export class ClusterRun {
         })
         return (await response.json()) as { leader: number; epoch: number }
       } catch {
-        // The next one knows.
+        // Try the next node.
       }
     }
     return undefined
   }
 
-  async #whole(): Promise<void> {
+  async #waitForSync(): Promise<void> {
     const beganMs = performance.now()
-    await waitUntilWhole(this.#observer, null, WHOLE_WITHIN_MS)
+    await waitUntilInSync(this.#observer, null, SYNC_TIMEOUT_MS)
     const last = this.schedule.at(-1)
     if (last !== undefined) last.wholeAfterMs ??= Math.round(performance.now() - beganMs)
   }
 
-  async #makeTopics(): Promise<void> {
+  async #createTopics(): Promise<void> {
     const replicationFactor = Math.min(REPLICAS, this.#group.nodes.length)
     const counts = new Map([
       [TOPIC, PARTITIONS],
       [STRANGER_TOPIC, STRANGER_PARTITIONS],
     ])
-    const answer = await this.#observer.request(
+    const response = await this.#observer.request(
       undefined,
       createTopics,
       {
         topics: [...counts].map(([name, numPartitions]) => {
           return { name, numPartitions, replicationFactor, assignments: [], configs: [] }
         }),
-        timeoutMs: WHOLE_WITHIN_MS,
+        timeoutMs: SYNC_TIMEOUT_MS,
         validateOnly: false,
       },
-      WHOLE_WITHIN_MS,
+      SYNC_TIMEOUT_MS,
     )
-    const failed = answer.topics.find(({ errorCode }) => errorCode !== 0)
+    const failed = response.topics.find(({ errorCode }) => errorCode !== 0)
     if (failed !== undefined) {
-      throw new Error(`${failed.name} could not be made: error ${failed.errorCode}`)
+      throw new Error(`failed to create topic ${failed.name}: error code ${failed.errorCode}`)
     }
   }
 
@@ -242,7 +242,7 @@ export class ClusterRun {
       paddingMax: 200,
       pauseMs: 3,
       lanes: PARTITIONS,
-      deliveryTimeoutMs: WHOLE_WITHIN_MS,
+      deliveryTimeoutMs: SYNC_TIMEOUT_MS,
     }
     const reader: ReaderSpec = { kind: 'reader', ...common, pauseMs: 20, maxWaitMs: 100 }
     for (let i = 0; i < 2; i++) {
@@ -276,7 +276,7 @@ export class ClusterRun {
   #start(name: string, kind: ClientKind, run: (context: ClientContext) => Promise<void>): void {
     const context = this.#context(name, kind)
     const ended = run(context)
-    ended.catch(() => undefined) // asked for when the workload is stopped
+    ended.catch(() => undefined) // #stopWorkload() reports the error
     this.#actors.push({ context, ended })
   }
 
@@ -293,7 +293,7 @@ export class ClusterRun {
   async #stopWorkload(): Promise<void> {
     for (const { context } of this.#actors) context.isOver = true
     const all = Promise.all(this.#actors.map(({ ended }) => ended))
-    await within(all, STOPPED_WITHIN_MS, 'the workload did not end')
+    await within(all, STOPPED_WITHIN_MS, 'the workload did not stop')
   }
 
   async #readAll(): Promise<void> {
@@ -302,10 +302,10 @@ export class ClusterRun {
       topics.push({ name: STRANGER_TOPIC, partitions: STRANGER_PARTITIONS, configs: {} })
     }
     const reading = readEverything(this.#context('finale', 'readers'), topics, this.#groups())
-    await within(reading, READ_WITHIN_MS, 'the final reading did not end')
+    await within(reading, READ_WITHIN_MS, 'the final read did not finish')
   }
 
-  /** Who leads what, as the metadata and the quorum tell. */
+  /** Polls the Raft and partition leaders and records each change in the history. */
   async #watch(): Promise<void> {
     const client = { bootstrap: this.#bootstrap, clientId: 'watch', timeoutMs: TIMEOUT_MS }
     const cluster = new Cluster({ network: realNetwork, clock: realClock }, client)
@@ -313,21 +313,21 @@ export class ClusterRun {
       try {
         const quorum = await this.#quorum()
         if (quorum !== undefined && quorum.leader > 0) {
-          this.#leads('raft', quorum.epoch, quorum.leader)
+          this.#recordLeader('raft', quorum.epoch, quorum.leader)
         }
         const { topics } = await cluster.metadata([TOPIC])
         for (const { partitionIndex, leaderEpoch, leaderId } of topics[0]?.partitions ?? []) {
-          if (leaderId > 0) this.#leads(`${TOPIC}-${partitionIndex}`, leaderEpoch, leaderId)
+          if (leaderId > 0) this.#recordLeader(`${TOPIC}-${partitionIndex}`, leaderEpoch, leaderId)
         }
       } catch {
-        // Nobody answers for the moment.
+        // No node is responding at the moment.
       }
       await sleep(POLL_MS)
     }
     await cluster.close()
   }
 
-  #leads(scope: string, epoch: number, node: number): void {
+  #recordLeader(scope: string, epoch: number, node: number): void {
     const key = `${scope}/${epoch}/${node}`
     if (this.#leaders.has(key)) return
     this.#leaders.add(key)
@@ -346,10 +346,10 @@ const memberOf = (group: string): MemberSpec => ({
   leaveChance: 0.002,
 })
 
-async function within(work: Promise<unknown>, limitMs: number, sentence: string): Promise<void> {
+async function within(work: Promise<unknown>, limitMs: number, message: string): Promise<void> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${sentence} within ${limitMs} ms`)), limitMs)
+    timer = setTimeout(() => reject(new Error(`${message} within ${limitMs} ms`)), limitMs)
   })
   try {
     await Promise.race([work, late])

@@ -1,7 +1,7 @@
 /**
- * What is done to real nodes, by name. A fault begins on a whole cluster and is over when its function
- * returns: nodes that it ended run again, links and disks are mended. The run waits until the cluster
- * is whole before the next one.
+ * The faults that can be injected into real nodes. A fault starts on a healthy cluster and undoes
+ * itself before its function returns: it restarts the nodes that it stopped, and restores links and
+ * disks. The run then waits for all replicas to be in sync before the next fault.
  */
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,14 +10,21 @@ import { POWER_FILE } from './machine.ts'
 import { TIER_1 } from './machine-faults.ts'
 import { type ServerProcess, sleep } from './processes.ts'
 import { ABSENCE } from './progress.ts'
-import { type ClusterFault, idOf, revived, SILENCES_MS, SLOW_MS, type Stage } from './stage.ts'
+import {
+  type ClusterFault,
+  ensureRunning,
+  idOf,
+  SILENCES_MS,
+  SLOW_MS,
+  type Stage,
+} from './stage.ts'
 
 const DOWN_MAX_MS = 3000
-/** Of steady work before, and of the absence itself. */
+/** Duration of the baseline before an absence, and of the absence itself. */
 const STEADY_MS = 15_000
 const ABSENT_MS = 30_000
 const KILLS_IN_A_ROW = 4
-/** Failpoints lie within so many calls. */
+/** A failpoint triggers within this many disk calls. */
 const CALLS_MAX = 200
 const ENDS_WITHIN_MS = 10_000
 const FLIPS = 20
@@ -25,14 +32,14 @@ const FLIPS = 20
 export const rulesFileOf = (node: { readonly directory: string }): string =>
   join(node.directory, 'storage-faults')
 
-/** Kills, waits, starts. */
+/** Kills the node and restarts it after a random delay. */
 async function killed(stage: Stage, node: ServerProcess): Promise<void> {
   await node.kill()
   await sleep(stage.random.below(DOWN_MAX_MS))
   await node.start()
 }
 
-/** Steady work first, to compare with; the time of that is no part of the fault. */
+/** Kills a node for a long time. The baseline period before it is not part of the fault. */
 async function absent(stage: Stage): Promise<void> {
   await sleep(STEADY_MS)
   const node = await stage.target()
@@ -49,7 +56,7 @@ async function paused(stage: Stage, node: ServerProcess): Promise<void> {
   node.signal('SIGCONT')
 }
 
-/** Of links from the node, to it, or both. */
+/** Builds a fault for a node's links: all, outgoing, incoming, or those with one peer. */
 const linksFault =
   (
     faults: (stage: Stage) => Partial<LinkFaults>,
@@ -90,12 +97,12 @@ const diskFault =
     writeFileSync(rulesFileOf(node), rules)
     await sleep(SLOW_MS)
     rmSync(rulesFileOf(node))
-    // A replica whose disk has failed counts again after a start.
+    // A replica whose disk failed stays offline until the node restarts.
     await node.stop()
     await node.start()
   }
 
-/** The process ends at one of its next calls of the disk; nobody knows which. */
+/** Builds a fault that kills the process at a random one of its next disk calls. */
 const failpoint =
   (rule: string): ((stage: Stage) => Promise<void>) =>
   async (stage) => {
@@ -104,10 +111,10 @@ const failpoint =
     const until = performance.now() + ENDS_WITHIN_MS
     while (node.isRunning && performance.now() < until) await sleep(20)
     rmSync(rulesFileOf(node))
-    await revived(node)
+    await ensureRunning(node)
   }
 
-/** One wrong bit in each of some files of one node; the others are whole. */
+/** Flips random bits in the files of one node. The other nodes keep intact copies. */
 function flip(stage: Stage, node: ServerProcess): void {
   const files = filesIn(node.dataDirectory).filter((path) => statSync(path).size > 0)
   for (let i = 0; i < FLIPS; i++) {
@@ -115,7 +122,7 @@ function flip(stage: Stage, node: ServerProcess): void {
     const bytes = readFileSync(path)
     const at = stage.random.below(bytes.length)
     bytes[at] = bytes[at]! ^ (1 << stage.random.below(8))
-    stage.say(`${path} at ${at}`)
+    stage.note(`${path} at ${at}`)
     writeFileSync(path, bytes)
   }
 }
@@ -128,21 +135,21 @@ function filesIn(folder: string): string[] {
     .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true)
 }
 
-/** A start on a damaged disk may be refused, with a sentence; then the node begins anew. */
-async function startedOrEmpty(stage: Stage, node: ServerProcess): Promise<void> {
+/** A node may fail to start on a corrupt disk. In that case, wipe the disk and start again. */
+async function startOrWipe(stage: Stage, node: ServerProcess): Promise<void> {
   try {
     await node.start()
   } catch {
-    stage.say('the node was not started on its damaged disk; it gets an empty one')
+    stage.note('the node did not start on its corrupt disk, so the disk was wiped')
     await node.kill()
-    empty(node)
+    wipe(node)
     await node.start()
   }
 }
 
-function empty(node: ServerProcess): void {
+function wipe(node: ServerProcess): void {
   for (const name of readdirSync(node.dataDirectory)) {
-    if (name === 'lost+found' || name === POWER_FILE) continue // of the file system
+    if (name === 'lost+found' || name === POWER_FILE) continue // not the node's data
     rmSync(join(node.dataDirectory, name), { recursive: true, force: true })
   }
 }
@@ -150,17 +157,17 @@ function empty(node: ServerProcess): void {
 const TIER_0: readonly ClusterFault[] = [
   {
     name: 'kill',
-    about: 'kill -9, started again within 3 s',
+    about: 'kill -9, then a restart within 3 s',
     inflict: async (stage) => killed(stage, await stage.target()),
   },
   {
     name: ABSENCE,
-    about: 'kill -9 after 15 s of steady work, started again 30 s later',
+    about: 'kill -9 after 15 s of steady load, then a restart 30 s later',
     inflict: absent,
   },
   {
     name: 'kill-all',
-    about: 'kill -9 of all nodes at once',
+    about: 'kill -9 of all nodes at the same time',
     inflict: async ({ nodes }) => {
       await Promise.all(nodes.map((node) => node.kill()))
       await Promise.all(nodes.map((node) => node.start()))
@@ -168,7 +175,7 @@ const TIER_0: readonly ClusterFault[] = [
   },
   {
     name: 'kill-again',
-    about: 'kill -9 some times in a row, also while the node starts',
+    about: 'kill -9 several times in a row, including during startup',
     inflict: async (stage) => {
       const node = await stage.target()
       for (let i = 0; i < KILLS_IN_A_ROW; i++) {
@@ -192,7 +199,7 @@ const TIER_0: readonly ClusterFault[] = [
   },
   {
     name: 'rolling-restart',
-    about: 'SIGTERM and start of each node in turn, each ready before the next',
+    about: 'SIGTERM and restart of one node at a time, waiting until each is ready',
     inflict: async ({ nodes }) => {
       for (const node of nodes) {
         await node.stop()
@@ -214,16 +221,24 @@ const TIER_0: readonly ClusterFault[] = [
       for (const node of stage.nodes) node.signal('SIGCONT')
     },
   },
-  { name: 'cut', about: 'one pair of nodes, both ways', inflict: linksFault(() => CUT, 'one') },
+  {
+    name: 'cut',
+    about: 'network partition between two nodes',
+    inflict: linksFault(() => CUT, 'one'),
+  },
   {
     name: 'cut-one-way',
-    about: 'one pair of nodes: calls arrive, answers do not',
+    about: 'between two nodes, requests arrive but responses do not',
     inflict: linksFault(() => ({ isStalledBack: true }), 'one'),
   },
-  { name: 'isolate', about: 'a node from all others', inflict: linksFault(() => CUT) },
+  {
+    name: 'isolate',
+    about: 'network partition between one node and all others',
+    inflict: linksFault(() => CUT),
+  },
   {
     name: 'isolate-one-way',
-    about: 'what a node sends to the others does not arrive',
+    about: 'traffic from one node to the others is blocked',
     inflict: async (stage) => {
       const { from, to } = stage.mesh.around(idOf(stage, await stage.target()))
       for (const link of from) link.set({ isStalledForth: true })
@@ -234,17 +249,17 @@ const TIER_0: readonly ClusterFault[] = [
   },
   {
     name: 'refuse',
-    about: 'connections of a node to others are reset and refused',
+    about: 'outgoing connections of one node are reset and refused',
     inflict: linksFault(() => ({ isRefused: true }), 'from'),
   },
   {
     name: 'delay',
-    about: 'the links of a node are 50 ms slower, with 50 ms of jitter',
+    about: '50 ms of latency and 50 ms of jitter on the links of one node',
     inflict: linksFault(() => ({ delayMs: 50, jitterMs: 50 })),
   },
   {
     name: 'bandwidth',
-    about: 'the links of a node carry 200 kB a second',
+    about: 'the links of a node are limited to 200 kB/s',
     inflict: linksFault(() => ({ bytesPerSecond: 200_000 })),
   },
   {
@@ -254,10 +269,14 @@ const TIER_0: readonly ClusterFault[] = [
       for (const link of mesh.inner()) link.reset()
     },
   },
-  { name: 'cut-clients', about: 'a node from all clients', inflict: clientsFault(CUT) },
+  {
+    name: 'cut-clients',
+    about: 'network partition between one node and all clients',
+    inflict: clientsFault(CUT),
+  },
   {
     name: 'slow-clients',
-    about: 'clients of a node have 20 ms more and 500 kB a second',
+    about: '20 ms of latency and a limit of 500 kB/s for the clients of one node',
     inflict: clientsFault({ delayMs: 20, bytesPerSecond: 500_000 }),
   },
   {
@@ -272,16 +291,16 @@ const TIER_0: readonly ClusterFault[] = [
   },
   {
     name: 'replay',
-    about: 'all that a writer has sent comes once more',
-    inflict: async ({ mesh, nodes, say }) => {
+    about: 'the requests of a producer are sent again on a new connection',
+    inflict: async ({ mesh, nodes, note }) => {
       for (let id = 1; id <= nodes.length; id++) {
-        say(`${await mesh.ofClients('writers', id).replay()} bytes`)
+        note(`${await mesh.ofClients('writers', id).replay()} bytes`)
       }
     },
   },
   {
     name: 'slow-disk',
-    about: 'each write and sync of a node takes 20 to 200 ms more',
+    about: 'on one node, each write takes 20 ms longer and each fsync 200 ms',
     inflict: diskFault('write delay=20\nsync delay=200\n'),
   },
   { name: 'disk-full', about: 'ENOSPC on each write', inflict: diskFault('write ENOSPC\n') },
@@ -298,21 +317,21 @@ const TIER_0: readonly ClusterFault[] = [
   { name: 'tear', about: 'kill -9 in the middle of a write', inflict: failpoint('write tear') },
   {
     name: 'flip',
-    about: 'wrong bits in files of a stopped node',
+    about: 'bit flips in files of a stopped node',
     inflict: async (stage) => {
       const node = stage.nodes.at(-1)!
       await node.kill()
       flip(stage, node)
-      await startedOrEmpty(stage, node)
+      await startOrWipe(stage, node)
     },
   },
   {
     name: 'wipe',
-    about: 'a node is started with an empty disk',
+    about: 'a node restarts with an empty disk',
     inflict: async ({ nodes }) => {
       const node = nodes.at(-1)!
       await node.kill()
-      empty(node)
+      wipe(node)
       await node.start()
     },
   },

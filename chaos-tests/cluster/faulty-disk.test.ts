@@ -1,4 +1,4 @@
-/** Faults of the storage layer: each rule does what it says, and nothing without a rule. */
+/** Tests that each storage fault rule has its effect, and that nothing fails without a rule. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
@@ -27,7 +27,7 @@ describe('chaos-tests/cluster/faulty-disk', () => {
   const isFault = (code: string) => (error: unknown) =>
     error instanceof StorageError && error.code === code
 
-  it('is the disk below without rules', async () => {
+  it('behaves like the underlying disk when there are no rules', async () => {
     const disk = new FaultyDisk(new RealDisk(), rules)
     const file = disk.open(join(directory, 'f'), 'new')
     file.write(BYTES, 0, 10, 0)
@@ -40,7 +40,7 @@ describe('chaos-tests/cluster/faulty-disk', () => {
     assert.deepEqual(disk.readFile(join(directory, 'g')), BYTES)
   })
 
-  it('fails writes, reads, syncs and names as told, and only where told', async () => {
+  it('fails only the writes, reads, syncs and directory operations that match a rule', async () => {
     const disk = diskWith('write ENOSPC path=full\nsync EIO path=bad\nread EIO path=bad\n')
     const full = disk.open(join(directory, 'full'), 'new')
     assert.throws(() => full.write(BYTES, 0, 10, 0), isFault('ENOSPC'))
@@ -54,7 +54,7 @@ describe('chaos-tests/cluster/faulty-disk', () => {
     assert.throws(() => diskWith('name EIO').makeDirectory(join(directory, 'd')), isFault('EIO'))
   })
 
-  it('spares the first calls when told so', () => {
+  it('lets the first N calls succeed with after=N', () => {
     const file = diskWith('write EIO after=2').open(join(directory, 'f'), 'new')
     file.write(BYTES, 0, 1, 0)
     file.write(BYTES, 0, 1, 1)
@@ -62,7 +62,7 @@ describe('chaos-tests/cluster/faulty-disk', () => {
     file.close()
   })
 
-  it('tears a write and ends the process, which knows nothing of it', () => {
+  it('tears a write and kills the process', () => {
     fs.writeFileSync(rules, 'write tear after=1')
     const path = join(directory, 'f')
     const program = `
@@ -80,8 +80,8 @@ describe('chaos-tests/cluster/faulty-disk', () => {
     assert.equal(fs.readFileSync(path, 'utf8'), 'abcd')
   })
 
-  it('refuses what is no rule', () => {
-    assert.throws(() => parseRules('write sometimes'), /no rule/)
-    assert.throws(() => parseRules('write EIO chance=often'), /no number/)
+  it('rejects an invalid rule', () => {
+    assert.throws(() => parseRules('write sometimes'), /write sometimes/)
+    assert.throws(() => parseRules('write EIO chance=often'), /chance=often/)
   })
 })

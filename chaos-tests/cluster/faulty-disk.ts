@@ -1,13 +1,13 @@
 /**
- * A disk that fails on order, for tests of whole processes: a wrapper around the disk of the
- * operating system, with a file of rules. The file may be changed, made and removed while the node runs. A rule is a line:
+ * Wraps the real disk and injects faults according to a rules file, for real-process tests. The
+ * file may be created, changed or removed while the node runs. Each line is one rule:
  *
  *     CALL EFFECT [chance=0.5] [after=100] [path=TEXT]
  *
- * CALL is read, write, sync or name (make, rename, remove, sync of a directory). EFFECT is EIO,
- * ENOSPC, delay=MS, kill (the process ends before the call) or tear (half of a write is done, then
- * the process ends). `after`: the first so many calls are spared. Invariant: without a rule that
- * applies, a call is exactly that of the disk below; a failed sync has synced nothing.
+ * CALL is read, write, sync or name (create, rename, remove, or sync a directory). EFFECT is EIO,
+ * ENOSPC, delay=MS, kill (the process dies before the call) or tear (it dies halfway through a
+ * write). `after=N` exempts the first N calls. A call that matches no rule passes through
+ * unchanged, and a failed sync syncs nothing.
  */
 import fs from 'node:fs'
 import { assert } from '../../base/assert.ts'
@@ -35,10 +35,10 @@ interface Rule {
 
 const CALLS: readonly Call[] = ['read', 'write', 'sync', 'name']
 const EFFECTS: readonly Effect[] = ['EIO', 'ENOSPC', 'delay', 'kill', 'tear']
-/** How old the rules may be. */
-const POLL_AGAIN_MS = 20
+/** Minimum interval between checks of the rules file. */
+const RELOAD_INTERVAL_MS = 20
 
-/** Throws Error for a line that is no rule. */
+/** Throws if a line is not a valid rule. */
 export function parseRules(text: string): Rule[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '')
   return lines.map((line) => {
@@ -46,11 +46,11 @@ export function parseRules(text: string): Rule[] {
     const [effectName, delay] = effectText.split('=')
     const call = CALLS.find((one) => one === callName)
     const effect = EFFECTS.find((one) => one === effectName)
-    if (call === undefined || effect === undefined) throw new Error(`no rule: ${line}`)
+    if (call === undefined || effect === undefined) throw new Error(`invalid rule: ${line}`)
     const given = new Map(options.map((option) => option.split('=') as [string, string]))
     const number = (name: string, otherwise: number) => {
       const value = Number(given.get(name) ?? otherwise)
-      if (!Number.isFinite(value)) throw new Error(`no number for ${name}: ${line}`)
+      if (!Number.isFinite(value)) throw new Error(`${name} must be a number: ${line}`)
       return value
     }
     return {
@@ -64,20 +64,20 @@ export function parseRules(text: string): Rule[] {
   })
 }
 
-/** The rules as the file says now. */
-class Orders {
+/** The current rules, reloaded when the file changes. */
+class RuleFile {
   readonly #file: string
   #rules: readonly Rule[] = []
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
   #version = ''
 
   constructor(file: string) {
     this.#file = file
   }
 
-  /** Those that apply to a call, in their order; each call is counted once. */
+  /** Returns the rules that trigger for this call, in file order, and counts the call. */
   of(call: Call, path: string): Rule[] {
-    this.#look()
+    this.#reload()
     return this.#rules.filter((rule) => {
       if (rule.call !== call || !path.includes(rule.path)) return false
       if (rule.spared > 0) {
@@ -88,10 +88,10 @@ class Orders {
     })
   }
 
-  #look(): void {
+  #reload(): void {
     const nowMs = performance.now()
-    if (nowMs - this.#lookedMs < POLL_AGAIN_MS) return
-    this.#lookedMs = nowMs
+    if (nowMs - this.#checkedMs < RELOAD_INTERVAL_MS) return
+    this.#checkedMs = nowMs
     const stat = fs.statSync(this.#file, { throwIfNoEntry: false })
     const version = stat === undefined ? '' : `${stat.ino} ${stat.mtimeMs} ${stat.size}`
     if (version === this.#version) return
@@ -99,7 +99,7 @@ class Orders {
     this.#rules = version === '' ? [] : parseRules(fs.readFileSync(this.#file, 'utf8'))
   }
 
-  /** Before a call that blocks: a slow disk blocks too. */
+  /** Applies the rules to a synchronous call. A delay blocks the thread, as a slow disk would. */
   block(call: Call, path: string): void {
     for (const { effect, delayMs } of this.of(call, path)) {
       if (effect === 'delay') sleepSync(delayMs)
@@ -107,7 +107,7 @@ class Orders {
     }
   }
 
-  /** Before a call on the thread pool. */
+  /** Applies the rules to an asynchronous call. */
   async wait(call: Call, path: string): Promise<void> {
     for (const { effect, delayMs } of this.of(call, path)) {
       if (effect === 'delay') await new Promise((resolve) => setTimeout(resolve, delayMs))
@@ -127,18 +127,18 @@ function fail(effect: Effect, path: string, action: string): void {
 
 function endNow(): never {
   process.kill(process.pid, 'SIGKILL')
-  for (;;) sleepSync(1000) // the signal is on its way
+  for (;;) sleepSync(1000) // wait for the signal to arrive
 }
 
 class FaultyFile implements DiskFile {
   readonly path: string
   readonly #file: DiskFile
-  readonly #orders: Orders
+  readonly #rules: RuleFile
 
-  constructor(file: DiskFile, orders: Orders) {
+  constructor(file: DiskFile, rules: RuleFile) {
     this.path = file.path
     this.#file = file
-    this.#orders = orders
+    this.#rules = rules
   }
 
   size(): number {
@@ -146,7 +146,7 @@ class FaultyFile implements DiskFile {
   }
 
   read(target: Uint8Array, targetStart: number, length: number, position: number): number {
-    this.#orders.block('read', this.path)
+    this.#rules.block('read', this.path)
     return this.#file.read(target, targetStart, length, position)
   }
 
@@ -156,13 +156,13 @@ class FaultyFile implements DiskFile {
     length: number,
     position: number,
   ): Promise<number> {
-    await this.#orders.wait('read', this.path)
+    await this.#rules.wait('read', this.path)
     return this.#file.readAsync(target, targetStart, length, position)
   }
 
   write(source: Uint8Array, start: number, end: number, position: number): void {
-    assert(start <= end, 'a range of the source')
-    for (const { effect, delayMs } of this.#orders.of('write', this.path)) {
+    assert(start <= end, 'start must not exceed end')
+    for (const { effect, delayMs } of this.#rules.of('write', this.path)) {
       if (effect === 'tear') {
         this.#file.write(source, start, start + Math.floor((end - start) / 2), position)
         endNow()
@@ -174,12 +174,12 @@ class FaultyFile implements DiskFile {
   }
 
   async sync(): Promise<void> {
-    await this.#orders.wait('sync', this.path)
+    await this.#rules.wait('sync', this.path)
     return this.#file.sync()
   }
 
   async truncate(size: number): Promise<void> {
-    await this.#orders.wait('write', this.path)
+    await this.#rules.wait('write', this.path)
     return this.#file.truncate(size)
   }
 
@@ -190,17 +190,17 @@ class FaultyFile implements DiskFile {
 
 export class FaultyDisk implements Disk {
   readonly #disk: Disk
-  readonly #orders: Orders
+  readonly #rules: RuleFile
 
   /** `rulesFile` need not exist. */
   constructor(disk: Disk, rulesFile: string) {
     this.#disk = disk
-    this.#orders = new Orders(rulesFile)
+    this.#rules = new RuleFile(rulesFile)
   }
 
   open(path: string, mode: 'read' | 'write' | 'new'): DiskFile {
-    if (mode === 'new') this.#orders.block('name', path)
-    return new FaultyFile(this.#disk.open(path, mode), this.#orders)
+    if (mode === 'new') this.#rules.block('name', path)
+    return new FaultyFile(this.#disk.open(path, mode), this.#rules)
   }
 
   realPath(path: string): string {
@@ -224,27 +224,27 @@ export class FaultyDisk implements Disk {
   }
 
   makeDirectory(path: string): void {
-    this.#orders.block('name', path)
+    this.#rules.block('name', path)
     this.#disk.makeDirectory(path)
   }
 
   rename(from: string, to: string): void {
-    this.#orders.block('name', from)
+    this.#rules.block('name', from)
     this.#disk.rename(from, to)
   }
 
   async remove(path: string, options?: RemovalOptions): Promise<void> {
-    await this.#orders.wait('name', path)
+    await this.#rules.wait('name', path)
     return this.#disk.remove(path, options)
   }
 
   async removeDirectory(path: string): Promise<void> {
-    await this.#orders.wait('name', path)
+    await this.#rules.wait('name', path)
     return this.#disk.removeDirectory(path)
   }
 
   async syncDirectory(path: string): Promise<void> {
-    await this.#orders.wait('name', path)
+    await this.#rules.wait('name', path)
     return this.#disk.syncDirectory(path)
   }
 
@@ -257,13 +257,13 @@ export class FaultyDisk implements Disk {
   }
 
   readFile(path: string): Buffer {
-    this.#orders.block('read', path)
+    this.#rules.block('read', path)
     return this.#disk.readFile(path)
   }
 
   async replaceFile(path: string, content: Uint8Array): Promise<void> {
-    await this.#orders.wait('write', path)
-    await this.#orders.wait('sync', path)
+    await this.#rules.wait('write', path)
+    await this.#rules.wait('sync', path)
     return this.#disk.replaceFile(path, content)
   }
 }

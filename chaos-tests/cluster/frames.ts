@@ -5,7 +5,7 @@
  */
 import { crc32c } from '../../base/crc32c.ts'
 
-/** Behind the frame's length (4), the api key (2) and the version (2). */
+/** Follows the frame length (4 bytes), the API key (2) and the API version (2). */
 export const CORRELATION_POSITION = 8
 export const PRODUCE = 0
 export const FETCH = 1
@@ -104,9 +104,9 @@ function request(apiKey: number, version: number): FrameWriter {
 export interface BatchOptions {
   /** One record for each value; built by `sampleValues` where the content does not matter. */
   values: readonly Uint8Array[]
-  /** Of each record; none when not given. */
+  /** One key for each record. Keys are null by default. */
   keys?: readonly Uint8Array[]
-  /** Compressed records and their codec's number, for a codec that the caller has applied. */
+  /** The codec id, and a function that compresses the records with that codec. */
   compress?: { codec: number; apply: (records: Buffer) => Buffer }
   producerId?: number
   producerEpoch?: number
@@ -171,7 +171,7 @@ export function produceFrame(
   return writer.uvarint(0).uvarint(0).uvarint(0).finish()
 }
 
-/** Where the partition index and the fetch offset are in a frame of `fetchFrame`. */
+/** A Fetch request frame, and the position of the fetch offset within it. */
 export interface FetchFrame {
   frame: Buffer
   offsetPosition: number
@@ -223,7 +223,7 @@ export function initProducerIdFrame(): Buffer {
   return writer.int64(-1).int16(-1).uvarint(0).finish()
 }
 
-/** Reads answers of the frames above: a position in a buffer and the few types they need. */
+/** Reads the few primitive types needed to parse the responses to the frames above. */
 export class ResponseReader {
   readonly buffer: Buffer
   position: number
@@ -276,9 +276,9 @@ export class ResponseReader {
   }
 }
 
-/** The error of the one partition in a Produce v12 answer; `answer` begins behind the length. */
-export function produceError(answer: Buffer, start: number): { error: number; offset: number } {
-  const reader = new ResponseReader(answer, start + 4)
+/** Parses a Produce v12 response for one partition. `start` is the position after the length. */
+export function produceError(response: Buffer, start: number): { error: number; offset: number } {
+  const reader = new ResponseReader(response, start + 4)
   reader.skipTags()
   reader.uvarint()
   reader.skipCompact()
@@ -288,17 +288,17 @@ export function produceError(answer: Buffer, start: number): { error: number; of
   return { error, offset: reader.int64() }
 }
 
-/** What a Fetch v12 answer holds for its one partition. */
-export interface FetchAnswer {
+/** The fields of a Fetch v12 response for one partition. */
+export interface FetchResult {
   error: number
   highWatermark: number
   recordBytes: number
-  /** Where the records begin in the answer. */
+  /** Position of the records in the response. */
   recordsPosition: number
 }
 
-export function fetchAnswer(answer: Buffer, start: number): FetchAnswer {
-  const reader = new ResponseReader(answer, start + 4)
+export function parseFetchResponse(response: Buffer, start: number): FetchResult {
+  const reader = new ResponseReader(response, start + 4)
   reader.skipTags()
   reader.int32()
   const topError = reader.int16()
@@ -325,7 +325,7 @@ export function fetchAnswer(answer: Buffer, start: number): FetchAnswer {
   return { error: topError || error, highWatermark, recordBytes, recordsPosition }
 }
 
-/** Offsets and values of the uncompressed batches in buffer[start, end); a cut batch ends them. */
+/** Yields the records of the uncompressed batches in buffer[start, end), up to a partial batch. */
 export function* recordValues(
   buffer: Buffer,
   start: number,

@@ -1,8 +1,8 @@
-/*
- * An idempotent producer for one partition over a raw socket, for suites that kill what it talks to.
- * It keeps five batches in flight, sends what is unanswered again in order over a new connection,
- * and remembers every acknowledged offset. Invariant: batches are sent in the order of their
- * sequence numbers, and a batch leaves the queue only when it is acknowledged.
+/**
+ * An idempotent producer for one partition over a raw socket, for suites that kill the broker. It
+ * keeps five batches in flight, resends unacknowledged ones over a new connection, and records
+ * every acknowledged offset. Batches are always sent in sequence order, and a batch leaves the
+ * queue only when it is acknowledged.
  */
 
 import { connect, type Socket } from 'node:net'
@@ -21,7 +21,7 @@ const RECONNECT_MS = 5
 const INIT_RETRY_MS = 100
 const INIT_ATTEMPTS_MAX = 100
 const RECORDS_PER_BATCH = 3
-/** Errors that a producer answers by sending again: the leader is away, or not ready yet. */
+/** Retriable error codes: the leader is unavailable or not ready yet. */
 const RETRIABLE = new Set([3, 5, 6, 7, 13, 14, 15, 16, 19, 20, 56])
 
 interface Batch {
@@ -33,7 +33,7 @@ export class IdempotentProducer {
   readonly #port: number
   readonly #topic: string
   readonly #partition: number
-  /** Offset that the record of each number was acknowledged with; -1 for a known duplicate. */
+  /** The acknowledged offset of each record, by record number; -1 for a known duplicate. */
   readonly ackedOffsets: number[] = []
   retryCount = 0
   failure: string | undefined
@@ -41,7 +41,7 @@ export class IdempotentProducer {
   #producerEpoch = -1
   #nextNumber = 0
   #queue: Batch[] = []
-  /** How many of the queue were sent on the present connection. */
+  /** Number of queued batches that have been sent on the current connection. */
   #sent = 0
   #socket: Socket | undefined
   #isStopping = false
@@ -61,20 +61,20 @@ export class IdempotentProducer {
   /** Gets a producer id and begins to send. */
   async start(): Promise<void> {
     for (let attempt = 1; this.#producerId < 0; attempt++) {
-      const answer = await ask(this.#port, initProducerIdFrame())
-      if (answer === undefined) throw new Error('InitProducerId got no answer')
-      const error = this.#initialize(answer)
+      const response = await ask(this.#port, initProducerIdFrame())
+      if (response === undefined) throw new Error('InitProducerId got no response')
+      const error = this.#initialize(response)
       if (error === 0) break
       if (!RETRIABLE.has(error) || attempt > INIT_ATTEMPTS_MAX) {
-        throw new Error(`InitProducerId answered ${error}`)
+        throw new Error(`InitProducerId failed with error code ${error}`)
       }
       await new Promise((resolve) => setTimeout(resolve, INIT_RETRY_MS))
     }
     this.#connect()
   }
 
-  #initialize(answer: Buffer): number {
-    const reader = new ResponseReader(answer, 4)
+  #initialize(response: Buffer): number {
+    const reader = new ResponseReader(response, 4)
     reader.skipTags()
     reader.int32()
     const error = reader.int16()
@@ -84,7 +84,7 @@ export class IdempotentProducer {
     return 0
   }
 
-  /** No new batches; `ended` resolves when all that were sent are acknowledged. */
+  /** Stops creating batches. `ended` resolves when all earlier ones are acknowledged. */
   stop(): void {
     this.#isStopping = true
     if (this.#queue.length === 0) this.#finish()
@@ -154,12 +154,12 @@ export class IdempotentProducer {
       const { error, offset } = produceError(this.#rest, 4)
       this.#rest = this.#rest.subarray(4 + this.#rest.readInt32BE(0))
       if (RETRIABLE.has(error)) {
-        // What follows in flight fails too: begin again from this batch on a new connection.
+        // The later batches in flight will fail too, so reconnect and resend from this one.
         this.#socket?.destroy()
         return
       }
       if (error !== 0 && error !== DUPLICATE_SEQUENCE_NUMBER) {
-        this.#fail(`produce of ${this.#queue[0]?.first} answered error ${error}`)
+        this.#fail(`batch ${this.#queue[0]?.first} failed with error code ${error}`)
         return
       }
       const { first } = this.#queue.shift()!

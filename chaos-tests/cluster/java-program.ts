@@ -1,6 +1,6 @@
-/*
- * Programs of Apache Kafka, each a process of its own that a driver starts, kills and starts again,
- * and what the drivers of such programs read and write around them.
+/**
+ * Runs Apache Kafka's Java programs as child processes that a test can start, kill and restart.
+ * Also has helpers for writing their configuration and reading their output topics.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createWriteStream } from 'node:fs'
@@ -11,15 +11,15 @@ import { realNetwork } from '../../base/real/network.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { type ConsumedRecord, Consumer } from '../../kafka/client/consumer.ts'
 
-/** The runner keeps its files when a check fails. */
+/** The runner keeps this directory when a check fails. */
 export const LOG_DIRECTORY = process.env['INTEROP_LOG_DIRECTORY'] ?? '.'
 
-const living = new Set<ChildProcess>()
+const running = new Set<ChildProcess>()
 process.on('exit', () => {
-  for (const child of living) child.kill('SIGKILL')
+  for (const child of running) child.kill('SIGKILL')
 })
 
-/** Of `kafkaLibs`, the directory with the jars. */
+/** A Java program whose class path is the jars in the `kafkaLibs` directory. */
 export class JavaProgram {
   readonly #command: readonly string[]
   readonly #name: string
@@ -41,11 +41,11 @@ export class JavaProgram {
     const log = createWriteStream(join(LOG_DIRECTORY, `${this.#name}.log`), { flags: 'a' })
     child.stdout.pipe(log, { end: false })
     child.stderr.pipe(log, { end: false })
-    living.add(child)
+    running.add(child)
     this.#child = child
     this.#ended = new Promise((resolve) => {
       const end = () => {
-        living.delete(child)
+        running.delete(child)
         this.#child = undefined
         log.end()
         resolve()
@@ -61,7 +61,7 @@ export class JavaProgram {
   }
 }
 
-/** Writes a properties file beside the logs and gives its name. */
+/** Writes a properties file to the log directory and returns its path. */
 export async function propertiesFile(
   name: string,
   properties: Readonly<Record<string, string | number>>,
@@ -81,7 +81,7 @@ export function clientOf(bootstrap: string): Cluster {
   })
 }
 
-/** What readers of committed records see of a partition at the moment. */
+/** Reads a partition to its current end with read_committed isolation. */
 export async function readCommitted(
   client: Cluster,
   topic: string,

@@ -1,7 +1,6 @@
 /**
- * The links of a cluster: one from each node to each other, and one to each node for the clients that
- * write and for all others. Who calls whom is known by the port of the link, so that each way can be
- * cut alone.
+ * The proxies of a cluster: one for each ordered pair of nodes, and two per node for clients
+ * (producers, and all others). Each has its own port, so each can be partitioned separately.
  */
 import type { Network } from '../../base/network.ts'
 import { Link } from './link.ts'
@@ -31,7 +30,7 @@ export class LinkMesh {
     return new LinkMesh(links, ports.length)
   }
 
-  /** Ids of nodes, from 1. */
+  /** Returns the link for the connections that node `from` opens to node `to`. Ids start at 1. */
   between(from: number, to: number): Link {
     return this.#between.get(`${from} ${to}`)!
   }
@@ -40,7 +39,7 @@ export class LinkMesh {
     return this.#between.get(`${kind} ${node}`)!
   }
 
-  /** Links that the node made, and links to it, without those of clients. */
+  /** Returns a node's outgoing and incoming links, excluding those of clients. */
   around(node: number): { readonly from: readonly Link[]; readonly to: readonly Link[] } {
     const others = Array.from({ length: this.#count }, (_, at) => at + 1).filter(
       (other) => other !== node,
@@ -51,12 +50,12 @@ export class LinkMesh {
     }
   }
 
-  /** All between nodes. */
+  /** Returns all links between nodes. */
   inner(): Link[] {
     return [...this.#between].filter(([name]) => /^\d/.test(name)).map(([, link]) => link)
   }
 
-  /** What a client of this kind has for the port of a node: its own link. */
+  /** Maps a node's Kafka port to the proxy port for this kind of client. */
   portOf(kind: ClientKind, kafkaPort: number): number {
     for (let node = 1; node <= this.#count; node++) {
       const link = this.ofClients(kind, node)
@@ -65,7 +64,7 @@ export class LinkMesh {
     return kafkaPort
   }
 
-  /** The network as clients of this kind have it. */
+  /** Wraps `network` so that connections go through the proxies for this kind of client. */
   networkOf(kind: ClientKind, network: Network): Network {
     return {
       listen: (options, accept) => network.listen(options, accept),

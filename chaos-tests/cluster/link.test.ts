@@ -1,4 +1,4 @@
-/** Links: bytes go through whole, and each fault does what its name says. */
+/** Tests that a link forwards bytes intact, and that each fault has its effect. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
@@ -7,11 +7,11 @@ import { Link } from './link.ts'
 describe('chaos-tests/cluster/link', () => {
   let server: Server
   let link: Link
-  const taken: Socket[] = []
+  const accepted: Socket[] = []
 
   beforeEach(async () => {
     server = createServer((socket) => {
-      taken.push(socket)
+      accepted.push(socket)
       socket.on('error', () => undefined)
       socket.pipe(socket)
     })
@@ -21,7 +21,7 @@ describe('chaos-tests/cluster/link', () => {
   })
   afterEach(async () => {
     await link.close()
-    for (const socket of taken.splice(0)) socket.destroy()
+    for (const socket of accepted.splice(0)) socket.destroy()
     server.close()
   })
 
@@ -30,10 +30,10 @@ describe('chaos-tests/cluster/link', () => {
     socket.on('error', () => undefined)
     return socket
   }
-  // `once` would reject at the reset.
+  // `events.once` would reject when the connection is reset.
   const closeOf = (socket: Socket): Promise<unknown> =>
     new Promise((resolve) => socket.once('close', resolve))
-  const answerTo = async (socket: Socket, bytes: Buffer): Promise<Buffer> => {
+  const echo = async (socket: Socket, bytes: Buffer): Promise<Buffer> => {
     const chunks: Buffer[] = []
     let length = 0
     const whole = new Promise<void>((resolve) => {
@@ -49,9 +49,9 @@ describe('chaos-tests/cluster/link', () => {
   }
   const large = Buffer.from(Array.from({ length: 1_000_000 }, (_, i) => (i * 7) % 251))
 
-  it('carries bytes both ways, in order, and an end', async () => {
+  it('forwards bytes in order in both directions, and propagates a close', async () => {
     const socket = open()
-    assert.ok((await answerTo(socket, large)).equals(large))
+    assert.ok((await echo(socket, large)).equals(large))
     socket.end()
     await once(socket, 'close')
   })
@@ -60,60 +60,60 @@ describe('chaos-tests/cluster/link', () => {
     link.set({ delayMs: 5, jitterMs: 10 })
     const beganMs = performance.now()
     const socket = open()
-    assert.ok((await answerTo(socket, large)).equals(large))
+    assert.ok((await echo(socket, large)).equals(large))
     assert.ok(performance.now() - beganMs >= 10)
     socket.destroy()
   })
 
-  it('holds what a stall delays, and delivers it afterwards', async () => {
+  it('buffers data during a stall and delivers it afterwards', async () => {
     const socket = open()
-    await answerTo(socket, Buffer.from('a'))
+    await echo(socket, Buffer.from('a'))
     link.set({ isStalledBack: true })
     let count = 0
     socket.on('data', () => count++)
     socket.write('b')
-    while (taken[0]!.bytesRead < 2) await new Promise((resolve) => setTimeout(resolve, 1))
+    while (accepted[0]!.bytesRead < 2) await new Promise((resolve) => setTimeout(resolve, 1))
     assert.equal(count, 0)
     link.heal()
     if (count === 0) await once(socket, 'data')
     socket.destroy()
   })
 
-  it('limits bytes a second', async () => {
+  it('limits bandwidth', async () => {
     link.set({ bytesPerSecond: 10_000_000 })
     const beganMs = performance.now()
     const socket = open()
-    assert.ok((await answerTo(socket, large)).equals(large))
+    assert.ok((await echo(socket, large)).equals(large))
     assert.ok(performance.now() - beganMs >= 90)
     socket.destroy()
   })
 
-  it('resets, and refuses new ones until it is healed', async () => {
+  it('resets connections and refuses new ones until it is healed', async () => {
     const socket = open()
-    await answerTo(socket, Buffer.from('a'))
+    await echo(socket, Buffer.from('a'))
     link.set({ isRefused: true })
     await closeOf(socket)
     const second = open()
     await closeOf(second)
     link.heal()
     const third = open()
-    await answerTo(third, Buffer.from('a'))
+    await echo(third, Buffer.from('a'))
     third.destroy()
   })
 
-  it('changes a bit when told so', async () => {
+  it('flips a bit according to corruptChance', async () => {
     link.set({ corruptChance: 1 })
     const socket = open()
-    assert.notEqual((await answerTo(socket, Buffer.from('abc'))).toString(), 'abc')
+    assert.notEqual((await echo(socket, Buffer.from('abc'))).toString(), 'abc')
     socket.destroy()
   })
 
-  it('sends once more what a connection has sent', async () => {
+  it('replays the data of a connection', async () => {
     const socket = open()
-    await answerTo(socket, Buffer.from('abc'))
+    await echo(socket, Buffer.from('abc'))
     assert.equal(await link.replay(), 3)
-    assert.equal(taken.length, 2)
-    assert.equal(taken[1]!.bytesRead, 3)
+    assert.equal(accepted.length, 2)
+    assert.equal(accepted[1]!.bytesRead, 3)
     socket.destroy()
   })
 })

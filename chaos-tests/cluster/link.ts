@@ -1,24 +1,24 @@
 /**
- * A TCP proxy in front of one listener, with faults: a link between two nodes, or between clients and
- * a node. Invariant: without a fault every byte goes through, in order, and an end or a reset of one
- * side ends the other.
+ * A TCP proxy with fault injection, placed in front of one listener. It links two nodes, or clients
+ * and a node. Without faults it forwards every byte in order, and propagates a close or reset from
+ * either side.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 
 export interface LinkFaults {
-  /** Each chunk is so much later, each way. */
+  /** Latency added to each chunk, in both directions. */
   delayMs: number
-  /** Up to so much more, drawn for each chunk; the order stays. */
+  /** Maximum additional random latency for each chunk. Order is preserved. */
   jitterMs: number
-  /** Nothing goes to the listener; what was sent waits, as packets that are sent again. */
+  /** Blocks traffic to the listener. The data arrives later, as after TCP retransmission. */
   isStalledForth: boolean
-  /** Nothing comes back from it. */
+  /** Blocks traffic from the listener. */
   isStalledBack: boolean
-  /** New connections are refused, those that are there are reset. */
+  /** Refuses new connections and resets existing ones. */
   isRefused: boolean
-  /** 0: as many as there are. */
+  /** Bandwidth limit, or 0 for none. */
   bytesPerSecond: number
-  /** Of one wrong bit in a chunk to the listener. */
+  /** Probability of flipping one bit in a chunk sent to the listener. */
   corruptChance: number
 }
 
@@ -32,9 +32,9 @@ const NO_FAULTS: LinkFaults = {
   corruptChance: 0,
 }
 const HOST = '127.0.0.1'
-/** One side may end while the other still sends. */
+/** One side may close while the other is still sending. */
 const SOCKET = { allowHalfOpen: true, noDelay: true }
-/** Of the youngest connection, kept to be sent once more. */
+/** Maximum bytes recorded per connection for `replay`. */
 const KEPT_BYTES_MAX = 1024 * 1024
 const REPLAY_MS = 1000
 
@@ -52,7 +52,7 @@ export class Link {
     )
   }
 
-  /** `target` is a port of this machine; that of the link is a free one unless it is given. */
+  /** Opens a proxy to the local port `target`. It listens on `port`, or on a free port. */
   static async open(target: number, port = 0): Promise<Link> {
     const link = new Link(target)
     await new Promise<void>((resolve, reject) => {
@@ -60,7 +60,8 @@ export class Link {
       link.#server.listen(port, HOST, resolve)
     })
     const address = link.#server.address()
-    if (address === null || typeof address === 'string') throw new Error('no port')
+    if (address === null || typeof address === 'string')
+      throw new Error('the proxy has no TCP port')
     link.#port = address.port
     return link
   }
@@ -84,12 +85,12 @@ export class Link {
     for (const pipe of this.#pipes) pipe.update()
   }
 
-  /** Ends all connections by a reset; whatever was on its way may have arrived or not. */
+  /** Resets all connections. Data in flight may or may not have arrived. */
   reset(): void {
     for (const pipe of this.#pipes) pipe.reset()
   }
 
-  /** What the youngest connection has sent so far comes once more, on a connection of its own. */
+  /** Resends all data of the newest connection on a new connection. Returns the byte count. */
   async replay(): Promise<number> {
     const bytes = [...this.#pipes].at(-1)?.kept() ?? Buffer.alloc(0)
     if (bytes.length === 0) return 0
@@ -120,19 +121,19 @@ export class Link {
 class Pipe {
   readonly #near: Socket
   readonly #far: Socket
-  readonly #forth: Way
-  readonly #back: Way
+  readonly #forth: Direction
+  readonly #back: Direction
   #kept: Buffer[] = []
   #keptBytes = 0
 
   constructor(link: Link, near: Socket, onEnd: () => void) {
     this.#near = near
     this.#far = connect({ ...SOCKET, port: link.target, host: HOST })
-    this.#forth = new Way(near, this.#far, () => ({
+    this.#forth = new Direction(near, this.#far, () => ({
       ...link.faults,
       isStalled: link.faults.isStalledForth,
     }))
-    this.#back = new Way(this.#far, near, () => ({
+    this.#back = new Direction(this.#far, near, () => ({
       ...link.faults,
       corruptChance: 0,
       isStalled: link.faults.isStalledBack,
@@ -143,15 +144,15 @@ class Pipe {
       open--
       if (open === 0) onEnd()
     }
-    for (const [socket, other, way] of [
+    for (const [socket, other, direction] of [
       [near, this.#far, this.#forth],
       [this.#far, near, this.#back],
     ] as const) {
       socket.on('error', () => other.resetAndDestroy())
-      socket.on('end', () => way.end())
+      socket.on('end', () => direction.end())
       socket.on('close', (hadError) => {
-        way.stop()
-        if (hadError || !way.hasEnded) other.destroy()
+        direction.stop()
+        if (hadError || !direction.hasEnded) other.destroy()
         closed()
       })
     }
@@ -168,7 +169,7 @@ class Pipe {
     this.#far.resetAndDestroy()
   }
 
-  /** From the first byte on; nothing when that was too long ago. */
+  /** Returns all bytes sent so far, or none if they exceeded the recording limit. */
   kept(): Buffer {
     return this.#keptBytes > KEPT_BYTES_MAX ? Buffer.alloc(0) : Buffer.concat(this.#kept)
   }
@@ -180,22 +181,22 @@ class Pipe {
   }
 }
 
-type WayFaults = Omit<LinkFaults, 'isStalledForth' | 'isStalledBack'> & { isStalled: boolean }
+type DirectionFaults = Omit<LinkFaults, 'isStalledForth' | 'isStalledBack'> & { isStalled: boolean }
 
-/** One direction of a connection: chunks leave in order, each when its time has come. */
-class Way {
+/** One direction of a connection. Forwards chunks in order, each at its due time. */
+class Direction {
   hasEnded = false
   onChunk: (chunk: Buffer) => void = () => {}
   readonly #from: Socket
   readonly #to: Socket
-  readonly #faults: () => WayFaults
+  readonly #faults: () => DirectionFaults
   readonly #queue: { readonly chunk: Buffer | undefined; readonly dueMs: number }[] = []
-  /** When the last chunk leaves: later ones are not earlier. */
+  /** Due time of the last queued chunk. Later chunks must not overtake it. */
   #lastDueMs = 0
   #timer: NodeJS.Timeout | undefined
   #isOver = false
 
-  constructor(from: Socket, to: Socket, faults: () => WayFaults) {
+  constructor(from: Socket, to: Socket, faults: () => DirectionFaults) {
     this.#from = from
     this.#to = to
     this.#faults = faults
@@ -203,7 +204,7 @@ class Way {
     to.on('drain', () => this.update())
   }
 
-  /** The faults have changed, or the other side takes more. */
+  /** Called when the faults change or the destination drains. */
   update(): void {
     if (this.#isOver) return
     const { isStalled } = this.#faults()
@@ -219,7 +220,7 @@ class Way {
   }
 
   stop(): void {
-    if (this.hasEnded && this.#queue.length > 0) return // what is under way still arrives
+    if (this.hasEnded && this.#queue.length > 0) return // still deliver the queued data
     this.#isOver = true
     clearTimeout(this.#timer)
   }
@@ -237,7 +238,7 @@ class Way {
       chunk[at] = chunk[at]! ^ (1 << Math.floor(Math.random() * 8))
     }
     this.#queue.push({ chunk, dueMs })
-    // A slow link takes no more than it can send.
+    // Apply backpressure when more than a second of data is queued.
     if (bytesPerSecond > 0 && dueMs > nowMs + delayMs + 1000) this.#from.pause()
     this.#send()
   }

@@ -1,19 +1,26 @@
 /**
- * Faults of tier 1: what only a machine that allows it can do to nodes, most of it for root alone.
- * `needs` says what; what was made is removed when the fault is over.
+ * Tier 1 faults, which need operating system support and usually root. `needs` names the required
+ * capability. Each fault removes what it set up when it ends.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ControlGroup, limitFiles, openFiles, PacketFilter } from './machine.ts'
 import { type ServerProcess, sleep } from './processes.ts'
-import { type ClusterFault, idOf, revived, SILENCES_MS, SLOW_MS, type Stage } from './stage.ts'
+import {
+  type ClusterFault,
+  ensureRunning,
+  idOf,
+  SILENCES_MS,
+  SLOW_MS,
+  type Stage,
+} from './stage.ts'
 
 const FILES_MORE = 4
 
 export const clockFileOf = (node: { readonly directory: string }): string =>
   join(node.directory, 'clock')
 
-/** Stopped in the middle, the device gone without its log, killed, mounted anew. */
+/** Freezes the nodes, shuts down their file systems without a flush, then remounts and restarts. */
 async function powerLoss(stage: Stage, nodes: readonly ServerProcess[]): Promise<void> {
   const disks = nodes.map((node) => stage.diskOf(node)!)
   for (const node of nodes) node.signal('SIGSTOP')
@@ -37,7 +44,7 @@ const groupFault =
     } finally {
       group.remove()
     }
-    await revived(node)
+    await ensureRunning(node)
   }
 
 const packetFault =
@@ -74,13 +81,13 @@ export const TIER_1: readonly ClusterFault[] = [
   },
   {
     name: 'power-loss-all',
-    about: 'the same for all nodes at once',
+    about: 'power loss on all nodes at the same time',
     needs: 'mounts',
     inflict: (stage) => powerLoss(stage, stage.nodes),
   },
   {
     name: 'device-full',
-    about: 'nothing is left on the file system of a node, for 3 s',
+    about: 'the file system of a node is full for 3 s',
     needs: 'mounts',
     inflict: async (stage) => {
       const node = await stage.target()
@@ -88,12 +95,12 @@ export const TIER_1: readonly ClusterFault[] = [
       disk.fill()
       await sleep(SLOW_MS)
       disk.free()
-      await revived(node)
+      await ensureRunning(node)
     },
   },
   {
     name: 'freeze',
-    about: 'the freezer of control groups, for 0.3 to 5 s',
+    about: 'the cgroup freezer suspends a node for 0.3 to 5 s',
     needs: 'cgroups',
     inflict: groupFault(async (group, { random }) => {
       group.freeze()
@@ -103,7 +110,7 @@ export const TIER_1: readonly ClusterFault[] = [
   },
   {
     name: 'little-cpu',
-    about: 'a fifth of a core for a node, for 3 s',
+    about: 'a node is limited to 20% of a core for 3 s',
     needs: 'cgroups',
     inflict: groupFault(async (group) => {
       group.limitCpu(0.2)
@@ -112,7 +119,7 @@ export const TIER_1: readonly ClusterFault[] = [
   },
   {
     name: 'little-memory',
-    about: 'the node is ended by the system for taking too much memory',
+    about: 'a low memory limit makes the OOM killer terminate a node',
     needs: 'cgroups',
     inflict: groupFault(async (group) => {
       group.limitMemory(24)
@@ -121,7 +128,7 @@ export const TIER_1: readonly ClusterFault[] = [
   },
   {
     name: 'few-files',
-    about: 'four more open files at most, for 3 s, then the node is started again',
+    about: 'a node may open only four more files for 3 s, then restarts',
     needs: 'prlimit',
     inflict: async (stage) => {
       const node = await stage.target()
@@ -139,7 +146,7 @@ export const TIER_1: readonly ClusterFault[] = [
   },
   {
     name: 'clock-back',
-    about: 'the wall clock of a node is a day late, for 3 s',
+    about: 'the wall clock of a node is a day behind, for 3 s',
     needs: 'faketime',
     inflict: clockFault('-1d'),
   },
@@ -157,7 +164,7 @@ export const TIER_1: readonly ClusterFault[] = [
   },
   {
     name: 'lose-packets',
-    about: 'a fifth of the packets of a node is lost',
+    about: '20% packet loss between a node and the others',
     needs: 'packets',
     inflict: packetFault('numgen random mod 100 < 20 drop', 'both'),
   },

@@ -1,7 +1,7 @@
 /**
- * What only root on Linux can do to a node: file systems of its own that lose power, control groups,
- * packet filters. Invariant: what is made here is removed at the latest when this process exits,
- * the youngest first; what the machine can't do is told with the reason, found by doing it.
+ * Fault mechanisms that need root on Linux: loop devices that can lose power, cgroups and packet
+ * filters. Everything created here is removed, in reverse order, no later than process exit.
+ * Support for each mechanism is detected by trying it.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
@@ -15,7 +15,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import './processes.ts' // at the end it ends its processes first: they hold what is removed here
+import './processes.ts' // its exit handler must run first, to kill the users of our mounts
 
 export const ABILITIES = ['mounts', 'cgroups', 'prlimit', 'faketime', 'packets'] as const
 export type Ability = (typeof ABILITIES)[number]
@@ -23,13 +23,13 @@ export type Ability = (typeof ABILITIES)[number]
 const undo: (() => void)[] = []
 process.on('exit', cleanUp)
 
-/** Removes all that was made, the youngest first. */
+/** Removes everything that was set up, in reverse order. */
 export function cleanUp(): void {
   for (const step of undo.splice(0).reverse()) {
     try {
       step()
     } catch (error) {
-      process.stderr.write(`not removed: ${(error as Error).message}\n`)
+      process.stderr.write(`cleanup failed: ${(error as Error).message}\n`)
     }
   }
 }
@@ -38,10 +38,10 @@ function run(command: string, ...parameters: readonly string[]): string {
   return execFileSync(command, parameters, { stdio: 'pipe', encoding: 'utf8' })
 }
 
-/** Undefined when this machine can; else why not. */
+/** Returns why this machine lacks the capability, or undefined if it has it. */
 export function whyNot(ability: Ability): string | undefined {
-  if (process.platform !== 'linux') return 'it is made on Linux only'
-  if (ability !== 'faketime' && process.getuid?.() !== 0) return 'it is made by root only'
+  if (process.platform !== 'linux') return 'requires Linux'
+  if (ability !== 'faketime' && process.getuid?.() !== 0) return 'requires root'
   try {
     PROBES[ability]()
     return undefined
@@ -70,7 +70,7 @@ const PROBES: Readonly<Record<Ability, () => void>> = {
     if (faketimeLibrary() === undefined) throw new Error('libfaketime is not installed')
   },
   packets: () => {
-    // In a namespace that ends with the command.
+    // Use a temporary network namespace, which disappears with the command.
     const rules =
       'add table inet probe; add chain inet probe c { type filter hook input priority 0; }'
     run('unshare', '--net', 'nft', rules)
@@ -79,7 +79,7 @@ const PROBES: Readonly<Record<Ability, () => void>> = {
 
 const FAKETIME = 'faketime/libfaketimeMT.so.1'
 
-/** To be loaded before a program. */
+/** Returns the path of libfaketime for LD_PRELOAD, if it is installed. */
 export function faketimeLibrary(): string | undefined {
   const folders = ['/usr/lib', '/usr/lib64', '/usr/local/lib']
   if (existsSync('/usr/lib')) {
@@ -89,13 +89,13 @@ export function faketimeLibrary(): string | undefined {
 }
 
 const FS_IOC_SHUTDOWN = '0x8004587d'
-/** The log of the file system is not written either. */
+/** Shut down without flushing the file system's journal. */
 const NO_LOG_FLUSH = 2
 const SHUT_DOWN = `open(my $file, '<', $ARGV[0]) or die "$!";
 my $flags = pack('L', ${NO_LOG_FLUSH});
 ioctl($file, ${FS_IOC_SHUTDOWN}, $flags) or die "shutdown: $!"`
 
-/** A file system in a file, which can lose its power. */
+/** An ext4 file system on a loop device that can simulate power loss. */
 export class LoopDisk {
   readonly image: string
   readonly directory: string
@@ -117,19 +117,19 @@ export class LoopDisk {
     writeFileSync(join(this.directory, POWER_FILE), '')
   }
 
-  /** From now on every call fails, and what was not synced is gone. */
+  /** Simulates power loss: all further calls fail, and unsynced data is lost. */
   powerOff(): void {
     run('perl', '-e', SHUT_DOWN, join(this.directory, POWER_FILE))
   }
 
-  /** When no process uses it any more. */
+  /** No process may still be using the file system. */
   unmount(): void {
     if (!this.#isMounted) return
     run('umount', this.directory)
     this.#isMounted = false
   }
 
-  /** Until `free`: nothing is left. */
+  /** Fills the file system until `free` is called. */
   fill(): void {
     const { bsize, bavail } = statfsSync(this.directory)
     run('fallocate', '-l', String(bsize * bavail), join(this.directory, FILLER))
@@ -141,7 +141,7 @@ export class LoopDisk {
 
   remove(): void {
     if (this.#isMounted) {
-      // A process that was killed just now may hold it for a moment.
+      // A process that was just killed may keep the mount busy for a moment.
       for (let attempt = 0; spawnSync('umount', [this.directory]).status !== 0; attempt++) {
         if (attempt === UNMOUNTS_MAX) throw new Error(`${this.directory} is still in use`)
         spawnSync('sleep', ['0.1'])
@@ -152,14 +152,14 @@ export class LoopDisk {
   }
 }
 
-/** What the order to lose power is given to. */
+/** The file on which the shutdown ioctl is issued. */
 export const POWER_FILE = '.power'
 const FILLER = '.filler'
 const UNMOUNTS_MAX = 50
 const GROUPS = '/sys/fs/cgroup'
 const CPU_PERIOD_US = 100_000
 
-/** Limits for one process: version 1 or 2 of control groups, whichever is there. */
+/** A cgroup that limits one process. Supports cgroup v1 and v2. */
 export class ControlGroup {
   readonly #name: string
   readonly #folders: readonly string[]
@@ -196,21 +196,21 @@ export class ControlGroup {
     else this.#write('freezer', 'freezer.state', 'THAWED')
   }
 
-  /** Of one core. */
-  limitCpu(share: number): void {
-    const quotaUs = Math.round(share * CPU_PERIOD_US)
+  /** Limits CPU usage to a fraction of one core. */
+  limitCpu(fraction: number): void {
+    const quotaUs = Math.round(fraction * CPU_PERIOD_US)
     if (this.#isUnified) this.#write('', 'cpu.max', `${quotaUs} ${CPU_PERIOD_US}`)
     else this.#write('cpu', 'cpu.cfs_quota_us', String(quotaUs))
   }
 
-  /** A process that takes more is ended by the system. */
+  /** The OOM killer terminates a process that exceeds this limit. */
   limitMemory(megabytes: number): void {
     const bytes = String(megabytes * 1024 * 1024)
     if (this.#isUnified) this.#write('', 'memory.max', bytes)
     else this.#write('memory', 'memory.limit_in_bytes', bytes)
   }
 
-  /** Its processes go back to where all are. Idempotent. */
+  /** Moves the processes to the parent cgroup and removes this one. Idempotent. */
   remove(): void {
     for (const folder of this.#folders) {
       if (!existsSync(folder)) continue
@@ -223,7 +223,7 @@ export class ControlGroup {
   }
 }
 
-/** Open files that a running process may have from now on. */
+/** Sets the file descriptor limit of a running process. */
 export function limitFiles(pid: number, count: number): void {
   run('prlimit', '--pid', String(pid), `--nofile=${count}:`)
 }
@@ -232,7 +232,7 @@ export function openFiles(pid: number): number {
   return readdirSync(`/proc/${pid}/fd`).length
 }
 
-/** Rules for packets to and from ports of this machine. Needs a network namespace of our own. */
+/** nftables rules for local ports. Must run in a dedicated network namespace. */
 export class PacketFilter {
   constructor() {
     run('nft', 'add table inet odradek')
@@ -240,14 +240,14 @@ export class PacketFilter {
     undo.push(() => this.remove())
   }
 
-  /** `what`: 'drop', 'reject with tcp reset', ... for packets that go to the port. */
-  toPort(port: number, what: string): void {
-    run('nft', `add rule inet odradek input tcp dport ${port} ${what}`)
+  /** Applies an action, such as 'drop' or 'reject with tcp reset', to packets sent to the port. */
+  toPort(port: number, action: string): void {
+    run('nft', `add rule inet odradek input tcp dport ${port} ${action}`)
   }
 
-  /** For packets that come from the port. */
-  fromPort(port: number, what: string): void {
-    run('nft', `add rule inet odradek input tcp sport ${port} ${what}`)
+  /** Applies an action to packets sent from the port. */
+  fromPort(port: number, action: string): void {
+    run('nft', `add rule inet odradek input tcp sport ${port} ${action}`)
   }
 
   heal(): void {

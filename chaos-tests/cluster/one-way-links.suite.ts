@@ -1,6 +1,7 @@
 /**
- * A link that carries one way only, or not at all, while both ends reach the third node: somebody
- * leads within 5 s and goes on to, there is one election at most in 10 s, and the cluster takes records.
+ * Partial network partitions: the link between two nodes fails in one or both directions while both
+ * can still reach the third node. The quorum must have a stable leader within 5 s, hold at most one
+ * election in 10 s, and keep accepting records.
  */
 import assert from 'node:assert/strict'
 import { realClock } from '../../base/real/clock.ts'
@@ -10,25 +11,26 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { type ServerProcess, sleep } from './processes.ts'
-import { ServerGroup, waitUntilWhole } from './server-group.ts'
+import { ServerGroup, waitUntilInSync } from './server-group.ts'
 
 const TOPIC = 'halves'
 const CUT_MS = 10_000
 const STABLE_WITHIN_MS = 5000
 const ELECTIONS_MAX = 1
 const POLL_MS = 50
-const WHOLE_WITHIN_MS = 60_000
-/** This process, or a node that was asked, did not run for so long: elections are no wonder then. */
+const SYNC_TIMEOUT_MS = 60_000
+/** A stall this long, in the test or in a node, can itself cause an election. */
 const STARVED_MS = 400
 const ATTEMPTS_MAX = 5
 
-/** Ways of a link between the leader (0) and two followers (1, 2): what is sent there is lost. */
-const CUTS: readonly (readonly [name: string, ways: readonly (readonly [number, number])[]])[] = [
-  ['what the leader sends to a follower is lost', [[0, 1]]],
-  ['what a follower sends to the leader is lost', [[1, 0]]],
-  ['the leader and a follower are cut off from each other', [[0, 1], [1, 0]]], // biome-ignore format: a row each
-  ['what a follower sends to the other is lost', [[1, 2]]],
-  ['the followers are cut off from each other', [[1, 2], [2, 1]]], // biome-ignore format: a row each
+/** The blocked directions, as [from, to]. Index 0 is the leader; 1 and 2 are the followers. */
+// biome-ignore format: one case per line
+const CUTS: readonly (readonly [name: string, directions: readonly (readonly [number, number])[]])[] = [
+  ['traffic from the leader to a follower is lost', [[0, 1]]],
+  ['traffic from a follower to the leader is lost', [[1, 0]]],
+  ['the leader and a follower are cut off from each other', [[0, 1], [1, 0]]],
+  ['traffic from one follower to the other is lost', [[1, 2]]],
+  ['the followers are cut off from each other', [[1, 2], [2, 1]]],
 ]
 
 interface Quorum {
@@ -39,7 +41,7 @@ interface Quorum {
 async function quorumOf(node: ServerProcess): Promise<Quorum | undefined> {
   try {
     const address = `http://127.0.0.1:${node.ports.http}/api/v1/quorum`
-    // A socket that is kept would outlive the suite.
+    // A keep-alive socket would outlive the suite.
     const headers = { connection: 'close' }
     const response = await fetch(address, { headers, signal: AbortSignal.timeout(1000) })
     return (await response.json()) as Quorum
@@ -49,15 +51,15 @@ async function quorumOf(node: ServerProcess): Promise<Quorum | undefined> {
 }
 
 interface Seen {
-  /** Of leaders that were elected after the cut. */
+  /** The terms of the leaders elected after the partition began. */
   readonly terms: ReadonlySet<number>
-  /** When the last of them was first seen, from the cut on. */
+  /** Time from the start of the partition until the last new leader was seen. */
   readonly stableAfterMs: number
   readonly starvedMs: number
   readonly acknowledged: number
 }
 
-describe('chaos-tests/cluster: links that are half cut', function () {
+describe('chaos-tests/cluster: partial network partitions', function () {
   this.timeout(600_000)
   let group: ServerGroup
   let cluster: Cluster
@@ -71,7 +73,7 @@ describe('chaos-tests/cluster: links that are half cut', function () {
     const topic = { name: TOPIC, numPartitions: 3, replicationFactor: 3 }
     await cluster.request(undefined, createTopics, {
       topics: [{ ...topic, assignments: [], configs: [] }],
-      timeoutMs: WHOLE_WITHIN_MS,
+      timeoutMs: SYNC_TIMEOUT_MS,
       validateOnly: false,
     })
   })
@@ -81,28 +83,30 @@ describe('chaos-tests/cluster: links that are half cut', function () {
     await group?.remove()
   })
 
-  async function leads(): Promise<Quorum> {
-    for (const untilMs = performance.now() + WHOLE_WITHIN_MS; ; await sleep(POLL_MS)) {
-      const answers = await Promise.all(group.nodes.map(quorumOf))
-      const known = answers.filter((one) => one !== undefined && one.leader > 0) as Quorum[]
+  async function currentLeader(): Promise<Quorum> {
+    for (const untilMs = performance.now() + SYNC_TIMEOUT_MS; ; await sleep(POLL_MS)) {
+      const responses = await Promise.all(group.nodes.map(quorumOf))
+      const known = responses.filter((one) => one !== undefined && one.leader > 0) as Quorum[]
       if (known.length > 0)
         return known.reduce((best, one) => (one.epoch > best.epoch ? one : best))
-      assert.ok(performance.now() < untilMs, 'somebody leads')
+      assert.ok(performance.now() < untilMs, 'no leader was elected')
     }
   }
 
-  async function look(ways: readonly (readonly [number, number])[]): Promise<Seen> {
-    await waitUntilWhole(cluster, null, WHOLE_WITHIN_MS)
-    const before = await leads()
+  async function observePartition(
+    directions: readonly (readonly [number, number])[],
+  ): Promise<Seen> {
+    await waitUntilInSync(cluster, null, SYNC_TIMEOUT_MS)
+    const before = await currentLeader()
     const ids = [before.leader, ...[1, 2, 3].filter((id) => id !== before.leader)]
-    for (const [a, b] of ways) {
+    for (const [a, b] of directions) {
       const [from, to] = [ids[a]!, ids[b]!]
-      // On connections that it made, and on those that the other made.
+      // Block this direction on the connections opened by either node.
       group.mesh!.between(from, to).set({ isStalledForth: true })
       group.mesh!.between(to, from).set({ isStalledBack: true })
     }
     const beganMs = performance.now()
-    const producer = new Producer(cluster, { deliveryTimeoutMs: WHOLE_WITHIN_MS })
+    const producer = new Producer(cluster, { deliveryTimeoutMs: SYNC_TIMEOUT_MS })
     let acknowledged = 0
     let isOver = false
     const writing = (async () => {
@@ -119,9 +123,9 @@ describe('chaos-tests/cluster: links that are half cut', function () {
       await sleep(POLL_MS)
       starvedMs = Math.max(starvedMs, performance.now() - lastMs - POLL_MS)
       const askedMs = performance.now()
-      const looks = await Promise.all(group.nodes.map(quorumOf))
+      const quorums = await Promise.all(group.nodes.map(quorumOf))
       starvedMs = Math.max(starvedMs, performance.now() - askedMs)
-      for (const one of looks) {
+      for (const one of quorums) {
         if (one === undefined || one.leader <= 0 || one.epoch <= before.epoch) continue
         if (!terms.has(one.epoch)) stableAfterMs = performance.now() - beganMs
         terms.add(one.epoch)
@@ -133,22 +137,22 @@ describe('chaos-tests/cluster: links that are half cut', function () {
     return { terms, stableAfterMs, starvedMs, acknowledged }
   }
 
-  for (const [name, ways] of CUTS) {
+  for (const [name, directions] of CUTS) {
     it(`${name}: a stable leader`, async function () {
       for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-        const { terms, stableAfterMs, starvedMs, acknowledged } = await look(ways)
-        const told =
+        const { terms, stableAfterMs, starvedMs, acknowledged } = await observePartition(directions)
+        const summary =
           `${terms.size} elections, the last after ${stableAfterMs.toFixed(0)} ms, ` +
           `${acknowledged} records`
         const isGood = terms.size <= ELECTIONS_MAX && stableAfterMs < STABLE_WITHIN_MS
         if (isGood) {
-          assert.ok(acknowledged > 0, 'records were taken')
-          this.test!.title = `${name}: a stable leader (${told})`
+          assert.ok(acknowledged > 0, 'no record was acknowledged')
+          this.test!.title = `${name}: a stable leader (${summary})`
           return
         }
-        if (starvedMs < STARVED_MS) assert.fail(told)
+        if (starvedMs < STARVED_MS) assert.fail(summary)
       }
-      skip(this, `the machine did other things in each of ${ATTEMPTS_MAX} attempts`)
+      skip(this, `the machine was overloaded in each of ${ATTEMPTS_MAX} attempts`)
     })
   }
 })

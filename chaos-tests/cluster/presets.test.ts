@@ -6,7 +6,7 @@ import { lagging } from './progress.ts'
 const faultsOf = (flags: readonly string[]) => flags[flags.indexOf('--faults') + 1]!.split(',')
 
 describe('chaos-tests/cluster/presets', () => {
-  it('deals mixes so that every fault is in at least two, and the same for a seed', () => {
+  it('puts every fault in at least two mixes, deterministically for a seed', () => {
     const runs = runsOf('mixes', 7, () => true)
     assert.equal(runs.length, 20)
     assert.deepEqual(
@@ -19,19 +19,19 @@ describe('chaos-tests/cluster/presets', () => {
     }
   })
 
-  it('deals every fault but the longest into six short runs', () => {
+  it('distributes every fault except the longest over six short runs', () => {
     const runs = runsOf('short', 7, () => true)
     assert.equal(runs.length, 6)
     const drawn = new Set(runs.flatMap(faultsOf))
     assert.equal(drawn.size, CLUSTER_FAULTS.length - 1)
   })
 
-  it('leaves out what the machine cannot do', () => {
+  it('omits faults that the machine does not support', () => {
     const runs = runsOf('mixes', 7, (name) => name !== 'flip')
     assert.ok(!runs.flatMap(faultsOf).includes('flip'))
   })
 
-  it('does each of three things to each of four roles', () => {
+  it('combines each of three faults with each of four roles', () => {
     assert.equal(new Set(runsOf('roles', 1, () => true).map((flags) => flags.join())).size, 12)
   })
 })
@@ -60,14 +60,14 @@ describe('chaos-tests/cluster/progress', () => {
     forMs: 30_000,
   }
 
-  it('takes the first 5 s of an absence for the time of a failover', () => {
+  it('ignores the first 5 s of an absence, to allow for the failover', () => {
     const history = [...sends(0, 20_000, 10), absence, ...sends(25_000, 50_000, 10)]
-    const { violations, sentence } = lagging(history)
+    const { violations, summary } = lagging(history)
     assert.deepEqual(violations, [])
-    assert.match(sentence, /100.0 %/)
+    assert.match(summary, /100.0 %/)
   })
 
-  it('finds a cluster that is slower without one of its nodes', () => {
+  it('reports a cluster that is slower without one of its nodes', () => {
     const history = [...sends(0, 20_000, 10), absence, ...sends(25_000, 50_000, 20)]
     assert.deepEqual(
       lagging(history).violations.map(({ checker }) => checker),

@@ -1,6 +1,6 @@
 /**
- * Rows of runs that stand behind the promises, by name. A run of a row is a list of flags of
- * `run.ts`; flags of the user come after them and win. What a row holds follows from its seed.
+ * Presets are named series of chaos runs. Each run is a list of flags for `run.ts`; the user's
+ * flags are appended and take precedence. The seed determines the runs of a preset.
  */
 import { SimRandom } from '../../base/sim/random.ts'
 import { CLUSTER_FAULTS } from './faults.ts'
@@ -10,11 +10,11 @@ export const PRESETS = ['mixes', 'short', 'power-loss', 'roles', 'progress', 'ea
 export type Preset = (typeof PRESETS)[number]
 
 export const ABOUT_PRESETS: Readonly<Record<Preset, string>> = {
-  mixes: '20 runs of 5 minutes, each with 6 faults of all, dealt in turn',
-  short: '6 runs of a minute, which deal all faults; for every change',
+  mixes: '20 runs of 5 minutes, each with 6 different faults',
+  short: '6 runs of one minute that together cover the faults; suitable for every change',
   'power-loss': '200 power losses of all nodes',
   roles: 'kill, restart and pause of leader, follower, controller and coordinator, 30 times each',
-  progress: 'a node is gone for 30 s: the others take at least 95 % of the records after 5 s',
+  progress: 'a node is down for 30 s; throughput must recover to 95% within 5 s',
   each: 'each fault once',
 }
 
@@ -22,10 +22,10 @@ const MIXES = { runs: 20, faults: 6, minutes: 5 }
 const SHORT = { runs: 6, faults: 8, minutes: 1 }
 const ROLES = ['leader', 'follower', 'controller', 'coordinator']
 const FAULTS_OF_A_ROLE = ['kill', 'restart', 'pause']
-/** These end by their count. */
+/** A time limit in minutes for runs that are meant to end by their fault count. */
 const LONG = '240'
 
-/** The flags of each run. `canDo`: faults that this machine can make. */
+/** Returns the flags of each run. `canDo` tells whether this machine supports a fault. */
 export function runsOf(
   preset: Preset,
   seed: number,
@@ -50,14 +50,14 @@ export function runsOf(
 
 interface Mixes {
   readonly runs: number
-  /** Of each run. */
+  /** Number of different faults in each run. */
   readonly faults: number
   readonly minutes: number
 }
 
 function mixes(size: Mixes, random: SimRandom, canDo: (name: string) => boolean): string[][] {
   const all = CLUSTER_FAULTS.map(({ name }) => name).filter(canDo)
-  // An absence alone takes a minute.
+  // A single absence takes about a minute, which is too long for a short run.
   const names = size.minutes > 1 ? all : all.filter((name) => name !== ABSENCE)
   const deck = new Deck(names, random)
   return Array.from({ length: size.runs }, (_, at) => {
@@ -70,7 +70,7 @@ function mixes(size: Mixes, random: SimRandom, canDo: (name: string) => boolean)
   })
 }
 
-/** Cards are drawn in a random order, each once before any comes again. */
+/** Draws items in random order, and repeats none until all have been drawn. */
 export class Deck<T> {
   readonly #all: readonly T[]
   readonly #random: SimRandom

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { startServer } from './processes.ts'
 
 describe('chaos-tests/cluster/processes', () => {
-  it('knows that a process that stood still runs, and starts no second one beside it', async () => {
+  it('treats a resumed process as running and does not start a second one', async () => {
     const server = await startServer({ peer: 'odradek' })
     try {
       server.signal('SIGSTOP')

@@ -21,16 +21,16 @@ export interface Ports {
 
 export interface ServerOptions {
   peer: Peer
-  /** Directory with Apache Kafka's jars; needed for the peer `kafka`. */
+  /** Directory of Apache Kafka's jars. Required when `peer` is `kafka`. */
   kafkaLibs?: string
-  /** A directory of an earlier server is opened again; without it a new temporary one is made. */
+  /** An existing server directory to reuse. Defaults to a new temporary directory. */
   directory?: string
   ports?: Ports
-  /** Lines beyond the common ones; they win. */
+  /** Additional settings, which override the defaults. */
   properties?: Record<string, string>
   /** Flags for the node process (`--max-semi-space-size=16`), or for the JVM. */
   runtimeArguments?: readonly string[]
-  /** Beyond those of this process. */
+  /** Environment variables to add to those of this process. */
   environment?: Readonly<Record<string, string>>
   readyTimeoutMs?: number
 }
@@ -47,27 +47,27 @@ const KAFKA_FLAGS = [
   '-Djava.awt.headless=true',
 ]
 const KAFKA_CLUSTER_ID = 'b2RyYWRlay1pbnRlcm9wMQ'
-const living = new Set<ChildProcess>()
+const running = new Set<ChildProcess>()
 
 process.on('exit', () => {
-  for (const child of living) child.kill('SIGKILL')
+  for (const child of running) child.kill('SIGKILL')
 })
 
 export const sleep = (delayMs: number): Promise<void> =>
   new Promise((resolve) => setTimeout(resolve, delayMs))
 
-/** Below those that systems give to outgoing connections, which may take a free port at any time. */
+/** Stay below the ephemeral range, where an outgoing connection could take a port at any time. */
 const PORT_MIN = 10_000
 const PORT_MAX = 32_000
 const PORT_ATTEMPTS_MAX = 100
 
-/** Ports that were free a moment ago. All are held at once, so they differ. */
+/** Returns distinct ports that were free a moment ago. */
 export async function freePorts(count: number): Promise<number[]> {
   const servers: Server[] = []
   while (servers.length < count) servers.push(await listenAnywhere())
   const ports = servers.map((server) => {
     const address = server.address()
-    if (address === null || typeof address === 'string') throw new Error('no port')
+    if (address === null || typeof address === 'string') throw new Error('no TCP port is bound')
     return address.port
   })
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
@@ -116,7 +116,7 @@ export class ServerProcess {
     return `127.0.0.1:${this.ports.kafka}`
   }
 
-  /** Where the partitions' directories are. */
+  /** The directory that holds the partition logs. */
   get dataDirectory(): string {
     return join(this.directory, 'data')
   }
@@ -132,7 +132,7 @@ export class ServerProcess {
   }
 
   get isRunning(): boolean {
-    // `killed` says no more than that a signal was sent, SIGCONT for one.
+    // `child.killed` only means that some signal was sent, even SIGCONT.
     const child = this.#child
     return child !== undefined && child.exitCode === null && child.signalCode === null
   }
@@ -143,7 +143,7 @@ export class ServerProcess {
     await this.waitUntilReady()
   }
 
-  /** Writes the settings; Kafka's directory is formatted when it is new. */
+  /** Writes the settings file and, for Kafka, formats a new data directory. */
   async format(): Promise<void> {
     const file = this.#settingsFile
     await writeFile(file, this.#properties())
@@ -168,11 +168,11 @@ export class ServerProcess {
       env: { ...process.env, JAVA_TOOL_OPTIONS: '', ...this.options.environment },
     })
     closeSync(log)
-    living.add(child)
+    running.add(child)
     this.#child = child
     this.#exited = new Promise((resolve) => {
       const done = () => {
-        living.delete(child)
+        running.delete(child)
         if (this.#child === child) this.#child = undefined
         resolve()
       }
@@ -182,15 +182,16 @@ export class ServerProcess {
   }
 
   async waitUntilReady(): Promise<void> {
-    const until = Date.now() + (this.options.readyTimeoutMs ?? 60_000)
+    const deadlineMs = Date.now() + (this.options.readyTimeoutMs ?? 60_000)
     while (!(await this.#isReady())) {
-      if (this.#child === undefined) throw new Error(`the server ended\n${this.logTail()}`)
-      if (Date.now() > until) throw new Error(`the server is not ready in time\n${this.logTail()}`)
+      if (this.#child === undefined) throw new Error(`the server exited\n${this.logTail()}`)
+      if (Date.now() > deadlineMs)
+        throw new Error(`the server startup timed out\n${this.logTail()}`)
       await sleep(this.peer === 'kafka' ? 100 : 20)
     }
   }
 
-  /** SIGTERM, then waits for the end; SIGKILL after 30 s. */
+  /** Sends SIGTERM and waits for the process to exit. Sends SIGKILL after 30 s. */
   async stop(): Promise<void> {
     const child = this.#child
     if (child === undefined) return
@@ -209,7 +210,7 @@ export class ServerProcess {
     this.#child?.kill(name)
   }
 
-  /** Ends the server and removes its directory. */
+  /** Stops the server and removes its directory. */
   async remove(): Promise<void> {
     await this.stop()
     await rm(this.directory, { recursive: true, force: true })
@@ -221,14 +222,14 @@ export class ServerProcess {
   }
 
   #libs(): string {
-    if (this.options.kafkaLibs === undefined) throw new Error('kafkaLibs is not given')
+    if (this.options.kafkaLibs === undefined) throw new Error('kafkaLibs is required')
     return this.options.kafkaLibs
   }
 
-  /** Who looks into a node, by such arguments, looks for its modules. */
+  /** Runtime arguments such as `--import` hooks need the separate modules instead of the bundle. */
   #main(): string {
-    const isWhole = this.options.runtimeArguments === undefined
-    return join(REPOSITORY, isWhole ? 'dist/node/odradek.cjs' : 'dist/cli/main.js')
+    const useBundle = this.options.runtimeArguments === undefined
+    return join(REPOSITORY, useBundle ? 'dist/node/odradek.cjs' : 'dist/cli/main.js')
   }
 
   #javaFlags(): readonly string[] {
@@ -276,14 +277,14 @@ export class ServerProcess {
   }
 }
 
-/** Makes a server and starts it. */
+/** Creates a server and starts it. */
 export async function startServer(options: ServerOptions): Promise<ServerProcess> {
   const server = await prepareServer(options)
   await server.start()
   return server
 }
 
-/** Makes a server that is not started yet, for measuring its start. */
+/** Creates a server without starting it. */
 export async function prepareServer(options: ServerOptions): Promise<ServerProcess> {
   const [kafka, controller, http] = await freePorts(3)
   return new ServerProcess(
@@ -292,7 +293,7 @@ export async function prepareServer(options: ServerOptions): Promise<ServerProce
   )
 }
 
-/** Runs one of Kafka's command-line classes and gives its output; throws when it fails. */
+/** Runs one of Kafka's command-line tools and returns its output. Throws if it fails. */
 async function runKafkaTool(
   libs: string,
   className: string,
@@ -315,13 +316,13 @@ async function runKafkaTool(
     child.once('error', reject)
     child.once('close', resolve)
   })
-  if (code !== 0) throw new Error(`${className} ended with ${code}\n${output}`)
+  if (code !== 0) throw new Error(`${className} exited with code ${code}\n${output}`)
   return output
 }
 
 /**
- * Whether Metadata (v1, no topics) lists a node: Kafka opens its port before it is registered, and
- * answers with an empty list until then.
+ * Checks whether a Metadata response (v1, no topics) lists a broker. Kafka opens its port before
+ * the broker is registered, and returns an empty list until then.
  */
 async function showsNode(port: number): Promise<boolean> {
   const request = Buffer.alloc(4 + 2 + 2 + 4 + 2 + 4)
@@ -331,7 +332,7 @@ async function showsNode(port: number): Promise<boolean> {
   request.writeInt32BE(7, 8)
   request.writeInt16BE(-1, 12)
   request.writeInt32BE(0, 14)
-  const answer = await new Promise<Buffer | undefined>((resolve) => {
+  const response = await new Promise<Buffer | undefined>((resolve) => {
     const socket = openSocket(port, '127.0.0.1', () => socket.write(request))
     socket.setTimeout(1_000, () => socket.destroy())
     socket.once('data', (chunk) => {
@@ -341,5 +342,5 @@ async function showsNode(port: number): Promise<boolean> {
     socket.once('error', () => resolve(undefined))
     socket.once('close', () => resolve(undefined))
   })
-  return answer !== undefined && answer.length >= 12 && answer.readInt32BE(8) > 0
+  return response !== undefined && response.length >= 12 && response.readInt32BE(8) > 0
 }

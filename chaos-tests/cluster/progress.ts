@@ -1,28 +1,28 @@
 /**
- * Whether a cluster goes on as before while one of its nodes is gone: records acknowledged a second,
- * before it went and while it was away, without the moment of the failover.
+ * Checks that throughput holds up while a node is down. Compares the acknowledged records per
+ * second before and during the outage, excluding the failover itself.
  */
 import { entriesOf, type History, type Violation } from '../checkers/history.ts'
 
 export const ABSENCE = 'absence'
 const SETTLE_MS = 5000
-/** Of steady work, that is compared with. */
+/** Length of the baseline period before the outage. */
 const BEFORE_MS = 15_000
-const SHARE_MIN = 0.95
+const RATIO_MIN = 0.95
 
 export interface Progress {
-  /** For people. */
-  readonly sentence: string
+  /** A human-readable result. */
+  readonly summary: string
   readonly violations: readonly Violation[]
 }
 
-/** Over all absences of a history; nothing is said of one without any. */
+/** Averages over all absences in the history. The summary is empty if there are none. */
 export function lagging(history: History): Progress {
   const sends = entriesOf(history, 'send').filter(({ outcome }) => outcome === 'ok')
   const absences = entriesOf(history, 'fault').filter(({ name, forMs }) => {
     return name === ABSENCE && forMs > SETTLE_MS
   })
-  if (absences.length === 0) return { sentence: '', violations: [] }
+  if (absences.length === 0) return { summary: '', violations: [] }
   const rate = (fromMs: number, toMs: number) => {
     let records = 0
     for (const { endMs, values } of sends) {
@@ -30,15 +30,15 @@ export function lagging(history: History): Progress {
     }
     return records / (toMs - fromMs)
   }
-  const shares = absences.map(({ atMs, forMs }) => {
+  const ratios = absences.map(({ atMs, forMs }) => {
     return rate(atMs + SETTLE_MS, atMs + forMs) / rate(Math.max(0, atMs - BEFORE_MS), atMs)
   })
-  const mean = shares.reduce((sum, share) => sum + share, 0) / shares.length
-  const sentence =
-    `without one node ${percent(mean)} of the records a second that all nodes took ` +
-    `(${shares.map(percent).join(', ')})`
-  const violations = mean >= SHARE_MIN ? [] : [{ checker: 'progress', message: sentence }]
-  return { sentence, violations }
+  const mean = ratios.reduce((sum, ratio) => sum + ratio, 0) / ratios.length
+  const summary =
+    `throughput with one node down was ${percent(mean)} of the baseline ` +
+    `(${ratios.map(percent).join(', ')})`
+  const violations = mean >= RATIO_MIN ? [] : [{ checker: 'progress', message: summary }]
+  return { summary, violations }
 }
 
-const percent = (share: number): string => `${(share * 100).toFixed(1)} %`
+const percent = (ratio: number): string => `${(ratio * 100).toFixed(1)} %`

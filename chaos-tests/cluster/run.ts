@@ -1,7 +1,7 @@
-/*
- * Real nodes under real faults: a workload of producers, readers and groups, and one fault after the
- * other. At the end everything is read, and the checkers of the simulation look at the history. Each
- * run leaves a folder: what was done, the history, the logs of the nodes, and a page.
+/**
+ * Runs real nodes under real faults. Producers, consumers and groups run while one fault at a time
+ * is injected. At the end all data is read back, and the simulation's checkers verify the history.
+ * Each run writes a folder with the fault schedule, the history, the node logs and an HTML report.
  *
  *   npm run chaos:cluster -- --minutes 5 --faults kill,pause,restart [--seed S] [--nodes N]
  *   npm run chaos:cluster -- --preset mixes
@@ -18,16 +18,16 @@ import { ClusterRun, TARGETS } from './cluster-run.ts'
 import { CLUSTER_FAULTS, rulesFileOf, TIER_0_NAMES } from './faults.ts'
 import { ABILITIES, type Ability, cleanUp, faketimeLibrary, LoopDisk, whyNot } from './machine.ts'
 import { clockFileOf } from './machine-faults.ts'
+import { runInParallel } from './parallel-runs.ts'
 import { ABOUT_PRESETS, PRESETS, runsOf } from './presets.ts'
 import type { ServerProcess } from './processes.ts'
 import { ABSENCE, lagging } from './progress.ts'
-import { playRow } from './rows.ts'
 import { ServerGroup } from './server-group.ts'
 import type { ClusterFault } from './stage.ts'
 
 const DISK_MEGABYTES = 768
 const SHOWN = 20
-/** A clock that is wrong has little time to do harm. */
+/** Check retention often, so that even a brief clock fault can trigger a deletion. */
 const RETENTION = {
   'log.retention.check.interval.ms': '500',
   'offsets.retention.check.interval.ms': '500',
@@ -43,9 +43,9 @@ function help(): void {
   print('usage: npm run chaos:cluster -- [--minutes M] [--count N] [--faults NAME,...|tier0|all]')
   print('  [--seed S] [--nodes N] [--targets leader,follower,controller,coordinator,any]')
   print('  [--groups N] [--stranger] [--out DIRECTORY] [--preset NAME]')
-  print('--stranger: kafkajs works beside our own client')
-  print('--parallel N: N runs of a preset at a time; --only K: its run K alone\n')
-  print('A preset is a row of runs:')
+  print('--stranger: also run a kafkajs workload')
+  print('--parallel N: execute N runs of a preset concurrently; --only K: execute only run K\n')
+  print('Presets (each is a series of runs):')
   for (const name of PRESETS) print(`  ${name.padEnd(16)} ${ABOUT_PRESETS[name]}`)
   print('Faults:')
   const reasons = new Map(ABILITIES.map((ability) => [ability, whyNot(ability)]))
@@ -53,7 +53,7 @@ function help(): void {
     const reason = needs === undefined ? undefined : reasons.get(needs)
     const tier = needs === undefined ? '' : ` (${needs})`
     print(
-      `  ${name.padEnd(16)} ${about}${tier}${reason === undefined ? '' : `: not here: ${reason}`}`,
+      `  ${name.padEnd(16)} ${about}${tier}${reason === undefined ? '' : `: skipped: ${reason}`}`,
     )
   }
 }
@@ -102,11 +102,12 @@ type Flags = ReturnType<typeof parseFlags>
 
 function known<T extends string>(all: readonly T[], name: string, what: string): T {
   const found = all.find((one) => one === name)
-  if (found === undefined) throw new Error(`there is no ${what} ${name}; known: ${all.join()}`)
+  if (found === undefined)
+    throw new Error(`unknown ${what} ${name}; expected one of: ${all.join()}`)
   return found
 }
 
-/** By name, or a whole tier; what the machine can't do is left out with the reason. */
+/** Resolves fault and tier names. Faults that this machine does not support are skipped. */
 function choose(text: string): { chosen: ClusterFault[]; skipped: Map<string, string> } {
   const all = CLUSTER_FAULTS.map(({ name }) => name)
   const names = text.split(',').flatMap((name) => {
@@ -129,7 +130,7 @@ function choose(text: string): { chosen: ClusterFault[]; skipped: Map<string, st
 function environmentFor(faults: readonly ClusterFault[]) {
   const hasClocks = faults.some(({ needs }) => needs === 'faketime')
   return (directory: string): Record<string, string> => {
-    // As node/odradek.cts has it.
+    // The thread pool size matches node/odradek.cts.
     const storage = { STORAGE_FAULTS: rulesFileOf({ directory }), UV_THREADPOOL_SIZE: '16' }
     if (!hasClocks) return storage
     const file = clockFileOf({ directory })
@@ -144,7 +145,7 @@ function environmentFor(faults: readonly ClusterFault[]) {
   }
 }
 
-/** File systems of the nodes, mounted where their data goes. */
+/** Mounts a loop device at each node's data directory, if a selected fault needs one. */
 function makeDisks(group: ServerGroup, flags: Flags): Map<ServerProcess, LoopDisk> {
   const disks = new Map<ServerProcess, LoopDisk>()
   if (!flags.faults.some(({ needs }) => needs === 'mounts')) return disks
@@ -166,11 +167,11 @@ interface Outcome {
   readonly violations: readonly Violation[]
 }
 
-function leave(flags: Flags, { run, group, violations }: Outcome): void {
+function writeReport(flags: Flags, { run, group, violations }: Outcome): void {
   const { folder, seed } = flags
   const { entries } = run.recorder
   mkdirSync(folder, { recursive: true })
-  const told = {
+  const report = {
     seed,
     commit: commit(),
     flags: flags.words,
@@ -179,9 +180,9 @@ function leave(flags: Flags, { run, group, violations }: Outcome): void {
     schedule: run.schedule,
     violations,
   }
-  writeFileSync(join(folder, 'run.json'), `${JSON.stringify(told, null, 2)}\n`)
+  writeFileSync(join(folder, 'run.json'), `${JSON.stringify(report, null, 2)}\n`)
   writeFileSync(join(folder, 'history.jsonl'), serialize(entries))
-  const title = `Real nodes, seed ${seed}, commit ${told.commit}`
+  const title = `Real nodes, seed ${seed}, commit ${report.commit}`
   writeFileSync(
     join(folder, 'report.html'),
     reportPage({ title, history: entries, violations: violations.slice(0, SHOWN) }),
@@ -202,15 +203,15 @@ function summary(run: ClusterRun): string {
   const counts = new Map<string, number>()
   for (const { name } of run.schedule) counts.set(name, (counts.get(name) ?? 0) + 1)
   const faults = [...counts].map(([name, count]) => `${count} x ${name}`).join(', ')
-  const wholeMs = run.schedule.map(({ wholeAfterMs }) => wholeAfterMs ?? 0)
-  const longest = Math.max(0, ...wholeMs)
+  const recoveryMs = run.schedule.map(({ wholeAfterMs }) => wholeAfterMs ?? 0)
+  const longest = Math.max(0, ...recoveryMs)
   return (
     `${faults}; ${records} records acknowledged in ${batches} batches; ` +
-    `whole again after ${longest} ms at most`
+    `all replicas back in sync within ${longest} ms`
   )
 }
 
-/** Told after each fault: when, how many records so far, what it was. */
+/** Formats the line printed after each fault: elapsed time, record count and the fault. */
 function progressLine(run: ClusterRun, line: string): string {
   const seconds = `${(run.recorder.nowMs / 1000).toFixed(0)} s`.padStart(6)
   return `${seconds} ${String(recordsOf(run).records).padStart(8)} records · ${line}`
@@ -232,7 +233,7 @@ async function play(flags: Flags): Promise<Played> {
     runtimeArguments: ['--import', new URL('storage-faults.js', import.meta.url).href],
   })
   const names = flags.faults.map(({ name }) => name).join(', ')
-  print(`seed ${flags.seed}, ${flags.nodes} nodes, ${flags.minutes} min at most of ${names}`)
+  print(`seed ${flags.seed}, ${flags.nodes} nodes, up to ${flags.minutes} min, faults: ${names}`)
   const violations: Violation[] = []
   try {
     const disks = makeDisks(group, flags)
@@ -242,16 +243,16 @@ async function play(flags: Flags): Promise<Played> {
     try {
       await run.play()
       violations.push(...checkAll(run.recorder.entries))
-      const { sentence, violations: late } = lagging(run.recorder.entries)
-      if (sentence !== '') print(sentence)
-      // Beside other faults, or on a machine that does other things, the share says little.
+      const { throughput, violations: late } = lagging(run.recorder.entries)
+      if (throughput !== '') print(throughput)
+      // The throughput ratio is only meaningful when no other kind of fault was injected.
       if (flags.faults.every(({ name }) => name === ABSENCE)) violations.push(...late)
     } catch (error) {
       const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
       violations.push({ checker: 'run', message })
     }
     print(summary(run))
-    leave(flags, { run, group, violations })
+    writeReport(flags, { run, group, violations })
     await run.close()
     for (const { checker, message } of violations.slice(0, SHOWN)) {
       print(`FAIL seed ${flags.seed} ${checker}: ${message}`)
@@ -267,11 +268,11 @@ async function play(flags: Flags): Promise<Played> {
 
 function notStarted(error: unknown): Played {
   const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
-  print(`FAIL the run did not begin: ${message}`)
+  print(`FAIL the run did not start: ${message}`)
   return { violations: [{ checker: 'run', message }], records: 0, faults: 0 }
 }
 
-/** The runs of a preset, or the one that the flags tell. */
+/** Expands a preset into its runs. Without a preset there is a single run. */
 function runs(flags: Flags): Flags[] {
   const { preset, seed, words } = flags
   if (preset === undefined) return [flags]
@@ -288,19 +289,19 @@ function runs(flags: Flags): Flags[] {
   }
   return runsOf(preset, seed, canDo).map((first, at) => {
     const own = parseFlags([...first, ...words, '--seed', String(seed + at)])
-    // A folder for each run.
+    // Give each run its own output folder.
     return { ...own, folder: own.out === undefined ? own.folder : join(own.out, `run-${at + 1}`) }
   })
 }
 
-/** Each in a process of its own, which is told the row, and which of it is its own. */
+/** Executes each run in a child process, which selects its run of the preset with `--only`. */
 async function mainOfMany(first: Flags, all: readonly Flags[]): Promise<number> {
   const seed = ['--seed', String(first.seed), '--parallel', '0']
-  const sum = await playRow({
+  const sum = await runInParallel({
     runs: all.map(({ folder }, at) => {
-      return { words: [...first.words, ...seed, '--only', String(at + 1)], folder }
+      return { args: [...first.words, ...seed, '--only', String(at + 1)], folder }
     }),
-    atOnce: first.parallel,
+    concurrency: first.parallel,
     program: process.argv[1]!,
     print,
   })
@@ -330,7 +331,7 @@ async function main(all: readonly Flags[]): Promise<number> {
   return failed === 0 ? 0 : 1
 }
 
-/** The same program in a network namespace of its own, which ends with it. */
+/** Re-executes this program in a temporary network namespace. */
 async function inside(): Promise<number> {
   const program = [process.execPath, ...process.argv.slice(1)]
   const script = 'ip link set lo up && exec "$@"'
@@ -345,9 +346,9 @@ async function inside(): Promise<number> {
 const flags = parseFlags(process.argv.slice(2))
 if (flags.isHelp) help()
 else {
-  const row = runs(flags)
-  if (flags.parallel > 0 && row.length > 1) process.exit(await mainOfMany(flags, row))
-  const all = flags.only === undefined ? row : row.slice(flags.only - 1, flags.only)
+  const series = runs(flags)
+  if (flags.parallel > 0 && series.length > 1) process.exit(await mainOfMany(flags, series))
+  const all = flags.only === undefined ? series : series.slice(flags.only - 1, flags.only)
   const needsNamespace = all.some(({ faults }) => faults.some(({ needs }) => needs === 'packets'))
   if (needsNamespace && process.env[INSIDE] === undefined) process.exit(await inside())
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(130))

@@ -1,4 +1,4 @@
-/** Short runs of real nodes, one for each deal of faults that need no root. */
+/** Short chaos runs on real nodes, each with a different selection of faults that need no root. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,14 +23,14 @@ describe('chaos-tests/cluster: real nodes', function () {
     it(`seed ${seed}: ${faults}`, async () => {
       const flags = ['--faults', faults, '--seed', String(seed), '--minutes', MINUTES, '--stranger']
       const child = spawn(process.execPath, [RUN, ...flags])
-      let said = ''
+      let output = ''
       for (const stream of [child.stdout, child.stderr]) {
         stream.on('data', (chunk: Buffer) => {
-          said += chunk
+          output += chunk
         })
       }
       const [code] = await once(child, 'close')
-      assert.equal(code, 0, said)
+      assert.equal(code, 0, output)
     })
   }
 })

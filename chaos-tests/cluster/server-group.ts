@@ -1,6 +1,6 @@
-/*
- * Several servers that are one cluster, each a process with ports and a directory of its own. Every
- * one is a broker and a controller.
+/**
+ * A cluster of server processes, each with its own ports and directory. Every node is both a broker
+ * and a controller.
  */
 import type { Cluster } from '../../kafka/client/cluster.ts'
 import { LinkMesh } from './link-mesh.ts'
@@ -14,20 +14,20 @@ import {
 
 export interface GroupOptions extends Omit<ServerOptions, 'directory' | 'ports'> {
   readonly count: number
-  /** Nodes reach each other through proxies of ours. */
+  /** Routes the connections between nodes through fault-injecting proxies. */
   readonly isLinked?: boolean
   /** Environment of each node, which depends on its directory. */
   readonly environmentOf?: (directory: string) => Readonly<Record<string, string>>
 }
 
 const PORTS_OF_A_NODE = 3
-const POLL_AGAIN_MS = 50
+const POLL_MS = 50
 
 export class ServerGroup {
   /** Node k + 1 at index k. */
   readonly nodes: readonly ServerProcess[]
 
-  /** Where the group is linked. */
+  /** The proxies. Defined only with `isLinked`. */
   readonly mesh: LinkMesh | undefined
 
   private constructor(nodes: readonly ServerProcess[], mesh: LinkMesh | undefined) {
@@ -35,7 +35,7 @@ export class ServerGroup {
     this.mesh = mesh
   }
 
-  /** Settings and ports, nothing is started yet. */
+  /** Allocates ports and builds the settings without starting the nodes. */
   static async prepare(options: GroupOptions): Promise<ServerGroup> {
     const { count } = options
     const free = await freePorts(PORTS_OF_A_NODE * count)
@@ -87,7 +87,7 @@ export class ServerGroup {
     return this.nodes.map((node) => node.bootstrap).join(',')
   }
 
-  /** All at once; resolves when all are ready. */
+  /** Starts all nodes concurrently and waits until they are ready. */
   async start(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.start()))
   }
@@ -96,29 +96,29 @@ export class ServerGroup {
     await Promise.all(this.nodes.map((node) => node.stop()))
   }
 
-  /** Ends the servers and removes their directories. */
+  /** Stops the servers and removes their directories. */
   async remove(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.remove()))
     await this.mesh?.close()
   }
 }
 
-/** Until every replica of the topics (null: of all) is in sync: a fault meets a whole cluster. */
-export async function waitUntilWhole(
+/** Waits until all partitions of the topics (null for all topics) have a leader and a full ISR. */
+export async function waitUntilInSync(
   cluster: Cluster,
   names: readonly string[] | null,
   limitMs: number,
 ): Promise<void> {
   const until = performance.now() + limitMs
-  while (!(await isWhole(cluster, names))) {
+  while (!(await isInSync(cluster, names))) {
     if (performance.now() > until) {
-      throw new Error(`the cluster did not become whole within ${limitMs} ms`)
+      throw new Error(`not all replicas were in sync within ${limitMs} ms`)
     }
-    await sleep(POLL_AGAIN_MS)
+    await sleep(POLL_MS)
   }
 }
 
-async function isWhole(cluster: Cluster, names: readonly string[] | null): Promise<boolean> {
+async function isInSync(cluster: Cluster, names: readonly string[] | null): Promise<boolean> {
   try {
     const { topics } = await cluster.metadata(names)
     const partitions = topics.flatMap((topic) => topic.partitions)
@@ -126,6 +126,6 @@ async function isWhole(cluster: Cluster, names: readonly string[] | null): Promi
       return one.leaderId >= 0 && one.isrNodes.length === one.replicaNodes.length
     })
   } catch {
-    return false // the node that was asked is the one that is gone
+    return false // the request went to a node that is down
   }
 }

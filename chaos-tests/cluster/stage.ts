@@ -1,40 +1,40 @@
-/* What a fault of real nodes is, and what it may use. */
+/** The interface between a chaos run and the faults that it injects into real nodes. */
 import type { SimRandom } from '../../base/sim/random.ts'
 import type { LinkMesh } from './link-mesh.ts'
 import type { Ability, LoopDisk } from './machine.ts'
 import type { ServerProcess } from './processes.ts'
 
-/** What a fault may use. */
+/** The cluster and the helpers available to a fault. */
 export interface Stage {
   readonly nodes: readonly ServerProcess[]
   readonly mesh: LinkMesh
   readonly random: SimRandom
-  /** Of a node; undefined where no fault needs it. */
+  /** Returns the node's loop device, or undefined if no selected fault needs one. */
   diskOf(node: ServerProcess): LoopDisk | undefined
-  /** A node by what it does at the moment. */
+  /** Picks a node by its current role, such as leader or controller. */
   target(): Promise<ServerProcess>
-  /** The fault begins now only, or has its effect until now; else from the call to the end. */
+  /** These mark when the fault starts and ends. By default it spans the whole `inflict` call. */
   begins(): void
   ends(): void
-  /** For the record of the run. */
-  say(what: string): void
+  /** Adds a note to the run's fault schedule. */
+  note(what: string): void
 }
 
 export interface ClusterFault {
   readonly name: string
   readonly about: string
-  /** Tier 1: what the machine has to be able to do. */
+  /** The capability that a tier 1 fault requires of the machine. */
   readonly needs?: Ability
   readonly inflict: (stage: Stage) => Promise<void>
 }
 
-/** Below, at and above the time after which a silent node is fenced. */
+/** Durations below, at and above the timeout after which an unresponsive node is fenced. */
 export const SILENCES_MS = [300, 1000, 2000, 5000]
 export const SLOW_MS = 3000
 
 export const idOf = (stage: Stage, node: ServerProcess): number => stage.nodes.indexOf(node) + 1
 
-/** After a fault that may have ended the node, or not. */
-export async function revived(node: ServerProcess): Promise<void> {
+/** Restarts the node if the fault terminated it. */
+export async function ensureRunning(node: ServerProcess): Promise<void> {
   if (!node.isRunning) await node.start()
 }

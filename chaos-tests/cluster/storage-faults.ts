@@ -1,6 +1,7 @@
-/*
- * Loaded into a node with `--import`: its disk fails as the file of rules in STORAGE_FAULTS says
- * (faulty-disk.ts). It wraps the disk from outside, so a node without it knows nothing of faults.
+/**
+ * Loaded into a node with `--import`. Injects disk faults according to the rules file named by
+ * STORAGE_FAULTS (see faulty-disk.ts). It patches RealDisk from outside, so the product contains no
+ * fault injection code.
  */
 import type { Disk } from '../../base/disk.ts'
 import { RealDisk } from '../../base/real/disk.ts'

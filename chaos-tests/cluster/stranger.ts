@@ -1,6 +1,6 @@
 /**
- * A workload by a client that we did not write: kafkajs. It writes with acks=all and its own retries,
- * without sequences, so that a record may be there twice; and it reads as a member of a group.
+ * A workload that uses a third-party client, kafkajs. It produces with acks=all and retries but
+ * without idempotence, so duplicates are allowed. It consumes as a member of a group.
  */
 import { connect } from 'node:net'
 import {
@@ -20,17 +20,17 @@ export interface StrangerSpec {
   readonly partitions: number
   readonly pauseMs: number
   readonly group: string
-  /** The port of a link, for a port of a node. */
+  /** Maps a node's port to the port of its proxy. */
   portOf(port: number): number
 }
 
 const REQUEST_TIMEOUT_MS = 1000
 const SESSION_TIMEOUT_MS = 6000
-const STEP_AGAIN_MS = 200
+const RETRY_BACKOFF_MS = 200
 const RECORDS_MAX = 10
 const PADDING_MAX = 200
 
-/** Until the context ends. */
+/** Runs until the context is stopped. */
 export async function runStranger(context: ClientContext, spec: StrangerSpec): Promise<void> {
   const kafka = new Kafka({
     clientId: context.name,
@@ -73,8 +73,8 @@ async function write(kafka: Kafka, context: ClientContext, spec: StrangerSpec): 
       return { value: encodePayload(value, random.below(PADDING_MAX)), partition }
     })
     try {
-      const [answer] = await producer.send({ topic: spec.topic, acks: -1, messages })
-      recorder.sent(send, Number(answer?.baseOffset ?? -1))
+      const [response] = await producer.send({ topic: spec.topic, acks: -1, messages })
+      recorder.sent(send, Number(response?.baseOffset ?? -1))
     } catch (error) {
       recorder.failed(send, error)
     }
@@ -83,14 +83,14 @@ async function write(kafka: Kafka, context: ClientContext, spec: StrangerSpec): 
   await producer.disconnect()
 }
 
-/** It gives up ("Broker not connected") when a node goes while it asks for the metadata. */
+/** Retries, because kafkajs fails with "Broker not connected" if a node dies during Metadata. */
 async function connected(context: ClientContext, producer: Producer): Promise<void> {
   while (!context.isOver) {
     try {
       await producer.connect()
       return
     } catch {
-      await context.pause(STEP_AGAIN_MS)
+      await context.pause(RETRY_BACKOFF_MS)
     }
   }
 }
@@ -103,7 +103,7 @@ async function read(kafka: Kafka, context: ClientContext, spec: StrangerSpec): P
     recorder.add({
       op: 'poll',
       client: context.name,
-      // It does not tell when it has moved: each batch stands for itself.
+      // kafkajs does not report position changes, so each batch is checked as its own session.
       session: `${context.name}/${++sessions}`,
       topic,
       partition,
@@ -120,7 +120,10 @@ async function read(kafka: Kafka, context: ClientContext, spec: StrangerSpec): P
 
 type OnMessages = (topic: string, partition: number, messages: readonly KafkaMessage[]) => void
 
-/** One that runs, or undefined when the time is over first. One that could not begin is no use. */
+/**
+ * Returns a running consumer, or undefined if the run ends first. A consumer that fails to start is
+ * replaced with a new one.
+ */
 async function consumerOf(
   kafka: Kafka,
   context: ClientContext,
@@ -143,7 +146,7 @@ async function consumerOf(
       return consumer
     } catch {
       await consumer.disconnect().catch(() => undefined)
-      await context.pause(STEP_AGAIN_MS)
+      await context.pause(RETRY_BACKOFF_MS)
     }
   }
   return undefined

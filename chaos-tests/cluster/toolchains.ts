@@ -1,7 +1,7 @@
-/*
- * Prepares each ecosystem's clients from the lock files beside this file, in a cache directory
- * outside the work tree that is named after the lock file's hash. A toolchain that this machine
- * lacks is an expected outcome: the clients that need it are skipped with the reason.
+/**
+ * Installs each ecosystem's clients from the lock files in compat/. They are cached outside the
+ * working tree, in a directory named after the hash of the lock file. A missing toolchain is
+ * expected: the clients that need it are skipped with the reason.
  */
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -10,13 +10,13 @@ import { availableParallelism, homedir, tmpdir } from 'node:os'
 import { basename, delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** The sources are read from the repository, not from `dist`: drivers in other languages. */
+/** Drivers in other languages are read from the repository, because they are not in `dist`. */
 export const COMPAT_SOURCES = fileURLToPath(new URL('../../../compat/', import.meta.url))
 const PREPARE_LIMIT_MS = 9 * 60_000
-/** Of librdkafka, on a machine that is busy with other things. */
+/** Time limit for compiling librdkafka on a busy machine. */
 const COMPILE_LIMIT_MS = 20 * 60_000
 
-/** A toolchain that is missing, said as the reason of a skip. */
+/** A toolchain is missing. The message is printed as the reason for skipping. */
 export class Unavailable extends Error {}
 
 export interface Output {
@@ -25,7 +25,7 @@ export interface Output {
   stderr: string
 }
 
-/** Runs a command to its end and gives what it printed. */
+/** Runs a command and returns its exit code and output. */
 export async function run(
   command: string,
   commandArguments: readonly string[],
@@ -52,9 +52,11 @@ export async function run(
 async function mustRun(...args: Parameters<typeof run>): Promise<string> {
   const { code, stdout, stderr } = await run(...args)
   if (code === 0) return stdout
-  const said = `${stdout}\n${stderr}`.trim().split('\n').slice(-8).join('\n')
+  const outputTail = `${stdout}\n${stderr}`.trim().split('\n').slice(-8).join('\n')
   const outcome = code === null ? 'took too long, or was killed' : 'failed'
-  throw new Unavailable(`because ${args[0]} ${args[1].slice(0, 3).join(' ')} ${outcome}: ${said}`)
+  throw new Unavailable(
+    `because ${args[0]} ${args[1].slice(0, 3).join(' ')} ${outcome}: ${outputTail}`,
+  )
 }
 
 function hasCommand(name: string): boolean {
@@ -68,10 +70,10 @@ function requireCommands(...names: string[]): void {
   }
 }
 
-/** What is being made, so that clients that share a toolchain wait for the first of them. */
+/** Installations in progress, so that clients with the same toolchain share one. */
 const inPreparation = new Map<string, Promise<void>>()
 
-/** Makes the cache directory once; a half-made one is made again. */
+/** Builds the cache directory once. An incomplete directory is rebuilt. */
 async function cached(
   name: string,
   keyFiles: readonly string[],
@@ -100,7 +102,7 @@ async function makeOnce(
   writeFileSync(marker, `${new Date().toISOString()}\n`)
 }
 
-/** Gives the interpreter that has the Python clients. */
+/** Returns the path of a Python interpreter that has the clients installed. */
 export async function preparePython(): Promise<string> {
   requireCommands('python3')
   const lock = 'python/requirements.txt'
@@ -113,7 +115,7 @@ export async function preparePython(): Promise<string> {
   return join(directory, 'venv/bin/python')
 }
 
-/** Gives the compiled Go driver. */
+/** Returns the path of the compiled Go driver. */
 export async function prepareGo(): Promise<string> {
   requireCommands('go')
   const sources = ['main.go', 'checks.go', 'sarama.go', 'kafka_go.go', 'mechanisms.go']
@@ -125,11 +127,11 @@ export async function prepareGo(): Promise<string> {
   return join(directory, 'driver')
 }
 
-/** Gives the directory of Apache Kafka's jars: broker, tools and clients. */
+/** Returns the directory of Apache Kafka's jars: broker, tools and clients. */
 export async function prepareKafkaLibs(): Promise<string> {
   requireCommands('java', 'mvn')
   const directory = await cached('java', ['java/pom.xml'], async (target) => {
-    // Maven writes beside the POM that it reads, so it reads a copy.
+    // Maven writes next to the POM, so give it a copy.
     copyFileSync(join(COMPAT_SOURCES, 'java/pom.xml'), join(target, 'pom.xml'))
     const output = `-DoutputDirectory=${join(target, 'libs')}`
     const goal = ['dependency:copy-dependencies', '-DincludeScope=runtime', output]
@@ -151,7 +153,7 @@ const JAVA_SOURCES = [
   'StreamsLoad.java',
 ]
 
-/** Gives the class path of the Java driver, compiled against the jars. */
+/** Returns the class path of the Java driver, compiled against the jars. */
 export async function prepareJava(): Promise<string> {
   requireCommands('javac')
   const libs = await prepareKafkaLibs()
@@ -170,7 +172,7 @@ const OLDER_SOURCES = [
   'older/InteropOlder.java',
 ]
 
-/** Gives the class path of the checks with an older version of the Java clients. */
+/** Returns the class path of the checks, compiled against an older Java client. */
 export async function prepareOlderJava(version: string): Promise<string> {
   requireCommands('java', 'javac', 'mvn')
   const sources = OLDER_SOURCES.map((name) => `java/${name}`)
@@ -188,7 +190,7 @@ export async function prepareOlderJava(version: string): Promise<string> {
   return `${join(directory, 'classes')}:${join(directory, 'libs/*')}`
 }
 
-/** Gives a Node of at least 22.22 and the directory where @platformatic/kafka is installed. */
+/** Returns a Node binary of at least 22.22 and the directory that has @platformatic/kafka. */
 export async function prepareNode22(): Promise<{ node: string; directory: string }> {
   const names = ['package.json', 'package-lock.json', 'driver.mjs', 'mechanisms.mjs']
   const files = names.map((name) => `node22/${name}`)
@@ -201,8 +203,8 @@ export async function prepareNode22(): Promise<{ node: string; directory: string
 }
 
 /**
- * Gives the directory of @confluentinc/kafka-javascript. Its install script downloads a binary that
- * no lock file pins, so the sources in the package are built instead: unoptimised, to save minutes.
+ * Returns the directory of @confluentinc/kafka-javascript. Its install script downloads a binary
+ * that no lock file pins, so the bundled sources are compiled instead, unoptimised to save time.
  */
 export async function prepareConfluentJs(): Promise<string> {
   requireCommands('make', 'cc', 'c++', 'python3')
@@ -227,14 +229,14 @@ export async function prepareConfluentJs(): Promise<string> {
       CXXFLAGS: '-O0',
       LDFLAGS: `-L${target}/lib -Wl,-rpath,${target}/lib`,
     }
-    // npm brings node-gyp, and puts it on the path of what it calls.
+    // `npm exec` puts npm's bundled node-gyp on the PATH.
     const build = `node-gyp rebuild ${jobs} --directory=${installed} --nodedir='${nodePrefix}'`
     await mustRun('npm', ['exec', '--call', build], { cwd: target, env })
   })
   return join(directory, installed)
 }
 
-/** Copies the files, a lock file among them, and installs what that names. */
+/** Copies the files, which include a lock file, and runs `npm ci`. */
 async function installPackages(files: readonly string[], target: string): Promise<void> {
   for (const file of files) copyFileSync(join(COMPAT_SOURCES, file), join(target, basename(file)))
   const npm = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--engine-strict=false']

@@ -1,4 +1,4 @@
-/* One request, one answer, on a connection of its own: what the rows need besides load. */
+/** Simple Kafka requests over raw sockets, for setting up benchmarks and real-process tests. */
 import { connect } from 'node:net'
 import {
   createTopicsFrame,
@@ -10,7 +10,7 @@ import {
 
 const RESPONSE_TIMEOUT_MS = 150_000
 
-/** Sends a frame and gives the answer without its length; undefined when nobody listens. */
+/** Sends a frame and returns the response without its length, or undefined if none arrives. */
 export async function ask(port: number, frame: Buffer): Promise<Buffer | undefined> {
   return await new Promise((resolve) => {
     const chunks: Buffer[] = []
@@ -37,14 +37,14 @@ export interface NewTopic {
   configs?: Record<string, string>
 }
 
-/** Error codes of the topics, in order; undefined when nobody answers. */
+/** Returns the error code of each topic, or undefined if there is no response. */
 export async function createTopics(
   port: number,
   topics: readonly NewTopic[],
 ): Promise<number[] | undefined> {
-  const answer = await ask(port, createTopicsFrame(topics))
-  if (answer === undefined) return undefined
-  const reader = new ResponseReader(answer, 4)
+  const response = await ask(port, createTopicsFrame(topics))
+  if (response === undefined) return undefined
+  const reader = new ResponseReader(response, 4)
   reader.skipTags()
   reader.int32()
   const errors: number[] = []
@@ -70,11 +70,11 @@ export async function createTopics(
 /** Creates a topic and waits until each partition takes a record. */
 export async function makeTopic(port: number, topic: NewTopic): Promise<void> {
   const errors = await createTopics(port, [topic])
-  if (errors?.[0] !== 0) throw new Error(`topic ${topic.name} was not made: ${errors}`)
+  if (errors?.[0] !== 0) throw new Error(`failed to create topic ${topic.name}: ${errors}`)
   await waitUntilWritable(port, [topic])
 }
 
-/** Sends one record to each partition, again and again, until each took one. */
+/** Produces one record to each partition, retrying until all have succeeded. */
 export async function waitUntilWritable(port: number, topics: readonly NewTopic[]): Promise<void> {
   const batch = recordBatch({ values: [Buffer.from('x')] })
   const missing = topics.flatMap(({ name, partitions }) =>
@@ -87,33 +87,33 @@ export async function waitUntilWritable(port: number, topics: readonly NewTopic[
   }
 }
 
-/** Sends the frames on one connection, 64 in flight; gives those that were not acknowledged. */
+/** Sends the frames on one connection, 64 in flight. Returns those that were not acknowledged. */
 export async function sendAll(port: number, frames: readonly Buffer[]): Promise<Buffer[]> {
   return await new Promise((resolve) => {
     const failed: Buffer[] = []
     let sent = 0
-    let answered = 0
+    let responseCount = 0
     let rest: Buffer = Buffer.alloc(0)
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     const done = () => {
-      failed.push(...frames.slice(answered))
-      answered = frames.length
+      failed.push(...frames.slice(responseCount))
+      responseCount = frames.length
       resolve(failed)
       socket.destroy()
     }
     const fill = () => {
-      while (sent < frames.length && sent - answered < 64) socket.write(frames[sent++]!)
+      while (sent < frames.length && sent - responseCount < 64) socket.write(frames[sent++]!)
     }
     socket.on('connect', fill)
     socket.on('data', (chunk: Buffer) => {
       rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
       while (rest.length >= 4 && rest.length >= 4 + rest.readInt32BE(0)) {
         const end = 4 + rest.readInt32BE(0)
-        if (produceError(rest, 4).error !== 0) failed.push(frames[answered]!)
-        answered++
+        if (produceError(rest, 4).error !== 0) failed.push(frames[responseCount]!)
+        responseCount++
         rest = rest.subarray(end)
       }
-      if (answered === frames.length) done()
+      if (responseCount === frames.length) done()
       else fill()
     })
     socket.on('error', done)

@@ -1,7 +1,7 @@
-/*
- * Exactly once on real processes: a program with Kafka's Java client copies records in transactions
- * while each of three nodes is killed with SIGKILL again and again. At the end each record was copied
- * once and in order, and readers of committed records have not stood still for long.
+/**
+ * Tests exactly-once semantics on real processes. A program using Kafka's Java client copies
+ * records in transactions while three nodes are repeatedly killed with SIGKILL. Every record must
+ * be copied once and in order, and the last stable offset must never stall for long.
  *
  *   node dist/chaos-tests/durability/copies.js --kills 10 --records 100000 [--seed S]
  */
@@ -15,9 +15,9 @@ import { Consumer } from '../../kafka/client/consumer.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { clientOf, readCommitted, textOf } from '../cluster/java-program.ts'
 import { type Peer, sleep, temporaryDirectory } from '../cluster/processes.ts'
-import { ServerGroup, waitUntilWhole } from '../cluster/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
 import { prepareJava, prepareKafkaLibs } from '../cluster/toolchains.ts'
-import { seeded } from './damage.ts'
+import { seeded } from './corruption.ts'
 
 const INPUT = 'copies-in'
 const OUTPUT = 'copies-out'
@@ -26,9 +26,9 @@ const TRANSACTION = 750
 const NODES = 3
 const DOWN_MAX_MS = 2000
 const POLL_EVERY_MS = 100
-const STILL_MAX_MS = 10_000
-const WHOLE_LIMIT_MS = 60_000
-/** After the last kill, for what is left. */
+const STALL_MAX_MS = 10_000
+const SYNC_TIMEOUT_MS = 60_000
+/** Time allowed for the copier to finish after the last kill. */
 const END_LIMIT_MS = 120_000
 
 const print = (line: string) => process.stdout.write(`${line}\n`)
@@ -42,12 +42,12 @@ async function makeTopics(client: Cluster): Promise<void> {
   }
   const topics = [INPUT, OUTPUT].map((name) => ({ name, ...topic }))
   const body = { topics, timeoutMs: 20_000, validateOnly: false }
-  const answer = await client.askAny(createTopics, () => body)
-  const errors = answer.topics.map(({ errorCode }) => errorCode)
-  if (errors.some((code) => code !== 0)) throw new Error(`topics were not made: ${errors}`)
+  const response = await client.askAny(createTopics, () => body)
+  const errors = response.topics.map(({ errorCode }) => errorCode)
+  if (errors.some((code) => code !== 0)) throw new Error(`failed to create the topics: ${errors}`)
 }
 
-/** Kafka's client as the copier. */
+/** Runs the Java program that copies the records. */
 class Copier {
   readonly ended: Promise<number | null>
   readonly logFile: string
@@ -79,8 +79,8 @@ class Copier {
   }
 }
 
-/** How long readers of committed records stood before records that others could read. */
-class Stillness {
+/** Measures the longest time that the last stable offset stalled below the high watermark. */
+class StallWatcher {
   longestMs = 0
   #isOver = false
   readonly #ended: Promise<unknown>
@@ -92,10 +92,10 @@ class Stillness {
   }
 
   async #watch(client: Cluster, partition: number): Promise<void> {
-    const all = new Consumer(client, { startAt: 'earliest', patienceMs: WHOLE_LIMIT_MS })
+    const all = new Consumer(client, { startAt: 'earliest', patienceMs: SYNC_TIMEOUT_MS })
     const committed = new Consumer(client, {
       startAt: 'earliest',
-      patienceMs: WHOLE_LIMIT_MS,
+      patienceMs: SYNC_TIMEOUT_MS,
       isolation: 'committed',
     })
     let stable = -1
@@ -116,7 +116,7 @@ class Stillness {
   }
 }
 
-/** Writes records `from` to `to` of each partition. */
+/** Produces the records numbered `from` up to `to` in each partition. */
 async function write(producer: Producer, from: number, to: number): Promise<void> {
   const records = Array.from({ length: PARTITIONS * (to - from) }, (_, i) => {
     const value = Buffer.from(`${from + Math.floor(i / PARTITIONS)}`)
@@ -125,13 +125,13 @@ async function write(producer: Producer, from: number, to: number): Promise<void
   await producer.send(INPUT, records)
 }
 
-async function faultsOf(client: Cluster, partition: number, count: number): Promise<string[]> {
+async function violationsOf(client: Cluster, partition: number, count: number): Promise<string[]> {
   const found = (await readCommitted(client, OUTPUT, partition)).map(({ value }) => textOf(value))
   const wrong = found.findIndex((value, i) => value !== `${i}`)
-  const faults: string[] = []
-  if (found.length !== count) faults.push(`${found.length} records, expected ${count}`)
-  if (wrong !== -1) faults.push(`record ${wrong} is ${found[wrong]}`)
-  return faults.map((fault) => `partition ${partition}: ${fault}`)
+  const violations: string[] = []
+  if (found.length !== count) violations.push(`${found.length} records, expected ${count}`)
+  if (wrong !== -1) violations.push(`record ${wrong} is ${found[wrong]}`)
+  return violations.map((violation) => `partition ${partition}: ${violation}`)
 }
 
 function parseFlags() {
@@ -159,7 +159,7 @@ async function main(): Promise<void> {
   const producer = new Producer(client)
   const copier = new Copier(classPath, group.bootstrap, ofEach)
   print(`the copier's log is ${copier.logFile}`)
-  const stillness = new Stillness(client)
+  const stalls = new StallWatcher(client)
   const random = seeded(seed)
   let written = 0
   for (let kill = 1; kill <= kills && !copier.hasEnded; kill++) {
@@ -172,24 +172,24 @@ async function main(): Promise<void> {
     await sleep(random(DOWN_MAX_MS))
     await node.start()
     await load
-    await waitUntilWhole(client, null, WHOLE_LIMIT_MS)
+    await waitUntilInSync(client, null, SYNC_TIMEOUT_MS)
     if (kill % 10 === 0) print(`${kill} kills`)
   }
   const code = await copier.end()
-  await stillness.end()
-  const faults = code === 0 ? [] : [`the copier ended with ${code}`]
+  await stalls.end()
+  const violations = code === 0 ? [] : [`the copier exited with code ${code}`]
   for (let partition = 0; partition < PARTITIONS; partition++) {
-    faults.push(...(await faultsOf(client, partition, ofEach)))
+    violations.push(...(await violationsOf(client, partition, ofEach)))
   }
-  const longest = stillness.longestMs.toFixed(0)
-  print(`committed readers stood still for ${longest} ms at most`)
-  if (stillness.longestMs > STILL_MAX_MS) faults.push(`a transaction was open for ${longest} ms`)
-  for (const fault of faults) print(`FAIL ${fault}`)
+  const longest = stalls.longestMs.toFixed(0)
+  print(`the last stable offset stalled for at most ${longest} ms`)
+  if (stalls.longestMs > STALL_MAX_MS) violations.push(`a transaction was open for ${longest} ms`)
+  for (const violation of violations) print(`FAIL ${violation}`)
   await client.close()
-  if (faults.length === 0) await group.remove()
+  if (violations.length === 0) await group.remove()
   else await group.stop()
-  print(faults.length === 0 ? '1 passed, 0 failed' : '0 passed, 1 failed')
-  process.exit(faults.length === 0 ? 0 : 1)
+  print(violations.length === 0 ? '1 passed, 0 failed' : '0 passed, 1 failed')
+  process.exit(violations.length === 0 ? 0 : 1)
 }
 
 await main()

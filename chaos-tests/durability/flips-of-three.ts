@@ -1,11 +1,11 @@
-/*
- * Damage in one node of three: random bytes are changed in every kind of its files, while it is
- * killed, stopped in order, or running. What any node serves is true, nothing that was acknowledged
- * is lost, and within 30 s the damaged node has byte for byte what the others have.
+/**
+ * Corrupts random bytes in every kind of file on one of three nodes, while that node is killed,
+ * cleanly stopped or running. No node may serve wrong data, no acknowledged record may be lost, and
+ * within 30 s the node's logs must again be identical to those of the others.
  *
  *   node dist/chaos-tests/durability/flips-of-three.js --flips 10000 [--seed S] [--minutes M]
  *
- * Ends after so many flips, or when the time is over if one was given; says how many there were.
+ * The run ends after the given number of flips or minutes, and prints the totals.
  */
 
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -18,9 +18,9 @@ import { Cluster } from '../../kafka/client/cluster.ts'
 import { TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
 import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { type ServerProcess, sleep } from '../cluster/processes.ts'
-import { ServerGroup, waitUntilWhole } from '../cluster/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
 import { ask } from '../cluster/wire.ts'
-import { type Draw, drawFile, filesOf, flip, kindOf, seeded } from './damage.ts'
+import { type Draw, drawFile, filesOf, flip, kindOf, seeded } from './corruption.ts'
 import { readAround } from './reading.ts'
 
 const TOPIC = 'flips'
@@ -32,10 +32,10 @@ const SEGMENT_BYTES = 1_048_576
 const REPAIR_LIMIT_MS = 30_000
 const WRITE_LIMIT_MS = 30_000
 const START_LIMIT_MS = 45_000
-/** Of a request that was repeated, on a busy machine. */
+/** The state of the node when its files are corrupted. */
 const STATES = ['killed', 'stopped', 'running'] as const
-/** Refusals: it does not lead, it is behind, nobody leads yet. */
-const REFUSALS: ReadonlySet<number> = new Set([1, 3, 5, 6, 9, 74, 75, 76])
+/** Expected fetch errors: the node is not the leader, it lags, or there is no leader yet. */
+const EXPECTED_ERRORS: ReadonlySet<number> = new Set([1, 3, 5, 6, 9, 74, 75, 76])
 
 interface Flip {
   readonly path: string
@@ -45,17 +45,17 @@ interface Flip {
 class Tally {
   flips = 0
   rounds = 0
-  refusedReads = 0
-  refusedStarts = 0
+  rejectedReads = 0
+  failedStarts = 0
   readonly repairMs: number[] = []
-  readonly faults: string[] = []
+  readonly violations: string[] = []
   readonly byKind = new Map<string, number>()
 }
 
 const textOf = (partition: number, number: number): string =>
   `${partition}:${number}:`.padEnd(VALUE_BYTES, `${(partition * 31 + number * 7) % 1000} `)
 
-/** Of every partition, what was acknowledged: number of the value by offset. */
+/** For each partition, maps every acknowledged offset to the number of its record. */
 class Acknowledged {
   readonly byOffset = Array.from({ length: PARTITIONS }, () => new Map<number, number>())
   #next = 0
@@ -96,8 +96,8 @@ class Run {
       validateOnly: false,
     }))
     if (![0, TOPIC_ALREADY_EXISTS].includes(topics[0]?.errorCode ?? -1))
-      throw new Error(`the topic was not made: ${topics[0]?.errorCode}`)
-    await waitUntilWhole(this.#cluster, [TOPIC], 30_000)
+      throw new Error(`failed to create the topic: ${topics[0]?.errorCode}`)
+    await waitUntilInSync(this.#cluster, [TOPIC], 30_000)
     for (let batch = 0; batch < BATCHES; batch++) await this.write()
   }
 
@@ -105,7 +105,7 @@ class Run {
     await this.#cluster.close()
   }
 
-  /** One batch to each partition, acknowledged by all replicas in sync. */
+  /** Produces one batch to each partition with acks=all. */
   async write(): Promise<void> {
     const all = Array.from({ length: PARTITIONS }, (_, partition) => this.#writeTo(partition))
     await Promise.all(all)
@@ -118,16 +118,16 @@ class Run {
     for (;;) {
       const port = await this.#leaderPort(partition)
       const frame = produceFrame(TOPIC, partition, recordBatch({ values }), -1)
-      const answer = port === undefined ? undefined : await ask(port, frame)
-      const said = answer === undefined ? { error: -1, offset: -1 } : produceError(answer, 0)
-      if (said.error === 0) {
+      const response = port === undefined ? undefined : await ask(port, frame)
+      const result = response === undefined ? { error: -1, offset: -1 } : produceError(response, 0)
+      if (result.error === 0) {
         const { byOffset } = this.#acked
         for (const [i, number] of numbers.entries())
-          byOffset[partition]!.set(said.offset + i, number)
+          byOffset[partition]!.set(result.offset + i, number)
         return
       }
       if (performance.now() > untilMs) {
-        this.tally.faults.push(`partition ${partition} takes no write (error ${said.error})`)
+        this.tally.violations.push(`partition ${partition} is not writable (error ${result.error})`)
         return
       }
       await sleep(50)
@@ -144,7 +144,7 @@ class Run {
     }
   }
 
-  /** One damaged node, from the damage to the end of the repair. */
+  /** Corrupts one node and waits until it is repaired. */
   async round(number: number, count: number): Promise<void> {
     const node = this.#group.nodes[number % 3]!
     const state = STATES[Math.floor(number / 3) % STATES.length]!
@@ -155,20 +155,20 @@ class Run {
     const where = flips.map(({ path, position }) => {
       return `${relative(node.dataDirectory, path)}@${position}`
     })
-    const known = this.tally.faults.length
+    const known = this.tally.violations.length
     if (state !== 'running') await this.#start(node, copy)
     const startedMs = performance.now()
     await Promise.all([this.write(), this.#readAll()])
-    await this.#untilWhole(node, startedMs)
+    await this.#waitForRepair(node, startedMs)
     if (state === 'running') {
-      // What only a start would find: the next node may be damaged only when this one is not.
+      // Some corruption is only detected at startup. Repair it before corrupting the next node.
       await node.kill()
       await this.#start(node, copy)
-      await this.#untilWhole(node, performance.now())
+      await this.#waitForRepair(node, performance.now())
     }
-    for (const lost of await this.#lost()) this.tally.faults.push(lost)
-    for (let i = known; i < this.tally.faults.length; i++) {
-      this.tally.faults[i] += ` (node ${(number % 3) + 1} ${state}: ${where.join(' ')})`
+    for (const lost of await this.#lost()) this.tally.violations.push(lost)
+    for (let i = known; i < this.tally.violations.length; i++) {
+      this.tally.violations[i] += ` (node ${(number % 3) + 1} ${state}: ${where.join(' ')})`
     }
     rmSync(copy, { recursive: true, force: true })
     this.tally.rounds++
@@ -179,7 +179,7 @@ class Run {
     keepNodeFiles(node.dataDirectory, copy)
     for (let tries = 0; flips.length < count && tries < 10 * count; tries++) {
       const path = drawFile(node.dataDirectory, this.#draw)
-      // A person has to mend those: now and then, and not two in one file.
+      // These files need a manual repair. Corrupt them rarely, and at most once each.
       const isOfNode = NODE_FILES.test(basename(path))
       if (isOfNode && (this.#draw(8) > 0 || flips.some((one) => one.path === path))) continue
       const position = flip(path, this.#draw)
@@ -192,20 +192,20 @@ class Run {
     return flips
   }
 
-  /** A node that does not start says why; then a person puts its own files right. */
+  /** Starts the node. If that fails, it must log why; its identity files are then restored. */
   async #start(node: ServerProcess, copy: string): Promise<void> {
-    if (await comesUp(node)) return
+    if (await tryStart(node)) return
     await node.kill()
-    if (!WHY.test(node.logTail(20))) {
-      this.tally.faults.push(`a node did not start: ${node.logTail(5)}`)
+    if (!START_FAILURE.test(node.logTail(20))) {
+      this.tally.violations.push(`a node did not start: ${node.logTail(5)}`)
     }
-    this.tally.refusedStarts++
-    process.stdout.write(`refused: ${node.logTail(3).trim().slice(0, 300)}\n`)
+    this.tally.failedStarts++
+    process.stdout.write(`startup failed: ${node.logTail(3).trim().slice(0, 300)}\n`)
     restoreNodeFiles(node.dataDirectory, copy)
-    if (!(await comesUp(node))) throw new Error(`a node does not start: ${node.logTail(20)}`)
+    if (!(await tryStart(node))) throw new Error(`a node does not start: ${node.logTail(20)}`)
   }
 
-  /** From every node, all partitions at once. */
+  /** Reads all partitions from every node. */
   async #readAll(): Promise<void> {
     for (const node of this.#group.nodes) {
       const all = Array.from({ length: PARTITIONS }, (_, partition) => this.#read(node, partition))
@@ -213,10 +213,10 @@ class Run {
     }
   }
 
-  /** Numbers by offset, as this node serves them; what it refuses is passed over. */
+  /** Returns the record numbers by offset as this node serves them, skipping rejected batches. */
   async #read(node: ServerProcess, partition: number): Promise<Map<number, number>> {
     const found = new Map<number, number>()
-    const { refused, stopped } = await readAround(node.ports.kafka, {
+    const { rejected, stopped } = await readAround(node.ports.kafka, {
       topic: TOPIC,
       partition,
       start: 0,
@@ -225,26 +225,26 @@ class Run {
       onRecord: ({ offset, value }) => {
         const number = Number(value.toString().split(':')[1])
         const acked = this.#acked.byOffset[partition]!.get(offset)
-        const isTrue = value.toString() === textOf(partition, number)
-        if (!isTrue || (acked !== undefined && acked !== number)) {
+        const isIntact = value.toString() === textOf(partition, number)
+        if (!isIntact || (acked !== undefined && acked !== number)) {
           const of = `node ${this.#group.nodes.indexOf(node) + 1}, partition ${partition}`
-          this.tally.faults.push(`wrong bytes were served: ${of}, offset ${offset}`)
+          this.tally.violations.push(`wrong bytes were served: ${of}, offset ${offset}`)
         }
         found.set(offset, number)
       },
     })
-    this.tally.refusedReads += refused
-    if (typeof stopped?.why === 'number') {
-      this.tally.refusedReads++
-      if (!REFUSALS.has(stopped.why)) {
-        this.tally.faults.push(`a fetch was answered with ${stopped.why}`)
+    this.tally.rejectedReads += rejected
+    if (typeof stopped?.reason === 'number') {
+      this.tally.rejectedReads++
+      if (!EXPECTED_ERRORS.has(stopped.reason)) {
+        this.tally.violations.push(`a fetch failed with error code ${stopped.reason}`)
       }
     }
     return found
   }
 
-  /** In sync, and byte for byte as the others on disk. */
-  async #untilWhole(node: ServerProcess, sinceMs: number): Promise<void> {
+  /** Waits until the node is in sync and its log files are identical to another node's. */
+  async #waitForRepair(node: ServerProcess, sinceMs: number): Promise<void> {
     for (;;) {
       const difference = await this.#difference(node)
       const tookMs = performance.now() - sinceMs
@@ -253,7 +253,7 @@ class Run {
         return
       }
       if (tookMs > REPAIR_LIMIT_MS) {
-        this.tally.faults.push(`not repaired in ${REPAIR_LIMIT_MS} ms: ${difference}`)
+        this.tally.violations.push(`not repaired in ${REPAIR_LIMIT_MS} ms: ${difference}`)
         return
       }
       await sleep(200)
@@ -263,7 +263,7 @@ class Run {
 
   async #difference(node: ServerProcess): Promise<string | undefined> {
     try {
-      await waitUntilWhole(this.#cluster, null, 1000)
+      await waitUntilInSync(this.#cluster, null, 1000)
     } catch {
       return 'not all replicas are in sync'
     }
@@ -278,7 +278,7 @@ class Run {
     return undefined
   }
 
-  /** Acknowledged and not there, at whoever leads. */
+  /** Reports acknowledged records that the current leaders do not have. */
   async #lost(): Promise<string[]> {
     const lost: string[] = []
     for (let partition = 0; partition < PARTITIONS; partition++) {
@@ -296,7 +296,7 @@ class Run {
   }
 }
 
-/** Undefined: a repair removed a file meanwhile. */
+/** Returns the partition's log bytes, or undefined if a repair removed a file meanwhile. */
 function recordsOf(node: ServerProcess, partition: number): Buffer | undefined {
   const directory = join(node.dataDirectory, `${TOPIC}-${partition}`)
   try {
@@ -308,9 +308,9 @@ function recordsOf(node: ServerProcess, partition: number): Buffer | undefined {
   }
 }
 
-/** Why a node does not start, or what it waits for. */
-const WHY = /^odradek: |peer\.rejected/m
-/** Files without which a node does not know who it is. */
+/** Matches the output that explains why a node failed to start or is waiting. */
+const START_FAILURE = /^odradek: |peer\.rejected/m
+/** The files that hold a node's identity and quorum state. */
 const NODE_FILES = /^(meta\.properties|quorum-state|bootstrap\.checkpoint)/
 
 function keepNodeFiles(directory: string, copy: string): void {
@@ -326,7 +326,7 @@ function restoreNodeFiles(directory: string, copy: string): void {
   for (const path of filesOf(copy)) copyFileSync(path, join(directory, relative(copy, path)))
 }
 
-async function comesUp(node: ServerProcess): Promise<boolean> {
+async function tryStart(node: ServerProcess): Promise<boolean> {
   await node.launch()
   try {
     await Promise.race([
@@ -359,12 +359,14 @@ async function main(): Promise<void> {
     print(`seed ${seed}, at most ${values.flips} flips`)
     await run.fill()
     for (let round = 0; tally.flips < Number(values.flips) && performance.now() < endMs; round++) {
-      const known = tally.faults.length
+      const known = tally.violations.length
       await run.round(round, Number(values['per-round']))
-      for (const fault of tally.faults.slice(known)) print(`FAIL ${fault}`)
+      for (const violation of tally.violations.slice(known)) print(`FAIL ${violation}`)
       const repairMs = Math.round(tally.repairMs.at(-1) ?? 0)
-      print(`${tally.flips} flips, ${tally.faults.length} faults, whole after ${repairMs} ms`)
-      if (tally.faults.length > 20) break
+      print(
+        `${tally.flips} flips, ${tally.violations.length} violations, repaired after ${repairMs} ms`,
+      )
+      if (tally.violations.length > 20) break
     }
   } finally {
     await run.close()
@@ -374,9 +376,9 @@ async function main(): Promise<void> {
   const slowestMs = Math.round(Math.max(...tally.repairMs))
   print(
     `${tally.flips} flips in ${tally.rounds} rounds; the slowest repair took ${slowestMs} ms; ` +
-      `${tally.refusedReads} reads and ${tally.refusedStarts} starts were refused`,
+      `${tally.rejectedReads} reads and ${tally.failedStarts} startups failed`,
   )
-  process.exitCode = tally.faults.length === 0 ? 0 : 1
+  process.exitCode = tally.violations.length === 0 ? 0 : 1
 }
 
 await main()

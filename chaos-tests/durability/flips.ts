@@ -1,9 +1,10 @@
-/*
- * Damage: random bytes of a node's directory are changed while it is stopped (or runs), in every
- * kind of file. What is read afterwards is true or is refused; the other partitions are whole; and
- * the node's log or its metrics say that something was found.
+/**
+ * Corrupts random bytes in every kind of file of a single node, while it is stopped or running.
+ * Every later read must return correct data or an error, the other partitions must be intact, and
+ * the node must report any loss in its log or metrics.
  *
- *   node dist/chaos-tests/durability/flips.js --flips 1000 [--seed S] [--per-start 8] [--per-log 1]
+ *   node dist/chaos-tests/durability/flips.js --flips 1000 [--seed S]
+ *     [--per-start 8] [--per-log 1]
  */
 import { cpSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
@@ -11,7 +12,7 @@ import { parseArgs } from 'node:util'
 import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { prepareServer, type ServerProcess, sleep } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'
-import { type Draw, drawFile, flip, kindOf, seeded } from './damage.ts'
+import { type Draw, drawFile, flip, kindOf, seeded } from './corruption.ts'
 import { readAround, type Stop } from './reading.ts'
 
 const TOPIC = 'flips'
@@ -20,22 +21,22 @@ const BATCHES = 240
 const PER_BATCH = 10
 const VALUE_BYTES = 1000
 const READY_LIMIT_MS = 15_000
-/** A sentence of the program, or a line of the log. */
+/** Matches an error message or log line that reports corruption. */
 const EVIDENCE =
   /^odradek: |damage|corrupt|checksum|crc|rebuilt|made again|not be read|can't be|can not be opened|distrust|cut off|truncat|unreadable|not served|broken/im
 
 interface Flip {
   readonly path: string
   readonly position: number
-  /** Directory name of the partition; undefined for what belongs to the whole node. */
+  /** The partition's directory name, or undefined for a node-level file. */
   readonly owner: string | undefined
 }
 
 interface Tally {
-  readonly faults: string[]
-  refusedStarts: number
-  refusedReads: number
-  saidStarts: number
+  readonly violations: string[]
+  failedStarts: number
+  rejectedReads: number
+  reportingStarts: number
   quietStarts: number
   readonly byKind: Map<string, number>
 }
@@ -62,17 +63,18 @@ async function fill(port: number): Promise<void> {
         producerEpoch: 0,
         baseSequence: batch * PER_BATCH,
       })
-      const answer = await ask(port, produceFrame(TOPIC, partition, records, -1))
-      if (answer === undefined) throw new Error('a produce got no answer')
-      const { error, offset } = produceError(answer, 0)
-      if (error !== 0 || offset !== first) throw new Error(`produce: ${error} at ${offset}`)
+      const response = await ask(port, produceFrame(TOPIC, partition, records, -1))
+      if (response === undefined) throw new Error('no response to Produce')
+      const { error, offset } = produceError(response, 0)
+      if (error !== 0 || offset !== first)
+        throw new Error(`Produce: error ${error}, offset ${offset}`)
     }
   }
 }
 
 interface Dose {
   readonly count: number
-  /** In the files of a partition, at most; one is in those of the whole node. */
+  /** Maximum flips per partition. The node-level files together get at most one. */
   readonly perLog: number
 }
 
@@ -93,8 +95,8 @@ function choose(directory: string, { count, perLog }: Dose, draw: Draw): Flip[] 
   return flips
 }
 
-/** Resolves true when it serves, false when the process has ended, or waits and says for what. */
-async function comesUp(server: ServerProcess): Promise<boolean> {
+/** Returns true once the node is ready, and false if it exits or does not become ready. */
+async function tryStart(server: ServerProcess): Promise<boolean> {
   await server.launch()
   try {
     await Promise.race([
@@ -104,43 +106,43 @@ async function comesUp(server: ServerProcess): Promise<boolean> {
     return true
   } catch (error) {
     if ((error as Error).message !== 'late') return false
-    const answer = await fetch(`http://127.0.0.1:${server.ports.http}/readyz`)
-    process.stdout.write(`waits: ${(await answer.text()).replace(/\s+/g, ' ')}\n`)
+    const response = await fetch(`http://127.0.0.1:${server.ports.http}/readyz`)
+    process.stdout.write(`not ready: ${(await response.text()).replace(/\s+/g, ' ')}\n`)
     return false
   }
 }
 
 interface Outcome {
-  readonly faults: string[]
-  readonly refused: number
+  readonly violations: string[]
+  readonly rejected: number
   readonly missing: number
 }
 
-/** Reads a partition to its end, around what is refused. */
+/** Reads a partition to its end, skipping the batches that the node rejects. */
 async function readPartition(port: number, partition: number): Promise<Outcome> {
-  const faults: string[] = []
+  const violations: string[] = []
   // makeTopic wrote one record of its own.
   const [start, count] = [1, BATCHES * PER_BATCH]
   let found = 0
-  const { refused, stopped } = await readAround(port, {
+  const { rejected, stopped } = await readAround(port, {
     topic: TOPIC,
     partition,
     start,
     end: start + count,
     perBatch: PER_BATCH,
     onRecord: ({ offset, value }, expected) => {
-      if (offset !== expected) faults.push(`partition ${partition}: a hole at ${expected}`)
+      if (offset !== expected) violations.push(`partition ${partition}: a hole at ${expected}`)
       if (value.toString() !== expectedValue(partition, offset)) {
-        faults.push(`partition ${partition}: offset ${offset} was served and is wrong`)
+        violations.push(`partition ${partition}: offset ${offset} was served and is wrong`)
       }
       found++
     },
   })
-  // A log that was cut ends early, and says so.
-  if (stopped !== undefined && !(stopped.why === 'nothing' && isEnd(stopped))) {
-    faults.push(`partition ${partition}: ${stopped.why} at ${stopped.offset}`)
+  // A truncated log ends early, which is fine if the high watermark agrees.
+  if (stopped !== undefined && !(stopped.reason === 'nothing' && isEnd(stopped))) {
+    violations.push(`partition ${partition}: ${stopped.reason} at ${stopped.offset}`)
   }
-  return { faults: faults.slice(0, 3), refused, missing: count - found }
+  return { violations: violations.slice(0, 3), rejected, missing: count - found }
 }
 
 const isEnd = ({ offset, highWatermark }: Stop): boolean => offset >= highWatermark
@@ -155,11 +157,11 @@ async function found(http: number): Promise<number> {
   return sum
 }
 
-/** One start with damage: what is served, what is said. */
+/** Starts the node on corrupt files, and checks what it serves and what it reports. */
 async function round(deps: {
   readonly server: ServerProcess
   readonly flips: readonly Flip[]
-  /** More of it, while the node runs. */
+  /** Corrupts more bytes while the node is running. */
   readonly flipMore: () => readonly Flip[]
   readonly tally: Tally
 }): Promise<void> {
@@ -167,41 +169,42 @@ async function round(deps: {
   const where = flips
     .map(({ path, position }) => `${relative(server.dataDirectory, path)}@${position}`)
     .join(' ')
-  const fault = (text: string) => tally.faults.push(`${text} (${where})`)
+  const violation = (text: string) => tally.violations.push(`${text} (${where})`)
   const logBefore = server.logTail(1_000_000).length
-  const said = () => EVIDENCE.test(server.logTail(1_000_000).slice(logBefore))
-  if (!(await comesUp(server))) {
-    tally.refusedStarts++
-    process.stdout.write(`refused: ${server.logTail(3).trim().slice(0, 500)}\n`)
-    if (flips.every(({ owner }) => owner !== undefined)) fault('the node did not start')
-    else if (!said()) fault('the node did not start and did not say why')
+  const hasLogged = () => EVIDENCE.test(server.logTail(1_000_000).slice(logBefore))
+  if (!(await tryStart(server))) {
+    tally.failedStarts++
+    process.stdout.write(`startup failed: ${server.logTail(3).trim().slice(0, 500)}\n`)
+    if (flips.every(({ owner }) => owner !== undefined)) violation('the node did not start')
+    else if (!hasLogged()) violation('the node did not start and gave no reason')
     return
   }
-  const damaged = new Set(flips.map(({ owner }) => owner))
+  const corrupted = new Set(flips.map(({ owner }) => owner))
   const readAll = async () => {
     let lost = 0
     for (let partition = 0; partition < PARTITIONS; partition++) {
       const reading = await readPartition(server.ports.kafka, partition)
-      for (const text of reading.faults) fault(text)
-      tally.refusedReads += reading.refused
+      for (const text of reading.violations) violation(text)
+      tally.rejectedReads += reading.rejected
       lost += reading.missing
-      const mayLack = damaged.has(`${TOPIC}-${partition}`)
+      const mayLack = corrupted.has(`${TOPIC}-${partition}`)
       if (reading.missing > 0 && !mayLack) {
-        fault(`partition ${partition} was not damaged and lacks ${reading.missing} records`)
+        violation(`partition ${partition} is intact but lacks ${reading.missing} records`)
       }
     }
     return lost
   }
   let missing = await readAll()
-  // The same under the running node, which has files open and indexes in memory.
+  // Repeat on the running node, which has open files and cached indexes.
   const more = flipMore()
-  for (const { owner } of more) damaged.add(owner)
+  for (const { owner } of more) corrupted.add(owner)
   if (more.length > 0) missing += await readAll()
-  if (!server.isRunning) fault('the node ended while it was read')
-  const isSaid = said() || (await found(server.ports.http)) > 0
-  if (isSaid) tally.saidStarts++
+  if (!server.isRunning) violation('the node exited during the reads')
+  const isReported = hasLogged() || (await found(server.ports.http)) > 0
+  if (isReported) tally.reportingStarts++
   else tally.quietStarts++
-  if (missing > 0 && !isSaid) fault(`${missing} records are missing and nothing is said`)
+  if (missing > 0 && !isReported)
+    violation(`${missing} records are missing and the node reported no corruption`)
 }
 
 function parseFlags() {
@@ -225,7 +228,7 @@ async function main(): Promise<void> {
   print(`seed ${flags.seed}, ${flags.flips} flips, ${server.directory}`)
   await server.start()
   await fill(server.ports.kafka)
-  // Two states to damage: after kill -9, and after a stop in order.
+  // Keep two directories to corrupt: one after kill -9, and one after a clean shutdown.
   const states = [join(server.directory, 'killed'), join(server.directory, 'stopped')]
   await server.kill()
   cpSync(server.dataDirectory, states[0]!, { recursive: true })
@@ -234,10 +237,10 @@ async function main(): Promise<void> {
   cpSync(server.dataDirectory, states[1]!, { recursive: true })
   const random = seeded(flags.seed)
   const tally: Tally = {
-    faults: [],
-    refusedStarts: 0,
-    refusedReads: 0,
-    saidStarts: 0,
+    violations: [],
+    failedStarts: 0,
+    rejectedReads: 0,
+    reportingStarts: 0,
     quietStarts: 0,
     byKind: new Map(),
   }
@@ -257,16 +260,16 @@ async function main(): Promise<void> {
     await round({ server, flips, flipMore, tally })
     await server.kill()
     done += flips.length
-    if (start % 10 === 9) print(`${done} flips, ${tally.faults.length} faults`)
+    if (start % 10 === 9) print(`${done} flips, ${tally.violations.length} violations`)
   }
   for (const [kind, count] of [...tally.byKind].sort()) print(`  ${kind}: ${count}`)
   print(
-    `${tally.saidStarts} starts said it, ${tally.quietStarts} had nothing to say, ` +
-      `${tally.refusedStarts} were refused; ${tally.refusedReads} reads refused`,
+    `${tally.reportingStarts} startups reported corruption, ${tally.quietStarts} did not, ` +
+      `${tally.failedStarts} failed; ${tally.rejectedReads} reads were rejected`,
   )
-  for (const fault of tally.faults.slice(0, 40)) print(`FAIL ${fault}`)
+  for (const violation of tally.violations.slice(0, 40)) print(`FAIL ${violation}`)
   await server.remove()
-  const isGood = tally.faults.length === 0
+  const isGood = tally.violations.length === 0
   print(`${isGood ? 1 : 0} passed, ${isGood ? 0 : 1} failed`)
   process.exit(isGood ? 0 : 1)
 }

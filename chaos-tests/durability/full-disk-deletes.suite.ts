@@ -1,7 +1,6 @@
-/*
- * A disk that is full to its last block, on file systems of our own: topics and records can be
- * deleted while a producer goes on trying, and what that frees lets it go on by itself. Takes half a
- * minute and needs root.
+/**
+ * On a completely full file system, topics and records can still be deleted while a producer keeps
+ * retrying, and the producer resumes once space is freed. Takes 30 s and needs root.
  */
 
 import assert from 'node:assert/strict'
@@ -25,10 +24,10 @@ import { until } from '../hardship/nodes.ts'
 
 const VALUE_BYTES = 60_000
 const TOPICS = ['first', 'second', 'third']
-/** The reserve of the metadata is made soon after the start. */
+/** The node allocates its reserved space shortly after startup. */
 const RESERVE_MS = 3000
 
-/** ext4 gives freed blocks back only when its journal has it. */
+/** ext4 makes freed blocks available only after a journal commit. */
 function mountExt4(root: string, path: string): string | undefined {
   const image = join(root, 'image')
   try {
@@ -37,7 +36,7 @@ function mountExt4(root: string, path: string): string | undefined {
     execFileSync('mount', ['-o', 'loop', image, path], { stdio: 'pipe' })
     return undefined
   } catch (error) {
-    return `no loop mounts here: ${(error as Error).message.split('\n')[0]}`
+    return `cannot mount a loop device: ${(error as Error).message.split('\n')[0]}`
   }
 }
 
@@ -72,20 +71,20 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
     async function produce(topic: string): Promise<{ error: number; offset: number }> {
       const value = Buffer.alloc(VALUE_BYTES, topic)
       const frame = produceFrame(topic, 0, recordBatch({ values: [value] }), -1)
-      const answer = await ask(server!.ports.kafka, frame)
-      assert.ok(answer !== undefined, 'the node answers')
-      return produceError(answer, 0)
+      const response = await ask(server!.ports.kafka, frame)
+      assert.ok(response !== undefined, 'the node did not respond')
+      return produceError(response, 0)
     }
 
-    /** Until nothing goes in any more, not even after a moment; then the last blocks go too. */
+    /** Produces until writes keep failing, then fills the remaining blocks with a file. */
     async function fill(topic: string): Promise<number> {
       let end = 0
-      for (let refused = 0; refused < 5; ) {
+      for (let rejected = 0; rejected < 5; ) {
         const { error, offset } = await produce(topic)
         if (error === 0) end = offset + 1
         else {
           assert.equal(error, KAFKA_STORAGE_ERROR)
-          refused++
+          rejected++
           await sleep(20)
         }
       }
@@ -99,7 +98,7 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
       return end
     }
 
-    it('a topic is deleted, and a producer that never stopped trying goes on', async () => {
+    it('deletes a topic, after which a retrying producer succeeds', async () => {
       server = await startServer({
         peer: 'odradek',
         directory: join(root, 'node'),
@@ -131,21 +130,21 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
             timeoutMs: 20_000,
           }),
         )
-        assert.equal(responses[0]?.errorCode, 0, `${name} is deleted`)
+        assert.equal(responses[0]?.errorCode, 0, `failed to delete ${name}`)
         const limit = setTimeout(() => {
           isOver = true
         }, 30_000)
         await trying
         clearTimeout(limit)
-        assert.equal(isOver, false, 'the producer goes on')
+        assert.equal(isOver, false, 'the producer did not resume')
         await fill('first')
       }
       assert.ok(server.isRunning)
     })
 
-    it('records are deleted, and their room comes back', async () => {
+    it('deletes records and frees their disk space', async () => {
       const end = await fill('first')
-      // The first answer may be that the new start can't be saved yet; segments go all the same.
+      // The first attempt may fail to persist the log start offset, but still deletes segments.
       await until('the records are deleted', async () => {
         const { topics } = await cluster!.askAny(deleteRecords, () => ({
           topics: [{ name: 'first', partitions: [{ partitionIndex: 0, offset: -1 }] }],
@@ -155,9 +154,9 @@ for (const kind of ['tmpfs', 'ext4'] as const) {
         if (errorCode !== 0) assert.equal(errorCode, KAFKA_STORAGE_ERROR)
         return errorCode === 0 && lowWatermark >= end
       })
-      // It comes with each file that goes.
+      // Space becomes available gradually, as each file is removed.
       for (let i = 0; i < 20; i++) {
-        await until('there is room again', async () => (await produce('first')).error === 0)
+        await until('space is available', async () => (await produce('first')).error === 0)
       }
     })
   })

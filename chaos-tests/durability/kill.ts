@@ -1,7 +1,7 @@
-/*
- * The proof of durability on real processes: a node is killed with SIGKILL many times under load
- * from idempotent producers with acks=all, and opened again. At the end each acknowledged record is
- * there once, in order, at the offset that it was acknowledged with.
+/**
+ * Tests durability on real processes. A node is repeatedly killed with SIGKILL and restarted while
+ * idempotent producers write with acks=all. At the end, every acknowledged record must be present
+ * exactly once, in order, at its acknowledged offset.
  *
  *   node dist/chaos-tests/durability/kill.js --kills 100 [--client raw|confluent] [--seed S]
  */
@@ -9,7 +9,7 @@ import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { fetchAnswer, fetchFrame, recordValues } from '../cluster/frames.ts'
+import { fetchFrame, parseFetchResponse, recordValues } from '../cluster/frames.ts'
 import { IdempotentProducer } from '../cluster/idempotent-producer.ts'
 import {
   type Peer,
@@ -31,11 +31,11 @@ const DRAIN_LIMIT_MS = 60_000
 type Acked = number[][]
 
 interface LoadOfRecords {
-  /** Ends the load and gives what was acknowledged. */
+  /** Stops the load and returns the acknowledged offsets. */
   finish(): Promise<Acked>
 }
 
-/** A small generator with a seed, so that the times of a run's kills can be said again. */
+/** A seeded random generator, so that the kill times of a run can be reproduced. */
 function seeded(seed: number): () => number {
   let state = seed >>> 0
   return () => {
@@ -65,7 +65,9 @@ async function startRawLoad(server: ServerProcess): Promise<LoadOfRecords> {
   }
 }
 
-/** librdkafka as the producer: a Python process that writes what was acknowledged to a file. */
+/**
+ * Produces with librdkafka from a Python process, which saves the acknowledged offsets to a file.
+ */
 async function startConfluentLoad(server: ServerProcess): Promise<LoadOfRecords> {
   const python = await preparePython()
   const file = join(temporaryDirectory('acked'), 'acked.json')
@@ -77,7 +79,7 @@ async function startConfluentLoad(server: ServerProcess): Promise<LoadOfRecords>
     finish: async () => {
       child.kill('SIGTERM')
       const code = await ended
-      if (code !== 0) throw new Error(`the producer ended with ${code}`)
+      if (code !== 0) throw new Error(`the producer exited with code ${code}`)
       return JSON.parse(readFileSync(file, 'utf8')) as Acked
     },
   }
@@ -89,12 +91,12 @@ async function readPartition(port: number, partition: number): Promise<[number, 
   const found: [number, string][] = []
   for (let offset = 0; ; ) {
     frame.writeBigInt64BE(BigInt(offset), offsetPosition)
-    const answer = await ask(port, frame)
-    if (answer === undefined) throw new Error('a fetch got no answer')
-    const { error, highWatermark, recordBytes, recordsPosition } = fetchAnswer(answer, 0)
-    if (error !== 0) throw new Error(`a fetch at ${offset} answered error ${error}`)
+    const response = await ask(port, frame)
+    if (response === undefined) throw new Error('no response to Fetch')
+    const { error, highWatermark, recordBytes, recordsPosition } = parseFetchResponse(response, 0)
+    if (error !== 0) throw new Error(`a fetch at ${offset} failed with error code ${error}`)
     const end = recordsPosition + recordBytes
-    for (const record of recordValues(answer, recordsPosition, end)) {
+    for (const record of recordValues(response, recordsPosition, end)) {
       if (record.offset < offset) continue
       found.push([record.offset, record.value.toString()])
       offset = record.offset + 1
@@ -103,22 +105,22 @@ async function readPartition(port: number, partition: number): Promise<[number, 
   }
 }
 
-/** Faults of one partition: lost, twice, out of order, or at another offset than was said. */
+/** Reports records that are lost, duplicated, out of order, or not at their acknowledged offset. */
 function compare(partition: number, acked: number[], found: [number, string][]): string[] {
-  const faults: string[] = []
+  const violations: string[] = []
   const numbers = found.filter(([, value]) => value.startsWith(`${partition}:`))
   numbers.forEach(([offset, value], i) => {
     const number = Number(value.slice(value.indexOf(':') + 1))
-    if (number !== i) faults.push(`at offset ${offset} is ${value}, expected number ${i}`)
-    const said = acked[number] ?? -1
-    if (said >= 0 && said !== offset) {
-      faults.push(`${value} is at offset ${offset}, acknowledged at ${said}`)
+    if (number !== i) violations.push(`at offset ${offset} is ${value}, expected number ${i}`)
+    const ackedOffset = acked[number] ?? -1
+    if (ackedOffset >= 0 && ackedOffset !== offset) {
+      violations.push(`${value} is at offset ${offset}, acknowledged at ${ackedOffset}`)
     }
   })
   if (numbers.length < acked.length) {
-    faults.push(`${acked.length} acknowledged, ${numbers.length} found`)
+    violations.push(`${acked.length} acknowledged, ${numbers.length} found`)
   }
-  return faults.slice(0, 5).map((fault) => `partition ${partition}: ${fault}`)
+  return violations.slice(0, 5).map((violation) => `partition ${partition}: ${violation}`)
 }
 
 function parseFlags() {
@@ -154,21 +156,21 @@ async function main(): Promise<void> {
   }
   await sleep(UP_MAX_MS)
   const acked = await load.finish()
-  const faults: string[] = []
+  const violations: string[] = []
   let count = 0
   for (let partition = 0; partition < PARTITIONS; partition++) {
     const found = await readPartition(server.ports.kafka, partition)
-    faults.push(...compare(partition, acked[partition]!, found))
+    violations.push(...compare(partition, acked[partition]!, found))
     count += acked[partition]!.length
   }
   startsMs.sort((a, b) => a - b)
   const median = startsMs[startsMs.length >> 1] ?? 0
   print(`${count} records acknowledged; start after a kill: median ${median.toFixed(0)} ms`)
-  for (const fault of faults) print(`FAIL ${fault}`)
-  if (faults.length === 0) await server.remove()
+  for (const violation of violations) print(`FAIL ${violation}`)
+  if (violations.length === 0) await server.remove()
   else await server.stop()
-  print(`${faults.length === 0 ? 1 : 0} passed, ${faults.length === 0 ? 0 : 1} failed`)
-  process.exit(faults.length === 0 ? 0 : 1)
+  print(`${violations.length === 0 ? 1 : 0} passed, ${violations.length === 0 ? 0 : 1} failed`)
+  process.exit(violations.length === 0 ? 0 : 1)
 }
 
 await main()

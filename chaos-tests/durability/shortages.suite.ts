@@ -12,7 +12,7 @@ import { Cluster } from '../../kafka/client/cluster.ts'
 import { NONE } from '../../wire/errors.ts'
 import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { sleep } from '../cluster/processes.ts'
-import { ServerGroup, waitUntilWhole } from '../cluster/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
 import { ask, createTopics } from '../cluster/wire.ts'
 import { canMount, mountTmpfs, resizeTmpfs, unmount } from '../hardship/mounts.ts'
 import { runMain, until } from '../hardship/nodes.ts'
@@ -47,7 +47,7 @@ describe('durability/shortages', () => {
     client = new Cluster(world, { bootstrap, clientId: 'test', timeoutMs: 5000 })
     await create('kept')
     await create('filler')
-    await waitUntilWhole(client, null, 30_000)
+    await waitUntilInSync(client, null, 30_000)
     await sleep(2000) // The nodes create their reserves.
   })
 
@@ -105,7 +105,7 @@ describe('durability/shortages', () => {
   }
 
   async function assertRecovered(): Promise<void> {
-    await waitUntilWhole(client, null, 60_000)
+    await waitUntilInSync(client, null, 60_000)
     await until('all partitions accept writes', async () => {
       return (await produce('kept', -1)) === PARTITIONS
     })
@@ -130,7 +130,7 @@ describe('durability/shortages', () => {
 
   it('starts on full disks, where retention frees space', async () => {
     await create('expiring')
-    await waitUntilWhole(client, null, 30_000)
+    await waitUntilInSync(client, null, 30_000)
     await sleep(10_500) // The nodes refill their reserves.
     await fill('expiring')
     await restartOnFullDisks()

@@ -1,4 +1,4 @@
-/* Certificates that are missing or do not match: a node says so at its start, in one sentence. */
+/** A node with missing or mismatched certificates fails to start, with a one-line error. */
 import assert from 'node:assert/strict'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ const CLUSTER = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const OTHER = 'b3RoZXJvdGhlcm90aGVybw'
 
 describe('hardship/certificates', () => {
-  it('a node does not start with those that do not match, and says what to change', async function () {
+  it('fails to start with invalid certificates, and explains the fix', async function () {
     const reason = whyNoCertificates()
     if (reason !== undefined) skip(this, reason)
     const root = mkdtempSync(join(tmpdir(), 'odradek-hardship-'))
@@ -30,7 +30,7 @@ describe('hardship/certificates', () => {
         'ssl.truststore.location': one.authority,
       }
       const two = authority.make(CLUSTER, 2).own
-      // A key of one node with the certificate of another, as by a copy of the wrong half.
+      // One node's key with another node's certificate, as if the wrong file had been copied.
       const mixed = join(root, 'mixed.pem')
       const [key] = readFileSync(two, 'utf8').match(
         /-----BEGIN PRIVATE KEY[\s\S]+?END PRIVATE KEY-+/,

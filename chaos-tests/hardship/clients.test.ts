@@ -1,4 +1,4 @@
-/* Clients that behave badly against a real node: each costs its own connection and nothing else. */
+/** Misbehaving clients of a real node must affect only their own connections. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -9,8 +9,8 @@ import { ask, makeTopic } from '../cluster/wire.ts'
 import { metric, page, until, workMs } from './nodes.ts'
 
 const IDLE_CONNECTIONS = 5000
-const ANSWERS = 20
-const ANSWER_WORK_MS = 25
+const REQUESTS = 20
+const REQUEST_CPU_MS = 25
 const TOPIC = 'hardship'
 
 /** Opens a connection, or throws. */
@@ -26,7 +26,7 @@ function open(port: number): Promise<Socket> {
   })
 }
 
-/** What the other side says before it ends the connection. */
+/** Returns all bytes received until the connection closes. */
 function untilClosed(socket: Socket): Promise<Buffer> {
   const chunks: Buffer[] = []
   socket.on('data', (chunk: Buffer) => chunks.push(chunk))
@@ -47,18 +47,18 @@ describe('hardship/clients', () => {
   })
   after(() => server.remove())
 
-  /** Others are answered, and the node has little to do for it. Gives milliseconds of work each. */
-  async function expectAnswers(): Promise<number> {
+  /** Checks that other clients are still served cheaply. Returns the CPU ms per request. */
+  async function assertServesOthers(): Promise<number> {
     const before = workMs(server.pid)
-    for (let i = 0; i < ANSWERS; i++) {
+    for (let i = 0; i < REQUESTS; i++) {
       assert.ok((await ask(server.ports.kafka, metadataFrame(TOPIC))) !== undefined)
     }
-    const eachMs = (workMs(server.pid) - before) / ANSWERS
-    assert.ok(eachMs < ANSWER_WORK_MS, `${eachMs} ms of work for an answer`)
+    const eachMs = (workMs(server.pid) - before) / REQUESTS
+    assert.ok(eachMs < REQUEST_CPU_MS, `${eachMs} ms of CPU per request`)
     return eachMs
   }
 
-  it('who speaks another protocol is told nothing, and one line of the log says what it was', async () => {
+  it('closes a connection that speaks another protocol, and logs the reason', async () => {
     const hellos: readonly [Buffer, RegExp][] = [
       [Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), /This is an HTTP request/],
       [Buffer.from('POST /topics HTTP/1.1\r\n\r\n'), /This is an HTTP request/],
@@ -77,16 +77,16 @@ describe('hardship/clients', () => {
       assert.equal((await closed).length, 0)
       await until(`the line ${line}`, () => line.test(server.logTail(10_000).slice(before)))
     }
-    await expectAnswers()
+    await assertServesOthers()
   })
 
-  it('who stops in the middle of a frame is waited for, and others are not', async () => {
+  it('waits for the rest of a partial frame without blocking other clients', async () => {
     const sockets = await Promise.all(Array.from({ length: 50 }, () => open(server.ports.kafka)))
     const frame = metadataFrame(TOPIC)
     for (const [i, socket] of sockets.entries()) {
       socket.write(frame.subarray(0, 1 + (i % (frame.length - 1))))
     }
-    await expectAnswers()
+    await assertServesOthers()
     const late = untilClosed(sockets[7]!)
     sockets[7]!.write(frame.subarray(8))
     sockets[7]!.end()
@@ -94,7 +94,7 @@ describe('hardship/clients', () => {
     for (const socket of sockets) socket.destroy()
   })
 
-  it('who sends and never reads is not read any more, and costs little', async () => {
+  it('applies backpressure to a client that never reads its responses', async () => {
     const value = Buffer.alloc(500_000, 'x')
     const batch = recordBatch({ values: [value] })
     for (let i = 0; i < 4; i++) {
@@ -104,12 +104,12 @@ describe('hardship/clients', () => {
     const before = residentBytes(server.pid)
     const socket = await open(server.ports.kafka)
     socket.pause()
-    // Each of these is answered with a megabyte.
+    // Each response is about a megabyte.
     for (let i = 0; i < 2000; i++) socket.write(frame)
-    await until('a fetch is under way', async () => {
+    await until('a fetch is in progress', async () => {
       return (await metric(server.ports.http, 'odradek_network_sent_bytes_total')) > 5_000_000
     })
-    await expectAnswers()
+    await assertServesOthers()
     const grownBytes = residentBytes(server.pid) - before
     assert.ok(grownBytes < 100_000_000, `${grownBytes} bytes for one connection`)
     socket.destroy()
@@ -127,17 +127,17 @@ describe('hardship/clients', () => {
     } catch (error) {
       for (const socket of sockets) socket.destroy()
       if ((error as NodeJS.ErrnoException).code !== 'EMFILE') throw error
-      skip(this, 'too few files may be open here (ulimit -n)')
+      skip(this, 'the open file limit is too low (ulimit -n)')
     }
     await until('all are accepted', async () => {
       return (await metric(server.ports.http, 'odradek_connections')) >= IDLE_CONNECTIONS
     })
     const perConnection = (residentBytes(server.pid) - before) / IDLE_CONNECTIONS
-    const eachMs = await expectAnswers()
+    const eachMs = await assertServesOthers()
     for (const socket of sockets) socket.destroy()
     process.stdout.write(
       `      ${(perConnection / 1024).toFixed(1)} KB a connection, ` +
-        `${eachMs.toFixed(2)} ms of work for an answer\n`,
+        `${eachMs.toFixed(2)} ms of CPU per request\n`,
     )
     assert.ok(perConnection < 24_000, `${perConnection} bytes a connection`)
     await until('all are gone', async () => {

@@ -1,4 +1,4 @@
-/** The examples of docs/embedding.md are programs, and work as they are shown. */
+/** Checks that the examples of docs/embedding.md run as printed. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -9,11 +9,11 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
 const MOCHA = join(REPOSITORY, 'node_modules/mocha/bin/mocha.js')
 const EXAMPLES = ['orders.mocha.mjs', 'orders.test.mjs']
 
-function run(...words: readonly string[]): void {
-  // A runner of tests inside one tells the other of itself by its environment.
+function run(...args: readonly string[]): void {
+  // Remove the variable that would make the nested test runner report to a parent runner.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env
   const options = { cwd: REPOSITORY, encoding: 'utf8', env } as const
-  const { status, stdout, stderr } = spawnSync(process.execPath, words, options)
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, options)
   assert.equal(status, 0, stdout + stderr)
 }
 
@@ -22,7 +22,7 @@ describe('docs/examples', () => {
 
   it('work with node:test', () => run('--test', 'docs/examples/orders.test.mjs'))
 
-  it('stand in docs/embedding.md as they are', () => {
+  it('appear verbatim in docs/embedding.md', () => {
     const page = readFileSync(join(REPOSITORY, 'docs/embedding.md'), 'utf8')
     for (const name of EXAMPLES) {
       const text = readFileSync(join(REPOSITORY, 'docs/examples', name), 'utf8')

@@ -1,6 +1,6 @@
-/*
- * A disk that fills up under a running node: produce is refused, reads, deletes and metadata go on,
- * and produce resumes by itself when there is room again. Nothing acknowledged is missing after.
+/**
+ * The disk of a running node fills up. Produce requests fail while reads, deletes and metadata keep
+ * working. Producing resumes once space is freed, and no acknowledged record is lost.
  */
 
 import assert from 'node:assert/strict'
@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import {
-  fetchAnswer,
   fetchFrame,
   metadataFrame,
+  parseFetchResponse,
   produceError,
   produceFrame,
   recordBatch,
@@ -31,7 +31,7 @@ describe('hardship/full-disk', () => {
   let root = ''
   let mount = ''
   let server: ServerProcess | undefined
-  /** Offset of each acknowledged record. */
+  /** The acknowledged values, by offset. */
   const acked = new Map<number, string>()
   let sent = 0
 
@@ -51,12 +51,12 @@ describe('hardship/full-disk', () => {
 
   async function produce(): Promise<number> {
     const value = Buffer.alloc(VALUE_BYTES, `${sent++} `)
-    const answer = await ask(
+    const response = await ask(
       server!.ports.kafka,
       produceFrame(TOPIC, 0, recordBatch({ values: [value] }), -1),
     )
-    assert.ok(answer !== undefined, 'the node answers')
-    const { error, offset } = produceError(answer, 0)
+    assert.ok(response !== undefined, 'the node did not respond')
+    const { error, offset } = produceError(response, 0)
     if (error === 0) acked.set(offset, value.toString())
     return error
   }
@@ -67,11 +67,11 @@ describe('hardship/full-disk', () => {
     const { frame, offsetPosition } = fetchFrame(TOPIC, 0, 1024 * 1024)
     for (let offset = 0; ; ) {
       frame.writeBigInt64BE(BigInt(offset), offsetPosition)
-      const answer = await ask(server!.ports.kafka, frame)
-      assert.ok(answer !== undefined, 'the node answers')
-      const { error, highWatermark, recordBytes, recordsPosition } = fetchAnswer(answer, 0)
+      const response = await ask(server!.ports.kafka, frame)
+      assert.ok(response !== undefined, 'the node did not respond')
+      const { error, highWatermark, recordBytes, recordsPosition } = parseFetchResponse(response, 0)
       assert.equal(error, 0)
-      for (const record of recordValues(answer, recordsPosition, recordsPosition + recordBytes)) {
+      for (const record of recordValues(response, recordsPosition, recordsPosition + recordBytes)) {
         if (record.offset < offset) continue
         found.set(record.offset, record.value.toString())
         offset = record.offset + 1
@@ -85,7 +85,7 @@ describe('hardship/full-disk', () => {
     for (const [offset, value] of acked) assert.equal(found.get(offset), value, `offset ${offset}`)
   }
 
-  it('produce is refused with 56 when the disk is full, and the node stays', async () => {
+  it('rejects Produce with KAFKA_STORAGE_ERROR on a full disk, and keeps running', async () => {
     server = await startServer({
       peer: 'odradek',
       directory: join(root, 'node'),
@@ -102,7 +102,7 @@ describe('hardship/full-disk', () => {
     assert.ok(server.isRunning)
   })
 
-  it('reads and metadata go on, and the pages say so', async () => {
+  it('still serves reads and metadata, and reports the full disk in its metrics', async () => {
     await assertAllThere()
     const metadata = await ask(server!.ports.kafka, metadataFrame(TOPIC))
     assert.ok(metadata?.includes(TOPIC))
@@ -116,17 +116,17 @@ describe('hardship/full-disk', () => {
     assert.match(server!.logTail(1000), /disk/)
   })
 
-  it('a new topic is refused or made, and the node does not mind', async () => {
+  it('survives an attempt to create a topic', async () => {
     const errors = await createTopics(server!.ports.kafka, [{ name: 'late', partitions: 1 }])
     assert.equal(errors?.length, 1)
     await assertAllThere()
     assert.ok(server!.isRunning)
   })
 
-  it('another node does not start on the full disk, and says why', async () => {
-    // Else it gives up room that it keeps for deletes, and the other has it.
+  it('another node does not start on the full disk, and reports why', async () => {
+    // Pause the first node, or it would release its reserved space to the second one.
     server!.signal('SIGSTOP')
-    // Whatever is left: a lock takes a block too.
+    // Fill the remaining blocks, so that not even a lock file fits.
     const filler = join(mount, 'filler')
     try {
       writeFileSync(filler, Buffer.alloc(32 * 1024 * 1024))
@@ -142,7 +142,7 @@ describe('hardship/full-disk', () => {
     unlinkSync(filler)
   })
 
-  it('produce resumes by itself when there is room again', async () => {
+  it('produce resumes automatically once space is freed', async () => {
     assert.equal(statSync(join(mount, 'ballast')).size, BALLAST_BYTES)
     unlinkSync(join(mount, 'ballast'))
     await until('produce works again', async () => (await produce()) === 0)
@@ -150,14 +150,14 @@ describe('hardship/full-disk', () => {
     await assertAllThere()
   })
 
-  it('all that was acknowledged is there after kill -9 and a start', async () => {
+  it('keeps all acknowledged records after kill -9 and a restart', async () => {
     await server!.kill()
     await server!.start()
     await assertAllThere()
     assert.equal(await produce(), 0)
   })
 
-  it('a full disk passes over a kill -9 too: the start after it makes do, or says why', async () => {
+  it('after kill -9 on a full disk, either starts or reports why it cannot', async () => {
     try {
       writeFileSync(join(mount, 'ballast'), Buffer.alloc(32 * 1024 * 1024))
     } catch (error) {
@@ -165,10 +165,10 @@ describe('hardship/full-disk', () => {
     }
     await server!.kill()
     await server!.launch()
-    await until('it serves, or has ended with a sentence', async () => {
+    await until('the node is ready or has exited with an error', async () => {
       if (/is full: make room/.test(server!.logTail())) return true
       return await fetch(`http://127.0.0.1:${server!.ports.http}/readyz`).then(
-        (answer) => answer.status === 200,
+        (response) => response.status === 200,
         () => false,
       )
     })

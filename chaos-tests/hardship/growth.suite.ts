@@ -1,4 +1,4 @@
-/* A cluster that grows by a broker and a voter, and loses a voter, while records flow. */
+/** Adds a broker and a voter to a cluster and removes a voter, while records are being produced. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -25,7 +25,7 @@ describe('hardship/growth', () => {
     await group.remove()
   })
 
-  /** A node beside the first three. Voters know their own address, others need not be listed. */
+  /** Starts an additional node. A voter must list its own address; a broker need not. */
   async function startNode(id: number, roles: string): Promise<ServerProcess> {
     const [kafka, controller, http] = await freePorts(3)
     const known = group.nodes.map((node, at) => `${at + 1}@127.0.0.1:${node.ports.controller}`)
@@ -44,12 +44,12 @@ describe('hardship/growth', () => {
     return node
   }
 
-  function run(...words: string[]) {
+  function run(...args: string[]) {
     const bootstrap = [...group.nodes, ...more].map((node) => node.bootstrap).join(',')
-    return spawnSync(process.execPath, [PROGRAM, ...words, '-b', bootstrap], { encoding: 'utf8' })
+    return spawnSync(process.execPath, [PROGRAM, ...args, '-b', bootstrap], { encoding: 'utf8' })
   }
 
-  /** An idempotent producer at work; what it was acknowledged is looked at when it is stopped. */
+  /** Starts an idempotent producer. `stop` returns the acknowledged offsets. */
   function startWriter(): { stop: () => Promise<number[]> } {
     const bootstrap = group.nodes.map((node) => node.bootstrap)
     const deps = { network: realNetwork, clock: realClock }
@@ -64,7 +64,7 @@ describe('hardship/growth', () => {
       }
       return offsets
     })()
-    // Looked at in `stop`; until then a failure is nobody's.
+    // `stop` reports any failure.
     writing.catch(() => undefined)
     return {
       stop: async () => {
@@ -78,9 +78,9 @@ describe('hardship/growth', () => {
     }
   }
 
-  it('a broker and a voter join, a voter goes, and no send fails', async () => {
-    const made = run('topic', 'create', TOPIC, '--partitions', '1', '--replicas', '3')
-    assert.equal(made.status, 0, made.stderr)
+  it('a broker and a voter join, a voter is removed, and no send fails', async () => {
+    const created = run('topic', 'create', TOPIC, '--partitions', '1', '--replicas', '3')
+    assert.equal(created.status, 0, created.stderr)
     const writer = startWriter()
     await startNode(4, 'broker')
     await startNode(5, 'broker,controller')
@@ -102,7 +102,7 @@ describe('hardship/growth', () => {
     assert.equal(removed.status, 0, removed.stderr)
     assert.match(removed.stderr, /node 1 votes no longer; voters: 2, 3, 5/)
 
-    // Two of 2, 3 and 5 are a majority; of 1, 2 and 3 they would be one node.
+    // Nodes 2 and 5 are a majority of the new voters (2, 3, 5), but not of the old ones.
     await group.nodes[0]!.kill()
     await group.nodes[2]!.kill()
     await until('a leader among 2 and 5', () =>
@@ -117,29 +117,29 @@ describe('hardship/growth', () => {
     assert.deepEqual(read.stdout.trim().split('\n'), expected)
   })
 
-  it('a node that is gone for good is forgotten; one that runs, votes or has replicas is not', async () => {
+  it('unregisters a dead node, but not one that is running or has replicas', async () => {
     await group.nodes[2]!.start()
-    const forget = (id: number) => run('node', 'unregister', String(id), '--yes')
-    await until('nodes 1 is fenced, and 3 serves', () => {
+    const unregister = (id: number) => run('node', 'unregister', String(id), '--yes')
+    await until('node 1 is fenced, and 3 serves', () => {
       const { stdout } = run('node', 'status')
       return /^1 .* fenced/m.test(stdout) && /^3 .* running/m.test(stdout)
     })
-    assert.match(run('cluster', 'health').stdout, /nodes that do not answer: 1/)
-    assert.match(forget(4).stderr, /node 4 runs: stop it first/)
-    assert.match(forget(9).stderr, /there is no node 9/)
+    assert.match(run('cluster', 'health').stdout, /nodes that do not result: 1/)
+    assert.match(unregister(4).stderr, /node 4 runs: stop it first/)
+    assert.match(unregister(9).stderr, /there is no node 9/)
     await more[0]!.kill()
     await until('node 4 is fenced', () => /^4 .* fenced/m.test(run('node', 'status').stdout))
-    assert.match(forget(4).stderr, /node 4 has 1 replicas/)
-    const done = forget(1)
+    assert.match(unregister(4).stderr, /node 4 has 1 replicas/)
+    const done = unregister(1)
     assert.equal(done.status, 0, done.stderr)
     const { stdout } = run('cluster', 'info')
     assert.match(stdout, /^4 /m)
     assert.doesNotMatch(stdout, /^1 /m)
   })
 
-  it('a node that does not follow the log gets no vote', () => {
-    const answer = run('cluster', 'add-voter', '9')
-    assert.equal(answer.status, 2)
-    assert.match(answer.stderr, /node 9 does not follow the metadata log: start it first/)
+  it('rejects a new voter that is not replicating the metadata log', () => {
+    const result = run('cluster', 'add-voter', '9')
+    assert.equal(result.status, 2)
+    assert.match(result.stderr, /node 9 does not follow the metadata log: start it first/)
   })
 })

@@ -1,6 +1,6 @@
-/*
- * Bad requests at the HTTP port of a real node that takes records meanwhile: each is refused by
- * itself, and the node does not notice.
+/**
+ * Sends bad requests to the HTTP port of a real node while records are being produced. Each request
+ * must be rejected without affecting the node.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -12,15 +12,15 @@ import { ask, makeTopic } from '../cluster/wire.ts'
 import { page, until, workMs } from './nodes.ts'
 
 const TOPIC = 'hardship'
-/** More than the node holds at a time. */
+/** More than the node's limit of concurrent HTTP connections. */
 const SLOW_CLIENTS = 300
 const SLOW_LIMIT_MS = 60_000
-/** For each record that it takes beside the bad requests. */
+/** Maximum CPU time per produced record, including the handling of the bad requests. */
 const RECORD_WORK_MS = 50
 const HOST = 'Host: localhost'
 
-/** Status, and what a request without an end to its headers is. Sent as they stand. */
-const REFUSED: readonly (readonly [status: number, request: string])[] = [
+/** The expected status and the raw request. `statusOf` appends the end of the headers. */
+const BAD_REQUESTS: readonly (readonly [status: number, request: string])[] = [
   ...['POST', 'PUT', 'DELETE', 'PATCH', 'OPTIONS', 'TRACE'].map(
     (method) => [405, `${method} /api/v1/topics HTTP/1.1\r\n${HOST}`] as const,
   ),
@@ -80,20 +80,20 @@ describe('hardship/http', () => {
     await server.remove()
   })
 
-  /** Records all along; each has to be taken. */
+  /** Produces throughout the suite. Every record must be acknowledged. */
   async function write(): Promise<void> {
     const frame = produceFrame(TOPIC, 0, recordBatch({ values: sampleValues(1, 100) }), -1)
     while (!isOver) {
-      const answer = await ask(server.ports.kafka, frame)
+      const response = await ask(server.ports.kafka, frame)
       if (isOver) return
-      assert.ok(answer !== undefined, 'the node takes records')
-      assert.equal(produceError(answer, 0).error, 0)
+      assert.ok(response !== undefined, 'the node did not respond to Produce')
+      assert.equal(produceError(response, 0).error, 0)
       records++
       await sleep(20)
     }
   }
 
-  /** Of what the node answers before it ends the connection; 0 when it says nothing. */
+  /** Returns the HTTP status of the response, or 0 if the connection closes without one. */
   async function statusOf(request: string): Promise<number> {
     const socket = openSocket(server.ports.http)
     let text = ''
@@ -107,14 +107,14 @@ describe('hardship/http', () => {
 
   const openFiles = () => readdirSync(`/proc/${server.pid}/fd`).length
 
-  it('methods, paths, bodies, sizes and hosts that are wrong are refused', async () => {
-    for (const [status, request] of REFUSED) {
+  it('rejects invalid methods, paths, bodies, sizes and hosts', async () => {
+    for (const [status, request] of BAD_REQUESTS) {
       assert.equal(await statusOf(request), status, request.slice(0, 120))
     }
     assert.equal(JSON.parse(await page(server.ports.http, '/readyz')).isReady, true)
   })
 
-  it('who never finishes a request is cut off, and others come in again', async function () {
+  it('disconnects clients that never finish a request, and then serves others', async function () {
     if (process.platform !== 'linux') skip(this, 'needs /proc')
     const before = openFiles()
     const slow = Array.from({ length: SLOW_CLIENTS }, () => {
@@ -134,12 +134,12 @@ describe('hardship/http', () => {
     await Promise.all(slow.map(closed))
     clearInterval(drip)
     clearTimeout(limit)
-    assert.ok(isCutOff, 'all were cut off in time')
+    assert.ok(isCutOff, 'not all slow clients were disconnected in time')
     assert.equal(JSON.parse(await page(server.ports.http, '/readyz')).isReady, true)
     await until('their connections are gone', () => openFiles() < before + 20)
   })
 
-  it('the node has not noticed', async () => {
+  it('leaves the node healthy, with no errors logged', async () => {
     assert.ok(server.isRunning)
     assert.match(await page(server.ports.http, '/metrics'), /^odradek_\w+(\{[^}]*\})? \d/m)
     const errors = server
@@ -149,9 +149,9 @@ describe('hardship/http', () => {
     assert.deepEqual(errors, [])
     const eachMs = (workMs(server.pid) - workBeforeMs) / records
     process.stdout.write(
-      `      ${records} records meanwhile, ${eachMs.toFixed(1)} ms of work each\n`,
+      `      ${records} records meanwhile, ${eachMs.toFixed(1)} ms of CPU each\n`,
     )
     assert.ok(records > 20, `${records} records`)
-    assert.ok(eachMs < RECORD_WORK_MS, `${eachMs} ms of work for a record`)
+    assert.ok(eachMs < RECORD_WORK_MS, `${eachMs} ms of CPU per record`)
   })
 })

@@ -1,9 +1,8 @@
-/*
- * What a node with much on its disk needs to come back: three nodes hold so many gigabytes each; one is
- * killed with SIGKILL in the middle of writing at full speed, stays away while a writer goes on, and is
- * started again. Printed: when it answers, when it says that it is ready, and when every replica is in
- * sync, each from the start of the process; and what the node has computed until it was ready, which
- * says more on a machine that does other things.
+/**
+ * Measures the restart of a node with a lot of data. One of three nodes is killed with SIGKILL
+ * under full write load, stays down while writes continue, and is restarted. Prints the time from
+ * process start until it is live, ready and fully in sync. Also prints the CPU time until it is
+ * ready, which is more reliable on a busy machine.
  *
  *   node dist/chaos-tests/hardship/large-restart.js [--gigabytes 10] [--restarts 3]
  */
@@ -15,7 +14,7 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { produceError, produceFrame, recordBatch, sampleValues } from '../cluster/frames.ts'
 import { type ServerProcess, sleep } from '../cluster/processes.ts'
-import { ServerGroup, waitUntilWhole } from '../cluster/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
 import { ask } from '../cluster/wire.ts'
 
 const TOPIC = 'large'
@@ -24,8 +23,8 @@ const REPLICAS = 3
 const VALUES = 9
 const VALUE_BYTES = 100_000
 const LIMIT_MS = 120_000
-const AWAY_MS = 2000
-/** One batch to each partition, so often, while a node is away. */
+const DOWN_MS = 2000
+/** Interval between batches to each partition while a node is down. */
 const SLOW_MS = 1000
 const POLL_MS = 20
 const TICK_MS = 10
@@ -36,7 +35,7 @@ const print = (line: string): void => {
   process.stdout.write(`${line}\n`)
 }
 
-/** Writes to every partition at once; a batch that nobody takes is sent again to who leads then. */
+/** Produces to all partitions concurrently, and retries failed batches on the current leader. */
 class Writer {
   bytes = 0
   pauseMs = 0
@@ -66,8 +65,8 @@ class Writer {
     while (!this.#isOver) {
       const [leader] = (await this.#leaders()).slice(partition)
       const node = this.#group.nodes[(leader ?? 0) - 1]
-      const answer = node === undefined ? undefined : await ask(node.ports.kafka, frame)
-      if (answer !== undefined && produceError(answer, 0).error === 0) {
+      const response = node === undefined ? undefined : await ask(node.ports.kafka, frame)
+      if (response !== undefined && produceError(response, 0).error === 0) {
         this.bytes += this.#batch.length
         await sleep(this.pauseMs)
       } else await sleep(POLL_MS)
@@ -97,7 +96,7 @@ async function until(sinceMs: number, isSo: () => Promise<boolean>): Promise<num
   return Math.round(performance.now() - sinceMs)
 }
 
-/** Of a process so far, on Linux. */
+/** Returns the CPU time that a process has used. Linux only. */
 function cpuMs(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ')
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS
@@ -105,27 +104,27 @@ function cpuMs(pid: number): number {
 
 interface Times {
   readonly cpuMs: number
-  readonly answersMs: number
+  readonly liveMs: number
   readonly readyMs: number
   readonly inSyncMs: number
 }
 
 async function restart(node: ServerProcess, cluster: Cluster, writer: Writer): Promise<Times> {
-  await waitUntilWhole(cluster, null, LIMIT_MS)
+  await waitUntilInSync(cluster, null, LIMIT_MS)
   writer.pauseMs = 0
-  await sleep(AWAY_MS)
+  await sleep(DOWN_MS)
   await node.kill()
   writer.pauseMs = SLOW_MS
-  await sleep(AWAY_MS)
+  await sleep(DOWN_MS)
   const beganMs = performance.now()
   await node.launch()
-  const answersMs = await until(beganMs, async () => (await statusOf(node, '/livez')) === 200)
+  const liveMs = await until(beganMs, async () => (await statusOf(node, '/livez')) === 200)
   const readyMs = await until(beganMs, async () => (await statusOf(node, '/readyz')) === 200)
   const computedMs = cpuMs(node.pid)
-  await waitUntilWhole(cluster, null, LIMIT_MS)
+  await waitUntilInSync(cluster, null, LIMIT_MS)
   return {
     cpuMs: computedMs,
-    answersMs,
+    liveMs,
     readyMs,
     inSyncMs: Math.round(performance.now() - beganMs),
   }
@@ -136,16 +135,16 @@ async function fill(cluster: Cluster, writer: Writer, gigabytes: number): Promis
   const request = { topics: [{ ...topic, assignments: [], configs: [] }] }
   const rest = { timeoutMs: LIMIT_MS, validateOnly: false }
   await cluster.request(undefined, createTopics, { ...request, ...rest }, LIMIT_MS)
-  await waitUntilWhole(cluster, [TOPIC], LIMIT_MS)
+  await waitUntilInSync(cluster, [TOPIC], LIMIT_MS)
   writer.start()
-  for (let told = 1; writer.bytes < gigabytes * 1e9; await sleep(POLL_MS)) {
-    if (writer.bytes < told * 1e9) continue
-    print(`${told} GB`)
-    told++
+  for (let reportedGb = 1; writer.bytes < gigabytes * 1e9; await sleep(POLL_MS)) {
+    if (writer.bytes < reportedGb * 1e9) continue
+    print(`${reportedGb} GB`)
+    reportedGb++
   }
 }
 
-/** Also when it is interrupted: it is much. The nodes have been ended before. */
+/** Removes the large data directories on exit, even after a signal. The nodes are killed first. */
 function removeAtTheEnd(group: ServerGroup): void {
   process.on('exit', () => {
     for (const { directory } of group.nodes) rmSync(directory, { recursive: true, force: true })
@@ -172,13 +171,13 @@ async function main(): Promise<void> {
     await fill(cluster, writer, gigabytes)
     for (let i = 0; i < Number(values.restarts); i++) {
       const node = group.nodes[i % group.nodes.length]!
-      const { cpuMs, answersMs, readyMs, inSyncMs } = await restart(node, cluster, writer)
+      const { cpuMs, liveMs, readyMs, inSyncMs } = await restart(node, cluster, writer)
       const isGood = readyMs < READY_GOAL_MS && inSyncMs < IN_SYNC_GOAL_MS
       if (!isGood) failed++
       print(
         `${isGood ? '' : 'FAIL '}node ${node.options.properties?.['node.id']}, ` +
-          `${(writer.bytes / 1e9).toFixed(1)} GB: answers after ${answersMs} ms, ` +
-          `ready after ${readyMs} ms (${cpuMs} ms of a core), all in sync after ${inSyncMs} ms`,
+          `${(writer.bytes / 1e9).toFixed(1)} GB: live after ${liveMs} ms, ` +
+          `ready after ${readyMs} ms (${cpuMs} ms of CPU), all in sync after ${inSyncMs} ms`,
       )
     }
     await writer.stop()

@@ -1,6 +1,6 @@
 /**
- * All nodes are down, and one of them comes back without records that it had. It leads, as the
- * metadata say that it was in sync: its followers know better.
+ * All nodes stop, and one restarts without some of its records. The metadata still lists it as in
+ * sync, so it can become the leader; its followers must prevent the records from being lost.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -12,7 +12,7 @@ import { until } from './nodes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const TOPICS = ['older', 'missing', 'shorter']
-/** With these of today, nothing on the disk itself shows how old the rest is. */
+/** These files stay current, so nothing on the disk reveals that the other files are stale. */
 const IDENTITY = /^(__cluster_metadata-0|last-run.*|meta\.properties.*|\.lock)$/
 
 const lines = (from: number, end: number) =>
@@ -21,10 +21,10 @@ const lines = (from: number, end: number) =>
 describe('hardship/lost-records', () => {
   let group: ServerGroup
 
-  const odradek = (words: readonly string[], at = group.bootstrap, input = '') =>
-    spawnSync(process.execPath, [PROGRAM, ...words, '-b', at], { encoding: 'utf8', input })
-  const run = (words: readonly string[], input = '') => {
-    const done = odradek(words, group.bootstrap, input)
+  const odradek = (args: readonly string[], at = group.bootstrap, input = '') =>
+    spawnSync(process.execPath, [PROGRAM, ...args, '-b', at], { encoding: 'utf8', input })
+  const run = (args: readonly string[], input = '') => {
+    const done = odradek(args, group.bootstrap, input)
     assert.equal(done.status, 0, done.stderr)
     return done.stdout
   }
@@ -35,8 +35,10 @@ describe('hardship/lost-records', () => {
 
   after(() => group.remove())
 
-  /** An older copy of all logs and their checkpoints, one log missing, one with a shorter file. */
-  function harm(data: string, old: string): void {
+  /**
+   * Restores a stale copy of all logs and checkpoints, then deletes one log and truncates another.
+   */
+  function loseRecords(data: string, old: string): void {
     for (const name of readdirSync(data)) {
       if (IDENTITY.test(name)) continue
       rmSync(join(data, name), { recursive: true })
@@ -49,22 +51,22 @@ describe('hardship/lost-records', () => {
     truncateSync(join(data, 'shorter-0', '00000000000000000000.log'), 100)
   }
 
-  it('a cluster of which all nodes were down keeps records that the next leader has lost', async () => {
+  it('keeps the records that the next leader lost while the whole cluster was down', async () => {
     const [first, second, third] = group.nodes
     for (const topic of TOPICS) {
       run(['topic', 'create', topic, '--partitions', '1', '--replicas', '3'])
       run(['produce', topic], lines(0, 5))
     }
     const old = join(third!.directory, 'old')
-    // The node runs: what it is about to rename may go.
+    // The node is running, so its temporary files may disappear during the copy.
     const isLasting = (path: string) => !path.endsWith('.tmp')
     cpSync(third!.dataDirectory, old, { recursive: true, filter: isLasting })
     for (const topic of TOPICS) run(['produce', topic], lines(5, 20))
     for (const node of group.nodes) await node.stop()
-    harm(third!.dataDirectory, old)
-    // The first node left the ISRs when the two others were in sync.
+    loseRecords(third!.dataDirectory, old)
+    // The first node stopped first, so it is no longer in the ISRs.
     for (const node of [first, third]) await node!.launch()
-    await until('somebody leads', () => {
+    await until('a leader is elected', () => {
       const { stdout } = odradek(['topic', 'describe', 'older'], third!.bootstrap)
       return /^0 +[13] /m.test(stdout)
     })

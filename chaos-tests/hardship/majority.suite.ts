@@ -18,7 +18,7 @@ describe('hardship/majority', () => {
 
   after(() => group.remove())
 
-  it('a node that is left alone says that it is neither ready nor healthy, and recovers', async () => {
+  it('reports not ready and unhealthy without a majority, and recovers', async () => {
     const [survivor, ...others] = group.nodes
     const readyz = async () => {
       const response = await fetch(`http://127.0.0.1:${survivor!.ports.http}/readyz`)
@@ -40,13 +40,13 @@ describe('hardship/majority', () => {
     await until('healthy again', () => health().status === 0)
   })
 
-  it('goes on with the one node that has its disk when the disks of the others are gone', async () => {
+  it('recovers from the only surviving disk when the other disks are lost', async () => {
     const [survivor, ...others] = group.nodes
-    const run = (...words: string[]) =>
-      spawnSync(process.execPath, [PROGRAM, ...words], { encoding: 'utf8' })
+    const run = (...args: string[]) =>
+      spawnSync(process.execPath, [PROGRAM, ...args], { encoding: 'utf8' })
     const at = ['-b', survivor!.bootstrap]
-    const made = run('topic', 'create', 'kept', '--partitions', '1', '--replicas', '3', ...at)
-    assert.equal(made.status, 0, made.stderr)
+    const created = run('topic', 'create', 'kept', '--partitions', '1', '--replicas', '3', ...at)
+    assert.equal(created.status, 0, created.stderr)
     assert.equal(run('produce', 'kept', 'a record', ...at).status, 0)
     const file = join(survivor!.directory, 'server.properties')
     const early = run('cluster', 'recover', file, '--accept-loss')
@@ -67,7 +67,7 @@ describe('hardship/majority', () => {
     for (const [i, node] of others.entries()) {
       node.options.properties!['controller.quorum.voters'] = `${addresses[0]},${addresses[i + 1]}`
       await node.start()
-      await until('it follows', () =>
+      await until('the node is an observer', () =>
         new RegExp(`^${i + 2} +observer`, 'm').test(run('cluster', 'quorum', ...at).stdout),
       )
       const added = run('cluster', 'add-voter', String(i + 2), ...at)

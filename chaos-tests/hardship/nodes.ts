@@ -1,6 +1,6 @@
-/*
- * Real node processes for the suites of bad days: started with a few settings, watched, and ended.
- * Invariant: a process that was started here is ended by its own pid when the suite ends.
+/**
+ * Helpers for the hardship suites: run the CLI and nodes as real processes, and read their HTTP
+ * endpoints and CPU usage.
  */
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { freePorts } from '../cluster/processes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const REST_MS_MIN = 20
-/** Of the counters in /proc. */
+/** The unit of the CPU counters in /proc. */
 const TICK_MS = 10
 const START_LIMIT_MS = 120_000
 
@@ -20,7 +20,7 @@ export interface Ended {
   readonly stderr: string
 }
 
-/** Properties of a node of its own, on ports that are free. */
+/** Returns the settings for a single node on free ports. */
 export async function propertiesOf(
   directory: string,
   more: Record<string, string> = {},
@@ -39,13 +39,13 @@ export async function propertiesOf(
 
 export interface StartLimits {
   readonly logLevel?: 'warn' | 'silent'
-  /** How many files the process may have open. */
+  /** The file descriptor limit of the process. */
   readonly openFiles?: number
 }
 
 /**
- * Runs `odradek start` for a node that should not start, and gives what it said. Throws when it
- * does not end.
+ * Runs `odradek start` for a node that is expected to fail, and returns its exit code and stderr.
+ * Throws if it does not exit.
  */
 export async function failedStart(
   properties: Record<string, string> | string,
@@ -89,7 +89,7 @@ export async function runMain(
     child.once('close', resolve)
   })
   clearTimeout(timer)
-  if (isLate) throw new Error(`the node did not end: ${stderr}`)
+  if (isLate) throw new Error(`the node did not exit: ${stderr}`)
   return { code, stderr }
 }
 
@@ -113,8 +113,8 @@ export async function until(
 }
 
 /**
- * Milliseconds that a process has computed: what a busy machine does not change, as it does the
- * time until an answer. Where the system does not tell, the time that has passed.
+ * Returns the CPU time of a process, which unlike latency does not depend on the machine's load.
+ * Falls back to the elapsed time on systems other than Linux.
  */
 export function workMs(pid: number): number {
   if (process.platform !== 'linux') return performance.now()
@@ -123,13 +123,13 @@ export function workMs(pid: number): number {
   return (Number(user) + Number(system)) * TICK_MS
 }
 
-/** One page of a node. */
+/** Returns the body of one of the node's HTTP endpoints. */
 export async function page(httpPort: number, path: string): Promise<string> {
   const response = await fetch(`http://127.0.0.1:${httpPort}${path}`)
   return await response.text()
 }
 
-/** The sum of a family's series that hold these labels. */
+/** Sums the series of a metric that have the given labels. */
 export async function metric(httpPort: number, name: string, labels = ''): Promise<number> {
   let sum = 0
   for (const line of (await page(httpPort, '/metrics')).split('\n')) {

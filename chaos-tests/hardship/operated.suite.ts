@@ -1,6 +1,6 @@
 /**
- * Real nodes to which a person does what loses records elsewhere: disks that change on all nodes, a
- * topic deleted while one is away, the loss of most voters. The same in more orders, on virtual time:
+ * Risky operator actions on real nodes: changing the data directories of all nodes, deleting a
+ * topic while a node is down, and losing most voters. The simulation covers more orderings in
  * chaos-tests/sim/scenarios/directories.test.ts and recovery.test.ts.
  */
 import assert from 'node:assert/strict'
@@ -14,35 +14,35 @@ import { until } from './nodes.ts'
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const LIMIT_MS = 60_000
 
-class People {
+class Operator {
   readonly group: ServerGroup
 
   constructor(group: ServerGroup) {
     this.group = group
   }
 
-  run(...words: string[]) {
-    return spawnSync(process.execPath, [PROGRAM, ...words], { encoding: 'utf8' })
+  run(...args: string[]) {
+    return spawnSync(process.execPath, [PROGRAM, ...args], { encoding: 'utf8' })
   }
 
-  /** At the nodes of the group. Throws when the command fails. */
-  ask(...words: string[]): string {
+  /** Runs a command against the running nodes and returns its output. Throws if it fails. */
+  exec(...args: string[]): string {
     const running = this.group.nodes.filter((node) => node.isRunning)
     const { status, stdout, stderr } = this.run(
-      ...words,
+      ...args,
       ...['-b', running.map((node) => node.bootstrap).join(',')],
     )
-    assert.equal(status, 0, `odradek ${words.join(' ')}: ${stderr}`)
+    assert.equal(status, 0, `odradek ${args.join(' ')}: ${stderr}`)
     return stdout
   }
 
   async write(topic: string, values: readonly string[]): Promise<void> {
-    await until('it takes records', () => this.ask('topic', 'describe', topic) !== '')
-    for (const value of values) this.ask('produce', topic, value)
+    await until('the topic exists', () => this.exec('topic', 'describe', topic) !== '')
+    for (const value of values) this.exec('produce', topic, value)
   }
 
   read(topic: string): string[] {
-    return this.ask('consume', topic, '--from-beginning', '--exit').trim().split('\n')
+    return this.exec('consume', topic, '--from-beginning', '--exit').trim().split('\n')
   }
 
   async healthy(): Promise<void> {
@@ -58,44 +58,44 @@ const folders = (directory: string) => readdirSync(directory).filter((name) => /
 
 describe('hardship/operated: three nodes', function () {
   this.timeout(180_000)
-  let people: People
+  let operator: Operator
 
   before(async () => {
-    people = new People(await ServerGroup.start({ peer: 'odradek', count: 3 }))
-    people.ask('topic', 'create', 'kept', '--partitions', '1', '--replicas', '3')
-    await people.write('kept', ['one', 'two'])
+    operator = new Operator(await ServerGroup.start({ peer: 'odradek', count: 3 }))
+    operator.exec('topic', 'create', 'kept', '--partitions', '1', '--replicas', '3')
+    await operator.write('kept', ['one', 'two'])
   })
 
-  after(() => people.group.remove())
+  after(() => operator.group.remove())
 
-  it('has all its topics when a new directory comes before the old one on all nodes', async () => {
-    const { nodes } = people.group
+  it('keeps its topics when a new directory is prepended to log.dirs on all nodes', async () => {
+    const { nodes } = operator.group
     await Promise.all(nodes.map((node) => node.kill()))
     for (const node of nodes) {
       node.options.properties!['log.dirs'] = `${join(node.directory, 'new')},${node.dataDirectory}`
     }
-    await people.group.start()
-    assert.deepEqual(people.read('kept'), ['one', 'two'])
+    await operator.group.start()
+    assert.deepEqual(operator.read('kept'), ['one', 'two'])
     assert.match(nodes[0]!.logTail(200), /The metadata log lies in another directory/)
   })
 
-  it('has nothing left of a topic that was deleted while a node was away', async () => {
-    const [, , third] = people.group.nodes
-    people.ask('topic', 'create', 'gone', '--partitions', '2', '--replicas', '3')
-    await people.write('gone', ['one', 'two', 'three'])
-    await people.healthy()
+  it('removes the files of a topic that was deleted while a node was down', async () => {
+    const [, , third] = operator.group.nodes
+    operator.exec('topic', 'create', 'gone', '--partitions', '2', '--replicas', '3')
+    await operator.write('gone', ['one', 'two', 'three'])
+    await operator.healthy()
     await third!.kill()
-    people.ask('topic', 'delete', 'gone', '--yes')
+    operator.exec('topic', 'delete', 'gone', '--yes')
     await third!.start()
-    await people.healthy()
+    await operator.healthy()
     const left = [third!.dataDirectory, join(third!.directory, 'new')].flatMap((directory) =>
       readdirSync(directory).filter((name) => name.startsWith('gone-')),
     )
     assert.deepEqual(left, [])
   })
 
-  it('says why it does not start when the files are gone that say whose directories are', async () => {
-    const { nodes } = people.group
+  it('explains why it cannot start when meta.properties is missing', async () => {
+    const { nodes } = operator.group
     await Promise.all(nodes.map((node) => node.kill()))
     const move = (from: string, to: string) => {
       for (const node of nodes) {
@@ -105,22 +105,22 @@ describe('hardship/operated: three nodes', function () {
     move('meta.properties', 'aside')
     for (const node of nodes) {
       const file = join(node.directory, 'server.properties')
-      const { status, stderr } = people.run('start', file)
+      const { status, stderr } = operator.run('start', file)
       assert.notEqual(status, 0)
       assert.match(stderr, /has logs, and no meta.properties.*its lines are version=1, cluster.id=/)
     }
     move('aside', 'meta.properties')
-    await people.group.start()
-    assert.deepEqual(people.read('kept'), ['one', 'two'])
+    await operator.group.start()
+    assert.deepEqual(operator.read('kept'), ['one', 'two'])
   })
 })
 
 describe('hardship/operated: three voters and two more brokers', function () {
   this.timeout(240_000)
 
-  it('has every record that is left on a disk when the disks of two voters are lost', async () => {
+  it('keeps every record that survives on some disk when the disks of two voters are lost', async () => {
     const group = await ServerGroup.prepare({ peer: 'odradek', count: 5 })
-    const people = new People(group)
+    const operator = new Operator(group)
     const [first, second, third, fourth, fifth] = group.nodes
     const voters = first!.options.properties!['controller.quorum.voters']!.split(',').slice(0, 3)
     for (const node of group.nodes) {
@@ -130,27 +130,27 @@ describe('hardship/operated: three voters and two more brokers', function () {
     for (const node of [fourth, fifth]) node!.options.properties!['process.roles'] = 'broker'
     try {
       await group.start()
-      people.ask('topic', 'create', 'moved', 'behind', '--partitions', '1', '--replicas', '2')
-      people.ask('partition', 'move', 'moved:0', '1,2', '--wait')
-      people.ask('partition', 'move', 'behind:0', '1,5', '--wait')
-      await people.write('moved', ['one'])
-      await people.write('behind', ['one'])
+      operator.exec('topic', 'create', 'moved', 'behind', '--partitions', '1', '--replicas', '2')
+      operator.exec('partition', 'move', 'moved:0', '1,2', '--wait')
+      operator.exec('partition', 'move', 'behind:0', '1,5', '--wait')
+      await operator.write('moved', ['one'])
+      await operator.write('behind', ['one'])
       await first!.kill()
-      // Of both the first node knows nothing.
-      people.ask('partition', 'move', 'moved:0', '4,5', '--wait')
-      await people.write('moved', ['two'])
-      await people.write('behind', ['two'])
+      // The first node misses the following reassignment and writes.
+      operator.exec('partition', 'move', 'moved:0', '4,5', '--wait')
+      await operator.write('moved', ['two'])
+      await operator.write('behind', ['two'])
       await Promise.all(group.nodes.map((node) => node.kill()))
       for (const node of [second, third]) rmSync(node!.dataDirectory, { recursive: true })
       const file = join(first!.directory, 'server.properties')
-      const forced = people.run('cluster', 'recover', file, '--accept-loss')
+      const forced = operator.run('cluster', 'recover', file, '--accept-loss')
       assert.equal(forced.status, 0, forced.stderr)
       assert.match(forced.stderr, /until these nodes run too, and say what they have: 4,5/)
       await Promise.all([first, fourth, fifth].map((node) => node!.start()))
-      assert.deepEqual(people.read('moved'), ['one', 'two'])
-      assert.deepEqual(people.read('behind'), ['one', 'two'])
-      await people.write('behind', ['three'])
-      assert.deepEqual(people.read('behind'), ['one', 'two', 'three'])
+      assert.deepEqual(operator.read('moved'), ['one', 'two'])
+      assert.deepEqual(operator.read('behind'), ['one', 'two'])
+      await operator.write('behind', ['three'])
+      assert.deepEqual(operator.read('behind'), ['one', 'two', 'three'])
       assert.ok(folders(fourth!.dataDirectory).includes('moved-0'))
     } finally {
       await group.remove()

@@ -1,4 +1,4 @@
-/* Commands in pipes: what is written to `odradek produce` is sent, whether or not more follows. */
+/** Tests the CLI in pipes: `odradek produce` sends each line without waiting for more input. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -27,15 +27,17 @@ describe('hardship/pipes', () => {
       stdio: ['pipe', 'pipe', 'pipe'],
     })
     child = started
-    let said = ''
+    let output = ''
     for (const stream of [started.stdout, started.stderr]) {
       stream.on('data', (chunk: Buffer) => {
-        said += chunk.toString()
+        output += chunk.toString()
       })
     }
     return {
       child: started,
-      ended: new Promise((resolve) => started.once('close', (code) => resolve(`${code}: ${said}`))),
+      ended: new Promise((resolve) =>
+        started.once('close', (code) => resolve(`${code}: ${output}`)),
+      ),
     }
   }
 
@@ -59,12 +61,12 @@ describe('hardship/pipes', () => {
     assert.match(await ended, /^1: odradek: MESSAGE_TOO_LARGE: /)
   })
 
-  it('`odradek top` tells what flows as data, and the sum beside it', async () => {
+  it('`odradek top` prints the rates to stdout and the total to stderr', async () => {
     const { child: producer, ended } = produceFromPipe(server.ports.kafka)
     producer.stdin!.end('one of many\n'.repeat(1000))
     assert.match(await ended, /^0: /)
-    const top = (...words: string[]) =>
-      spawnSync(process.execPath, [MAIN, 'top', ...words], { encoding: 'utf8' })
+    const top = (...args: string[]) =>
+      spawnSync(process.execPath, [MAIN, 'top', ...args], { encoding: 'utf8' })
     const http = `127.0.0.1:${server.ports.http}`
     await until('the records show in the rates', () => {
       const { status, stdout, stderr } = top('--http', http, '-o', 'json')

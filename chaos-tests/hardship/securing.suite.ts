@@ -1,6 +1,6 @@
-/*
- * A running plain cluster becomes a secured one, node by node, as docs/security.md says it. Clients go on
- * meanwhile: no send may fail, and each record is there once.
+/**
+ * Secures a running plaintext cluster one node at a time, following docs/security.md. Clients keep
+ * producing: no send may fail, and every record must appear exactly once.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -32,7 +32,7 @@ const LOGIN: Login = {
   random: realRandom,
 }
 
-/** Writes numbers, one after the other, until it is told to end. */
+/** Produces numbered records one at a time until it is stopped. */
 class Writer {
   readonly failures: string[] = []
   readonly written: string[] = []
@@ -67,7 +67,7 @@ class Writer {
   }
 }
 
-/** The nodes, with the settings of docs/security.md. */
+/** Applies the steps of docs/security.md to the nodes. */
 class Operator {
   readonly authority = new TestAuthority()
   readonly group: ServerGroup
@@ -80,7 +80,7 @@ class Operator {
     this.#clusterId = deps.clusterId
   }
 
-  /** Beside the listener in the clear there is one with TLS and a login. */
+  /** Adds a SASL_SSL listener next to the plaintext one. */
   async secure(k: number): Promise<void> {
     const { own, authority: trusted } = this.authority.make(this.#clusterId, k + 1)
     const plain = `PLAINTEXT://127.0.0.1:${this.group.nodes[k]!.ports.kafka},`
@@ -96,13 +96,13 @@ class Operator {
     })
   }
 
-  /** Nothing is in the clear any more. */
+  /** Removes the plaintext listener and requires TLS between nodes. */
   async finish(k: number): Promise<void> {
     const gone = { 'ssl.links.optional': undefined, 'sasl.first.users': undefined }
     await this.#restart(k, { ...this.#listenersOf(k, ''), ...gone })
   }
 
-  /** Puts a new certificate in place of the old one, and waits until clients are shown it. */
+  /** Replaces the node's certificate and waits until it is served to clients. */
   async renew(k: number): Promise<void> {
     const before = await serialAt(this.secured[k]!)
     this.authority.make(this.#clusterId, k + 1)
@@ -138,7 +138,7 @@ class Operator {
 describe('hardship/securing', function () {
   this.timeout(10 * LIMIT_MS)
 
-  it('gives a running cluster TLS, a login and new certificates, without a failed request', async () => {
+  it('enables TLS and SASL and renews certificates without a failed request', async () => {
     const group = await ServerGroup.start({ peer: 'odradek', count: NODES })
     const clusterId = await clusterIdOf(group.nodes[0]!.ports.http)
     const operator = new Operator(group, { ports: await freePorts(NODES), clusterId })
@@ -164,8 +164,8 @@ describe('hardship/securing', function () {
       assert.deepEqual((await read(reader, written.length)).sort(), written.sort())
       await reader.close()
       for (const { ports } of group.nodes) {
-        assert.equal(await isOpen(ports.kafka), false, 'the listener without a login is gone')
-        assert.equal(await speaksPlain(ports.controller), false, 'links are encrypted')
+        assert.equal(await isOpen(ports.kafka), false, 'the plaintext listener is still open')
+        assert.equal(await speaksPlain(ports.controller), false, 'the controller accepts plaintext')
       }
     } finally {
       await operator.end()
@@ -227,7 +227,7 @@ function isOpen(port: number): Promise<boolean> {
   })
 }
 
-/** Whether the preface of HTTP/2 in the clear has an answer of it. */
+/** Checks whether the port responds to a plaintext HTTP/2 preface. */
 function speaksPlain(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () =>
@@ -235,9 +235,9 @@ function speaksPlain(port: number): Promise<boolean> {
     )
     socket.on('error', () => resolve(false))
     socket.on('close', () => resolve(false))
-    // The type of a frame with settings.
-    socket.on('data', (answer: Buffer) => {
-      resolve(answer.length > 3 && answer[0] === 0 && answer[3] === 4)
+    // Frame type 4 is SETTINGS.
+    socket.on('data', (response: Buffer) => {
+      resolve(response.length > 3 && response[0] === 0 && response[3] === 4)
       socket.destroy()
     })
   })

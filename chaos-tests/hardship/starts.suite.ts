@@ -1,4 +1,4 @@
-/* Nodes that can't start: each ends with one sentence that says what to change, and a code. */
+/** A node that cannot start exits with a non-zero code and one line that says what to change. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { freePorts, startServer } from '../cluster/processes.ts'
 import { canMount, mountTmpfs, unmount } from './mounts.ts'
 import { failedStart, linesOf, propertiesOf, runMain } from './nodes.ts'
 
-const ONE_SENTENCE = /^odradek: [^\n]+\n$/
+const ONE_LINE = /^odradek: [^\n]+\n$/
 
 function listen(port: number): Promise<Server> {
   return new Promise((resolve, reject) => {
@@ -29,15 +29,15 @@ describe('hardship/starts', () => {
   })
   after(() => rmSync(root, { recursive: true, force: true }))
 
-  /** The sentence of a start that fails; one line, and no stack. */
+  /** Returns the error of a failed start, and checks that it is one line without a stack trace. */
   async function messageOf(properties: Record<string, string> | string): Promise<string> {
     const { code, stderr } = await failedStart(properties)
     assert.ok(code === 1 || code === 2, `code ${code}: ${stderr}`)
-    assert.match(stderr, ONE_SENTENCE)
+    assert.match(stderr, ONE_LINE)
     return stderr
   }
 
-  it('settings: an unknown name is answered with the nearest, a bad value with what is taken', async () => {
+  it('settings: suggests the closest name, and explains an invalid value', async () => {
     const good = await propertiesOf(join(root, 'data'))
     const cases: readonly [Record<string, string>, RegExp][] = [
       [
@@ -58,7 +58,7 @@ describe('hardship/starts', () => {
       [{ 'controller.quorum.voters': '7@127.0.0.1:1' }, /controller\.quorum\.voters/],
     ]
     for (const [more, expected] of cases) {
-      // What reads settings is asked itself: a process for each would take long.
+      // Call the settings loader directly; a process for each case would be slow.
       const text = linesOf({ ...good, ...more })
       assert.throws(
         () => loadSettings({ file: { path: 'server.properties', text } }),
@@ -71,10 +71,10 @@ describe('hardship/starts', () => {
     assert.match(await messageOf({ ...good, 'http.address': '0.0.0.0:0' }), /http\.insecure=true/)
   })
 
-  it('settings: pages that ask for a login are not said to be open to anybody', async () => {
+  it('settings: warns about passwords when HTTP authentication is used without TLS', async () => {
     const [port] = await freePorts(1)
     const more = { 'http.address': `0.0.0.0:${port}`, 'http.login': 'true' }
-    // No directory can be made there, which ends the start after the warning.
+    // The data directory cannot be created, so the node exits after the warning.
     writeFileSync(join(root, 'no-directory'), '')
     const properties = await propertiesOf(join(root, 'no-directory'), more)
     const allowed = { ...properties, 'http.insecure': 'true' }
@@ -83,18 +83,18 @@ describe('hardship/starts', () => {
     assert.match(await messageOf(properties), /are not encrypted.*http\.insecure=true/)
   })
 
-  it('settings: a file that is missing, a directory, or no text at all', async () => {
+  it('settings: a file that is missing, a directory, or not text', async () => {
     const missing = await runMain(['start', join(root, 'no-such.properties')])
     assert.equal(missing.code, 2)
     assert.match(missing.stderr, /no-such\.properties can't be read/)
     const directory = await runMain(['start', root])
     assert.equal(directory.code, 2)
-    assert.match(directory.stderr, ONE_SENTENCE)
+    assert.match(directory.stderr, ONE_LINE)
     assert.match(await messageOf('\0\x01\x02\xff\n=====\n'), /odradek: /)
     assert.match(await messageOf(''), /node\.id|process\.roles/)
   })
 
-  it('ports: one that another program has', async () => {
+  it('ports: a port in use by another program', async () => {
     const [kafka, http] = await freePorts(2)
     const properties = await propertiesOf(join(root, 'ports'))
     const listeners = `PLAINTEXT://127.0.0.1:${kafka},CONTROLLER://127.0.0.1:0`
@@ -103,12 +103,12 @@ describe('hardship/starts', () => {
     atKafka.close()
     const atHttp = await listen(http!)
     const address = `127.0.0.1:${http}`
-    const sentence = await messageOf({ ...properties, 'http.address': address })
-    assert.match(sentence, new RegExp(`http\\.address ${address} is taken`))
+    const message = await messageOf({ ...properties, 'http.address': address })
+    assert.match(message, new RegExp(`http\\.address ${address} is taken`))
     atHttp.close()
   })
 
-  it('ports: one that another node of ours has is told with its settings file', async () => {
+  it('ports: names the settings file of the node that is using the port', async () => {
     const server = await startServer({ peer: 'odradek' })
     const { kafka, controller, http } = server.ports
     const free = await propertiesOf(join(root, 'owned'))
@@ -123,7 +123,7 @@ describe('hardship/starts', () => {
     await server.remove()
   })
 
-  it('directories: one that another node has, and a file in its place', async () => {
+  it('directories: one in use by another node, and a file instead of a directory', async () => {
     const server = await startServer({ peer: 'odradek' })
     const taken = await messageOf(await propertiesOf(server.dataDirectory))
     assert.match(
@@ -137,7 +137,7 @@ describe('hardship/starts', () => {
     assert.match(await messageOf(await propertiesOf(join(file, 'below'))), /a-file/)
   })
 
-  it('directories: one of another node or another cluster', async () => {
+  it('directories: one that belongs to another node or cluster', async () => {
     const server = await startServer({ peer: 'odradek' })
     await server.stop()
     const properties = await propertiesOf(server.dataDirectory)
@@ -147,24 +147,24 @@ describe('hardship/starts', () => {
     await server.remove()
   })
 
-  it('open files: too few for a directory, and few for a node', async function () {
-    if (process.platform !== 'linux') skip(this, 'other systems show no limits')
+  it('open files: fails on a very low limit, and warns about a low one', async function () {
+    if (process.platform !== 'linux') skip(this, 'needs /proc')
     const properties = await propertiesOf(join(root, 'few-files'))
-    // Node itself needs some, and releases differ in how many: one more, until it is enough.
+    // Node's own need varies by version, so raise the limit until our error appears.
     let stderr = ''
     for (let openFiles = 12; !stderr.includes('ulimit -n'); openFiles++) {
       stderr = (await failedStart(properties, { openFiles })).stderr
     }
-    assert.match(stderr, ONE_SENTENCE)
+    assert.match(stderr, ONE_LINE)
     assert.match(stderr, /too many files are open \(.*: raise the limit \(ulimit -n\)/)
     const nowhere = { ...properties, 'log.dirs': '/proc/odradek' }
     const warned = await failedStart(nowhere, { logLevel: 'warn', openFiles: 1000 })
     assert.match(warned.stderr, /1000 may be open: raise it.*Few files may be open/)
   })
 
-  it('listeners: clients of other machines would be told localhost', async function () {
+  it('listeners: warns when remote clients would be advertised localhost', async function () {
     if (process.platform !== 'linux') skip(this, 'needs /proc')
-    // It does not start, which is not the point.
+    // The unusable directory makes the node exit after the warning.
     const properties = await propertiesOf('/proc/odradek')
     const listeners = properties['listeners']!.replace('PLAINTEXT://127.0.0.1', 'PLAINTEXT://')
     const { stderr } = await failedStart({ ...properties, listeners }, { logLevel: 'warn' })
@@ -173,10 +173,10 @@ describe('hardship/starts', () => {
     assert.doesNotMatch(told.stderr, /Clients are told/)
   })
 
-  it('directories: one where nothing can be made', async function () {
+  it('directories: one that cannot be created', async function () {
     if (process.platform !== 'linux') skip(this, 'needs /proc')
-    const sentence = await messageOf(await propertiesOf('/proc/odradek'))
-    assert.match(sentence, /\/proc\/odradek/)
+    const message = await messageOf(await propertiesOf('/proc/odradek'))
+    assert.match(message, /\/proc\/odradek/)
   })
 
   it('directories: one that is read only', async function () {
@@ -187,8 +187,8 @@ describe('hardship/starts', () => {
     mountTmpfs(mount, '8m')
     try {
       execFileSync('mount', ['-o', 'remount,ro', mount])
-      const sentence = await messageOf(await propertiesOf(join(mount, 'data')))
-      assert.match(sentence, /read-only.*read.only/)
+      const message = await messageOf(await propertiesOf(join(mount, 'data')))
+      assert.match(message, /read-only.*read.only/)
       const itself = await messageOf(await propertiesOf(mount))
       assert.match(itself, /read-only.*read.only/)
     } finally {

@@ -1,4 +1,4 @@
-/* Committed offsets of a real node, whatever happens to it and to what it keeps under state/. */
+/** Committed offsets survive crashes, and the loss or corruption of the table under state/. */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -60,7 +60,7 @@ describe('hardship/tables', () => {
   const writes = () => metric(node.ports.http, 'odradek_store_op_seconds_count', 'op="batch"')
   const tableLoads = () => metric(node.ports.http, TABLE_LOADS)
 
-  it('are the same after kill -9, with the table, without it, and with a damaged one', async () => {
+  it('keeps committed offsets after kill -9 with an intact, missing or corrupt table', async () => {
     const values = Array.from({ length: 9 }, () => ({ value: Buffer.from('order'), partition: 0 }))
     await new Producer(cluster).send(TOPIC, values)
     const before = await writes()
@@ -81,7 +81,7 @@ describe('hardship/tables', () => {
     rmSync(state, { recursive: true })
     await node.start()
     assert.deepEqual(await committed(), [7, 4, 5])
-    await until('the table is made again', async () => (await writes()) > 0)
+    await until('the table is rebuilt', async () => (await writes()) > 0)
 
     await node.kill()
     for (const name of readdirSync(state)) {
@@ -91,7 +91,7 @@ describe('hardship/tables', () => {
     }
     await node.start()
     assert.deepEqual(await committed(), [7, 4, 5])
-    await until('the table is made again', async () => (await writes()) > 0)
+    await until('the table is rebuilt', async () => (await writes()) > 0)
     await node.stop()
   })
 })

@@ -1,4 +1,7 @@
-/** Functions that block their process for longer than a session, a transaction and a request. */
+/**
+ * Tests user functions that block the event loop past the session, transaction and request
+ * timeouts.
+ */
 import assert from 'node:assert/strict'
 import { startCluster } from '../../node/testing/cluster.ts'
 import { sleep } from '../cluster/processes.ts'
@@ -6,13 +9,13 @@ import { Client } from './client.ts'
 import { Programs } from './programs.ts'
 
 const BLOCK_MS = 17_000
-/** The line and the metric come at the watchdog's next look. */
+/** The log line and the metric appear at the watchdog's next check. */
 const NAMED_WITHIN_MS = 2000
-/** Their commit is under way when the next record blocks. */
+/** Short pauses whose commit is still in flight when the next record blocks. */
 const BRIEF = Array.from({ length: 100 }, () => 5)
 
-/** What the program has said by the time that each record has its result, once. */
-async function saidAt(kind: string, pausesMs: readonly number[]): Promise<string> {
+/** Checks that each record produces exactly one result, and returns the program's stderr. */
+async function stderrOf(kind: string, pausesMs: readonly number[]): Promise<string> {
   await using nodes = await startCluster({ settings: { 'num.partitions': 1 } })
   const client = new Client(nodes.brokers)
   const programs = new Programs('blocker.js', nodes.bootstrap, kind)
@@ -40,19 +43,19 @@ describe('chaos-tests/streams: a blocked process', function () {
 
   const names = { plain: 'work', awaited: 'work', operator: 'operator-app' }
   for (const [kind, name] of Object.entries(names)) {
-    it(`keeps its share, and names the record: ${kind}`, async () => {
-      const said = await saidAt(kind, [...BRIEF, BLOCK_MS, 0])
-      assert.match(said, /rebalances_total\S+ 1\n/)
+    it(`keeps its assignment and reports the blocking record: ${kind}`, async () => {
+      const stderr = await stderrOf(kind, [...BRIEF, BLOCK_MS, 0])
+      assert.match(stderr, /rebalances_total\S+ 1\n/)
       const place = `${name} at ${kind}-0 offset ${BRIEF.length}`
-      assert.match(said, new RegExp(`has been blocked for .*${place}`))
-      assert.match(said, new RegExp(`was blocked for .*${place}`))
-      assert.match(said, new RegExp(`blocked_seconds.*"${name}".*offset="${BRIEF.length}"`))
-      assert.doesNotMatch(said, /do not answer/)
+      assert.match(stderr, new RegExp(`has been blocked for .*${place}`))
+      assert.match(stderr, new RegExp(`was blocked for .*${place}`))
+      assert.match(stderr, new RegExp(`blocked_seconds.*"${name}".*offset="${BRIEF.length}"`))
+      assert.doesNotMatch(stderr, /do not answer/)
     })
   }
 
-  it('commits though each record blocks, and no transaction can end in between', async () => {
+  it('commits even when every record blocks', async () => {
     const pausesMs = [0, 6000, 6000, 6000, 6000, 6000, 6000]
-    assert.match(await saidAt('plain', pausesMs), /rebalances_total\S+ 1\n/)
+    assert.match(await stderrOf('plain', pausesMs), /rebalances_total\S+ 1\n/)
   })
 })

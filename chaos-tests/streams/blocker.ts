@@ -1,10 +1,10 @@
 /**
- * A program for tests: BROKERS KIND. Each number that it reads blocks the process for so many
- * milliseconds. It says its metrics when it is told to end.
+ * A test application. Arguments: BROKERS KIND. Each number that it consumes blocks the event loop
+ * for that many milliseconds. It prints its metrics on SIGTERM.
  */
 import type * as Streams from '../../streams/app.ts'
 
-/** As programs of other people import it: the bundle has to find the file of its thread. */
+/** Import by package name, to check that the bundle finds its worker thread's file. */
 const PACKAGE = 'odradek/streams'
 const { app, json, string, topic }: typeof Streams = await import(PACKAGE)
 
@@ -24,7 +24,7 @@ const blocker = app(`${kind}-app`, (t) => {
     send(done, key, block(forMs))
   })
 })
-// A transaction is open most of the time.
+// Commit very often, so that a transaction is open most of the time.
 const running = await blocker.start({ brokers, sessionTimeout: '6s', commitEvery: '1ms' })
 process.on('SIGTERM', async () => process.stderr.write(await running.metrics()))
 await running.finished

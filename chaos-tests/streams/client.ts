@@ -1,4 +1,4 @@
-/** What tests of streams send, and what they find. */
+/** The client with which streams tests produce input and read results. */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
@@ -31,7 +31,7 @@ export class Client {
     await this.#producer.send(topic, records)
   }
 
-  /** The committed records of a topic, once there are `count` of them. */
+  /** Waits for at least `count` committed records and returns them. */
   async read(
     topic: string,
     count: number,
@@ -48,7 +48,7 @@ export class Client {
     const untilMs = realClock.monotonicMs() + READ_WITHIN_MS
     while (found.length < count) {
       if (realClock.monotonicMs() > untilMs) {
-        throw new Error(`${found.length} of ${count} records in ${topic}`)
+        throw new Error(`timed out after ${found.length} of ${count} records in ${topic}`)
       }
       for (const { key, value } of await consumer.poll()) {
         found.push([String(key), JSON.parse(String(value))])
@@ -57,7 +57,7 @@ export class Client {
     return found
   }
 
-  /** The committed records that a topic has now. */
+  /** Returns all currently committed records of the topic. */
   async readAll(topic: string): Promise<Pair[]> {
     const { partitions } = await this.cluster.topic(topic)
     const ends = new Consumer(this.cluster, { startAt: 'latest', isolation: 'committed' })

@@ -1,4 +1,4 @@
-/** Our operators and those of Kafka Streams itself, where there is a JVM. */
+/** Compares our operators with a live Kafka Streams. Skipped without a JVM. */
 import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
 import { Unavailable } from '../cluster/toolchains.ts'
@@ -10,7 +10,7 @@ import { readable } from './compared/topology.ts'
 const SEED = 28
 const CASES = 200
 
-describe('operators beside Kafka Streams itself', () => {
+describe('operators compared with a live Kafka Streams', () => {
   let java: JavaSide
 
   before(async function () {
@@ -24,12 +24,12 @@ describe('operators beside Kafka Streams itself', () => {
   })
   after(() => java?.[Symbol.asyncDispose]())
 
-  it('answers as it was written down', async () => {
+  it('reproduces the recorded Kafka Streams results', async () => {
     const { kept, differences } = readKept()
     for (const { name, topology, theirs } of [...kept, ...differences]) {
       assert.deepEqual(readable(topology, await java.run(topology)), theirs, name)
     }
   })
 
-  it(`answers the same to ${CASES} random topologies`, () => checkRandom(java, SEED, CASES))
+  it(`gives the same results for ${CASES} random topologies`, () => checkRandom(java, SEED, CASES))
 })

@@ -1,6 +1,6 @@
 /**
- * Our operators answer as those of Kafka Streams did. `compared/run.ts` asks Kafka Streams itself,
- * about random topologies; what that finds is kept here.
+ * Compares our operators with recorded results of Kafka Streams. The cases come from
+ * `compared/run.ts`, which runs random topologies against Kafka Streams itself.
  */
 import assert from 'node:assert/strict'
 import { readKept } from './compared/kept.ts'
@@ -9,7 +9,7 @@ import { readable } from './compared/topology.ts'
 
 const { kept, differences } = readKept()
 
-describe('operators beside Kafka Streams', () => {
+describe('operators compared with recorded results of Kafka Streams', () => {
   for (const { name, topology, theirs } of kept) {
     it(name, async () => {
       assert.deepEqual(readable(topology, await runOurs(topology)), theirs)
@@ -17,7 +17,7 @@ describe('operators beside Kafka Streams', () => {
   }
 
   for (const { name, topology, ours, theirs } of differences) {
-    it(`on purpose not the same: ${name}`, async () => {
+    it(`differs intentionally: ${name}`, async () => {
       assert.deepEqual(readable(topology, await runOurs(topology)), ours)
       assert.notDeepEqual(ours, theirs)
     })

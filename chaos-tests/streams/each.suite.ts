@@ -1,4 +1,4 @@
-/** `odradek/streams` on real nodes: what is read, written and kept while things fail. */
+/** Tests the input, output and state of `odradek/streams` on real nodes under failures. */
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -29,7 +29,7 @@ describe('chaos-tests/streams: each', () => {
     await nodes.stop()
   })
 
-  it('runs the first program of the page', async () => {
+  it('runs the first example of docs/streams.md', async () => {
     const lines: string[] = []
     const shop = app('shop', (t) => {
       const options = { state: json<number>(), tries: 5, dead: 'orders-dead' }
@@ -53,7 +53,7 @@ describe('chaos-tests/streams: each', () => {
     assert.match(lines.join(), /shop reads orders-0, orders-1, orders-2/)
   })
 
-  it('stays in its group while a function hangs, and gives its share away without it', async () => {
+  it('stays in its group while a function hangs, and can still close and hand over', async () => {
     const ping = topic('pings', { key: string, value: json<number>() })
     const pong = topic('pongs', { key: string, value: json<number>() })
     const forever = new Promise<void>(() => {})
@@ -76,7 +76,7 @@ describe('chaos-tests/streams: each', () => {
       'pings',
       keys.map((key) => [key, 2]),
     )
-    // Those of other partitions: behind the record at which it hangs nothing is written.
+    // Only other partitions produce results; the one with the hanging record is blocked.
     await client.read('pongs', 3)
     assert.equal(await rebalances(), before, lines.join())
     isStuck = false
@@ -86,7 +86,7 @@ describe('chaos-tests/streams: each', () => {
     assert.deepEqual(found.map(([key]) => key).sort(), [...keys, 'stuck'])
   })
 
-  it('ends with a sentence when there is no broker, no topic, or the topic is deleted', async () => {
+  it('fails with a UserError on invalid brokers, or a missing or deleted topic', async () => {
     const lost = app('lost', (t) => t.each('read', topic('lost', { value: string }), {}, () => {}))
     const log = () => {}
     await assert.rejects(lost.start({ brokers: nodes.bootstrap, log }), {
@@ -100,7 +100,7 @@ describe('chaos-tests/streams: each', () => {
     await assert.rejects(running.finished, /^UserError: there is no topic lost at/)
   })
 
-  it('takes over at once from a process that was killed within a transaction', async () => {
+  it('takes over immediately from a process that was killed within a transaction', async () => {
     const spent = topic('spent', { key: string, value: json<number>() })
     await client.send('bills', [['ann', 1]])
     const { cluster } = client
@@ -126,7 +126,7 @@ describe('chaos-tests/streams: each', () => {
     await assert.rejects(killed.commit())
   })
 
-  it('says that no broker answers, and goes on when they are back', async () => {
+  it('logs that the brokers are unreachable, and resumes when they return', async () => {
     const asked = topic('asked', { key: string, value: json<number>() })
     const answered = topic('answered', { key: string, value: json<number>() })
     const echo = app('echo', (t) => {

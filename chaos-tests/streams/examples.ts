@@ -1,4 +1,4 @@
-/** The examples of docs/streams.md, compiled. They take the brokers as their first argument. */
+/** Compiles the examples of docs/streams.md. They take the brokers as their first argument. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
-/** Below the package, so that its own name leads to it. */
+/** Inside the package, so that the examples can import it by name. */
 const PLACE = join(REPOSITORY, 'dist/examples')
-/** In the order of the page. */
+/** In the order in which they appear in the document. */
 const PROGRAMS = ['shop', 'spend', 'test']
 const OPTIONS = [
   '--ignoreConfig',
@@ -21,7 +21,7 @@ const OPTIONS = [
   'node',
 ]
 
-/** Gives a new folder with `shop.mjs`, `spend.mjs` and `test.mjs`. */
+/** Returns a new folder with `shop.mjs`, `spend.mjs` and `test.mjs`. */
 export function compileExamples(): string {
   mkdirSync(PLACE, { recursive: true })
   const folder = mkdtempSync(join(PLACE, 'streams-'))
@@ -33,8 +33,8 @@ export function compileExamples(): string {
     writeFileSync(files[i]!, text.replace("'localhost:9092'", 'process.argv[2]!'))
   })
   const tsc = join(REPOSITORY, 'node_modules/typescript/bin/tsc')
-  const words = [tsc, ...OPTIONS, ...files]
-  const { status, stdout } = spawnSync(process.execPath, words, { encoding: 'utf8' })
+  const args = [tsc, ...OPTIONS, ...files]
+  const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   assert.equal(status, 0, stdout)
   return folder
 }

@@ -20,11 +20,11 @@ const spend = app('spend', (t) => ({
 }))
 
 describe('operators on a cluster', () => {
-  it('sum by user, and tell who watches', async () => {
+  it('sum by user and notify store watchers', async () => {
     await using nodes = await startCluster()
     const client = new Client(nodes.brokers)
     await client.send('orders', [['1', { user: 'ann', amount: 1 }]])
-    // By window: a minute may end meanwhile.
+    // Track each window separately, because a minute may end during the test.
     const totals = new Map<number, number>()
     for (const amount of [2, 3]) {
       const running = await spend.start({ brokers: nodes.bootstrap, log: () => {} })
@@ -69,7 +69,7 @@ describe('operators on a cluster', () => {
     }
   })
 
-  it('end with a sentence when their topic is missing, or deleted', async () => {
+  it('fail with an error when their topic is missing or deleted', async () => {
     await using nodes = await startCluster({ settings: { 'auto.create.topics.enable': false } })
     const client = new Client(nodes.brokers)
     const options = { brokers: nodes.bootstrap, log: () => {} }
@@ -82,10 +82,10 @@ describe('operators on a cluster', () => {
     await client.close()
   })
 
-  it('are shown by commands, and begin anew after a reset', async () => {
+  it('appear in `odradek streams`, and start over after a reset', async () => {
     await using nodes = await startCluster()
     const client = new Client(nodes.brokers)
-    const run = (args: string) => typed(nodes.bootstrap, ['streams', ...args.split(' ')])
+    const run = (args: string) => runCli(nodes.bootstrap, ['streams', ...args.split(' ')])
     await client.send('orders', [['1', { user: 'ann', amount: 1 }]])
     const options = { brokers: nodes.bootstrap, log: () => {} }
     const untilSum = async (sum: number) => {
@@ -114,7 +114,7 @@ describe('operators on a cluster', () => {
   })
 })
 
-async function typed(bootstrap: string, args: readonly string[]) {
+async function runCli(bootstrap: string, args: readonly string[]) {
   const env = { ...process.env, ODRADEK_BOOTSTRAP: bootstrap }
   const child = spawn(process.execPath, [PROGRAM, ...args], { env })
   const ended = once(child, 'close')

@@ -1,4 +1,6 @@
-/** Both programs of docs/streams.md on Apache Kafka: `odradek demo`, two processes, and a kill. */
+/**
+ * Runs two examples of docs/streams.md on Apache Kafka, in two processes, one of which is killed.
+ */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { rmSync } from 'node:fs'
@@ -15,7 +17,7 @@ const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url)
 const WITHIN_MS = 90_000
 const POLL_MS = 100
 const VIP_FROM = 1000
-/** Kafka takes long to make the 50 partitions of each that are its default. */
+/** Kafka is slow to create its internal topics with the default of 50 partitions. */
 const PROPERTIES = {
   'offsets.topic.num.partitions': '2',
   'transaction.state.log.num.partitions': '2',
@@ -59,7 +61,7 @@ describe('docs/streams.md on Apache Kafka', function () {
     }
   }
 
-  /** Gives one of the two, once they share the partitions. */
+  /** Starts two processes, waits until each has half of the partitions, and returns the first. */
   async function startTwice(name: string): Promise<ChildProcess> {
     programs = new Programs(pathToFileURL(join(folder!, `${name}.mjs`)).href, server.bootstrap)
     const first = programs.start()
@@ -69,17 +71,17 @@ describe('docs/streams.md on Apache Kafka', function () {
     return first
   }
 
-  /** Gives user and amount of all orders so far. */
+  /** Runs `odradek demo`, then returns the user and amount of all orders so far. */
   async function demo(seconds: number): Promise<(readonly [string, number])[]> {
-    const words = ['demo', '-b', server.bootstrap, '--topic', 'orders', '--seconds', `${seconds}`]
-    const { code, stderr } = await run(process.execPath, [PROGRAM, ...words])
+    const args = ['demo', '-b', server.bootstrap, '--topic', 'orders', '--seconds', `${seconds}`]
+    const { code, stderr } = await run(process.execPath, [PROGRAM, ...args])
     assert.equal(code, 0, stderr)
     const orders = await client.readAll('orders')
     assert.ok(orders.length > 0)
     return orders.map(([user, order]) => [user, (order as { amount: number }).amount])
   }
 
-  it('has a first program that counts each order once', async () => {
+  it('the shop example counts each order once', async () => {
     const victim = await startTwice('shop')
     const killed = client.read('vips', 100).then(() => programs.end(victim, 'SIGKILL'))
     const [orders] = await Promise.all([demo(12), killed])
@@ -94,7 +96,7 @@ describe('docs/streams.md on Apache Kafka', function () {
     assert.deepEqual(found.sort(byUser), expected.sort(byUser))
   })
 
-  it('has a second one whose minutes add up to all orders', async () => {
+  it('the windows of the spend example add up to all orders', async () => {
     const victim = await startTwice('spend')
     const printed = () => {
       const rows = programs.printed.map((line) => line.split(' '))
@@ -107,7 +109,7 @@ describe('docs/streams.md on Apache Kafka', function () {
       assert.equal(printed(), total)
     }
     await addUp()
-    // Between orders: what a process has committed and not yet printed, nobody prints.
+    // Kill while no orders flow: a result that is committed but not yet printed is never printed.
     await programs.end(victim, 'SIGKILL')
     await addUp()
   })

@@ -1,6 +1,7 @@
 /**
- * Processes of `odradek/streams` and nodes are killed, and each record counts once. `KILLS=200` in
- * the environment says how often in each test: two of three kills hit a process.
+ * Checks that every record is counted exactly once while application processes and nodes are
+ * killed. The KILLS environment variable sets the number of kills per test; two in three hit an
+ * application process.
  */
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
@@ -13,7 +14,7 @@ const KEYS = 20
 const KILLS = Number(process.env['KILLS'] ?? 3)
 const KILL_WITHIN_MS = 60_000
 const SEND_EVERY_MS = 40
-/** Results that come before the next kill. */
+/** Number of results to wait for between kills. */
 const MORE = 100
 const COUNTED_WITHIN_MS = 60_000
 const SETTLED_MS = 1000
@@ -26,8 +27,8 @@ interface Total {
 }
 
 /**
- * Sends records for all keys to `numbers` while processes of the program, and nodes, are
- * killed. `check` gets what is in `totals` then, and how many were sent.
+ * Produces records to `numbers` while application processes and nodes are killed. Then calls
+ * `check` with the number of records sent.
  */
 async function underKills(
   program: string,
@@ -90,12 +91,12 @@ describe('chaos-tests/streams: kills', function () {
     })
   })
 
-  it('counts them by the second, by another key', async () => {
+  it('counts each record once in windows after repartitioning', async () => {
     await underKills('seconds.js', async (client, sent) => {
       const untilMs = realClock.monotonicMs() + COUNTED_WITHIN_MS
       const counted = async () => sumOf(new Map(await client.readAll('totals')) as Counts)
       while ((await counted()) < sent) assert.ok(realClock.monotonicMs() < untilMs)
-      // One that was counted twice may have stood in for one that was still to come.
+      // Check again later: a duplicate could have made up for a record that was still pending.
       await delay(realClock, SETTLED_MS)
       assert.equal(await counted(), sent)
     })

@@ -1,6 +1,6 @@
 /**
- * Processes of an application join, leave and are killed while others work on. Prints how long
- * records waited of partitions that stay where they are, and of those that move.
+ * Application processes join, leave and are killed while the others keep working. Prints the
+ * maximum record latency for partitions that keep their owner and for those that move.
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
@@ -12,7 +12,7 @@ import { startCluster } from '../../node/testing/cluster.ts'
 import { Client } from './client.ts'
 import { Programs } from './programs.ts'
 
-/** Another cluster, to compare with; its topics `numbers` and `totals` have to be new. */
+/** An external cluster to test instead. It must not have the topics `numbers` and `totals` yet. */
 const BROKERS = process.env['STREAMS_BROKERS']
 const PARTITIONS = 6
 const SEND_EVERY_MS = 10
@@ -22,20 +22,20 @@ const MOVES_WITHIN_MS = 30_000
 interface Seen {
   readonly key: string
   readonly count: number
-  /** Of the process that has made it. */
+  /** The id of the process that produced the result. */
   readonly by: number
   readonly atMs: number
-  /** Since it was sent. */
+  /** Latency since the input record was sent. */
   readonly waitedMs: number
 }
 
-/** How long records waited at most, of partitions that stayed where they were and of others. */
+/** Maximum latency in partitions that kept their owner, and in those that moved. */
 interface Waits {
   readonly unmoved: number
   readonly moved: number
 }
 
-/** A key of each partition. */
+/** One key for each partition. */
 const KEYS = Array.from({ length: PARTITIONS }, (_, partition) => {
   for (let i = 0; ; i++) {
     if (partitionForKey(Buffer.from(`key-${i}`), PARTITIONS) === partition) return `key-${i}`
@@ -63,21 +63,21 @@ class Watch {
     await this.#running
   }
 
-  /** Of each key, in order. */
+  /** Number of records sent for each key. */
   get sent(): number {
     return this.#sent
   }
 
   /**
-   * Waits until `count` processes share the work after a change, and tells how long records waited
-   * meanwhile.
+   * Applies `change`, waits until `count` processes share the partitions, and returns the maximum
+   * latencies during the rebalance.
    */
   async measure(what: string, change: () => unknown, count: number): Promise<Waits> {
     const before = this.#owners()
     const startMs = realClock.monotonicMs()
     await change()
     while (!this.#isShared(count)) {
-      assert.ok(realClock.monotonicMs() < startMs + MOVES_WITHIN_MS, `${what}: nothing moves`)
+      assert.ok(realClock.monotonicMs() < startMs + MOVES_WITHIN_MS, `${what}: no rebalance`)
       await delay(realClock, 20)
     }
     await delay(realClock, QUIET_MS)
@@ -91,13 +91,13 @@ class Watch {
     }
     const waits = { unmoved: longest(false), moved: longest(true) }
     process.stdout.write(
-      `${what}: a record waits ${waits.unmoved} ms at most where nothing moves, ` +
-        `${waits.moved} ms where it does\n`,
+      `${what}: maximum latency ${waits.unmoved} ms in unmoved partitions, ` +
+        `${waits.moved} ms in moved ones\n`,
     )
     return waits
   }
 
-  /** Which process has made the last result of each key. */
+  /** Maps each key to the process that produced its latest result. */
   #owners(): Map<string, number> {
     return new Map(this.seen.map(({ key, by }) => [key, by]))
   }
@@ -141,7 +141,7 @@ class Watch {
 }
 
 describe('chaos-tests/streams: moves', () => {
-  it('goes on with what stays while processes join, leave and are killed', async () => {
+  it('keeps processing unmoved partitions while processes join, leave and are killed', async () => {
     const settings = { 'num.partitions': PARTITIONS, 'group.min.session.timeout.ms': 1000 }
     await using nodes = BROKERS === undefined ? await startCluster({ settings }) : undefined
     const bootstrap = BROKERS ?? nodes!.bootstrap

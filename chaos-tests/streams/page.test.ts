@@ -1,4 +1,4 @@
-/** The examples of docs/streams.md compile, and do what the page says. */
+/** Checks that the examples of docs/streams.md compile and behave as documented. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,8 +18,8 @@ describe('docs/streams.md', () => {
   after(() => rmSync(folder, { recursive: true, force: true }))
 
   function start(name: string, bootstrap: string) {
-    const words = [join(folder, `${name}.mjs`), bootstrap]
-    const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] })
+    const args = [join(folder, `${name}.mjs`), bootstrap]
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
     const ended = once(child, 'close')
     const end = async () => {
       child.kill('SIGTERM')
@@ -28,7 +28,7 @@ describe('docs/streams.md', () => {
     return { child, end }
   }
 
-  it('has a first program that counts what users spend', async () => {
+  it('the shop example sums what users spend', async () => {
     await using nodes = await startCluster()
     const client = new Client(nodes.brokers)
     const order = (user: string, amount: number) => [user, { user, amount }] as const
@@ -42,7 +42,7 @@ describe('docs/streams.md', () => {
     }
   })
 
-  it('has a second one that prints what they spend each minute', async () => {
+  it('the spend example prints what users spend each minute', async () => {
     await using nodes = await startCluster()
     const client = new Client(nodes.brokers)
     await client.send('orders', [['1', { user: 'ann', amount: 7 }]])
@@ -56,9 +56,9 @@ describe('docs/streams.md', () => {
     }
   })
 
-  it('has a test that passes', () => {
-    const words = [join(folder, 'test.mjs')]
-    const { status, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })
+  it('the example test passes', () => {
+    const args = [join(folder, 'test.mjs')]
+    const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
     assert.equal(status, 0, stderr)
   })
 })

@@ -1,24 +1,24 @@
-/** Processes of an application, for tests that start, end and kill them. */
+/** Starts, stops and kills the processes of a test application. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
 export class Programs {
   readonly #program: string
-  readonly #words: readonly string[]
+  readonly #args: readonly string[]
   readonly #children = new Map<ChildProcess, Promise<unknown>>()
   readonly lines: string[] = []
-  /** To the standard output. */
+  /** Lines written to standard output. `lines` collects standard error. */
   readonly printed: string[] = []
 
-  /** `program`: a file beside this one; `words`: what it is told. */
-  constructor(program: string, ...words: string[]) {
+  /** `program` is resolved relative to this file. */
+  constructor(program: string, ...args: string[]) {
     this.#program = fileURLToPath(new URL(program, import.meta.url))
-    this.#words = words
+    this.#args = args
   }
 
   start(): ChildProcess {
-    const child = spawn(process.execPath, [this.#program, ...this.#words], {
+    const child = spawn(process.execPath, [this.#program, ...this.#args], {
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     createInterface(child.stdout!).on('line', (line) => this.printed.push(line))

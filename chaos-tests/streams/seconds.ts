@@ -1,4 +1,4 @@
-/** A program for tests that kill it: how many numbers came each second, by the last digit of keys. */
+/** A test application that counts records per second, grouped by the last digit of the key. */
 import { app, json, string, topic, tumbling, type Windowed } from '../../streams/app.ts'
 
 const [, , brokers = ''] = process.argv
@@ -18,7 +18,7 @@ const counter = app('counter', (t) => {
 const running = await counter.start({
   brokers,
   sessionTimeout: SESSION_TIMEOUT,
-  // Always one under way, for a kill to cut off.
+  // Commit very often, so that a kill interrupts a transaction.
   commitEvery: '1ms',
 })
 await running.finished

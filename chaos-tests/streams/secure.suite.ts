@@ -1,4 +1,4 @@
-/** An application against `odradek dev --secure`: TLS and a login. */
+/** Runs an application against `odradek dev --secure`, with TLS and SASL. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -27,8 +27,8 @@ describe('chaos-tests/streams: a secured cluster', () => {
   before(async () => {
     directory = temporaryDirectory('secure')
     const [port] = await freePorts(1)
-    const words = ['dev', '--secure', '--nodes', '1', '--data', directory, '--port', `${port}`]
-    dev = spawn(process.execPath, [PROGRAM, ...words], { stdio: ['ignore', 'pipe', 'ignore'] })
+    const args = ['dev', '--secure', '--nodes', '1', '--data', directory, '--port', `${port}`]
+    dev = spawn(process.execPath, [PROGRAM, ...args], { stdio: ['ignore', 'pipe', 'ignore'] })
     ended = once(dev, 'exit')
     for await (const line of createInterface(dev.stdout!)) {
       const [, user, password] = /username: '(.+)', password: '(.+)'/.exec(line) ?? []
@@ -49,7 +49,7 @@ describe('chaos-tests/streams: a secured cluster', () => {
     return assert.rejects(counter.start({ brokers, ...options }), { name: 'UserError', message })
   }
 
-  it('is read and written by TLS, with a login', async () => {
+  it('produces and consumes with TLS and SASL', async () => {
     const options = { brokers, tls, login, log: () => {} }
     const cluster = clusterOf(accessOf('test', options))
     const click = { key: Buffer.from('ann'), value: Buffer.from('/home') }
@@ -59,7 +59,7 @@ describe('chaos-tests/streams: a secured cluster', () => {
     assert.equal(await running.stores.counts.get('ann'), 2)
   })
 
-  it('says what is missing: TLS, the authority, a login, the right password', async () => {
+  it('reports missing TLS, CA or credentials, and a wrong password', async () => {
     await refuses({ login }, /hang up.*tls: .*login: /)
     await refuses({ login, tls: true }, /certificate.*tls: \{ ca/)
     await refuses({ tls, login: { ...login, password: 'wrong' } }, /refuse the login of/)
@@ -70,7 +70,7 @@ describe('chaos-tests/streams: a secured cluster', () => {
     await refuses({ tls }, /hang up.*login: /)
   })
 
-  it('refuses options that can not work', async () => {
+  it('rejects invalid options', async () => {
     await refuses({ tls: { ca: 'ca.pem' } }, /tls.ca takes certificates in PEM/)
     await refuses({ login: { user: 'ann', password: '' } }, /one is missing/)
     await refuses({ login: { ...login, mechanism: 'GSSAPI' as never } }, /is one of SCRAM/)

@@ -1,4 +1,4 @@
-/** State of `odradek/streams` on disk, with real nodes: what is found there, and what is not. */
+/** Tests the on-disk state of `odradek/streams` and its recovery, on real nodes. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
@@ -28,7 +28,7 @@ describe('chaos-tests/streams: state', () => {
     rmSync(directory, { recursive: true })
   })
 
-  /** Sends the sum of each key. */
+  /** An application that emits the running sum of each key. */
   const summing = (name: string) =>
     app(name, (t) => {
       const numbers = topic(`${name}-numbers`, { key: string, value: json<number>() })
@@ -43,7 +43,7 @@ describe('chaos-tests/streams: state', () => {
     return { brokers: nodes.bootstrap, state: directory, log }
   }
 
-  it('goes on with what was committed, also when its directory is gone', async () => {
+  it('resumes from the committed state, even if its directory was deleted', async () => {
     const lines: string[] = []
     for (let start = 1; start <= 4; start++) {
       await client.send('kept-numbers', [['ann', 1]])
@@ -55,11 +55,11 @@ describe('chaos-tests/streams: state', () => {
     assert.deepEqual(lines, Array(4).fill('kept reads kept-numbers-0'))
   })
 
-  it('goes on when its disk is full, and says what to do', async function () {
+  it('keeps running on a full disk and logs what to do', async function () {
     const full = join(directory, 'full')
     mkdirSync(full)
     const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=8m', 'tmpfs', full])
-    if (status !== 0) skip(this, 'nobody may mount a small disk here')
+    if (status !== 0) skip(this, 'cannot mount a tmpfs on this machine')
     try {
       const texts = topic('texts', { key: string, value: json<string>() })
       const lengths = topic('lengths', { key: string, value: json<number>() })
@@ -92,7 +92,7 @@ describe('chaos-tests/streams: state', () => {
     }
   })
 
-  it('does not wait for what a killed process had begun to write of its state', async () => {
+  it('does not wait for the open changelog transaction of a killed process', async () => {
     const { cluster } = client
     await client.send('cut-numbers', [['ann', 1]])
     await (await summing('cut').start(options())).close()

@@ -1,8 +1,8 @@
-/** A program for tests that kill it: the running total of each key, with how many made it. */
+/** A test application that emits the running count and sum of each key. */
 import { app, type Duration, json, string, topic } from '../../streams/app.ts'
 
 const [, , brokers = '', guarantee, commitEvery = '1ms'] = process.argv
-/** Apache Kafka takes no less than 6 s unless it is told so. */
+/** Apache Kafka requires at least 6 s unless group.min.session.timeout.ms is lowered. */
 const SESSION_TIMEOUT = '3s'
 
 interface Total {
@@ -11,7 +11,7 @@ interface Total {
 }
 
 const numbers = topic('numbers', { key: string, value: json<number>() })
-/** `by`: which process has made it, of `number`. */
+/** `number` is the input value, and `by` is the id of the process that handled it. */
 const totals = topic('totals', {
   key: string,
   value: json<Total & { number: number; by: number }>(),
@@ -28,7 +28,7 @@ const adder = app('adder', (t) => {
 const running = await adder.start({
   brokers,
   sessionTimeout: SESSION_TIMEOUT,
-  // By itself always one under way, for a kill to cut off.
+  // The default commits very often, so that a kill interrupts a transaction.
   commitEvery: commitEvery as Duration,
   ...(guarantee === 'at-least-once' && { guarantee }),
 })

@@ -1,14 +1,14 @@
-/* Frames between a client and a node: kept as they pass, sent again, and compared by what they mean. */
+/** Records the frames between a client and a node, replays them, and compares the responses. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { definitionOf } from '../../kafka/api/definitions.ts'
 import type { Exchange } from './fixture.ts'
 
 const SIZE_BYTES = 4
 const CORRELATION_BYTES = 4
-/** In a request: size, key, version, correlation id; then the client id with its length. */
+/** The client id follows the size, API key, version and correlation id. */
 const CLIENT_ID_AT = 12
 const RESPOND_WITHIN_MS = 10_000
-/** What may differ from one run to the next: who leads since when, and where it can be reached. */
+/** Response fields that may differ between runs. */
 const VOLATILE: ReadonlySet<string> = new Set([
   'throttleTimeMs',
   'sessionId',
@@ -18,15 +18,15 @@ const VOLATILE: ReadonlySet<string> = new Set([
   'port',
 ])
 
-/** Between clients and a node, on a port of its own: hears each request and its answer. */
+/** A proxy between clients and a node that records each request and its response. */
 export class Tap {
   readonly exchanges: Exchange[] = []
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   port = 0
-  /** Of the node; known once it listens. */
+  /** The node's port. Set it once the node is listening. */
   targetPort = 0
-  /** Nothing is kept while this is false. */
+  /** Requests are recorded only while this is true. */
   isKeeping = false
 
   constructor() {
@@ -77,7 +77,7 @@ export class Tap {
   }
 }
 
-/** Cuts a stream into frames. */
+/** Splits a byte stream into frames. */
 class Frames {
   readonly #onFrame: (frame: Buffer) => void
   #rest: Buffer = Buffer.alloc(0)
@@ -97,11 +97,11 @@ class Frames {
   }
 }
 
-/** Sends one frame and waits for one. */
+/** Sends one request on a new connection and returns the response. */
 export function sendAgain(port: number, request: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1')
-    const timer = setTimeout(() => socket.destroy(new Error('no answer')), RESPOND_WITHIN_MS)
+    const timer = setTimeout(() => socket.destroy(new Error('no response')), RESPOND_WITHIN_MS)
     const frames = new Frames((frame) => {
       resolve(frame)
       socket.destroy()
@@ -127,7 +127,7 @@ function apiOf(request: Buffer) {
   return { api, version }
 }
 
-/** The body of a request, as an object. */
+/** Decodes the body of a request. */
 export function requestOf(request: Buffer): unknown {
   const { api, version } = apiOf(request)
   const clientIdBytes = Math.max(0, request.readInt16BE(CLIENT_ID_AT))
@@ -135,7 +135,7 @@ export function requestOf(request: Buffer): unknown {
   return api.requestCodec(version).decode(request, CLIENT_ID_AT + 2 + clientIdBytes + tagBytes)
 }
 
-/** What an answer says, without what may differ. */
+/** Decodes a response to text for comparison, omitting the volatile fields. */
 export function meaningOf(request: Buffer, response: Buffer): string {
   const { api, version } = apiOf(request)
   const at = SIZE_BYTES + CORRELATION_BYTES + api.responseHeaderVersion(version)

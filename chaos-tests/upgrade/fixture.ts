@@ -1,22 +1,22 @@
-/*
- * What is kept of a release: the directory of a node that it ran, once after a clean stop and once as
- * kill -9 leaves it, and what clients and that node said to each other. Later releases are started on
- * the one and asked the other.
+/**
+ * The upgrade fixture of a release: a node's data directory after a clean shutdown and after kill
+ * -9, and the requests and responses that it exchanged with clients. Later releases are started on
+ * these directories and must give the same responses.
  */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync, gzipSync } from 'node:zlib'
 
-/** Compiled, this file is in dist/chaos-tests/upgrade. */
+/** The compiled file is in dist/chaos-tests/upgrade. */
 export const FIXTURES = fileURLToPath(
   new URL('../../../chaos-tests/upgrade/fixtures/', import.meta.url),
 )
 
-/** Path below the directory, and content in base64. */
+/** Maps relative paths to file contents in base64. */
 export type Files = Readonly<Record<string, string>>
 
-/** Whole frames, with their sizes, in base64. */
+/** Complete frames, including the size prefix, in base64. */
 export interface Exchange {
   readonly request: string
   readonly response: string
@@ -30,7 +30,7 @@ export interface Fixture {
   readonly exchanges: readonly Exchange[]
 }
 
-/** Room that a node keeps for the day when its disk is full: noise, and made again. */
+/** The reserved disk space holds no data, and the node recreates it. */
 const RESERVE = /^reserve\//
 
 export function readFiles(directory: string): Files {

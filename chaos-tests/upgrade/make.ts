@@ -1,5 +1,5 @@
-/*
- * Makes the fixture of the code at hand; the release script calls it.
+/**
+ * Creates the upgrade fixture for the current code. The release script runs it.
  *
  *   node dist/chaos-tests/upgrade/make.js FILE
  */
@@ -31,11 +31,11 @@ async function makeTopics(cluster: Cluster): Promise<void> {
     topic('users', [{ name: 'cleanup.policy', value: 'compact' }]),
   ]
   const request = { topics, timeoutMs: TIMEOUT_MS, validateOnly: false }
-  const answer = await controller.request(createTopics, request, TIMEOUT_MS)
-  for (const { name, errorCode } of answer.topics) check(errorCode, name)
+  const response = await controller.request(createTopics, request, TIMEOUT_MS)
+  for (const { name, errorCode } of response.topics) check(errorCode, name)
 }
 
-/** Each codec, by an idempotent producer of its own. */
+/** Produces records with each codec, using a separate idempotent producer for each. */
 async function produce(cluster: Cluster): Promise<void> {
   for (const compression of ['none', 'gzip', 'snappy', 'lz4'] as const) {
     const producer = new Producer(cluster, { compression })
@@ -57,7 +57,7 @@ async function commit(cluster: Cluster): Promise<void> {
   await member.close()
 }
 
-/** What is asked again: metadata, offsets, records, what a group has committed. */
+/** Sends the read requests to be replayed: metadata, offsets, records and committed offsets. */
 async function read(cluster: Cluster): Promise<void> {
   const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   for (const topic of ['orders', 'users']) {

@@ -1,4 +1,4 @@
-/* One node of the code at hand, alone, in this process and in a directory of its own. */
+/** Runs a single node of the current code in this process. */
 import { SILENT } from '../../base/logger.ts'
 import { UNSCRAPED } from '../../base/metrics.ts'
 import { realClock } from '../../base/real/clock.ts'
@@ -16,7 +16,7 @@ const world = realWorld({
   rpc: new GrpcRpc({ clock: realClock }),
 })
 
-/** `advertisedPort`: where clients find it; by default where it listens. */
+/** `advertisedPort` defaults to the port on which the node listens. */
 export function startNode(directory: string, advertisedPort?: number): Promise<Node> {
   const settings = nodeSettings({
     'log.dirs': directory,

@@ -1,4 +1,6 @@
-/* The code at hand on the directories of every release before it, and asked what was asked then. */
+/**
+ * Starts the current code on the data of every earlier release and replays the recorded requests.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,8 +12,8 @@ import { clientOf, startNode } from './node.ts'
 
 const PRODUCE = 0
 const FETCH = 1
-/** Produce, Fetch, ListOffsets, Metadata, OffsetFetch: whose answers stay what they were. */
-const LASTING: ReadonlySet<number> = new Set([0, 1, 2, 3, 9])
+/** APIs whose responses must not change: Produce, Fetch, ListOffsets, Metadata and OffsetFetch. */
+const STABLE_APIS: ReadonlySet<number> = new Set([0, 1, 2, 3, 9])
 const EXCHANGES_MIN = 30
 
 interface Frames {
@@ -19,24 +21,24 @@ interface Frames {
   readonly response: Buffer
 }
 
-function lasting(fixture: Fixture): Frames[] {
+function replayableFrames(fixture: Fixture): Frames[] {
   return fixture.exchanges
     .map(({ request, response }) => ({
       request: Buffer.from(request, 'base64'),
       response: Buffer.from(response, 'base64'),
     }))
-    .filter(({ request }) => LASTING.has(keyOf(request)) && !isWithinSession(request))
+    .filter(({ request }) => STABLE_APIS.has(keyOf(request)) && !isWithinSession(request))
 }
 
-/** A session of fetches ends with the node that held it. */
+/** A fetch session does not survive a restart. */
 function isWithinSession(request: Buffer): boolean {
   return keyOf(request) === FETCH && (requestOf(request) as { sessionId?: number }).sessionId !== 0
 }
 
-async function asked(port: number, frames: readonly Frames[]): Promise<void> {
+async function assertSameResponses(port: number, frames: readonly Frames[]): Promise<void> {
   for (const { request, response } of frames) {
-    const answer = await sendAgain(port, request)
-    assert.equal(meaningOf(request, answer), meaningOf(request, response))
+    const actual = await sendAgain(port, request)
+    assert.equal(meaningOf(request, actual), meaningOf(request, response))
   }
 }
 
@@ -45,7 +47,7 @@ describe('chaos-tests/upgrade', () => {
     for (const how of ['clean', 'killed'] as const) {
       it(`takes over from ${file.replace('.json.gz', '')}, ${how}`, async () => {
         const fixture = readFixture(join(FIXTURES, file))
-        const frames = lasting(fixture)
+        const frames = replayableFrames(fixture)
         assert.ok(frames.length >= EXCHANGES_MIN, `${frames.length} exchanges`)
         const directory = mkdtempSync(join(tmpdir(), 'odradek-upgrade-'))
         writeFiles(fixture[how], directory)
@@ -53,12 +55,12 @@ describe('chaos-tests/upgrade', () => {
         const { port } = node.endpoints[0]!
         const client = clientOf(port)
         try {
-          // Batches that it has already: told where they are, and not written again.
-          await asked(
+          // These batches are duplicates, so the node must return their original offsets.
+          await assertSameResponses(
             port,
             frames.filter(({ request }) => keyOf(request) === PRODUCE),
           )
-          await asked(
+          await assertSameResponses(
             port,
             frames.filter(({ request }) => keyOf(request) !== PRODUCE),
           )

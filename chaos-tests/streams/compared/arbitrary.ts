@@ -2,14 +2,14 @@
 import fc from 'fast-check'
 import type { InputRecord, Operator, SessionWindow, TimeWindow, Topology } from './topology.ts'
 
-/** What may be asked of a stream or a table: `keys` tells those of one kind. */
-interface Made {
+/** The type of a stream or table. Two with the same `keys` can be merged or joined. */
+interface Output {
   readonly is: 'stream' | 'table' | 'windows'
   readonly keys: string
 }
 
-/** An operator whose inputs are yet to be found among what there is. */
-interface Rough {
+/** An operator whose inputs have not been resolved to existing streams or tables yet. */
+interface Unresolved {
   readonly kind: Operator['kind']
   readonly from: number
   readonly with: number
@@ -38,7 +38,7 @@ const KINDS: readonly (readonly [kind: Operator['kind'], weight: number])[] = [
 const OPERATORS_MAX = 9
 const RECORDS_MAX = 40
 const SOURCES_MAX = 3
-/** Their order as text is not that of their bytes. */
+/** These keys sort differently as UTF-16 strings and as UTF-8 bytes. */
 const KEYS = ['a', 'b', 'ä', '～', '😀']
 const VALUES = ['p', 'q', 'r', 's', 't']
 
@@ -62,7 +62,7 @@ const window: fc.Arbitrary<TimeWindow | SessionWindow | undefined> = fc.oneof(
   }),
 )
 
-const rough: fc.Arbitrary<Rough> = fc.record({
+const unresolved: fc.Arbitrary<Unresolved> = fc.record({
   kind: fc.oneof(...KINDS.map(([kind, weight]) => ({ weight, arbitrary: fc.constant(kind) }))),
   from: fc.nat(99),
   with: fc.nat(99),
@@ -93,12 +93,12 @@ const record = fc.record({
 
 export const topologies: fc.Arbitrary<Topology> = fc
   .record({
-    roughs: fc.array(rough, { minLength: 1, maxLength: OPERATORS_MAX, size: 'max' }),
+    drafts: fc.array(unresolved, { minLength: 1, maxLength: OPERATORS_MAX, size: 'max' }),
     steps: fc.array(record, { minLength: 1, maxLength: RECORDS_MAX, size: 'max' }),
   })
-  .map(({ roughs, steps }) => {
+  .map(({ drafts, steps }) => {
     const operators = new Operators()
-    for (const one of roughs) operators.add(one)
+    for (const one of drafts) operators.add(one)
     operators.end()
     const canCrash = !operators.all.some(forgetsTime)
     let timestampMs = 30
@@ -113,8 +113,8 @@ export const topologies: fc.Arbitrary<Topology> = fc
   })
 
 /**
- * Windows whose function may leave nothing: how far time was is known from what is kept, so a crash
- * may set it back.
+ * Whether a windowed aggregation can return null. Stream time is recovered from the stored windows,
+ * so a crash may move it back for such an operator.
  */
 function forgetsTime(operator: Operator): boolean {
   return 'window' in operator && operator.window !== undefined && operator.n % 4 === 0
@@ -123,15 +123,15 @@ function forgetsTime(operator: Operator): boolean {
 class Operators {
   readonly all: Operator[] = []
   readonly topics: string[] = []
-  readonly #made: Made[] = []
-  /** Streams and tables that somebody reads. */
+  readonly #outputs: Output[] = []
+  /** Indexes of the streams and tables that have a downstream operator. */
   readonly #read = new Set<number>()
 
   constructor() {
     this.#source('stream')
   }
 
-  add({ kind, from: wanted, with: other, n, window }: Rough): void {
+  add({ kind, from: wanted, with: other, n, window }: Unresolved): void {
     const name = `${kind}${this.all.length}`
     if (kind === 'stream' || kind === 'table') {
       if (this.topics.length < SOURCES_MAX) this.#source(kind)
@@ -139,69 +139,70 @@ class Operators {
     }
     if (kind === 'updates') {
       const from = this.#pick(wanted, ({ is }) => is !== 'stream')
-      if (from !== undefined) this.#give({ kind, from }, { is: 'stream', keys: this.#keysOf(from) })
+      if (from !== undefined)
+        this.#append({ kind, from }, { is: 'stream', keys: this.#keysOf(from) })
       return
     }
     if (kind === 'final') {
       const from = this.#pick(wanted, ({ is }) => is === 'windows')
       if (from === undefined) return
-      this.#give({ kind, from, name }, { is: 'stream', keys: this.#keysOf(from) })
+      this.#append({ kind, from, name }, { is: 'stream', keys: this.#keysOf(from) })
       return
     }
     const from = this.#pick(wanted, ({ is }) => is === 'stream')!
     const keys = this.#keysOf(from)
-    const stream: Made = { is: 'stream', keys }
+    const stream: Output = { is: 'stream', keys }
     if (kind === 'merge' || kind === 'lookup' || kind === 'leftLookup') {
       const is = kind === 'merge' ? 'stream' : 'table'
       const found = this.#pick(other, (one) => one.is === is && one.keys === keys)
-      if (found !== undefined) this.#give({ kind, from, with: found }, stream)
+      if (found !== undefined) this.#append({ kind, from, with: found }, stream)
     } else if (kind === 'to') {
-      this.#give({ kind, from, name, n: n % 3 })
+      this.#append({ kind, from, name, n: n % 3 })
     } else if (kind === 'keyBy') {
-      this.#give({ kind, from, name, n }, { is: 'stream', keys: 'text' })
+      this.#append({ kind, from, name, n }, { is: 'stream', keys: 'text' })
     } else if (kind === 'split') {
-      this.#give({ kind, from, n }, stream, stream, stream)
+      this.#append({ kind, from, n }, stream, stream, stream)
     } else if (kind === 'filter' || kind === 'map' || kind === 'flatMap') {
-      this.#give({ kind, from, n }, stream)
+      this.#append({ kind, from, n }, stream)
     } else if (window === undefined) {
-      this.#give({ kind, from, name, n }, { is: 'table', keys })
+      this.#append({ kind, from, name, n }, { is: 'table', keys })
     } else {
-      const windows: Made = { is: 'windows', keys: `window of ${keys}` }
-      this.#give({ kind, from, name, n, window }, windows)
+      const windows: Output = { is: 'windows', keys: `window of ${keys}` }
+      this.#append({ kind, from, name, n, window }, windows)
     }
   }
 
-  /** Whatever nobody reads goes to a topic. */
+  /** Sends every stream or table without a downstream operator to a topic. */
   end(): void {
-    const isTable = (at: number) => this.#made[at]!.is !== 'stream'
-    const unread = () => this.#made.flatMap((_, at) => (this.#read.has(at) ? [] : [at]))
+    const isTable = (at: number) => this.#outputs[at]!.is !== 'stream'
+    const unread = () => this.#outputs.flatMap((_, at) => (this.#read.has(at) ? [] : [at]))
     for (const from of unread().filter(isTable)) {
-      this.#give({ kind: 'updates', from }, { is: 'stream', keys: this.#keysOf(from) })
+      this.#append({ kind: 'updates', from }, { is: 'stream', keys: this.#keysOf(from) })
     }
     for (const from of unread()) {
-      this.#give({ kind: 'to', from, name: `out${from}`, n: 0 })
+      this.#append({ kind: 'to', from, name: `out${from}`, n: 0 })
     }
   }
 
   #source(kind: 'stream' | 'table'): void {
     const name = `in${this.topics.length}`
     this.topics.push(name)
-    this.#give({ kind, name }, { is: kind, keys: 'text' })
+    this.#append({ kind, name }, { is: kind, keys: 'text' })
   }
 
-  #pick(wanted: number, fits: (one: Made) => boolean): number | undefined {
-    const found = this.#made.flatMap((one, at) => (fits(one) ? [at] : []))
+  #pick(wanted: number, fits: (one: Output) => boolean): number | undefined {
+    const found = this.#outputs.flatMap((one, at) => (fits(one) ? [at] : []))
     return found[wanted % found.length]
   }
 
   #keysOf(at: number): string {
-    return this.#made[at]!.keys
+    return this.#outputs[at]!.keys
   }
 
-  #give(operator: Operator, ...made: Made[]): void {
+  #append(operator: Operator, ...outputs: Output[]): void {
     this.all.push(operator)
     if ('from' in operator) this.#read.add(operator.from)
     if ('with' in operator) this.#read.add(operator.with)
-    this.#made.push(...made)
+    this.#outputs.push(...outputs)
   }
 }

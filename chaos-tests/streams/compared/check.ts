@@ -1,4 +1,4 @@
-/** Random topologies on both sides, until one differs: that one is made smaller. */
+/** Runs random topologies on both implementations, and shrinks the first one that differs. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { topologies } from './arbitrary.ts'
@@ -6,7 +6,7 @@ import type { JavaSide } from './java-side.ts'
 import { hasCrossing, runOurs } from './our-side.ts'
 import { readable } from './topology.ts'
 
-/** Throws what differs, with a topology to keep. */
+/** Throws an error with the difference and the topology, ready to save as a regression case. */
 export async function checkRandom(java: JavaSide, seed: number, numRuns: number): Promise<void> {
   const property = fc.asyncProperty(topologies, async (topology) => {
     fc.pre(!hasCrossing(topology))

@@ -1,4 +1,4 @@
-/** Kafka Streams' own test driver: one JVM answers one topology after the other. */
+/** Runs topologies in Kafka Streams' TopologyTestDriver, one at a time in a single JVM. */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { prepareJava } from '../../cluster/toolchains.ts'
@@ -11,16 +11,16 @@ export class JavaSide implements AsyncDisposable {
   readonly #waiting: { resolve: (line: string) => void; reject: (error: Error) => void }[] = []
   readonly #ended: Promise<void>
 
-  /** Throws Unavailable where there is no Java. */
+  /** Throws Unavailable if Java is not installed. */
   static async start(): Promise<JavaSide> {
     return new JavaSide(await prepareJava())
   }
 
   constructor(classPath: string) {
     this.#child = spawn('java', [...FLAGS, '-cp', classPath, 'Topologies'])
-    let said = ''
+    let stderr = ''
     this.#child.stderr.on('data', (text) => {
-      said = `${said}${text}`.slice(-2000)
+      stderr = `${stderr}${text}`.slice(-2000)
     })
     createInterface({ input: this.#child.stdout }).on('line', (line) => {
       this.#waiting.shift()?.resolve(line)
@@ -28,7 +28,7 @@ export class JavaSide implements AsyncDisposable {
     this.#ended = new Promise((resolve) => {
       this.#child.once('close', (code) => {
         for (const { reject } of this.#waiting)
-          reject(new Error(`Java ended with ${code}: ${said}`))
+          reject(new Error(`Java exited with code ${code}: ${stderr}`))
         resolve()
       })
     })
@@ -39,9 +39,9 @@ export class JavaSide implements AsyncDisposable {
       this.#waiting.push({ resolve, reject })
       this.#child.stdin.write(`${JSON.stringify(topology)}\n`)
     })
-    const answer = JSON.parse(line) as Outcome & { readonly error?: string }
-    if (answer.error === undefined) return answer
-    throw new Error(`Kafka Streams refuses the topology: ${answer.error}`)
+    const response = JSON.parse(line) as Outcome & { readonly error?: string }
+    if (response.error === undefined) return response
+    throw new Error(`Kafka Streams rejected the topology: ${response.error}`)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

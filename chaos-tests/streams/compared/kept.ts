@@ -1,4 +1,4 @@
-/** Topologies with the answers of Kafka Streams 4.3.1, so that no Java is needed to compare. */
+/** Topologies with recorded results of Kafka Streams 4.3.1, so that tests can run without Java. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { JavaSide } from './java-side.ts'
@@ -6,13 +6,13 @@ import { runOurs } from './our-side.ts'
 import { type Readable, readable, type Topology } from './topology.ts'
 
 export interface Kept {
-  /** What a person would have seen go wrong. */
+  /** Describes the case by the symptom that a user would have seen. */
   readonly name: string
   readonly topology: Topology
   readonly theirs: Readable
 }
 
-/** Where we answer something else on purpose. */
+/** A case in which our result differs intentionally. */
 export interface Difference extends Kept {
   readonly why: string
   readonly ours: Readable
@@ -31,7 +31,7 @@ export function readKept(): AllKept {
   return JSON.parse(readFileSync(FILE, 'utf8')) as AllKept
 }
 
-/** Writes down anew what both sides answer. */
+/** Runs all cases again and overwrites the recorded results. */
 export async function recordKept(java: JavaSide): Promise<void> {
   const { kept, differences } = readKept()
   const all: { kept: Kept[]; differences: Difference[] } = { kept: [], differences: [] }

@@ -22,8 +22,8 @@ type AnyTable = Table<unknown, unknown>
 type AnyWindows = WindowedTable<unknown, unknown, unknown>
 type Made = Readonly<Record<string, AnyTable>>
 
-/** Whatever it is: as text, in the same words as the interpreter in Java. */
-const words: Codec<unknown> = {
+/** Encodes any value as text, exactly as the Java interpreter does. */
+const textCodec: Codec<unknown> = {
   name: 'words',
   encode: (value) => Buffer.from(textOf(value)),
   decode: (bytes) => bytes.toString(),
@@ -50,7 +50,7 @@ function rekey(value: unknown, n: number): string {
   return `k${(sumOf(value) + n) % 4}`
 }
 
-/** Tells the order of what it joins. Now and then there is nothing left. */
+/** An order-sensitive aggregation that sometimes returns null. */
 function join(sum: unknown, value: unknown, n: number): unknown {
   const joined = textOf(sum) + textOf(value)
   if (n % 4 === 0 && joined.length > 9) return null
@@ -67,11 +67,11 @@ class Interpreter {
     this.#t = t
   }
 
-  /** Once all else is declared: what is declared last is last to be given a record. */
+  /** Adds a failing operator. Call this last, so that it runs after all others for a record. */
   failWhen(mustFail: () => boolean): void {
     for (const stream of this.#streams) {
       stream.filter(() => {
-        if (mustFail()) throw new Error('in vain')
+        if (mustFail()) throw new Error('injected failure')
         return false
       })
     }
@@ -112,9 +112,9 @@ class Interpreter {
         return [stream[operator.kind](table, (value, row) => `${textOf(value)}/${textOf(row)}`)]
       }
       case 'keyBy':
-        return [stream.keyBy(operator.name, (value) => rekey(value, operator.n), string, words)]
+        return [stream.keyBy(operator.name, (value) => rekey(value, operator.n), string, textCodec)]
       case 'to': {
-        const to = topic(operator.name, { key: words, value: words })
+        const to = topic(operator.name, { key: textCodec, value: textCodec })
         if (operator.n === 0) stream.to(to)
         else stream.to(to, (value) => rekey(value, operator.n))
         return undefined
@@ -158,8 +158,8 @@ class Interpreter {
       kind === 'count'
         ? sums.count(name)
         : kind === 'reduce'
-          ? sums.reduce(name, add, words)
-          : sums.aggregate(name, { init: () => 'i', add, merge }, words)
+          ? sums.reduce(name, add, textCodec)
+          : sums.aggregate(name, { init: () => 'i', add, merge }, textCodec)
     this.tables[name] = table as unknown as AnyTable
     return table
   }
@@ -180,12 +180,12 @@ export function build({ operators }: Topology, mustFail: () => boolean): App<Mad
 }
 
 /**
- * Whether a record comes to one part of the application by several ways: which of two with one time
- * goes first is another question on each side.
+ * Whether a record can reach one sub-topology by several paths. The two implementations break
+ * timestamp ties differently in that case.
  */
 export function hasCrossing(topology: Topology): boolean {
   const { parts } = build(topology, () => false)
-  /** Once for each topic in between. */
+  /** The upstream sub-topologies, once for each topic that connects them to `part`. */
   const before = (part: Part): Part[] => {
     const topics = part.sources.map(({ source }) => source!.topic.name)
     return parts.flatMap((one) => {
@@ -205,7 +205,7 @@ export function hasCrossing(topology: Topology): boolean {
   })
 }
 
-/** Far from the times of all records. */
+/** A wall-clock time far from all record timestamps. */
 const START_MS = 10_000_000
 const LATER_MS = 50
 

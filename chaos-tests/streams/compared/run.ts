@@ -1,8 +1,8 @@
-/*
- * Our operators and those of Kafka Streams, over random topologies and input.
+/**
+ * Compares our operators with those of Kafka Streams on random topologies and input.
  *
  *   node dist/chaos-tests/streams/compared/run.js [--cases N] [--seed N]
- *   node dist/chaos-tests/streams/compared/run.js --record     testdata/compared.json anew
+ *   node dist/chaos-tests/streams/compared/run.js --record     rewrites testdata/compared.json
  */
 import { parseArgs } from 'node:util'
 import { Unavailable } from '../../cluster/toolchains.ts'
@@ -28,7 +28,7 @@ if (values.record) {
   const seed = Number(values.seed ?? Date.now() % 1e9)
   try {
     await checkRandom(java, seed, Number(values.cases))
-    process.stdout.write(`${values.cases} topologies alike, from seed ${seed}\n`)
+    process.stdout.write(`${values.cases} topologies matched, seed ${seed}\n`)
   } catch (error) {
     process.stdout.write(`${error instanceof Error ? error.message : String(error)}\n`)
     process.exitCode = 1

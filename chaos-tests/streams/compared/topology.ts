@@ -16,7 +16,7 @@ export interface SessionWindow {
   readonly graceMs: number
 }
 
-/** `from` and `with`: which of the streams and tables that the operators before it have given. */
+/** `from` and `with` are indexes into the streams and tables created by earlier operators. */
 export type Operator =
   | { readonly kind: 'stream' | 'table'; readonly name: string }
   | {
@@ -29,7 +29,7 @@ export type Operator =
       readonly from: number
       readonly with: number
     }
-  /** `to`: with another key if `n` is more than 0. */
+  /** `to` also changes the key if `n` is greater than 0. */
   | {
       readonly kind: 'keyBy' | 'to'
       readonly from: number
@@ -52,25 +52,25 @@ export interface InputRecord {
   readonly value: string | null
   readonly timestampMs: number
   /**
-   * On our side: one like it comes first, with a later time, and fails when all is done with it.
-   * Nothing of that may be left.
+   * Our side only: first send a copy with a later timestamp, which fails after all operators have
+   * processed it. The failed copy must leave no trace.
    */
   readonly isTriedInVain?: boolean
-  /** On our side: what happens once it is written. */
+  /** Our side only: batch this record with the next one, or crash or restart after it. */
   readonly after?: 'together with the next' | 'crash' | 'restart'
 }
 
 export interface Topology {
   readonly operators: readonly Operator[]
   readonly records: readonly InputRecord[]
-  /** Kafka Streams does as it does, also where we differ on purpose. */
+  /** Compare the unadjusted behaviour of Kafka Streams, even where we differ intentionally. */
   readonly asWritten?: boolean
 }
 
 /** Keys and values in base64. */
 export type Written = readonly [key: string | null, value: string | null, timestampMs: number]
 
-/** What came of a topology, on either side. */
+/** The results of running a topology on either implementation. */
 export interface Outcome {
   readonly outputs: Readonly<Record<string, readonly Written[]>>
   readonly changelogs: Readonly<Record<string, readonly Written[]>>
@@ -82,7 +82,7 @@ export type Readable = Readonly<
   Record<'outputs' | 'stores' | 'changelogs', Readonly<Record<string, readonly string[]>>>
 >
 
-/** For a person, and in an order that both sides share. */
+/** Converts an outcome to readable text, in an order that both implementations share. */
 export function readable({ operators, asWritten }: Topology, outcome: Outcome): Readable {
   const { outputs, changelogs, stores } = outcome
   const isTimed = (name: string) => {
@@ -98,7 +98,7 @@ export function readable({ operators, asWritten }: Topology, outcome: Outcome): 
   }
 }
 
-/** What a changelog keeps in the end. */
+/** Returns the content of a changelog after compaction. */
 function compacted(records: readonly Written[], isTimed: boolean): string[] {
   const last = new Map(records.map((record) => [record[0], record]))
   const kept = [...last.values()].filter(([, value]) => value !== null)

@@ -2,18 +2,18 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { playRow } from './rows.ts'
+import { runInParallel } from './parallel-runs.ts'
 
-describe('chaos-tests/cluster/rows', () => {
-  it('a signal ends the runs that are under way, and no other begins', async () => {
+describe('chaos-tests/cluster/parallel-runs', () => {
+  it('stops the active runs on a signal and starts no new ones', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'odradek-rows-'))
     const program = join(folder, 'waits.mjs')
     writeFileSync(program, "console.log('begun')\nsetInterval(() => {}, 1000)\n")
     const printed: string[] = []
     try {
-      const sum = await playRow({
-        runs: Array.from({ length: 4 }, () => ({ words: [], folder })),
-        atOnce: 2,
+      const sum = await runInParallel({
+        runs: Array.from({ length: 4 }, () => ({ args: [], folder })),
+        concurrency: 2,
         program,
         print: (line) => {
           printed.push(line)

@@ -1,4 +1,4 @@
-/** What `start` says of a cluster on which the application can't work. */
+/** Tests the errors of `start` on a cluster where the application cannot run. */
 import assert from 'node:assert/strict'
 import { startCluster } from '../../node/testing/cluster.ts'
 import { app, type Duration, json, string, topic, tumbling } from '../../streams/app.ts'
@@ -17,7 +17,7 @@ const counter = (size?: Duration) =>
   })
 
 describe('chaos-tests/streams: start', () => {
-  it('refuses other windows under an old name, and the old ones go on', async () => {
+  it('rejects a changed window for an existing store, and still accepts the original', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     const options = { brokers: nodes.bootstrap, log }
     const client = new Client(nodes.brokers)
@@ -31,7 +31,7 @@ describe('chaos-tests/streams: start', () => {
     await run('1m')
   })
 
-  it('says that no broker answers', async () => {
+  it('fails when no broker is reachable', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     await nodes.nodes[0]!.kill()
     await assert.rejects(

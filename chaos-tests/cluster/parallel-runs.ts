@@ -1,16 +1,16 @@
 /**
- * The runs of a preset in processes of their own, some at a time: a run waits more than it works.
- * What a run says comes line by line, with its number before it.
+ * Executes the runs of a preset concurrently, each in its own process; a run mostly waits, so
+ * several fit on a machine. Each line of output is prefixed with the number of its run.
  */
 import { spawn } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 
-export interface RowOptions {
-  /** Of each run, in their order: what it is started with, and the folder that it leaves. */
-  readonly runs: readonly { readonly words: readonly string[]; readonly folder: string }[]
-  readonly atOnce: number
+export interface ParallelRunOptions {
+  /** The command-line arguments and the output folder of each run. */
+  readonly runs: readonly { readonly args: readonly string[]; readonly folder: string }[]
+  readonly concurrency: number
   readonly program: string
   print(line: string): void
 }
@@ -22,8 +22,15 @@ export interface Sum {
   faults: number
 }
 
-/** Resolves when all have ended, the failed ones too. After SIGINT or SIGTERM none begins. */
-export async function playRow({ runs, atOnce, program, print }: RowOptions): Promise<Sum> {
+/**
+ * Resolves when all runs have ended, even failed ones. SIGINT or SIGTERM cancels those not started.
+ */
+export async function runInParallel({
+  runs,
+  concurrency,
+  program,
+  print,
+}: ParallelRunOptions): Promise<Sum> {
   const sum: Sum = { passed: 0, failed: 0, records: 0, faults: 0 }
   let next = 0
   const end = () => {
@@ -32,23 +39,23 @@ export async function playRow({ runs, atOnce, program, print }: RowOptions): Pro
   process.on('SIGINT', end).on('SIGTERM', end)
   const playSome = async () => {
     for (let at = next++; at < runs.length; at = next++) {
-      const { words, folder } = runs[at]!
-      const code = await play([program, ...words], (line) => print(`run ${at + 1}: ${line}`))
+      const { args, folder } = runs[at]!
+      const code = await play([program, ...args], (line) => print(`run ${at + 1}: ${line}`))
       if (code === 0) sum.passed++
       else sum.failed++
-      const { records, faults } = told(folder)
+      const { records, faults } = readTotals(folder)
       sum.records += records
       sum.faults += faults
     }
   }
-  await Promise.all(Array.from({ length: atOnce }, playSome))
+  await Promise.all(Array.from({ length: concurrency }, playSome))
   process.off('SIGINT', end).off('SIGTERM', end)
   return sum
 }
 
-/** Its exit code; null when a signal ended it. */
-async function play(words: readonly string[], print: (line: string) => void) {
-  const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'pipe'] })
+/** Returns the exit code, or null if a signal terminated the process. */
+async function play(args: readonly string[], print: (line: string) => void) {
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })
   const forward = (signal: NodeJS.Signals) => child.kill(signal)
   process.on('SIGINT', forward).on('SIGTERM', forward)
   for (const stream of [child.stdout, child.stderr]) {
@@ -62,8 +69,8 @@ async function play(words: readonly string[], print: (line: string) => void) {
   return code
 }
 
-/** What a run wrote of itself; a run that did not begin wrote nothing. */
-function told(folder: string): { readonly records: number; readonly faults: number } {
+/** Reads the totals from a run's run.json, which is missing if the run failed to start. */
+function readTotals(folder: string): { readonly records: number; readonly faults: number } {
   const file = join(folder, 'run.json')
   if (!existsSync(file)) return { records: 0, faults: 0 }
   const { records, schedule } = JSON.parse(readFileSync(file, 'utf8')) as {

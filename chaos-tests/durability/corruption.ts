@@ -1,8 +1,8 @@
-/* Wrong bytes in a node's files: which files there are, of which kinds, and one byte changed. */
+/** Helpers that pick one of a node's files and corrupt a byte in it. */
 import { closeSync, openSync, readdirSync, readSync, statSync, writeSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 
-/** Draws a whole number below another. mulberry32: small, and the same for the same seed. */
+/** Returns a random integer less than `below`. `seeded` implements it with mulberry32. */
 export type Draw = (below: number) => number
 
 export function seeded(seed: number): Draw {
@@ -15,7 +15,7 @@ export function seeded(seed: number): Draw {
   }
 }
 
-/** Every file of the node that holds something. */
+/** Lists the node's non-empty files. */
 export function filesOf(directory: string): string[] {
   const found: string[] = []
   for (const entry of readdirSync(directory, { withFileTypes: true, recursive: true })) {
@@ -25,7 +25,7 @@ export function filesOf(directory: string): string[] {
   return found.sort()
 }
 
-/** 0 when it has gone meanwhile. */
+/** Returns 0 if the file has been deleted. */
 function sizeOf(path: string): number {
   return statSync(path, { throwIfNoEntry: false })?.size ?? 0
 }
@@ -39,7 +39,7 @@ export function kindOf(path: string): string {
   )
 }
 
-/** Each kind of file is as likely as another, but for records: there is most to lose. */
+/** Picks a random file. Kinds are equally likely, except that log segments are favoured. */
 export function drawFile(directory: string, draw: Draw): string {
   const byKind = new Map<string, string[]>()
   for (const path of filesOf(directory)) {
@@ -53,7 +53,10 @@ export function drawFile(directory: string, draw: Draw): string {
   return paths[draw(paths.length)]!
 }
 
-/** Changes one byte in place, also under a running node. Where; undefined when the file has gone. */
+/**
+ * Corrupts one byte in place, which also works while the node runs. Returns its position, or
+ * undefined if the file has been deleted.
+ */
 export function flip(path: string, draw: Draw): number | undefined {
   const size = sizeOf(path)
   if (size === 0) return undefined
