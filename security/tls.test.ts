@@ -7,6 +7,7 @@ import { RealNetwork } from '../base/real/network.ts'
 import { TlsListeners } from '../base/real/tls.ts'
 import { realDriver } from '../base/testing/driver.ts'
 import { networkSuite } from '../base/testing/network-suite.ts'
+import { until } from '../base/testing/until.ts'
 import { makeAuthority, makeCertificate } from './certificate-maker.ts'
 import { subjectOf } from './subject.ts'
 
@@ -56,13 +57,6 @@ networkSuite('real, by TLS', () => ({
 
 describe('security/tls', () => {
   const silent = { onBytes() {}, onDrain() {}, onClose() {} }
-  const until = async (isSo: () => boolean) => {
-    for (let looks = 0; !isSo() && looks < 1000; looks++) {
-      await new Promise<void>((resolve) => realClock.after(10, resolve))
-    }
-    assert.ok(isSo())
-  }
-
   async function listening() {
     const network = new TlsNetwork()
     const listener = await network.listen({ host: '127.0.0.1', port: 0 }, () => silent)
@@ -108,7 +102,7 @@ describe('security/tls', () => {
       const socket = net.connect(port, '127.0.0.1')
       socket.on('error', () => {})
       socket.write(text)
-      await until(() => network.refused.length > 0)
+      await until('the connection is rejected', () => network.refused.length > 0)
       assert.match(network.refused.shift()!, reason)
       socket.destroy()
     }
@@ -146,7 +140,7 @@ describe('security/tls', () => {
             ...(shown && { cert: shown.chain, key: shown.key }),
           })
           socket.on('error', () => {})
-          await until(() => seen.length + refused.length > before)
+          await until('the handshake ends', () => seen.length + refused.length > before)
           socket.destroy()
         }
       }

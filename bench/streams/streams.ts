@@ -8,9 +8,9 @@ import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { until } from '../../base/testing/until.ts'
 import {
   type ServerProcess,
-  sleep,
   startServer,
   temporaryDirectory,
 } from '../../chaos-tests/cluster/processes.ts'
@@ -131,19 +131,20 @@ async function measure(cluster: Cluster, program: ChildProcess, total: number): 
     const done = await committed(link)
     return { done, cpu: cpuSeconds(program.pid!), steal: stealSeconds(), ms: performance.now() }
   }
-  const until = async (count: number) => {
-    const limitMs = performance.now() + LIMIT_MS
-    for (;;) {
-      const seen = await now()
-      if (seen.done >= count) return seen
-      if (program.exitCode !== null)
-        throw new Error(`the application exited with code ${program.exitCode}`)
-      if (seen.ms > limitMs) throw new Error(`${seen.done} of ${total} records in time`)
-      await sleep(POLL_MS)
+  const sampleAt = async (count: number) => {
+    let seen = await now()
+    const isReached = async () => {
+      seen = await now()
+      if (seen.done >= count) return true
+      if (program.exitCode === null) return false
+      throw new Error(`the application exited with code ${program.exitCode}`)
     }
+    const description = () => `${count} records are committed (${seen.done} so far)`
+    await until(description, isReached, { timeoutMs: LIMIT_MS, intervalMs: POLL_MS })
+    return seen
   }
-  const half = await until(total / 2)
-  const whole = await until(total)
+  const half = await sampleAt(total / 2)
+  const whole = await sampleAt(total)
   const count = whole.done - half.done
   return {
     'records/CPU-s': count / (whole.cpu - half.cpu),

@@ -23,12 +23,14 @@ const SYNC_TIMEOUT_MS = 60_000
 const STARVED_MS = 400
 const ATTEMPTS_MAX = 5
 
-/** The blocked directions, as [from, to]. Index 0 is the leader; 1 and 2 are the followers. */
+/** Index 0 is the leader; 1 and 2 are the followers. */
+type Direction = readonly [from: number, to: number]
+
 // biome-ignore format: one case per line
-const CUTS: readonly (readonly [name: string, directions: readonly (readonly [number, number])[]])[] = [
+const CUTS: readonly (readonly [name: string, directions: readonly Direction[]])[] = [
   ['traffic from the leader to a follower is lost', [[0, 1]]],
   ['traffic from a follower to the leader is lost', [[1, 0]]],
-  ['the leader and a follower are cut off from each other', [[0, 1], [1, 0]]],
+  ['the leader and a follower are partitioned', [[0, 1], [1, 0]]],
   ['traffic from one follower to the other is lost', [[1, 2]]],
   ['the followers are cut off from each other', [[1, 2], [2, 1]]],
 ]
@@ -93,9 +95,7 @@ describe('chaos-tests/cluster: partial network partitions', function () {
     }
   }
 
-  async function observePartition(
-    directions: readonly (readonly [number, number])[],
-  ): Promise<Seen> {
+  async function observePartition(directions: readonly Direction[]): Promise<Seen> {
     await waitUntilInSync(cluster, null, SYNC_TIMEOUT_MS)
     const before = await currentLeader()
     const ids = [before.leader, ...[1, 2, 3].filter((id) => id !== before.leader)]

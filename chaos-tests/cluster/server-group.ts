@@ -2,15 +2,10 @@
  * A cluster of server processes, each with its own ports and directory. Every node is both a broker
  * and a controller.
  */
+import { until } from '../../base/testing/until.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
 import { LinkMesh } from './link-mesh.ts'
-import {
-  freePorts,
-  type ServerOptions,
-  ServerProcess,
-  sleep,
-  temporaryDirectory,
-} from './processes.ts'
+import { freePorts, type ServerOptions, ServerProcess, temporaryDirectory } from './processes.ts'
 
 export interface GroupOptions extends Omit<ServerOptions, 'directory' | 'ports'> {
   readonly count: number
@@ -109,13 +104,8 @@ export async function waitUntilInSync(
   names: readonly string[] | null,
   limitMs: number,
 ): Promise<void> {
-  const until = performance.now() + limitMs
-  while (!(await isInSync(cluster, names))) {
-    if (performance.now() > until) {
-      throw new Error(`not all replicas were in sync within ${limitMs} ms`)
-    }
-    await sleep(POLL_MS)
-  }
+  const options = { timeoutMs: limitMs, intervalMs: POLL_MS }
+  await until('all replicas are in sync', () => isInSync(cluster, names), options)
 }
 
 async function isInSync(cluster: Cluster, names: readonly string[] | null): Promise<boolean> {

@@ -364,7 +364,7 @@ async function main(): Promise<void> {
       for (const violation of tally.violations.slice(known)) print(`FAIL ${violation}`)
       const repairMs = Math.round(tally.repairMs.at(-1) ?? 0)
       print(
-        `${tally.flips} flips, ${tally.violations.length} violations, repaired after ${repairMs} ms`,
+        `${tally.flips} flips, ${tally.violations.length} violations, repaired in ${repairMs} ms`,
       )
       if (tally.violations.length > 20) break
     }

@@ -22,8 +22,11 @@ const PER_BATCH = 10
 const VALUE_BYTES = 1000
 const READY_LIMIT_MS = 15_000
 /** Matches an error message or log line that reports corruption. */
-const EVIDENCE =
-  /^odradek: |damage|corrupt|checksum|crc|rebuilt|made again|not be read|can't be|can not be opened|distrust|cut off|truncat|unreadable|not served|broken/im
+const EVIDENCE = new RegExp(
+  '^odradek: |damage|corrupt|checksum|crc|rebuilt|made again|' +
+    "not be read|can't be|can not be opened|distrust|cut off|truncat|unreadable|not served|broken",
+  'im',
+)
 
 interface Flip {
   readonly path: string

@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
@@ -20,7 +21,6 @@ import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'
 import { canMount, mountTmpfs, unmount } from '../hardship/mounts.ts'
-import { until } from '../hardship/nodes.ts'
 
 const VALUE_BYTES = 60_000
 const TOPICS = ['first', 'second', 'third']

@@ -8,6 +8,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { NONE } from '../../wire/errors.ts'
 import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
@@ -15,7 +16,7 @@ import { sleep } from '../cluster/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
 import { ask, createTopics } from '../cluster/wire.ts'
 import { canMount, mountTmpfs, resizeTmpfs, unmount } from '../hardship/mounts.ts'
-import { runMain, until } from '../hardship/nodes.ts'
+import { runMain } from '../hardship/nodes.ts'
 
 const PARTITIONS = 6
 const BATCH = recordBatch({ values: [Buffer.alloc(60_000)] })

@@ -8,6 +8,7 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, unlinkSync, writeFileSync } f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import {
   fetchFrame,
@@ -21,7 +22,7 @@ import {
 import { type ServerProcess, startServer } from '../cluster/processes.ts'
 import { ask, createTopics, makeTopic } from '../cluster/wire.ts'
 import { canMount, mountTmpfs, unmount } from './mounts.ts'
-import { failedStart, metric, page, propertiesOf, until } from './nodes.ts'
+import { failedStart, metric, page, propertiesOf } from './nodes.ts'
 
 const TOPIC = 'full'
 const BALLAST_BYTES = 8 * 1024 * 1024

@@ -4,11 +4,11 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { until } from '../../base/testing/until.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { freePorts, ServerProcess } from '../cluster/processes.ts'
 import { ServerGroup } from '../cluster/server-group.ts'
-import { until } from './nodes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const TOPIC = 'growth'

@@ -6,10 +6,11 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { produceError, produceFrame, recordBatch, sampleValues } from '../cluster/frames.ts'
 import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'
-import { page, until, workMs } from './nodes.ts'
+import { page, workMs } from './nodes.ts'
 
 const TOPIC = 'hardship'
 /** More than the node's limit of concurrent HTTP connections. */

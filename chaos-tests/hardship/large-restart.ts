@@ -10,6 +10,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { until } from '../../base/testing/until.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { produceError, produceFrame, recordBatch, sampleValues } from '../cluster/frames.ts'
@@ -88,11 +89,10 @@ async function statusOf(node: ServerProcess, path: string): Promise<number> {
   }
 }
 
-async function until(sinceMs: number, isSo: () => Promise<boolean>): Promise<number> {
-  while (!(await isSo())) {
-    if (performance.now() - sinceMs > LIMIT_MS) throw new Error('the node did not come back')
-    await sleep(POLL_MS)
-  }
+/** Returns the time from `sinceMs` until the HTTP endpoint responds with 200. */
+async function timeUntilOk(node: ServerProcess, path: string, sinceMs: number): Promise<number> {
+  const isOk = async () => (await statusOf(node, path)) === 200
+  await until(`${path} returns 200`, isOk, { timeoutMs: LIMIT_MS, intervalMs: POLL_MS })
   return Math.round(performance.now() - sinceMs)
 }
 
@@ -118,8 +118,8 @@ async function restart(node: ServerProcess, cluster: Cluster, writer: Writer): P
   await sleep(DOWN_MS)
   const beganMs = performance.now()
   await node.launch()
-  const liveMs = await until(beganMs, async () => (await statusOf(node, '/livez')) === 200)
-  const readyMs = await until(beganMs, async () => (await statusOf(node, '/readyz')) === 200)
+  const liveMs = await timeUntilOk(node, '/livez', beganMs)
+  const readyMs = await timeUntilOk(node, '/readyz', beganMs)
   const computedMs = cpuMs(node.pid)
   await waitUntilInSync(cluster, null, LIMIT_MS)
   return {

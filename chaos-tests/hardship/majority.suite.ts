@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { until } from '../../base/testing/until.ts'
 import { ServerGroup } from '../cluster/server-group.ts'
-import { until } from './nodes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const UNHEALTHY = 7
@@ -73,7 +73,9 @@ describe('hardship/majority', () => {
       const added = run('cluster', 'add-voter', String(i + 2), ...at)
       assert.equal(added.status, 0, added.stderr)
     }
-    await until('healthy', () => run('cluster', 'health', ...at).status === 0, 60_000)
+    await until('healthy', () => run('cluster', 'health', ...at).status === 0, {
+      timeoutMs: 60_000,
+    })
     const read = run('consume', 'kept', '--from-beginning', '--exit', ...at)
     assert.equal(read.stdout, 'a record\n')
   })

@@ -10,7 +10,6 @@ import { fileURLToPath } from 'node:url'
 import { freePorts } from '../cluster/processes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
-const REST_MS_MIN = 20
 /** The unit of the CPU counters in /proc. */
 const TICK_MS = 10
 const START_LIMIT_MS = 120_000
@@ -91,25 +90,6 @@ export async function runMain(
   clearTimeout(timer)
   if (isLate) throw new Error(`the node did not exit: ${stderr}`)
   return { code, stderr }
-}
-
-/**
- * Looks again and again until it is so; throws with `what` when it takes too long. What it looks at
- * needs the processor too, so it rests longer than it looks.
- */
-export async function until(
-  what: string,
-  isSo: () => Promise<boolean> | boolean,
-  limitMs = 120_000,
-): Promise<void> {
-  const endMs = Date.now() + limitMs
-  for (;;) {
-    const startMs = Date.now()
-    if (await isSo()) return
-    if (Date.now() > endMs) throw new Error(`not in time: ${what}`)
-    const restMs = Math.max(REST_MS_MIN, 2 * (Date.now() - startMs))
-    await new Promise((resolve) => setTimeout(resolve, restMs))
-  }
 }
 
 /**

@@ -8,8 +8,8 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { until } from '../../base/testing/until.ts'
 import { ServerGroup } from '../cluster/server-group.ts'
-import { until } from './nodes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const LIMIT_MS = 60_000
@@ -50,7 +50,7 @@ class Operator {
       const { bootstrap } = this.group.nodes.find((node) => node.isRunning)!
       return this.run('cluster', 'health', '-b', bootstrap).status === 0
     }
-    await until('healthy', isHealthy, LIMIT_MS)
+    await until('healthy', isHealthy, { timeoutMs: LIMIT_MS })
   }
 }
 
@@ -118,7 +118,7 @@ describe('hardship/operated: three nodes', function () {
 describe('hardship/operated: three voters and two more brokers', function () {
   this.timeout(240_000)
 
-  it('keeps every record that survives on some disk when the disks of two voters are lost', async () => {
+  it('keeps all surviving records when the disks of two voters are lost', async () => {
     const group = await ServerGroup.prepare({ peer: 'odradek', count: 5 })
     const operator = new Operator(group)
     const [first, second, third, fourth, fifth] = group.nodes

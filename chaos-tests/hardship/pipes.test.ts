@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { until } from '../../base/testing/until.ts'
 import { type ServerProcess, startServer } from '../cluster/processes.ts'
 import { makeTopic } from '../cluster/wire.ts'
-import { metric, until } from './nodes.ts'
+import { metric } from './nodes.ts'
 
 const MAIN = fileURLToPath(new URL('../../cli/main.js', import.meta.url))
 const TOPIC = 'pipes'

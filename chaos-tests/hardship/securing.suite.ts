@@ -10,6 +10,7 @@ import type { Network } from '../../base/network.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
+import { until } from '../../base/testing/until.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import type { Login } from '../../kafka/client/connection.ts'
@@ -106,7 +107,10 @@ class Operator {
   async renew(k: number): Promise<void> {
     const before = await serialAt(this.secured[k]!)
     this.authority.make(this.#clusterId, k + 1)
-    await until(async () => (await serialAt(this.secured[k]!)) !== before)
+    await until(
+      'the new certificate is served',
+      async () => (await serialAt(this.secured[k]!)) !== before,
+    )
   }
 
   network(): RealNetwork {
@@ -150,12 +154,12 @@ describe('hardship/securing', function () {
       for (let k = 0; k < NODES; k++) await operator.secure(k)
       const tls = operator.network()
       const login = new Writer('login', clusterAt(secured, tls, LOGIN))
-      await until(() => login.written.length > 10)
+      await until('the SASL client has produced', () => login.written.length > 10)
       await plain.stop()
       for (let k = 0; k < NODES; k++) await operator.finish(k)
       await Promise.all(secured.map((_, k) => operator.renew(k)))
       const count = login.written.length
-      await until(() => login.written.length > count + 10)
+      await until('the SASL client has produced', () => login.written.length > count + 10)
       await login.stop()
 
       assert.deepEqual([...plain.failures, ...login.failures], [])
@@ -201,14 +205,6 @@ async function read(cluster: Cluster, count: number): Promise<string[]> {
     for (const { value } of await consumer.poll()) values.push(Buffer.from(value!).toString())
   }
   return values
-}
-
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  const untilMs = performance.now() + LIMIT_MS
-  while (!(await isSo())) {
-    assert.ok(performance.now() < untilMs, 'in time')
-    await sleep(PAUSE_MS)
-  }
 }
 
 async function serialAt(address: string): Promise<string> {

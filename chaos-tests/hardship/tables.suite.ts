@@ -4,11 +4,12 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { until } from '../../base/testing/until.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { GroupMember } from '../../kafka/client/group-member.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { prepareServer, type ServerProcess } from '../cluster/processes.ts'
-import { metric, until } from './nodes.ts'
+import { metric } from './nodes.ts'
 
 const TOPIC = 'orders'
 const GROUPS = ['billing', 'mail', 'search']

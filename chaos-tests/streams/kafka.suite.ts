@@ -7,7 +7,8 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
-import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
+import { until } from '../../base/testing/until.ts'
+import { type ServerProcess, startServer } from '../cluster/processes.ts'
 import { prepareKafkaLibs, run, Unavailable } from '../cluster/toolchains.ts'
 import { Client, type Pair } from './client.ts'
 import { compileExamples } from './examples.ts'
@@ -15,7 +16,7 @@ import { Programs } from './programs.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const WITHIN_MS = 90_000
-const POLL_MS = 100
+const WAIT = { timeoutMs: WITHIN_MS }
 const VIP_FROM = 1000
 /** Kafka is slow to create its internal topics with the default of 50 partitions. */
 const PROPERTIES = {
@@ -54,12 +55,7 @@ describe('docs/streams.md on Apache Kafka', function () {
     await server.remove()
   })
 
-  async function until(isSo: () => boolean): Promise<void> {
-    for (let waitedMs = 0; !isSo(); waitedMs += POLL_MS) {
-      assert.ok(waitedMs < WITHIN_MS, programs.lines.join(''))
-      await sleep(POLL_MS)
-    }
-  }
+  const withOutput = (condition: string) => () => `${condition}:\n${programs.lines.join('')}`
 
   /** Starts two processes, waits until each has half of the partitions, and returns the first. */
   async function startTwice(name: string): Promise<ChildProcess> {
@@ -67,7 +63,11 @@ describe('docs/streams.md on Apache Kafka', function () {
     const first = programs.start()
     programs.start()
     const isHalf = (line: string) => line.match(/ orders-\d/g)?.length === 3
-    await until(() => programs.lines.filter(isHalf).length >= 2)
+    await until(
+      withOutput('both have an assignment'),
+      () => programs.lines.filter(isHalf).length >= 2,
+      WAIT,
+    )
     return first
   }
 
@@ -105,7 +105,7 @@ describe('docs/streams.md on Apache Kafka', function () {
     }
     const addUp = async () => {
       const total = (await demo(5)).reduce((all, [, amount]) => all + amount, 0)
-      await until(() => printed() >= total)
+      await until(withOutput('all sums are printed'), () => printed() >= total, WAIT)
       assert.equal(printed(), total)
     }
     await addUp()

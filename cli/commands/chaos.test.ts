@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 
 const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
 const AS_WINDOWS = new URL('../testing/as-windows.js', import.meta.url).href
@@ -126,15 +127,21 @@ describe('cli/commands/chaos of a running odradek dev', () => {
       }
       const first = (await quorumOf(1)).leader
       const other = first === 1 ? 2 : 1
-      const until = async (isDone: () => Promise<boolean>) => {
-        const limitMs = performance.now() + 50_000
-        while (!(await isDone())) assert.ok(performance.now() < limitMs, said)
-      }
+      const withOutput = (condition: string) => () => `${condition}:\n${said}`
+      const wait = { timeoutMs: 50_000 }
       assert.equal(chaos('cut', String(first), '--data', data).status, 0)
-      await until(async () => ![first, -1, 0].includes((await quorumOf(other)).leader))
+      await until(
+        withOutput('another node leads'),
+        async () => ![first, -1, 0].includes((await quorumOf(other)).leader),
+        wait,
+      )
       const { epoch } = await quorumOf(other)
       assert.equal(chaos('heal', '--data', data).status, 0)
-      await until(async () => (await quorumOf(first)).epoch >= epoch)
+      await until(
+        withOutput('the node has rejoined'),
+        async () => (await quorumOf(first)).epoch >= epoch,
+        wait,
+      )
     } finally {
       dev.kill('SIGTERM')
       await ended

@@ -24,7 +24,6 @@ const LONG_FUNCTIONS: Readonly<Record<string, string>> = {
 
 /** Folders that are still exempt from the line width limit. This list should become empty. */
 const LONG_LINES = [
-  'bench/',
   'chaos-tests/',
   'cli/',
   'config/',
@@ -48,6 +47,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/sim/scheduler.ts', 'setImmediate process', 'settles promises between events'],
   ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with the work'],
   ['base/testing/driver.ts', 'setTimeout performance', 'waits for the real world'],
+  ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'what a clock is compared with'],
   ['base/crc32c.ts', 'node:module', 'a native module that may be missing'],
   ['log/format/compression.ts', 'node:module node:zlib', 'codecs: synchronous and pure'],
