@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { forEachConcurrently } from '../base/concurrency.ts'
 import { temporaryDirectory } from '../chaos-tests/cluster/processes.ts'
 import { ServerGroup } from '../chaos-tests/cluster/server-group.ts'
 import {
@@ -230,19 +231,6 @@ function driverEnvironment(settings: Settings): NodeJS.ProcessEnv {
   }
 }
 
-/** Runs `work` on each item, at most `limit` at once, in order of the items. */
-async function eachLimited<T>(
-  items: readonly T[],
-  limit: number,
-  work: (item: T) => Promise<void>,
-): Promise<void> {
-  const queue = [...items]
-  const lane = async () => {
-    for (let item = queue.shift(); item !== undefined; item = queue.shift()) await work(item)
-  }
-  await Promise.all(Array.from({ length: limit }, lane))
-}
-
 async function runClients(
   clients: readonly Client[],
   jobs: number,
@@ -250,7 +238,7 @@ async function runClients(
   report: Report,
 ): Promise<void> {
   const drivers: Driver[] = []
-  await eachLimited(clients, jobs, async (client) => {
+  await forEachConcurrently(clients, jobs, async (client) => {
     let command: string[]
     try {
       command = await client.prepare()
@@ -263,7 +251,7 @@ async function runClients(
     await driver.ownChecksDone
   })
   const sources = drivers.flatMap((driver) => driver.produced ?? [])
-  await eachLimited(drivers, jobs, (driver) => driver.readOthers(sources))
+  await forEachConcurrently(drivers, jobs, (driver) => driver.readOthers(sources))
 }
 
 function parseFlags() {

@@ -8,6 +8,7 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { forEachConcurrently } from '../concurrency.ts'
 import { crc32c } from '../crc32c.ts'
 
 const LOG_BLOCK_BYTES = 32_768
@@ -38,13 +39,9 @@ export async function damageIn(directory: string): Promise<string | undefined> {
     const manifest = await readFile(join(directory, current.trimEnd()))
     const { logNumber, tables } = readVersions(manifest)
     await checkLogs(directory, names, logNumber)
-    const rest = [...tables]
-    const check = async () => {
-      for (let next = rest.pop(); next !== undefined; next = rest.pop()) {
-        await checkTable(directory, names, ...next)
-      }
-    }
-    await Promise.all(Array.from({ length: TABLES_AT_ONCE }, check))
+    await forEachConcurrently([...tables].reverse(), TABLES_AT_ONCE, async (table) => {
+      await checkTable(directory, names, ...table)
+    })
     return undefined
   } catch (error) {
     // A corrupt length can point anywhere, so a RangeError also means corruption.

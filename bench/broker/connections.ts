@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { connect as connectByTls, createSecureContext } from 'node:tls'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import { metadataFrame } from '../../chaos-tests/cluster/frames.ts'
 import { prepareServer, sleep } from '../../chaos-tests/cluster/processes.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
@@ -67,11 +68,9 @@ async function idle(options: {
   try {
     await sleep(SETTLE_MS)
     const before = residentBytes(pid)
-    let left = count
-    const opening = Array.from({ length: CONCURRENCY }, async () => {
-      while (left-- > 0) sockets.push(await open())
+    await forEachConcurrently(Array(count).keys(), CONCURRENCY, async () => {
+      sockets.push(await open())
     })
-    await Promise.all(opening)
     await sleep(SETTLE_MS)
     const bytes = residentBytes(pid) - before
     const cpuBefore = cpuSeconds(pid)

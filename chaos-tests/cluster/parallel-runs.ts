@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 
 export interface ParallelRunOptions {
   /** The command-line arguments and the output folder of each run. */
@@ -32,23 +33,20 @@ export async function runInParallel({
   print,
 }: ParallelRunOptions): Promise<Sum> {
   const sum: Sum = { passed: 0, failed: 0, records: 0, faults: 0 }
-  let next = 0
+  let isCancelled = false
   const end = () => {
-    next = runs.length
+    isCancelled = true
   }
   process.on('SIGINT', end).on('SIGTERM', end)
-  const playSome = async () => {
-    for (let at = next++; at < runs.length; at = next++) {
-      const { args, folder } = runs[at]!
-      const code = await play([program, ...args], (line) => print(`run ${at + 1}: ${line}`))
-      if (code === 0) sum.passed++
-      else sum.failed++
-      const { records, faults } = readTotals(folder)
-      sum.records += records
-      sum.faults += faults
-    }
-  }
-  await Promise.all(Array.from({ length: concurrency }, playSome))
+  await forEachConcurrently(runs.entries(), concurrency, async ([at, { args, folder }]) => {
+    if (isCancelled) return
+    const code = await play([program, ...args], (line) => print(`run ${at + 1}: ${line}`))
+    if (code === 0) sum.passed++
+    else sum.failed++
+    const { records, faults } = readTotals(folder)
+    sum.records += records
+    sum.faults += faults
+  })
   process.off('SIGINT', end).off('SIGTERM', end)
   return sum
 }

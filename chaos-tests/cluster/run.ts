@@ -243,7 +243,7 @@ async function play(flags: Flags): Promise<Played> {
     try {
       await run.play()
       violations.push(...checkAll(run.recorder.entries))
-      const { throughput, violations: late } = lagging(run.recorder.entries)
+      const { summary: throughput, violations: late } = lagging(run.recorder.entries)
       if (throughput !== '') print(throughput)
       // The throughput ratio is only meaningful when no other kind of fault was injected.
       if (flags.faults.every(({ name }) => name === ABSENCE)) violations.push(...late)

@@ -5,8 +5,10 @@
  * Invariant: only one attempt to open a log runs at a time, and none runs after `giveUp`, because
  * the directory may then be renamed.
  */
+
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Slices } from '../concurrency.ts'
@@ -93,13 +95,10 @@ export class Openings {
 
   async #each<T>(waiting: T[], run: (one: T) => Promise<void>): Promise<void> {
     const slices = new Slices(this.#deps.clock)
-    const worker = async () => {
-      for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-        await run(next)
-        if (slices.isOver()) await slices.rest()
-      }
-    }
-    await Promise.all(Array.from({ length: PARALLEL }, worker))
+    await forEachConcurrently(waiting.reverse(), PARALLEL, async (next) => {
+      await run(next)
+      if (slices.isOver()) await slices.rest()
+    })
   }
 
   async #try(listed: ListedLog, before: Failure | undefined): Promise<void> {

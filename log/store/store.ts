@@ -5,8 +5,10 @@
  * Invariant: a recovery point is checkpointed only after the records below it and their leader
  * epochs are durable.
  */
+
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
 import { isShortage, StorageError } from '../../base/errors.ts'
@@ -670,21 +672,18 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const { clock, logger } = this.#deps
     const slices = new Slices(clock)
     const logs = this.#logs.values()
-    const worker = async () => {
-      for (const log of logs) {
-        // Closing the logs saves everything anyway, and with more concurrency.
-        if (this.#isClosed) return
-        try {
-          await run(log)
-        } catch (error) {
-          if (!(error instanceof StorageError)) throw error
-          const { topic, partition } = log
-          logger.error('The upkeep of a log failed.', { topic, partition, error: error.message })
-        }
-        if (slices.isOver()) await slices.rest()
+    await forEachConcurrently(logs, UPKEEP_PARALLEL, async (log) => {
+      // Closing the logs saves everything anyway, and with more concurrency.
+      if (this.#isClosed) return
+      try {
+        await run(log)
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error
+        const { topic, partition } = log
+        logger.error('The upkeep of a log failed.', { topic, partition, error: error.message })
       }
-    }
-    await Promise.all(Array.from({ length: UPKEEP_PARALLEL }, worker))
+      if (slices.isOver()) await slices.rest()
+    })
   }
 
   get #maintenanceMs(): number {
@@ -824,18 +823,15 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const waiting = [...this.#logs.values(), ...this.#retired.values()]
     const slices = new Slices(this.#deps.clock)
     let haveAllClosed = true
-    const worker = async () => {
-      for (let log = waiting.pop(); log !== undefined; log = waiting.pop()) {
-        try {
-          await log.close()
-        } catch (error) {
-          if (!(error instanceof StorageError)) throw error
-          haveAllClosed = false
-        }
-        if (slices.isOver()) await slices.rest()
+    await forEachConcurrently(waiting.reverse(), CLOSE_PARALLEL, async (log) => {
+      try {
+        await log.close()
+      } catch (error) {
+        if (!(error instanceof StorageError)) throw error
+        haveAllClosed = false
       }
-    }
-    await Promise.all(Array.from({ length: CLOSE_PARALLEL }, worker))
+      if (slices.isOver()) await slices.rest()
+    })
     return haveAllClosed
   }
 

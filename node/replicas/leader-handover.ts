@@ -2,7 +2,9 @@
  * Hands leadership to a follower that has more records (see replication/leader/handover.ts). Checks that
  * the follower's log contains all of the leader's, then asks the controller to elect it.
  */
+
 import type { Clock, Timer } from '../../base/clock.ts'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
@@ -93,14 +95,10 @@ export class Yields {
       if (!holdsAll) one.resolve(false)
       return holdsAll
     })
-    holding.reverse()
     const untilMs = this.#deps.clock.monotonicMs() + WITHIN_MS
-    const worker = async () => {
-      for (let next = holding.pop(); next !== undefined; next = holding.pop()) {
-        next.resolve(await this.#handOver(next, followerId, untilMs))
-      }
-    }
-    await Promise.all(Array.from({ length: AT_ONCE }, worker))
+    await forEachConcurrently(holding, AT_ONCE, async (next) => {
+      next.resolve(await this.#handOver(next, followerId, untilMs))
+    })
   }
 
   async #handOver(
