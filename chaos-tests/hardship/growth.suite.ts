@@ -124,7 +124,7 @@ describe('hardship/growth', () => {
       const { stdout } = run('node', 'status')
       return /^1 .* fenced/m.test(stdout) && /^3 .* running/m.test(stdout)
     })
-    assert.match(run('cluster', 'health').stdout, /nodes that do not result: 1/)
+    assert.match(run('cluster', 'health').stdout, /nodes that do not answer: 1/)
     assert.match(unregister(4).stderr, /node 4 runs: stop it first/)
     assert.match(unregister(9).stderr, /there is no node 9/)
     await more[0]!.kill()
