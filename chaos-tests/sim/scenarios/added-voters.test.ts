@@ -1,4 +1,4 @@
-/** Voters that were added to a running cluster, and that the settings of no node name. */
+/** Voters that were added to a running cluster and are not listed in any node's settings. */
 import assert from 'node:assert/strict'
 import { addVoter, quorumOf, removeVoter } from '../workloads/voter-changers.ts'
 import { Operated } from './operated-cluster.ts'

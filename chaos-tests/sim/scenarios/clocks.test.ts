@@ -1,19 +1,19 @@
-/** Nodes whose wall clocks are far off: what is kept for a time is kept for that time. */
+/** Checks that retention and offset expiry are unaffected by a node with a wrong wall clock. */
 import assert from 'node:assert/strict'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]
 const MONTH_MS = 30 * 86_400_000
 const GROUP = 'readers'
-/** Looks often, so that a wrong clock does its harm within seconds. */
-const OFTEN = {
+/** Short check intervals, so that a wrong clock would delete data within seconds. */
+const FREQUENT_CHECKS = {
   'log.retention.check.interval.ms': '500',
   'log.retention.ms': '60000',
   'offsets.retention.minutes': '2',
   'offsets.retention.check.interval.ms': '1000',
 }
 
-function story(
+function scenario(
   name: string,
   nodes: number,
   play: (all: Operated) => Promise<void>,
@@ -23,14 +23,14 @@ function story(
     await Operated.play(name, play, {
       nodes,
       voterIds: IDS.slice(0, nodes),
-      settingsOf: () => ({ ...OFTEN, ...settings }),
+      settingsOf: () => ({ ...FREQUENT_CHECKS, ...settings }),
     })
   })
 }
 
 describe('chaos-tests/sim: clocks', () => {
   for (const ahead of IDS) {
-    story(`node ${ahead} is a month ahead: nothing expires before its time`, 3, async (all) => {
+    scenario(`node ${ahead} is a month ahead: nothing expires early`, 3, async (all) => {
       await all.make('orders', IDS)
       const values = await all.write('orders', 5)
       await all.commit(GROUP, 'orders', 3)
@@ -38,20 +38,20 @@ describe('chaos-tests/sim: clocks', () => {
       await all.cluster.sim.runFor(15_000)
       assert.deepEqual(await all.read('orders'), values)
       assert.equal(await all.committed(GROUP), 3)
-      // Its clock is a month ahead from the start now, and it may be the first that leads.
+      // The node now starts with its clock a month ahead, and may become the first leader.
       all.kill(...IDS)
       await all.start(...IDS)
       await all.cluster.sim.runFor(10_000)
       assert.deepEqual(await all.read('orders'), values)
       assert.equal(await all.committed(GROUP), 3)
       await all.cluster.sim.runFor(180_000)
-      assert.deepEqual(await all.read('orders'), [], 'in its time it does')
+      assert.deepEqual(await all.read('orders'), [], 'the records expire on time')
       assert.equal(await all.committed(GROUP), undefined)
     })
   }
 
-  story(
-    'a leader is a month behind, and says when records were appended: they stay for their time',
+  scenario(
+    'records stamped by a leader whose clock is a month behind do not expire early',
     3,
     async (all) => {
       await all.make('orders', IDS)
@@ -66,8 +66,8 @@ describe('chaos-tests/sim: clocks', () => {
     { 'log.message.timestamp.type': 'LogAppendTime' },
   )
 
-  story(
-    'the clock of the only node leaps by a month: everything has a day more',
+  scenario(
+    'records survive when the clock of the only node jumps ahead by a month',
     1,
     async (all) => {
       await all.make('orders', [1])

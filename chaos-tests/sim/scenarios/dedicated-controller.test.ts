@@ -7,9 +7,9 @@ import { Operated } from './operated-cluster.ts'
 
 const DEDICATED = { 'process.roles': 'controller', listeners: `CONTROLLER://n3:${PEER_PORT}` }
 
-function play(story: (all: Operated) => Promise<void>): Promise<void> {
+function play(scenario: (all: Operated) => Promise<void>): Promise<void> {
   const settingsOf = (id: number) => (id === 3 ? DEDICATED : {})
-  return Operated.play('dedicated controller', story, { nodes: 3, settingsOf })
+  return Operated.play('dedicated controller', scenario, { nodes: 3, settingsOf })
 }
 
 describe('chaos-tests/sim: dedicated controller', () => {

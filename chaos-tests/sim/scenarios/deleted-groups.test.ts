@@ -1,4 +1,4 @@
-/** A broker that is away while a group is deleted, for longer than deletions live by themselves. */
+/** A broker is offline while a group is deleted, for longer than tombstones are retained. */
 import assert from 'node:assert/strict'
 import { deleteGroups } from '../../../kafka/api/42-delete-groups.ts'
 import { electLeaders } from '../../../kafka/api/43-elect-leaders.ts'
@@ -7,8 +7,8 @@ import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]
 const OFFSETS = '__consumer_offsets'
-/** Segments of a second, which are compacted at once; a deletion lives for a second too. */
-const HASTY = {
+/** Rolls segments every second, compacts them immediately, and retains tombstones for 1 s. */
+const FAST_COMPACTION = {
   'offsets.topic.num.partitions': '1',
   'log.roll.ms': '1000',
   'log.retention.check.interval.ms': '500',
@@ -17,11 +17,11 @@ const HASTY = {
   'log.cleaner.delete.retention.ms': '1000',
 }
 
-/** Between two checkpoints, beyond which nothing is compacted. */
+/** The checkpoint interval. Compaction does not go past the last checkpoint. */
 const CHECKPOINT_MS = 5000
 
-/** Compaction has something to do, again and again. */
-async function goOn(all: Operated, rounds: number): Promise<void> {
+/** Keeps committing offsets, so that compaction keeps running. */
+async function keepCommitting(all: Operated, rounds: number): Promise<void> {
   for (let i = 0; i < rounds; i++) {
     await all.commit('other', 'orders', i)
     await all.cluster.sim.runFor(CHECKPOINT_MS)
@@ -37,7 +37,7 @@ async function lead(all: Operated, id: number): Promise<void> {
 }
 
 describe('chaos-tests/sim: deleted groups', () => {
-  it('do not come back with a broker that was away', async () => {
+  it('do not reappear when a broker that was offline becomes their coordinator', async () => {
     const play = async (all: Operated) => {
       await all.make('orders', IDS)
       await all.commit('gone', 'orders', 1)
@@ -49,14 +49,14 @@ describe('chaos-tests/sim: deleted groups', () => {
         const { results } = await link.ask(deleteGroups, () => body, { timeoutMs: 10_000 })
         check(results[0]!.errorCode, 'gone')
       })
-      await goOn(all, 6)
+      await keepCommitting(all, 6)
       await all.start(3)
       await all.until('all are in sync', () => all.partition(OFFSETS)?.isr.length === 3)
-      await goOn(all, 3)
+      await keepCommitting(all, 3)
       await lead(all, 3)
       assert.equal(await all.committed('gone'), undefined)
       assert.equal(await all.committed('kept'), 1)
     }
-    await Operated.play('deleted groups', play, { nodes: 3, settingsOf: () => HASTY })
+    await Operated.play('deleted groups', play, { nodes: 3, settingsOf: () => FAST_COMPACTION })
   })
 })

@@ -1,4 +1,4 @@
-/** Directories that somebody adds, takes away and moves, on all nodes at once. */
+/** An operator adds, removes and moves data directories, often on all nodes together. */
 import assert from 'node:assert/strict'
 import { Operated, type OperatedOptions } from './operated-cluster.ts'
 
@@ -6,7 +6,7 @@ const IDS = [1, 2, 3]
 const THREE: OperatedOptions = { nodes: 3 }
 const TWO_DISKS: OperatedOptions = { nodes: 3, settingsOf: () => ({ 'log.dirs': '/data,/more' }) }
 
-function story(
+function scenario(
   name: string,
   play: (all: Operated) => Promise<void>,
   options: OperatedOptions = THREE,
@@ -16,7 +16,7 @@ function story(
   })
 }
 
-/** Records in a topic of each node; then all are down. */
+/** Writes records to a topic that is replicated on every node, then kills all nodes. */
 async function filled(all: Operated): Promise<string[]> {
   await all.make('orders', IDS)
   const values = await all.write('orders', 5)
@@ -28,7 +28,7 @@ function set(all: Operated, settings: Readonly<Record<string, string>>): void {
   for (const id of IDS) all.node(id).settings = settings
 }
 
-/** On the disk of a node that is down. */
+/** Renames a path on the disk of a stopped node. */
 function rename(all: Operated, id: number, from: string, to: string): void {
   const { disk } = all.node(id).host
   if (disk.exists(from)) disk.rename(from, to)
@@ -36,32 +36,32 @@ function rename(all: Operated, id: number, from: string, to: string): void {
 
 describe('chaos-tests/sim: directories', () => {
   for (const [name, settings] of [
-    ['a directory in front of the one with the metadata', { 'log.dirs': '/new,/data' }],
-    ['a directory for the metadata of its own', { 'metadata.log.dir': '/new' }],
+    ['a new first log directory', { 'log.dirs': '/new,/data' }],
+    ['a new metadata directory', { 'metadata.log.dir': '/new' }],
   ] as const) {
-    story(`${name}: all is there, and a sentence says where`, async (all) => {
+    scenario(`${name}: no data is lost, and a warning locates the metadata log`, async (all) => {
       const values = await filled(all)
       set(all, settings)
       await all.start(...IDS)
       assert.deepEqual(await all.read('orders'), values)
       await all.says(1, /^warn The metadata log lies in another directory.*"settings":"\/new"/)
-      // As the sentence says, on all nodes at once.
+      // Move the metadata as the warning advises, on all nodes together.
       all.kill(...IDS)
       for (const id of IDS) {
         for (const one of ['__cluster_metadata-0', 'quorum-state', 'quorum-directory-id']) {
           rename(all, id, `/data/${one}`, `/new/${one}`)
         }
       }
-      const said = all.lines(1).length
+      const lineCount = all.lines(1).length
       await all.start(...IDS)
       assert.deepEqual(await all.read('orders'), values)
-      const later = all.lines(1).slice(said)
-      assert.ok(!later.some((line) => /in another directory/.test(line)), 'nothing to say any more')
+      const later = all.lines(1).slice(lineCount)
+      assert.ok(!later.some((line) => /in another directory/.test(line)), 'the warning has stopped')
     })
   }
 
-  story(
-    'the disks with the metadata are away on all nodes: no new cluster, and all is back with them',
+  scenario(
+    'no new cluster is formed while the metadata disks of all nodes are missing',
     async (all) => {
       const values = await filled(all)
       for (const id of IDS) rename(all, id, '/data', '/away')
@@ -80,8 +80,8 @@ describe('chaos-tests/sim: directories', () => {
     TWO_DISKS,
   )
 
-  story(
-    'two empty nodes found no cluster with one that has lost its metadata alone',
+  scenario(
+    'two empty nodes do not form a cluster with one that has lost only its metadata',
     async (all) => {
       await filled(all)
       all.wipe(2, 3)
@@ -94,8 +94,8 @@ describe('chaos-tests/sim: directories', () => {
     TWO_DISKS,
   )
 
-  story(
-    'the disk with the metadata is replaced on one node: it comes back, and votes again',
+  scenario(
+    'a node whose metadata disk is replaced rejoins and votes again',
     async (all) => {
       const values = await filled(all)
       rename(all, 1, '/data', '/away')
@@ -112,32 +112,29 @@ describe('chaos-tests/sim: directories', () => {
     TWO_DISKS,
   )
 
-  story(
-    'files that say whose the directories are were removed: nodes say what to write',
-    async (all) => {
-      const values = await filled(all)
-      for (const id of IDS) rename(all, id, '/data/meta.properties', '/lost')
-      all.boot(...IDS)
-      const failures = () =>
-        all.cluster.crashes.splice(0).map(({ node, error }) => `${node} ${error}`)
-      await all.until('they have ended', () => all.cluster.crashes.length >= 3)
-      all.kill(...IDS)
-      for (const failure of failures()) {
-        const [, id, text] = /^(\d).*has logs, and no meta.properties.* its lines are (.*)$/.exec(
-          failure,
-        )!
-        const lines = `${text!.replaceAll(', ', '\n')}\n`
-        await all.onDisk(Number(id), (disk) => {
-          return disk.replaceFile('/data/meta.properties', Buffer.from(lines))
-        })
-      }
-      await all.start(...IDS)
-      assert.deepEqual(await all.read('orders'), values)
-    },
-  )
+  scenario('nodes without meta.properties report the contents that the file needs', async (all) => {
+    const values = await filled(all)
+    for (const id of IDS) rename(all, id, '/data/meta.properties', '/lost')
+    all.boot(...IDS)
+    const failures = () =>
+      all.cluster.crashes.splice(0).map(({ node, error }) => `${node} ${error}`)
+    await all.until('the nodes have exited', () => all.cluster.crashes.length >= 3)
+    all.kill(...IDS)
+    for (const failure of failures()) {
+      const [, id, text] = /^(\d).*has logs, and no meta.properties.* its lines are (.*)$/.exec(
+        failure,
+      )!
+      const lines = `${text!.replaceAll(', ', '\n')}\n`
+      await all.onDisk(Number(id), (disk) => {
+        return disk.replaceFile('/data/meta.properties', Buffer.from(lines))
+      })
+    }
+    await all.start(...IDS)
+    assert.deepEqual(await all.read('orders'), values)
+  })
 
-  story(
-    'a copy that was made while a node ran is put back: the node waits for one with all records',
+  scenario(
+    'a node restored from a live backup waits for a replica that has all records',
     async (all) => {
       await all.make('orders', [4, 5])
       const values = await all.write('orders', 5)
@@ -152,13 +149,13 @@ describe('chaos-tests/sim: directories', () => {
       assert.equal(all.partition('orders')!.leader, -1)
       await all.start(5)
       assert.deepEqual(await all.read('orders'), values)
-      await all.until('both have all', () => all.partition('orders')!.isr.length === 2)
+      await all.until('both replicas are in sync', () => all.partition('orders')!.isr.length === 2)
     },
     {},
   )
 
-  story(
-    'a copy that was made a moment before an orderly stop is put back: the node waits too',
+  scenario(
+    'a node restored from a backup taken just before a graceful stop also waits',
     async (all) => {
       await all.make('orders', [4, 5], 2)
       const values = await all.write('orders', 5)
@@ -173,13 +170,13 @@ describe('chaos-tests/sim: directories', () => {
       assert.equal(all.partition('orders')!.leader, -1)
       await all.start(5)
       assert.deepEqual(await all.read('orders'), values)
-      await all.until('both have all', () => all.partition('orders')!.isr.length === 2)
+      await all.until('both replicas are in sync', () => all.partition('orders')!.isr.length === 2)
     },
     {},
   )
 
-  story(
-    'a log lies on two disks of a node: the one that the metadata name counts',
+  scenario(
+    'a node with a log on two disks uses the one that the metadata names',
     async (all) => {
       const { host } = all.node(1)
       const place = () => ['/data', '/more'].find((disk) => host.disk.exists(`${disk}/orders-0`))!
@@ -190,7 +187,7 @@ describe('chaos-tests/sim: directories', () => {
       all.kill(1)
       host.replace(`${place()}/orders-0`, undefined)
       await all.start(1)
-      await all.until('it is copied anew', () => all.partition('orders')!.isr.length === 2)
+      await all.until('the replica is rebuilt', () => all.partition('orders')!.isr.length === 2)
       values.push(...(await all.write('orders', 5)))
       all.kill(...IDS)
       host.replace(`${place() === '/data' ? '/more' : '/data'}/orders-0`, copy)
@@ -200,7 +197,7 @@ describe('chaos-tests/sim: directories', () => {
     TWO_DISKS,
   )
 
-  story('an old copy of the metadata lies in front: the newer one counts', async (all) => {
+  scenario('a node with two metadata logs uses the newer one', async (all) => {
     const values = await filled(all)
     const files = ['quorum-state', '__cluster_metadata-0/00000000000000000000.log']
     for (const id of IDS) {
@@ -220,15 +217,15 @@ describe('chaos-tests/sim: directories', () => {
     await all.says(1, /^warn There are several metadata logs.*"directory":"\/data"/)
   })
 
-  story(
-    'one node alone does not begin anew when its metadata are gone',
+  scenario(
+    'a single node does not form a new cluster when its metadata is missing',
     async (all) => {
       await all.make('orders', [1])
       const values = await all.write('orders', 5)
       all.kill(1)
       rename(all, 1, '/data/__cluster_metadata-0', '/away')
       all.boot(1)
-      await all.until('it has ended', () => all.cluster.crashes.length > 0)
+      await all.until('the node has exited', () => all.cluster.crashes.length > 0)
       all.kill(1)
       const [{ error } = { error: undefined }] = all.cluster.crashes.splice(0)
       assert.match(String(error), /was part of a cluster, and none of its directories has the meta/)

@@ -70,12 +70,12 @@ function contentsOf(disk: Disk, directory: string): unknown[] {
   })
 }
 
-/** Plays a story on one stopped node that has `files` in /disks/other. */
-function withFiles(files: Files, settings: Files, story: (all: Operated) => Promise<void>) {
+/** Runs a scenario on one stopped node that has `files` in /disks/other. */
+function withFiles(files: Files, settings: Files, scenario: (all: Operated) => Promise<void>) {
   const options = { nodes: 1, voterIds: [1], startIds: [], settingsOf: () => settings }
   const prepared = async (all: Operated) => {
     await all.onDisk(1, (disk) => write(disk, '/disks/other', files))
-    await story(all)
+    await scenario(all)
   }
   return Operated.play('foreign directories', prepared, options)
 }
@@ -100,7 +100,7 @@ describe('chaos-tests/sim: foreign directories', () => {
     })
   }
 
-  it('does not create a directory inside one of Kafka', async () => {
+  it('does not create a directory inside a Kafka data directory', async () => {
     const settings = { 'log.dirs': '/disks/other/odradek/1' }
     await assertRejected({ ...FORMATTED, ...LOGS }, settings, 'Apache Kafka')
   })
@@ -110,7 +110,7 @@ describe('chaos-tests/sim: foreign directories', () => {
     Object.fromEntries(Object.entries(files).map(([path, text]) => [`${name}/${path}`, text]))
 
   for (const inside of ['odradek', 'odradek/deeper', 'orders-0', '__cluster_metadata-0']) {
-    it(`does not use the existing directory ${inside} inside one of Kafka`, async () => {
+    it(`does not use the existing directory ${inside} inside a Kafka data directory`, async () => {
       const files = { ...KAFKA, 'odradek/deeper/README': '' }
       await assertRejected(files, { 'log.dirs': `/disks/other/${inside}` }, 'is inside')
     })
@@ -127,7 +127,7 @@ describe('chaos-tests/sim: foreign directories', () => {
     })
   }
 
-  it('ignores other data that appears in a log directory under the name of a partition', async () => {
+  it('ignores foreign data in a log directory that is named like a partition', async () => {
     await withFiles({ README: '' }, { 'log.dirs': '/disks/other' }, async (all) => {
       await all.start(1)
       all.kill(1)
@@ -149,7 +149,7 @@ describe('chaos-tests/sim: foreign directories', () => {
     })
   })
 
-  it('accepts a directory inside one of Kafka in which a node has already run', async () => {
+  it('accepts a directory inside a Kafka data directory if a node has already used it', async () => {
     await withFiles({ ...KAFKA, 'odradek/last-run': '' }, {}, (all) =>
       all.onDisk(1, async (disk) => rejectForeignDirectories(disk, ['/disks/other/odradek'])),
     )

@@ -22,11 +22,11 @@ const REPLICAS = [4, 2, 3]
 const SECOND_US = 1_000_000
 const RECORD = { value: Buffer.from('v'), partition: 0 }
 
-type Story = (all: Operated) => Promise<void>
+type Scenario = (all: Operated) => Promise<void>
 
-function story(name: string, play: Story, settings: Record<string, string> = {}): void {
+function scenario(name: string, play: Scenario, settings: Record<string, string> = {}): void {
   it(name, async () => {
-    const begin: Story = async (all) => {
+    const begin: Scenario = async (all) => {
       await all.make('orders', REPLICAS, 2)
       await all.write('orders', 5)
       await play(all)
@@ -110,7 +110,7 @@ async function openTransaction(all: Operated, transactionTimeoutMs: number) {
 
 describe('chaos-tests/sim: health findings', () => {
   describe('metadata-log-stalled', () => {
-    story('reports entries that the quorum does not commit', async (all) => {
+    scenario('reports entries that the quorum does not commit', async (all) => {
       const { id, running } = all.cluster.controller()!
       // Heartbeats still arrive, so the controller keeps its quorum.
       for (const other of all.cluster.running) {
@@ -125,7 +125,7 @@ describe('chaos-tests/sim: health findings', () => {
       await expectFinding(all, 'metadata-log-stalled', `node-${id}`, id)
     })
 
-    story('reports a broker whose metadata falls behind', async (all) => {
+    scenario('reports a broker whose metadata falls behind', async (all) => {
       const { quorum } = all.node(4).running!
       const receive = quorum.receive.bind(quorum)
       quorum.receive = (from, message, clusterId) => {
@@ -137,7 +137,7 @@ describe('chaos-tests/sim: health findings', () => {
       await expectRecovery(all)
     })
 
-    story('stays quiet for a busy log and for an idle one', async (all) => {
+    scenario('stays quiet for a busy log and for an idle one', async (all) => {
       let count = 0
       await expectQuiet(all, 7, () => all.make(`topic-${count++}`, REPLICAS))
       await expectQuiet(all, 17)
@@ -145,7 +145,7 @@ describe('chaos-tests/sim: health findings', () => {
   })
 
   describe('partition-not-writable', () => {
-    story(
+    scenario(
       'reports a partition that rejects acks=all, but not one that lacks a replica',
       async (all) => {
         all.kill(2)
@@ -161,7 +161,7 @@ describe('chaos-tests/sim: health findings', () => {
       },
     )
 
-    story('reports a high watermark that stalls while the ISR is full', async (all) => {
+    scenario('reports a high watermark that stalls while the ISR is full', async (all) => {
       slowSyncs(all, 4, 15 * SECOND_US)
       new Producer(all.connect()).send('orders', [RECORD]).catch(() => {})
       await expectFinding(all, 'partition-not-writable', 'orders-0', 4)
@@ -170,7 +170,7 @@ describe('chaos-tests/sim: health findings', () => {
       await expectRecovery(all)
     })
 
-    story('stays quiet while a slow disk always has writes in flight', async (all) => {
+    scenario('stays quiet while a slow disk always has writes in flight', async (all) => {
       slowSyncs(all, 4, SECOND_US)
       const producer = new Producer(all.connect(), { acks: 1 })
       const replica = all.node(4).running!.partitions.find('orders', 0)!
@@ -182,7 +182,7 @@ describe('chaos-tests/sim: health findings', () => {
   })
 
   describe('coordinator-unavailable', () => {
-    story('reports a coordinator that does not finish loading', async (all) => {
+    scenario('reports a coordinator that does not finish loading', async (all) => {
       await all.commit('billing', 'orders', 3)
       const { index, leader, replicas } = offsetsOf(all, 'billing')
       const name = `__consumer_offsets-${index}`
@@ -199,7 +199,7 @@ describe('chaos-tests/sim: health findings', () => {
       await expectFinding(all, 'coordinator-unavailable', name, offsetsOf(all, 'billing').leader)
     })
 
-    story('stays quiet during an ordinary failover', async (all) => {
+    scenario('stays quiet during an ordinary failover', async (all) => {
       await all.commit('billing', 'orders', 3)
       all.kill(offsetsOf(all, 'billing').leader)
       for (let second = 0; second < 10; second++) {
@@ -210,7 +210,7 @@ describe('chaos-tests/sim: health findings', () => {
   })
 
   describe('corrupt-records', () => {
-    story('names the offsets that are lost', async (all) => {
+    scenario('names the offsets that are lost', async (all) => {
       await all.make('single', [4])
       await all.write('single', 5)
       await corrupt(all, 4, 'single-0')
@@ -220,7 +220,7 @@ describe('chaos-tests/sim: health findings', () => {
       assert.ok(finding.action.includes('odradek partition skip-corrupt single:0 --offsets 0-4'))
     })
 
-    story('is quiet once another replica has repaired the range', async (all) => {
+    scenario('is quiet once another replica has repaired the range', async (all) => {
       await corrupt(all, 4, 'orders-0')
       await all.start(4)
       await expectRecovery(all)
@@ -239,14 +239,14 @@ describe('chaos-tests/sim: health findings', () => {
       assert.equal(outcome.error, 0)
     }
 
-    story('reports a hanging transaction within seconds', async (all) => {
+    scenario('reports a hanging transaction within seconds', async (all) => {
       await all.ask((await openTransaction(all, 60_000)).commit())
       leaveHanging(all)
       const { evidence } = await expectFinding(all, 'last-stable-offset-stuck', 'orders-0', 4)
       assert.match(evidence, /producer 999999/)
     })
 
-    story('reports a transaction whose markers are not written', async (all) => {
+    scenario('reports a transaction whose markers are not written', async (all) => {
       const producer = await openTransaction(all, 60_000)
       for (const { running } of all.cluster.running) {
         running!.coordinators.transactionCalls.write = () => {}
@@ -256,7 +256,7 @@ describe('chaos-tests/sim: health findings', () => {
       assert.match(evidence, /billing/)
     })
 
-    story(
+    scenario(
       'falls back to transaction.max.timeout.ms while the coordinators do not respond',
       async (all) => {
         await all.ask((await openTransaction(all, 10_000)).commit())
@@ -270,7 +270,7 @@ describe('chaos-tests/sim: health findings', () => {
       { 'transaction.max.timeout.ms': '20000' },
     )
 
-    story('stays quiet for a long transaction, also when it times out', async (all) => {
+    scenario('stays quiet for a long transaction, also when it times out', async (all) => {
       await openTransaction(all, 20_000)
       const replica = all.node(4).running!.partitions.find('orders', 0)!
       await expectQuiet(all, 15)
@@ -281,18 +281,21 @@ describe('chaos-tests/sim: health findings', () => {
   })
 
   describe('shortages and offline replicas', () => {
-    story('reports a full disk before any write fails, but not a nearly full one', async (all) => {
-      const { disk } = all.node(4).host
-      await wait(all, 2000)
-      disk.quotaBytes = disk.usedBytes() + 4_000_000
-      await expectQuiet(all, 3, () => all.write('orders', 1))
-      disk.quotaBytes = disk.usedBytes()
-      await expectFinding(all, 'disk-full', '/data', 4)
-      all.cluster.restoreDisk(all.node(4))
-      await expectRecovery(all)
-    })
+    scenario(
+      'reports a full disk before any write fails, but not a nearly full one',
+      async (all) => {
+        const { disk } = all.node(4).host
+        await wait(all, 2000)
+        disk.quotaBytes = disk.usedBytes() + 4_000_000
+        await expectQuiet(all, 3, () => all.write('orders', 1))
+        disk.quotaBytes = disk.usedBytes()
+        await expectFinding(all, 'disk-full', '/data', 4)
+        all.cluster.restoreDisk(all.node(4))
+        await expectRecovery(all)
+      },
+    )
 
-    story('reports rejected writes on a disk that claims to have space', async (all) => {
+    scenario('reports rejected writes on a disk that claims to have space', async (all) => {
       const { disk } = all.node(4).host
       disk.fault = (operation, path) =>
         operation === 'write' && path.includes('orders') ? 'ENOSPC' : undefined
@@ -300,7 +303,7 @@ describe('chaos-tests/sim: health findings', () => {
       await expectFinding(all, 'disk-full', '/data', 4)
     })
 
-    story('reports a lack of descriptors, but no other error of its probe', async (all) => {
+    scenario('reports a lack of descriptors, but no other error of its probe', async (all) => {
       const { disk } = all.node(4).host
       disk.fault = (_, path) => (path.endsWith('meta.properties') ? 'EACCES' : undefined)
       await expectQuiet(all, 2)
@@ -311,7 +314,7 @@ describe('chaos-tests/sim: health findings', () => {
       await expectRecovery(all)
     })
 
-    story('reports a node that rejects connections to keep its descriptors', async (all) => {
+    scenario('reports a node that rejects connections to keep its descriptors', async (all) => {
       const { counts } = all.node(4).running!.server
       counts.descriptorsMax = 100
       await expectQuiet(all, 2)
@@ -323,7 +326,7 @@ describe('chaos-tests/sim: health findings', () => {
       await expectRecovery(all)
     })
 
-    story('reports a replica whose storage failed', async (all) => {
+    scenario('reports a replica whose storage failed', async (all) => {
       all.node(3).host.disk.fault = (operation, path) =>
         operation === 'sync' && path.includes('orders') ? 'EIO' : undefined
       await all.write('orders', 1)
@@ -331,27 +334,33 @@ describe('chaos-tests/sim: health findings', () => {
       assert.match(evidence, /EIO/)
     })
 
-    story('reports a log that cannot be opened, but not one that was reassigned', async (all) => {
-      await all.moved('orders', [1, 2, 3])
-      await expectQuiet(all, 7)
-      all.kill(3)
-      all.node(3).host.disk.fault = (_, path) =>
-        /orders-0.*\.log$/.test(path) ? 'EACCES' : undefined
-      await all.start(3)
-      await expectFinding(all, 'replica-offline', 'orders-0', 3)
-    })
+    scenario(
+      'reports a log that cannot be opened, but not one that was reassigned',
+      async (all) => {
+        await all.moved('orders', [1, 2, 3])
+        await expectQuiet(all, 7)
+        all.kill(3)
+        all.node(3).host.disk.fault = (_, path) =>
+          /orders-0.*\.log$/.test(path) ? 'EACCES' : undefined
+        await all.start(3)
+        await expectFinding(all, 'replica-offline', 'orders-0', 3)
+      },
+    )
   })
 
   describe('nodes that cannot be checked', () => {
-    story('is unhealthy when clients cannot reach a node that the controller can', async (all) => {
-      await all.ask(all.node(3).running!.server.close())
-      const found = await health(all)
-      assert.equal(all.image?.brokers.get(3)?.isFenced, false)
-      assert.equal(found.isHealthy, false)
-      assert.equal(found.nodes.find(({ node }) => node === 3)?.status, 'unreachable')
-    })
+    scenario(
+      'is unhealthy when clients cannot reach a node that the controller can',
+      async (all) => {
+        await all.ask(all.node(3).running!.server.close())
+        const found = await health(all)
+        assert.equal(all.image?.brokers.get(3)?.isFenced, false)
+        assert.equal(found.isHealthy, false)
+        assert.equal(found.nodes.find(({ node }) => node === 3)?.status, 'unreachable')
+      },
+    )
 
-    story('names an older node, and does not block a rolling upgrade', async (all) => {
+    scenario('names an older node, and does not block a rolling upgrade', async (all) => {
       const found = await all.withClient((client) => {
         const request = client.request.bind(client)
         // An older release skips the tagged field that it does not know.

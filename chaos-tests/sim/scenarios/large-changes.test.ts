@@ -35,17 +35,17 @@ const OPTIONS = {
 
 describe('chaos-tests/sim: large metadata changes', () => {
   it('replicates a change just below the limit, and the changes after it', async () => {
-    const story = async (all: Operated) => {
+    const scenario = async (all: Operated) => {
       const followerId = (all.cluster.controller()!.id % 3) + 1
       const results = await createLongAcls(all, followerId, METADATA_CHANGE_BYTES_MAX - 65_536)
       assert.deepEqual(new Set(results.map(({ errorCode }) => errorCode)), new Set([NONE]))
       await all.make('orders', [1, 2, 3])
     }
-    await Operated.play('large change', story, OPTIONS)
+    await Operated.play('large change', scenario, OPTIONS)
   })
 
   it('rejects a change above the limit on every node, and accepts the next one', async () => {
-    const story = async (all: Operated) => {
+    const scenario = async (all: Operated) => {
       const controllerId = all.cluster.controller()!.id
       for (const nodeId of [controllerId, (controllerId % 3) + 1]) {
         // The request is within the limit. Its records, each with an ID and a header, are not.
@@ -56,6 +56,6 @@ describe('chaos-tests/sim: large metadata changes', () => {
       await all.says(controllerId, /metadata\.change_too_large/)
       await all.make('orders', [1, 2, 3])
     }
-    await Operated.play('too large change', story, OPTIONS)
+    await Operated.play('too large change', scenario, OPTIONS)
   })
 })

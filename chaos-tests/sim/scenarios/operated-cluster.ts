@@ -1,6 +1,6 @@
 /**
- * A cluster on virtual time that a person operates, a step at a time: three voters and two more
- * brokers, topics whose replicas a test chooses, and what is read of them in the end.
+ * A simulated cluster that a test operates step by step. By default it has three voters and two
+ * more brokers. The test chooses each topic's replicas, and reads the records back at the end.
  */
 import assert from 'node:assert/strict'
 import type { Disk } from '../../../base/disk.ts'
@@ -30,10 +30,10 @@ const VOTER_IDS = [1, 2, 3]
 export interface OperatedOptions {
   readonly nodes?: number
   readonly voterIds?: readonly number[]
-  /** Started before the story begins; all when absent. */
+  /** The nodes to start before the scenario begins. Default: all. */
   readonly startIds?: readonly number[]
   readonly settingsOf?: (nodeId: number) => Readonly<Record<string, string>>
-  /** Everything takes as long as the last time: for figures. */
+  /** Uses constant latencies, for tests that measure durations. */
   readonly isEven?: boolean
 }
 
@@ -61,31 +61,33 @@ export class Operated {
     })
   }
 
-  /** Errors that nobody handles fail the test. */
+  /** Runs a scenario. Unhandled rejections and node crashes fail the test. */
   static async play(
     seed: string,
-    story: (operated: Operated) => Promise<void>,
+    scenario: (operated: Operated) => Promise<void>,
     options: OperatedOptions = {},
   ): Promise<void> {
     const operated = new Operated(seed, options)
     const errors: unknown[] = []
     const complete = async () => {
       await operated.start(...(options.startIds ?? operated.cluster.nodes.map(({ id }) => id)))
-      await story(operated)
+      await scenario(operated)
       for (const node of operated.cluster.nodes) operated.cluster.kill(node)
     }
     await watchRejections(complete, (error) => errors.push(error))
-    assert.deepEqual(errors, [], 'errors that nobody handles')
-    assert.deepEqual(operated.cluster.crashes, [], 'no process ends by itself')
+    assert.deepEqual(errors, [], 'unhandled rejections')
+    assert.deepEqual(operated.cluster.crashes, [], 'a node crashed')
   }
 
-  /** Resolves when all of them serve. */
+  /** Starts the nodes and waits until all of them are serving. */
   async start(...ids: number[]): Promise<void> {
     this.boot(...ids)
-    await this.until('they serve', () => ids.every((id) => this.#isServing(id)))
+    await this.until(`nodes ${ids.join(', ')} are serving`, () =>
+      ids.every((id) => this.#isServing(id)),
+    )
   }
 
-  /** Begins to start them. */
+  /** Starts the nodes without waiting for them. */
   boot(...ids: number[]): void {
     for (const id of ids) this.cluster.start(this.cluster.node(id))
   }
@@ -98,7 +100,7 @@ export class Operated {
     for (const id of ids) this.cluster.kill(this.node(id))
   }
 
-  /** Their disks are gone. */
+  /** Kills the nodes and erases their disks. */
   wipe(...ids: number[]): void {
     for (const id of ids) this.cluster.wipe(this.node(id))
   }
@@ -107,7 +109,7 @@ export class Operated {
     return this.cluster.node(id)
   }
 
-  /** As the controller has it. */
+  /** The controller's metadata image. */
   get image(): MetadataImage | undefined {
     return this.cluster.controller()?.running?.quorum.image
   }
@@ -123,12 +125,12 @@ export class Operated {
   async until(what: string, condition: () => boolean): Promise<void> {
     const deadlineMs = this.cluster.nowMs + LIMIT_MS
     while (!condition()) {
-      assert.ok(this.cluster.nowMs < deadlineMs, `not in ${LIMIT_MS} ms: ${what}`)
+      assert.ok(this.cluster.nowMs < deadlineMs, `Timed out waiting until: ${what}`)
       await this.cluster.sim.runFor(20)
     }
   }
 
-  /** A client of its own, on a machine of its own; to be closed. */
+  /** Creates a client on a new machine. The caller must close it. */
   connect(): Cluster {
     const name = `client-${++this.#clients}`
     const { bootstrap } = this.cluster
@@ -138,12 +140,12 @@ export class Operated {
 
   async withClient<T>(run: (client: Cluster) => Promise<T>): Promise<T> {
     const client = this.connect()
-    const answer = await this.ask(run(client))
+    const response = await this.ask(run(client))
     await this.ask(client.close())
-    return answer
+    return response
   }
 
-  /** Asks the coordinator of a group, as soon as there is one. */
+  /** Runs `run` against a group's coordinator, retrying until one is available. */
   async withCoordinator<T>(group: string, run: (link: CoordinatorLink) => Promise<T>): Promise<T> {
     const deadlineMs = this.cluster.nowMs + LIMIT_MS
     for (;;) {
@@ -156,19 +158,19 @@ export class Operated {
     }
   }
 
-  /** As tools do, which are no members. */
+  /** Commits an offset without joining the group, as admin tools do. */
   async commit(group: string, topic: string, committedOffset: number): Promise<void> {
     const partition = { partitionIndex: 0, committedOffset, committedMetadata: '' }
     const topics = [{ name: topic, partitions: [partition] }]
     const body = { groupId: group, generationIdOrMemberEpoch: -1, memberId: '', topics }
     const options = { timeoutMs: GROUP_TIMEOUT_MS, newestVersion: BY_NAME }
     await this.withCoordinator(group, async (link) => {
-      const answer = await link.ask(offsetCommit, () => body, options)
-      check(answer.topics[0]!.partitions[0]!.errorCode, group)
+      const response = await link.ask(offsetCommit, () => body, options)
+      check(response.topics[0]!.partitions[0]!.errorCode, group)
     })
   }
 
-  /** Of the first partition of whatever the group has read; undefined: of nothing. */
+  /** Returns the committed offset of the group's first partition, or undefined if it has none. */
   committed(group: string): Promise<number | undefined> {
     return this.withCoordinator(group, async (link) => {
       const options = { requireStable: false, timeoutMs: GROUP_TIMEOUT_MS }
@@ -177,7 +179,7 @@ export class Operated {
     })
   }
 
-  /** One partition, on these nodes. */
+  /** Creates a topic with one partition on the given brokers, and waits for a full ISR. */
   async make(topic: string, brokerIds: readonly number[], minInSync = 1): Promise<void> {
     await this.withClient(async (client) => {
       const assignments = [{ partitionIndex: 0, brokerIds }]
@@ -187,12 +189,12 @@ export class Operated {
       const { topics } = await client.request(undefined, createTopics, request)
       assert.equal(topics[0]!.errorCode, 0, topics[0]!.errorMessage ?? '')
     })
-    await this.until(`${topic} is whole`, () => {
+    await this.until(`all replicas of ${topic} are in sync`, () => {
       return this.partition(topic)?.isr.length === brokerIds.length
     })
   }
 
-  /** Acknowledged by all in sync. Returns what was written. */
+  /** Writes `count` records with acks=all and returns their values. */
   async write(topic: string, count: number): Promise<string[]> {
     const values = Array.from({ length: count }, () => `v${++this.#written}`)
     await this.withClient((client) => {
@@ -219,19 +221,19 @@ export class Operated {
     })
   }
 
-  /** Begins a move; `null` takes it back. */
+  /** Starts a reassignment, or cancels one if `replicas` is null. */
   async move(topic: string, replicas: readonly number[] | null): Promise<void> {
     await this.withClient(async (client) => {
       const partitions = [{ partitionIndex: 0, replicas }]
       const request = { timeoutMs: 5000, topics: [{ name: topic, partitions }] }
-      const answer = await client.request(undefined, alterPartitionReassignments, request)
-      assert.equal(answer.responses[0]!.partitions[0]!.errorCode, 0)
+      const response = await client.request(undefined, alterPartitionReassignments, request)
+      assert.equal(response.responses[0]!.partitions[0]!.errorCode, 0)
     })
   }
 
   async moved(topic: string, replicas: readonly number[]): Promise<void> {
     await this.move(topic, replicas)
-    await this.until('it is moved', () => {
+    await this.until('the reassignment has completed', () => {
       const { replicas: now = [], addingReplicas = [] } = this.partition(topic) ?? {}
       return addingReplicas.length === 0 && now.join() === replicas.join()
     })
@@ -244,14 +246,14 @@ export class Operated {
       producerId: -1,
       producerEpoch: -1,
     }
-    const answer = await this.withClient((client) =>
+    const response = await this.withClient((client) =>
       client.request(undefined, initProducerId, request),
     )
-    assert.equal(answer.errorCode, 0)
-    return answer.producerId
+    assert.equal(response.errorCode, 0)
+    return response.producerId
   }
 
-  /** `odradek cluster recover` on a node that does not run. */
+  /** Does what `odradek cluster recover` does, on a stopped node. */
   async recover(id: number, lostIds?: readonly number[]) {
     const { host } = this.node(id)
     const { disk, clock, random, logger } = host.boot()
@@ -269,14 +271,14 @@ export class Operated {
     return forced
   }
 
-  /** Something done to the disk of a node that does not run. */
+  /** Runs `run` on the disk of a stopped node. */
   async onDisk(id: number, run: (disk: Disk) => Promise<void>): Promise<void> {
     const { host } = this.node(id)
     await this.ask(run(host.boot().disk))
     host.kill()
   }
 
-  /** Names of the folders of logs on a node's disk; those that were set aside with `-stray`. */
+  /** Lists a node's partition directories. Quarantined ones end in `-stray`. */
   logs(id: number): string[] {
     const { disk } = this.node(id).host
     return disk
@@ -287,7 +289,7 @@ export class Operated {
       .sort()
   }
 
-  /** Of a node's log: level, sentence, fields. */
+  /** Returns a node's log lines, each as level, message and JSON fields. */
   lines(id: number): string[] {
     return this.node(id).host.logLines.map(({ level, message, fields }) => {
       return `${level} ${message} ${JSON.stringify(fields)}`
@@ -295,7 +297,7 @@ export class Operated {
   }
 
   async says(id: number, pattern: RegExp): Promise<void> {
-    const isSaid = () => this.lines(id).some((line) => !/^debug/.test(line) && pattern.test(line))
-    await this.until(`node ${id} says ${pattern}`, isSaid)
+    const isLogged = () => this.lines(id).some((line) => !/^debug/.test(line) && pattern.test(line))
+    await this.until(`node ${id} logs ${pattern}`, isLogged)
   }
 }

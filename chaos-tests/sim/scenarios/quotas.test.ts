@@ -1,34 +1,34 @@
-/** Quotas of a whole cluster: set once, they hold clients back wherever they write, and no record is lost. */
+/** Cluster-wide quotas throttle a client on every node, without losing records. */
 import assert from 'node:assert/strict'
 import { alterClientQuotas } from '../../../kafka/api/49-alter-client-quotas.ts'
 import type { SimNode } from '../runner/cluster.ts'
-import { BadDay } from './scenario-cluster.ts'
+import { ScenarioCluster } from './scenario-cluster.ts'
 
-/** The writer would write some ten times as much. */
+/** In bytes per second, about a tenth of what the producer writes when it is not throttled. */
 const RATE = 1000
 
-async function setQuota(day: BadDay, value: number | null): Promise<void> {
+async function setQuota(day: ScenarioCluster, value: number | null): Promise<void> {
   const entity = [{ entityType: 'client-id', entityName: null }]
   const ops = [{ key: 'producer_byte_rate', value: value ?? 0, remove: value === null }]
   const request = { entries: [{ entity, ops }], validateOnly: false }
-  const answer = await day.ask(day.client.request(undefined, alterClientQuotas, request))
-  assert.equal([...answer.entries][0]!.errorCode, 0)
+  const response = await day.ask(day.client.request(undefined, alterClientQuotas, request))
+  assert.equal([...response.entries][0]!.errorCode, 0)
 }
 
-const isHoldingBack = ({ running }: SimNode) => running!.throttledSeconds['produce']! > 0
+const isThrottling = ({ running }: SimNode) => running!.throttledSeconds['produce']! > 0
 
 describe('chaos-tests/sim: quotas', () => {
-  it('hold back a writer on each node that leads, also after a restart', async () => {
-    await BadDay.play('quotas', async (day) => {
+  it('throttle a producer on every leader, including after a restart', async () => {
+    await ScenarioCluster.play('quotas', async (day) => {
       await setQuota(day, RATE)
-      await day.until('the leader holds back', () => isHoldingBack(day.leader))
+      await day.until('the leader throttles', () => isThrottling(day.leader))
       const first = day.leader
       day.cluster.stop(first)
       await day.until('another leads', () => day.partition.leader !== first.id)
-      await day.until('it holds back', () => isHoldingBack(day.leader))
+      await day.until('the new leader throttles', () => isThrottling(day.leader))
       day.cluster.start(first)
       await day.until('all serve', () => first.running?.state === 'running')
-      assert.ok(first.running!.server.quotas.isOn, 'it knows of the quota')
+      assert.ok(first.running!.server.quotas.isOn, 'the restarted node has the quota')
 
       const startMs = day.cluster.nowMs
       const before = day.leader.running!.server.probe.bytesIn

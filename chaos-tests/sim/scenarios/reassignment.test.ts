@@ -1,12 +1,12 @@
-/** Partitions that move while others write to them leave nothing on the nodes that had them. */
+/** Partitions that are reassigned under load leave no data on their former nodes. */
 import assert from 'node:assert/strict'
 import { Producer } from '../../../kafka/client/producer.ts'
 import { Operated } from './operated-cluster.ts'
 
 const PLACES = [[4, 5], [1, 2, 3], [3, 5], [2], [5, 1, 4], [3, 2]]
 
-describe('chaos-tests/sim: moves under load', () => {
-  it('leave no log behind, neither in service nor set aside', async () => {
+describe('chaos-tests/sim: reassignments under load', () => {
+  it('leave no log behind, either open or quarantined', async () => {
     await Operated.play('moves under load', async (all) => {
       await all.make('orders', [1, 2])
       const client = all.connect()
@@ -31,7 +31,7 @@ describe('chaos-tests/sim: moves under load', () => {
     })
   })
 
-  it('give up no replica for a node that has fallen silent, and is not fenced yet', async () => {
+  it('remove no replica while the target node is unreachable but not yet fenced', async () => {
     await Operated.play('move to a silent node', async (all) => {
       await all.make('orders', [4, 5])
       const written = await all.write('orders', 3)
@@ -41,7 +41,10 @@ describe('chaos-tests/sim: moves under load', () => {
       all.wipe(5)
       all.cluster.sim.links.healAll()
       await all.start(5)
-      await all.until('it has moved', () => all.partition('orders')!.replicas.length === 1)
+      await all.until(
+        'the reassignment has completed',
+        () => all.partition('orders')!.replicas.length === 1,
+      )
       assert.deepEqual(await all.read('orders'), written)
     })
   })

@@ -1,11 +1,11 @@
-/** After the disks of most voters are lost: what one with old metadata makes of what others have. */
+/** Recovery from stale metadata after a majority of the voters have lost their disks. */
 import assert from 'node:assert/strict'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../kafka/api/43-elect-leaders.ts'
 import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
 import { PEER_PORT } from '../runner/cluster.ts'
 import { Operated, type OperatedOptions } from './operated-cluster.ts'
 
-function story(
+function scenario(
   name: string,
   play: (operated: Operated) => Promise<void>,
   options?: OperatedOptions,
@@ -16,7 +16,7 @@ function story(
 }
 
 describe('chaos-tests/sim: recovery from the loss of a majority', () => {
-  story('a healthy broker keeps the only copy, which old metadata give to others', async (all) => {
+  scenario('a broker keeps the only copy, although stale metadata omits it', async (all) => {
     await all.make('orders', [1, 2])
     const values = await all.write('orders', 5)
     all.kill(1)
@@ -31,20 +31,23 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     assert.deepEqual(await all.read('orders'), values)
     values.push(...(await all.write('orders', 5)))
     assert.deepEqual(await all.read('orders'), values)
-    // The replicas of the old metadata get it, and the broker that had it lets go of it then.
+    // The replicas in the stale metadata copy the partition, and then node 4 drops it.
     assert.deepEqual(all.partition('orders')?.replicas, [1, 2, 4])
     await all.start(2, 3)
-    await all.until('they have it', () => all.partition('orders')?.replicas.join() === '1,2')
+    await all.until(
+      'nodes 1 and 2 are the replicas',
+      () => all.partition('orders')?.replicas.join() === '1,2',
+    )
     await all.until('it is gone from 4', () => all.logs(4).length === 0)
     assert.deepEqual(await all.read('orders'), values)
   })
 
-  story(
-    'a replica that had left the ISR does not lead, though old metadata say so',
+  scenario(
+    'a replica that had left the ISR does not lead, although stale metadata lists it',
     async (all) => {
       await all.make('orders', [1, 4, 5])
       const values = await all.write('orders', 5)
-      // From then on 4 leads, and goes on in its epoch when 1 is away again.
+      // From here on node 4 leads, and it keeps its leader epoch when node 1 is killed again.
       all.kill(1)
       await all.until('4 leads', () => all.partition('orders')?.leader === 4)
       await all.start(1)
@@ -64,7 +67,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     },
   )
 
-  story('who has the newest records leads, also when it restarts just then', async (all) => {
+  scenario('the replica with the newest records leads, even if it restarts', async (all) => {
     await all.make('orders', [1, 4])
     const values = await all.write('orders', 5)
     all.kill(1)
@@ -73,7 +76,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     all.wipe(2, 3)
     await all.recover(1)
     await all.start(1, 4, 5)
-    // It has said what it has, and the others are still waited for.
+    // Node 4 has reported its logs, and the controller is still waiting for the other brokers.
     await all.cluster.sim.runFor(2000)
     all.kill(4)
     await all.cluster.sim.runFor(20_000)
@@ -82,7 +85,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     assert.deepEqual(await all.read('orders'), values)
   })
 
-  story('no producer id is given twice', async (all) => {
+  scenario('no producer ID is issued twice', async (all) => {
     all.kill(1)
     const before = await all.newProducerId()
     all.kill(2, 3, 4, 5)
@@ -92,7 +95,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     assert.ok((await all.newProducerId()) > before)
   })
 
-  story('a person goes on without a broker that does not come back', async (all) => {
+  scenario('an unclean election proceeds without a broker that never returns', async (all) => {
     await all.make('orders', [1, 4])
     const values = await all.write('orders', 5)
     all.kill(1, 2, 3, 4, 5)
@@ -108,8 +111,8 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     assert.deepEqual(await all.read('orders'), values)
   })
 
-  story(
-    'of five voters another is left, whose metadata are newer: it follows, and its records count',
+  scenario(
+    'a second surviving voter with newer metadata follows, and keeps its records',
     async (all) => {
       await all.make('orders', [1, 2])
       const values = await all.write('orders', 5)
@@ -123,7 +126,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
       await all.start(1, 2)
       assert.deepEqual(await all.read('orders'), values)
       assert.deepEqual(all.logs(2), ['later-0-stray', 'orders-0'])
-      // Those with empty disks are brokers again, and get what they should have.
+      // The nodes with empty disks rejoin as brokers and can take replicas.
       await all.start(3, 4, 5)
       await all.moved('orders', [3, 4])
       assert.deepEqual(await all.read('orders'), values)
@@ -131,7 +134,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     { voterIds: [1, 2, 3, 4, 5] },
   )
 
-  story('a broker that never voted goes on, when the disks of all voters are lost', async (all) => {
+  scenario('a broker that never voted takes over when all voters lose their disks', async (all) => {
     await all.make('orders', [1, 4])
     const values = await all.write('orders', 5)
     all.kill(1, 2, 3, 4, 5)
@@ -144,7 +147,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     assert.deepEqual(await all.read('orders'), values)
   })
 
-  story('brokers that were not stopped meanwhile go on', async (all) => {
+  scenario('brokers that ran throughout the recovery keep serving', async (all) => {
     await all.make('orders', [4, 5])
     const values = await all.write('orders', 5)
     all.kill(1)
@@ -161,8 +164,8 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     assert.deepEqual(await all.read('orders'), values)
   })
 
-  story(
-    'brokers that the old metadata never heard of are waited for too',
+  scenario(
+    'the controller also waits for brokers that are not in the stale metadata',
     async (all) => {
       await all.make('orders', [1, 2])
       const values = await all.write('orders', 5)
@@ -181,26 +184,32 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     { startIds: [1, 2, 3] },
   )
 
-  story('a recovery goes on ahead of one that its metadata never heard of', async (all) => {
-    await all.make('orders', [4, 1])
-    const values = await all.write('orders', 5)
-    all.kill(1, 2, 3, 4, 5)
-    all.wipe(2, 3)
-    await all.recover(1)
-    all.boot(1, 4)
-    await all.cluster.sim.runFor(3000)
-    await all.withClient((client) => client.request(undefined, unregisterBroker, { brokerId: 5 }))
-    await all.until('somebody leads', () => (all.partition('orders')?.leader ?? -1) > 0)
-    values.push(...(await all.write('orders', 5)))
-    all.kill(1, 4)
-    all.wipe(1)
-    const voters = { 'controller.quorum.voters': `5@n5:${PEER_PORT}` }
-    all.node(5).settings = { ...voters, 'process.roles': 'broker,controller' }
-    all.node(4).settings = voters
-    await all.recover(5, [1, 2, 3])
-    await all.start(4, 5)
-    assert.deepEqual(await all.read('orders'), values)
-    values.push(...(await all.write('orders', 5)))
-    assert.deepEqual(await all.read('orders'), values)
-  })
+  scenario(
+    'a second recovery supersedes a first that its metadata does not record',
+    async (all) => {
+      await all.make('orders', [4, 1])
+      const values = await all.write('orders', 5)
+      all.kill(1, 2, 3, 4, 5)
+      all.wipe(2, 3)
+      await all.recover(1)
+      all.boot(1, 4)
+      await all.cluster.sim.runFor(3000)
+      await all.withClient((client) => client.request(undefined, unregisterBroker, { brokerId: 5 }))
+      await all.until(
+        'the partition has a leader',
+        () => (all.partition('orders')?.leader ?? -1) > 0,
+      )
+      values.push(...(await all.write('orders', 5)))
+      all.kill(1, 4)
+      all.wipe(1)
+      const voters = { 'controller.quorum.voters': `5@n5:${PEER_PORT}` }
+      all.node(5).settings = { ...voters, 'process.roles': 'broker,controller' }
+      all.node(4).settings = voters
+      await all.recover(5, [1, 2, 3])
+      await all.start(4, 5)
+      assert.deepEqual(await all.read('orders'), values)
+      values.push(...(await all.write('orders', 5)))
+      assert.deepEqual(await all.read('orders'), values)
+    },
+  )
 })

@@ -1,7 +1,7 @@
 /**
- * A small cluster on virtual time to which one thing happens, while a writer goes on: each test
- * says what, what the log has to say of it, and what clients see. In the end every node serves
- * again (or is known to be out), all is read, and the checkers look for what was acknowledged.
+ * A small simulated cluster with a running producer, for tests that inject a single fault and check
+ * the logs and the responses to clients. At the end, the ISR must be full again, everything is read
+ * back, and the checkers verify that no acknowledged record was lost.
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
@@ -23,7 +23,7 @@ import { type ProducerSpec, runProducer } from '../workloads/producers.ts'
 
 export const TOPIC = 'orders'
 const LIMIT_MS = 60_000
-/** So that some are closed, which the scrubber reads. */
+/** Rolls segments quickly, so that the scrubber has closed segments to read. */
 const SHORT_SEGMENTS = { name: 'segment.ms', value: '1000' }
 
 const WRITER: ProducerSpec = {
@@ -40,19 +40,19 @@ const WRITER: ProducerSpec = {
   deliveryTimeoutMs: 30_000,
 }
 
-export interface BadDayOptions {
+export interface ScenarioOptions {
   readonly nodes?: number
   readonly settings?: Readonly<Record<string, string>>
   readonly settingsOf?: (nodeId: number) => Readonly<Record<string, string>>
-  /** Nodes that are started before the topic is made; the others by the test. All by default. */
+  /** The nodes to start before the topic is created. The test starts the rest. Default: all. */
   readonly startIds?: readonly number[]
-  /** Nodes of another cluster: what they lead is not looked at. */
+  /** Nodes that belong to another cluster, and that the checkers ignore. */
   readonly strangerIds?: readonly number[]
 }
 
-export class BadDay {
+export class ScenarioCluster {
   readonly cluster: SimCluster
-  /** For requests of a test, on a machine of its own. */
+  /** A client for the test's own requests, on a separate machine. */
   readonly client: Cluster
   readonly #recorder: Recorder
   readonly #watch: Watch
@@ -61,7 +61,7 @@ export class BadDay {
   readonly #strangerIds: readonly number[]
   #writing: Promise<void> = Promise.resolve()
 
-  private constructor(seed: string, options: BadDayOptions) {
+  private constructor(seed: string, options: ScenarioOptions) {
     this.cluster = new SimCluster(seed, {
       nodes: options.nodes ?? 3,
       maybeProbability: 0,
@@ -79,38 +79,41 @@ export class BadDay {
     this.client = new Cluster(this.cluster.clientWorld('test'), client)
   }
 
-  /** Plays `story` on a cluster with a topic and a writer, then checks that nothing is lost. */
+  /** Runs a scenario on a cluster with a topic and a producer, then checks for lost records. */
   static async play(
     seed: string,
-    story: (day: BadDay) => Promise<void>,
-    options: BadDayOptions = {},
+    scenario: (day: ScenarioCluster) => Promise<void>,
+    options: ScenarioOptions = {},
   ): Promise<void> {
-    const day = new BadDay(seed, options)
+    const day = new ScenarioCluster(seed, options)
     const complete = async () => {
       await day.#begin(options)
-      await story(day)
+      await scenario(day)
       await day.#end()
     }
     await watchRejections(complete, (error) => day.#errors.push(error))
-    assert.deepEqual(day.#errors, [], 'errors that nobody handles')
+    assert.deepEqual(day.#errors, [], 'unhandled rejections')
   }
 
-  async #begin({ startIds }: BadDayOptions): Promise<void> {
+  async #begin({ startIds }: ScenarioOptions): Promise<void> {
     const { nodes, sim } = this.cluster
     const first = nodes.filter(({ id }) => startIds?.includes(id) ?? true)
     for (const node of first) this.cluster.start(node)
     this.#watch.start()
     await this.until('all serve', () => first.every(({ running }) => running !== undefined))
-    await this.until('brokers are there', () => this.#unfenced() >= Math.min(3, first.length))
+    await this.until(
+      'the brokers are unfenced',
+      () => this.#unfenced() >= Math.min(3, first.length),
+    )
     const topic = { name: TOPIC, numPartitions: 1, replicationFactor: 3 }
-    const answer = await this.ask(
+    const response = await this.ask(
       this.client.request(undefined, createTopics, {
         topics: [{ ...topic, assignments: [], configs: [SHORT_SEGMENTS] }],
         timeoutMs: 3000,
         validateOnly: false,
       }),
     )
-    assert.equal(answer.topics[0]!.errorCode, 0)
+    assert.equal(response.topics[0]!.errorCode, 0)
     await this.ask(this.client.metadata([TOPIC]))
     this.#writing = runProducer(this.#writer, WRITER)
     await sim.runFor(500)
@@ -168,13 +171,13 @@ export class BadDay {
     })
   }
 
-  /** Of the topic, as the controller knows it. */
+  /** The topic's only partition, according to the controller. */
   get partition(): PartitionImage {
     return this.#topic?.partitions[0] ?? NONE
   }
 
   get topicId(): string {
-    assert.ok(this.#topic !== undefined, 'the topic is there')
+    assert.ok(this.#topic !== undefined, 'the topic exists')
     return this.#topic.id
   }
 
@@ -186,13 +189,12 @@ export class BadDay {
     return this.cluster.node(this.partition.leader)
   }
 
-  /** The replicas that do not lead. */
   get followers(): SimNode[] {
     const { leader, replicas } = this.partition
     return replicas.filter((id) => id !== leader).map((id) => this.cluster.node(id))
   }
 
-  /** Batches that were acknowledged with acks=all. */
+  /** Number of batches acknowledged with acks=all. */
   get acknowledged(): number {
     return this.#recorder.entries.filter((one) => one.op === 'send' && one.outcome === 'ok').length
   }
@@ -204,12 +206,15 @@ export class BadDay {
   async until(what: string, condition: () => boolean, limitMs = LIMIT_MS): Promise<void> {
     const deadlineMs = this.cluster.nowMs + limitMs
     while (!condition()) {
-      assert.ok(this.cluster.nowMs < deadlineMs, `not in ${limitMs} ms: ${what}`)
+      assert.ok(
+        this.cluster.nowMs < deadlineMs,
+        `Timed out after ${limitMs} ms waiting until: ${what}`,
+      )
       await this.cluster.sim.runFor(20)
     }
   }
 
-  /** What `node` says to a record without a writer's name. */
+  /** Sends one record without a producer ID to `node`, and returns the partition's response. */
   async produceAt(node: SimNode, acks: number, timeoutMs = 3000) {
     const batch = encodeBatch([{ timestampMs: 0, key: null, value: Buffer.from('x'), headers: [] }])
     const body = {
@@ -219,11 +224,11 @@ export class BadDay {
         { name: TOPIC, topicId: this.topicId, partitionData: [{ index: 0, records: batch }] },
       ],
     }
-    const answer = await this.client.request(node.id, produce, body, 30_000)
-    return answer.responses[0]!.partitionResponses[0]!
+    const response = await this.client.request(node.id, produce, body, 30_000)
+    return response.responses[0]!.partitionResponses[0]!
   }
 
-  /** As a client does that has seen nothing yet. */
+  /** Reads the whole topic with a new consumer. */
   async readFromStart(): Promise<void> {
     const topics = [{ name: TOPIC, partitions: 1, configs: {} }]
     await readEverything(this.#contextOf('reader', 'reader'), topics, [])
@@ -233,23 +238,24 @@ export class BadDay {
     return this.cluster.sim.runFor(durationMs)
   }
 
-  /** Kept writing while something lasts. */
-  async goesOn(): Promise<void> {
+  /** Waits until several more batches have been acknowledged. */
+  async expectProgress(): Promise<void> {
     const before = this.acknowledged
     await this.until('records are acknowledged', () => this.acknowledged > before + 5, 10_000)
   }
 
-  /** Of a node's log: level, sentence, fields. */
+  /** Returns a node's log lines, each as level, message and JSON fields. */
   lines({ host }: SimNode): string[] {
     return host.logLines.map(({ level, message, fields }) => {
       return `${level} ${message} ${JSON.stringify(fields)}`
     })
   }
 
-  /** Waits until a node says so, and says it so that people see it: not among debug lines. */
+  /** Waits until a node logs a matching line above the debug level. */
   async says(node: SimNode, pattern: RegExp): Promise<void> {
-    const isSaid = () => this.lines(node).some((line) => !/^debug/.test(line) && pattern.test(line))
-    await this.until(`${node.name} says ${pattern}`, isSaid)
+    const isLogged = () =>
+      this.lines(node).some((line) => !/^debug/.test(line) && pattern.test(line))
+    await this.until(`${node.name} logs ${pattern}`, isLogged)
   }
 
   /** Makes `node` the controller. */

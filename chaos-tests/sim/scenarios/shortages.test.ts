@@ -7,7 +7,7 @@ import { encodeBatch } from '../../../log/format/records.ts'
 import { encodeMarker } from '../../../log/producers/transaction-index.ts'
 import { NONE } from '../../../wire/errors.ts'
 import type { SimNode } from '../runner/cluster.ts'
-import { BadDay, TOPIC } from './scenario-cluster.ts'
+import { ScenarioCluster, TOPIC } from './scenario-cluster.ts'
 
 const SHORTAGES: Record<string, (node: SimNode) => void> = {
   'disk space': ({ host: { disk } }) => {
@@ -20,7 +20,7 @@ const SHORTAGES: Record<string, (node: SimNode) => void> = {
   },
 }
 
-async function createTopic(day: BadDay, name: string): Promise<void> {
+async function createTopic(day: ScenarioCluster, name: string): Promise<void> {
   const topic = { name, numPartitions: 1, replicationFactor: 3, assignments: [], configs: [] }
   const request = { topics: [topic], timeoutMs: 3000, validateOnly: false }
   const response = await day.ask(day.client.request(undefined, createTopics, request))
@@ -32,7 +32,7 @@ const replicaOf = (node: SimNode, topic = TOPIC) => node.running?.partitions.fin
 describe('chaos-tests/sim: shortages', () => {
   for (const [resource, runOut] of Object.entries(SHORTAGES)) {
     it(`recovers when all nodes run out of ${resource} while a topic is created`, async () => {
-      await BadDay.play(resource, async (day) => {
+      await ScenarioCluster.play(resource, async (day) => {
         const { nodes, crashes } = day.cluster
         await day.runFor(2000)
         for (const node of nodes) runOut(node)
@@ -49,7 +49,7 @@ describe('chaos-tests/sim: shortages', () => {
   }
 
   it('starts on full disks, where deleting a topic frees space', async () => {
-    await BadDay.play('full start', async (day) => {
+    await ScenarioCluster.play('full start', async (day) => {
       const { nodes, crashes } = day.cluster
       await createTopic(day, 'large')
       await day.runFor(2000)
@@ -68,14 +68,14 @@ describe('chaos-tests/sim: shortages', () => {
       const request = { topics, timeoutMs: 3000 }
       await day.ask(day.client.request(undefined, deleteTopics, request))
       await day.until('all replicas are in sync', () => day.partition.isr.length === 3)
-      await day.goesOn()
+      await day.expectProgress()
       assert.deepEqual(crashes, [])
       for (const node of nodes) day.cluster.restoreDisk(node)
     })
   })
 
   it('starts although there is no space for the recovery point checkpoint', async () => {
-    await BadDay.play('no checkpoint', async (day) => {
+    await ScenarioCluster.play('no checkpoint', async (day) => {
       const node = day.cluster.nodes[2]!
       const { disk } = node.host
       const path = '/data/recovery-point-offset-checkpoint'
@@ -91,7 +91,7 @@ describe('chaos-tests/sim: shortages', () => {
   })
 
   it('keeps no memory for replicated transactions on any replica', async () => {
-    await BadDay.play('ended transactions', async (day) => {
+    await ScenarioCluster.play('ended transactions', async (day) => {
       await createTopic(day, 'tx')
       await day.runFor(500)
       const replicas = day.cluster.nodes.map((node) => replicaOf(node, 'tx')!)

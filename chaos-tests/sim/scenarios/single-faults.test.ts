@@ -1,6 +1,6 @@
 /**
- * Bad input and bad days, one at a time: what each does, and what the log says of it. Nothing that
- * was acknowledged is lost on any of them (scenario-cluster.ts looks).
+ * Tests one invalid request or one fault at a time, and checks its effect and what is logged.
+ * scenario-cluster.ts verifies after each test that no acknowledged record was lost.
  */
 import assert from 'node:assert/strict'
 import { fetch } from '../../../kafka/api/01-fetch.ts'
@@ -19,14 +19,14 @@ import {
 import { filesBelow } from '../faults/corruption.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { PEER_PORT, type SimNode } from '../runner/cluster.ts'
-import { BadDay, type BadDayOptions, TOPIC } from './scenario-cluster.ts'
+import { ScenarioCluster, type ScenarioOptions, TOPIC } from './scenario-cluster.ts'
 
 const DAY_MS = 86_400_000
-/** A session, the time in which its leader may come back, a poll, and the way to the next one. */
+/** Covers a broker session, the leader's grace period, one poll and a reconnect. */
 const READERS_MOVE_MS = 8000
 
 /** A ListOffsets request. */
-const LOOK = {
+const LIST_OFFSETS = {
   replicaId: -1,
   isolationLevel: 0,
   topics: [{ name: TOPIC, partitions: [{ partitionIndex: 0, timestamp: -1 }] }],
@@ -37,9 +37,13 @@ const QUORUM = {
   topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }],
 }
 
-function day(name: string, story: (day: BadDay) => Promise<void>, options?: BadDayOptions): void {
+function day(
+  name: string,
+  scenario: (day: ScenarioCluster) => Promise<void>,
+  options?: ScenarioOptions,
+): void {
   it(name, async () => {
-    await BadDay.play(name, story, options)
+    await ScenarioCluster.play(name, scenario, options)
   })
 }
 
@@ -47,15 +51,19 @@ const voters = (...ids: number[]): Readonly<Record<string, string>> => ({
   'controller.quorum.voters': ids.map((id) => `${id}@n${id}:${PEER_PORT}`).join(','),
 })
 
-async function leavesAndReturns(day: BadDay, node: SimNode, mend: () => void): Promise<void> {
+async function leavesAndReturns(
+  day: ScenarioCluster,
+  node: SimNode,
+  repair: () => void,
+): Promise<void> {
   await day.until('it is out of the ISR', () => !day.partition.isr.includes(node.id))
-  await day.goesOn()
-  mend()
+  await day.expectProgress()
+  repair()
   await day.until('it is in the ISR again', () => day.partition.isr.includes(node.id))
 }
 
 describe('chaos-tests/sim: bad requests', () => {
-  day('at a node that does not lead: refused, with the name of the leader', async (day) => {
+  day('a follower rejects requests and names the leader', async (day) => {
     const node = day.followers[0]!
     for (const acks of [-1, 1]) {
       const { errorCode, currentLeader } = await day.ask(day.produceAt(node, acks))
@@ -63,12 +71,12 @@ describe('chaos-tests/sim: bad requests', () => {
       const { leader: leaderId, leaderEpoch } = day.partition
       assert.deepEqual(currentLeader, { leaderId, leaderEpoch })
     }
-    const offsets = await day.ask(day.client.request(node.id, listOffsets, LOOK))
+    const offsets = await day.ask(day.client.request(node.id, listOffsets, LIST_OFFSETS))
     assert.equal(offsets.topics[0]!.partitions[0]!.errorCode, NOT_LEADER_OR_FOLLOWER)
     await day.says(node, /^info A client asked a node that does not lead.*NOT_LEADER_OR_FOLLOWER/)
   })
 
-  day('with an old leader epoch, or one that has not been: refused (KIP-320)', async (day) => {
+  day('a stale or future leader epoch is rejected (KIP-320)', async (day) => {
     const first = day.leader
     day.cluster.stop(first)
     await day.until('another leads', () => day.partition.leaderEpoch > 0 && day.leader !== first)
@@ -82,21 +90,21 @@ describe('chaos-tests/sim: bad requests', () => {
       const topics = [{ topic: TOPIC, topicId: day.topicId, partitions }]
       const rest = { forgottenTopicsData: [], rackId: '', isolationLevel: 0, sessionId: 0 }
       const body = { ...rest, maxWaitMs: 0, minBytes: 1, topics }
-      const answer = await day.ask(day.client.request(node.id, fetch, body))
-      assert.equal(answer.responses[0]!.partitions[0]!.errorCode, error)
+      const response = await day.ask(day.client.request(node.id, fetch, body))
+      assert.equal(response.responses[0]!.partitions[0]!.errorCode, error)
     }
     await day.says(node, /^info A client asked a node.*in another epoch.*_LEADER_EPOCH/)
     day.cluster.start(first)
   })
 
-  day('with a stale broker epoch: the broker registers again', async (day) => {
+  day('a broker with a stale broker epoch registers again', async (day) => {
     const node = day.followers.find((one) => one !== day.cluster.controller())!
     const epoch = () => day.cluster.controller()?.running?.quorum.image.brokers.get(node.id)?.epoch
     const before = epoch()
-    const answer = await day.ask(
+    const response = await day.ask(
       day.client.request(undefined, unregisterBroker, { brokerId: node.id }),
     )
-    assert.equal(answer.errorCode, 0)
+    assert.equal(response.errorCode, 0)
     await day.says(node, /^warn .*broker\.registration_lost/)
     await day.until('it has a new epoch', () => (epoch() ?? -1) > before!)
     await day.runFor(2000)
@@ -108,8 +116,8 @@ describe('chaos-tests/sim: bad requests', () => {
   })
 })
 
-describe('chaos-tests/sim: bad days of identity', () => {
-  day('a directory that is gone: its replica counts for nothing until it has all', async (day) => {
+describe('chaos-tests/sim: node and cluster identity', () => {
+  day('a node that lost its directory leaves the ISR until it has caught up', async (day) => {
     const node = day.followers[0]!
     day.cluster.wipe(node)
     await leavesAndReturns(day, node, () => day.cluster.start(node))
@@ -122,7 +130,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
   })
 
   day(
-    'a node started twice: the second comes to nothing, and all say why',
+    'a second node with the same ID is rejected, and the nodes log why',
     async (day) => {
       const [, second, third, twin] = day.cluster.nodes
       day.cluster.start(twin!)
@@ -130,7 +138,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
       await day.says(second!, sentence)
       await day.says(third!, sentence)
       await day.says(twin!, /^warn Waiting for a majority .*node 1 is already running/)
-      await day.goesOn()
+      await day.expectProgress()
       day.cluster.kill(twin!)
     },
     {
@@ -143,7 +151,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
 
   let isMoved = false
   day(
-    'two clusters that meet: they do not mix, and both say so',
+    'nodes of two different clusters reject each other, and both log it',
     async (day) => {
       const [first, , , other] = day.cluster.nodes
       day.cluster.start(other!)
@@ -153,7 +161,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
       const sentence = /^warn .*peer\.rejected.*cluster .*controller.quorum.voters/
       await day.says(other!, sentence)
       await day.says(first!, sentence)
-      await day.goesOn()
+      await day.expectProgress()
       day.cluster.kill(other!)
     },
     {
@@ -169,7 +177,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
 
   let isOther = false
   day(
-    'a voter list that disagrees: both say so, and the list in the log counts',
+    'a conflicting voter list is logged, and the list in the metadata log applies',
     async (day) => {
       const [first, , third] = day.cluster.nodes
       isOther = true
@@ -177,7 +185,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
       const sentence = /^info .*peer\.voters_differ.*controller.quorum.voters/
       await day.says(first!, sentence)
       await day.says(third!, sentence)
-      await day.goesOn()
+      await day.expectProgress()
       const { voters: listed } = third!.running!.quorum
       assert.deepEqual(listed.map(({ nodeId }) => nodeId).sort(), [1, 2, 3])
     },
@@ -185,7 +193,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
   )
 
   day(
-    'a removed voter that comes back with its old list: it has no vote, and disturbs nobody',
+    'a removed voter that returns with its old settings does not disrupt the quorum',
     async (day) => {
       const fourth = day.cluster.node(4)
       const quorum = () => day.cluster.controller()!.running!.quorum
@@ -194,10 +202,13 @@ describe('chaos-tests/sim: bad days of identity', () => {
       })
       const { directoryId } = quorum().voters.find(({ nodeId }) => nodeId === 4)!
       day.cluster.kill(fourth)
-      await day.until('somebody else leads', () => day.cluster.controller() !== undefined)
+      await day.until(
+        'another node is the controller',
+        () => day.cluster.controller() !== undefined,
+      )
       const gone = { clusterId: null, voterId: 4, voterDirectoryId: directoryId }
-      const answer = await day.ask(day.client.request(undefined, removeRaftVoter, gone))
-      assert.equal(answer.errorCode, 0, answer.errorMessage ?? '')
+      const response = await day.ask(day.client.request(undefined, removeRaftVoter, gone))
+      assert.equal(response.errorCode, 0, response.errorMessage ?? '')
       await day.says(day.cluster.controller()!, /^info .*raft\.voters_changed/)
       const term = quorum().leaderEpoch
       day.cluster.start(fourth)
@@ -215,7 +226,7 @@ describe('chaos-tests/sim: bad days of identity', () => {
   )
 
   day(
-    'a restart, and a new node, while somebody leads whom their settings do not name: found',
+    'restarted and new nodes find a controller that their settings do not list',
     async (day) => {
       const [, second, , fourth, fifth] = day.cluster.nodes
       const found = await day.ask(day.client.request(undefined, describeQuorum, QUORUM))
@@ -234,12 +245,12 @@ describe('chaos-tests/sim: bad days of identity', () => {
       await day.until('it serves', () => second!.running !== undefined, 5000)
       day.cluster.start(fifth!)
       await day.until('a new one serves', () => fifth!.running !== undefined, 5000)
-      await day.goesOn()
+      await day.expectProgress()
     },
     {
       nodes: 5,
       startIds: [1, 2, 3, 4],
-      // Where they are is in a snapshot, and no record behind it speaks of brokers.
+      // The addresses are then in a snapshot, and no later record mentions the brokers.
       settings: { 'metadata.log.max.record.bytes.between.snapshots': '1' },
       settingsOf: (id) => ({
         ...voters(1, 2, 3),
@@ -249,8 +260,8 @@ describe('chaos-tests/sim: bad days of identity', () => {
   )
 })
 
-describe('chaos-tests/sim: bad days of time', () => {
-  day('clocks a day apart: nothing goes by them, and the log says whose', async (day) => {
+describe('chaos-tests/sim: clock skew and pauses', () => {
+  day('clocks that are a day apart cause a warning but no failure', async (day) => {
     const [first, second] = day.cluster.nodes
     first!.host.setClock(DAY_MS)
     second!.host.setClock(2 * DAY_MS)
@@ -258,33 +269,30 @@ describe('chaos-tests/sim: bad days of time', () => {
       await day.until('all are in sync', () => day.partition.isr.length === 3)
       day.restart(node)
       await day.until('it serves', () => node.running !== undefined)
-      await day.goesOn()
+      await day.expectProgress()
     }
     await day.says(day.cluster.controller()!, /^warn .*clock\.skew_detected.*86400/)
   })
 
-  day(
-    'a leader that stood still for 5 s: it acknowledges nothing in its old epoch',
-    async (day) => {
-      const { leader: node } = day
-      // Its connection is open, and what is sent lies in its socket until it wakes.
-      await day.ask(day.client.request(node.id, listOffsets, LOOK))
-      node.host.freeze()
-      const sent = [-1, 1].map((acks) => day.produceAt(node, acks, 20_000))
-      await day.until('another leads', () => day.leader !== node)
-      await day.runFor(5000)
-      node.host.thaw()
-      for (const answer of sent) {
-        assert.equal((await day.ask(answer)).errorCode, NOT_LEADER_OR_FOLLOWER)
-      }
-      await day.says(node, /^warn .*node\.paused/)
-    },
-  )
+  day('a leader that was suspended for 5 s acknowledges nothing in its old epoch', async (day) => {
+    const { leader: node } = day
+    // Open the connection first, so that the requests wait in its socket until the node resumes.
+    await day.ask(day.client.request(node.id, listOffsets, LIST_OFFSETS))
+    node.host.freeze()
+    const sent = [-1, 1].map((acks) => day.produceAt(node, acks, 20_000))
+    await day.until('another leads', () => day.leader !== node)
+    await day.runFor(5000)
+    node.host.thaw()
+    for (const response of sent) {
+      assert.equal((await day.ask(response)).errorCode, NOT_LEADER_OR_FOLLOWER)
+    }
+    await day.says(node, /^warn .*node\.paused/)
+  })
 })
 
-describe('chaos-tests/sim: bad days of disks and logs', () => {
+describe('chaos-tests/sim: disk and log faults', () => {
   day(
-    'a leader that readers reach and nodes do not: they are sent to the next one',
+    'consumers of a leader that is cut off from its peers move to the new leader',
     async (day) => {
       const { leader: old } = day
       const world = day.cluster.clientWorld('consumer')
@@ -309,14 +317,14 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
     },
   )
 
-  day('a follower whose log ends beyond its leader’s: the end is cut', async (day) => {
+  day('a follower truncates records that the new leader does not have', async (day) => {
     const { leader: node } = day
     for (const { name } of day.cluster.nodes) {
       if (name === node.name) continue
       day.cluster.sim.links.cutOneWay(node.name, name)
       day.cluster.sim.links.cutOneWay(name, node.name)
     }
-    // acks=1: nobody else has them, and they may be lost.
+    // These acks=1 records reach no other replica, so they may be lost.
     for (let i = 0; i < 20; i++) void day.produceAt(node, 1).catch(() => {})
     await day.until('another leads', () => day.partition.leader > 0 && day.leader !== node)
     await day.runFor(2000)
@@ -324,29 +332,29 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
     await day.says(node, /^info The end of a log is cut: its leader has another history/)
   })
 
-  day('a full disk of a follower: it leaves the ISR, and comes back with room', async (day) => {
+  day('a follower with a full disk leaves the ISR, and rejoins when it has space', async (day) => {
     const node = day.followers[0]!
     node.host.disk.quotaBytes = 0
     await leavesAndReturns(day, node, () => day.cluster.restoreDisk(node))
     await day.says(node, /replica\.append_rejected/)
   })
 
-  day('a full disk of a leader, which is the controller: another leads both', async (day) => {
+  day('a leader and controller with a full disk hands over both roles', async (day) => {
     const { leader: node } = day
     if (day.cluster.controller() !== node) await day.giveControl(node)
-    // The others have made a reserve for a full disk by then.
+    // Give the nodes time to allocate their reserved disk space.
     await day.runFor(2000)
     node.host.disk.quotaBytes = 0
     await day.until('another leads', () => day.leader !== node)
     await day.says(node, /replica\.append_rejected/)
     assert.notEqual(day.cluster.controller(), node)
     await day.says(node, /raft\.append_rejected/)
-    await day.goesOn()
+    await day.expectProgress()
     day.cluster.restoreDisk(node)
   })
 
   for (const who of ['follower', 'leader'] as const) {
-    day(`a failing sync of a ${who}: it takes nothing until it is started anew`, async (day) => {
+    day(`a ${who} whose fsync fails stays offline until it is restarted`, async (day) => {
       const node = who === 'leader' ? day.leader : day.followers[0]!
       node.host.disk.fault = (operation, path) => {
         return operation.startsWith('sync') && path.includes(`/${TOPIC}-0/`) ? 'EIO' : undefined
@@ -355,7 +363,7 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
       await day.says(node, sentence)
       day.cluster.restoreDisk(node)
       await day.runFor(5000)
-      assert.equal(day.partition.isr.includes(node.id), false, 'no second try')
+      assert.equal(day.partition.isr.includes(node.id), false, 'the failed fsync is not retried')
       await leavesAndReturns(day, node, () => day.restart(node))
       assert.equal(day.lines(node).filter((line) => sentence.test(line)).length, 1)
     })
@@ -365,28 +373,23 @@ describe('chaos-tests/sim: bad days of disks and logs', () => {
       const { disk } = node.host
       await day.until('a segment is closed', () => segmentsOf(disk, TOPIC, 0).length > 1)
       disk.flip(segmentsOf(disk, TOPIC, 0)[0]!, 100)
-      // Whoever reads from the start finds it: a client at the leader, or the scrubber.
+      // On the leader a consumer finds the corruption; on a follower the scrubber does.
       if (who === 'leader') void day.readFromStart()
       await day.says(node, /"event":"log.corrupt_range"/)
       await day.says(node, /"event":"log.range_repaired"/)
     })
   }
 
-  day(
-    'a damaged metadata log of one node: it begins anew, without a vote at first',
-    async (day) => {
-      const node = day.followers[0]!
-      const { disk } = node.host
-      // What became durable in the last second may look like an unfinished write.
-      await day.runFor(1500)
-      day.cluster.kill(node)
-      const path = filesBelow(disk, '/data').find((one) =>
-        /__cluster_metadata-0.*\.log$/.test(one),
-      )!
-      for (let at = 100; at < disk.sizeOf(path); at += 100) disk.flip(path, at)
-      day.cluster.start(node)
-      await day.says(node, /^error .*metadata/)
-      await day.says(node, /^warn .*raft\.voter_directory_changed/)
-    },
-  )
+  day('a node with a corrupt metadata log rebuilds it, and has no vote at first', async (day) => {
+    const node = day.followers[0]!
+    const { disk } = node.host
+    // Wait, because corruption in the last second of writes may look like a torn write.
+    await day.runFor(1500)
+    day.cluster.kill(node)
+    const path = filesBelow(disk, '/data').find((one) => /__cluster_metadata-0.*\.log$/.test(one))!
+    for (let at = 100; at < disk.sizeOf(path); at += 100) disk.flip(path, at)
+    day.cluster.start(node)
+    await day.says(node, /^error .*metadata/)
+    await day.says(node, /^warn .*raft\.voter_directory_changed/)
+  })
 })

@@ -1,4 +1,4 @@
-/** The same as in streams.test.ts, for longer. */
+/** Runs the randomized scenarios of streams.test.ts with more seeds. */
 import { playAtRandom, playWithBadDisks } from '../workloads/streams-app.ts'
 
 const SEEDS = 20

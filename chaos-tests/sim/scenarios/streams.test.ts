@@ -1,6 +1,7 @@
 /**
- * Processes of an application on virtual time: they join, leave and are killed, and so are nodes.
- * Each record counts once, in order; and those of partitions that stay where they are hardly wait.
+ * Runs a streams application while its instances join, leave and are killed, and while nodes fail.
+ * Each record must be counted exactly once and in order, and partitions that do not change owner
+ * must hardly be delayed.
  */
 import assert from 'node:assert/strict'
 import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
@@ -16,19 +17,19 @@ import {
   SESSION_MS,
 } from '../workloads/streams-app.ts'
 
-/** Longer than when nothing changes. */
+/** Maximum extra latency, compared with a period without rebalances. */
 const UNMOVED_MS_MAX = 100
 const MOVED_MS_MAX = 500
 const OUTAGE_MS = 130_000
 
-/** How long records waited at most, of partitions that stayed where they were and of others. */
+/** The highest record latency on partitions that kept their owner, and on those that moved. */
 interface Waits {
   readonly unmoved: number
   readonly moved: number
 }
 
 describe('chaos-tests/sim: streams', () => {
-  it('go on with what stays while processes join, leave and are killed', async () => {
+  it('keep processing unmoved partitions while instances join, leave and are killed', async () => {
     const options = { seed: 'moves', isEven: true }
     await play(options, async (shop, all) => {
       const measure = async (change: () => unknown, forMs = 1500): Promise<Waits> => {
@@ -53,17 +54,17 @@ describe('chaos-tests/sim: streams', () => {
       const joinsToo = await measure(() => shop.start())
       const leaves = await measure(() => shop.stop(first))
       const dies = await measure(() => shop.kill([...shop.running.keys()][0]!), SESSION_MS + 1000)
-      const figures = JSON.stringify({ rest, joins, joinsToo, leaves, dies })
+      const results = JSON.stringify({ rest, joins, joinsToo, leaves, dies })
       for (const { unmoved } of [joins, joinsToo, leaves, dies]) {
-        assert.ok(unmoved - rest.unmoved <= UNMOVED_MS_MAX, figures)
+        assert.ok(unmoved - rest.unmoved <= UNMOVED_MS_MAX, results)
       }
-      for (const { moved } of [joins, joinsToo, leaves]) assert.ok(moved <= MOVED_MS_MAX, figures)
-      assert.ok(dies.moved <= SESSION_MS + MOVED_MS_MAX, figures)
-      process.stdout.write(`${figures}\n`)
+      for (const { moved } of [joins, joinsToo, leaves]) assert.ok(moved <= MOVED_MS_MAX, results)
+      assert.ok(dies.moved <= SESSION_MS + MOVED_MS_MAX, results)
+      process.stdout.write(`${results}\n`)
     })
   })
 
-  it('have their own again after a restart, and need not wait for the end of a session', async () => {
+  it('regain their partitions after a restart without waiting for the session timeout', async () => {
     await play({ seed: 'restarts', isEven: true }, async (shop, all) => {
       const names = [await shop.start(), await shop.start(), await shop.start()]
       await all.cluster.sim.runFor(1000)
@@ -78,11 +79,11 @@ describe('chaos-tests/sim: streams', () => {
         assert.deepEqual(shop.owners(), before, name)
       }
       const late = shop.seen.filter(({ atMs, sentMs }) => sentMs > startMs && atMs - sentMs > 1000)
-      assert.deepEqual(late, [], 'records wait for the restart alone')
+      assert.deepEqual(late, [], 'records are delayed only by the restart')
     })
   })
 
-  it('wait for brokers that are gone for minutes', async () => {
+  it('wait for brokers that are down for minutes', async () => {
     await play({ seed: 'outage' }, async (shop, all) => {
       await shop.start()
       await shop.start()
@@ -96,7 +97,7 @@ describe('chaos-tests/sim: streams', () => {
     })
   })
 
-  it('end with a sentence when brokers stay away', async () => {
+  it('fail with an error when the brokers stay down', async () => {
     await play({ seed: 'long outage', isFed: false }, async (shop, all) => {
       const name = await shop.start()
       await all.cluster.sim.runFor(500)
@@ -108,7 +109,7 @@ describe('chaos-tests/sim: streams', () => {
     })
   })
 
-  it('read new partitions, or end with a sentence when they keep state by partition', async () => {
+  it('read added partitions, or fail with an error if they keep state per partition', async () => {
     await play({ seed: 'growth', isFed: false }, async (shop, all) => {
       const seen = new Set<number>()
       const reader = app('reader', (t) => {
@@ -137,12 +138,12 @@ describe('chaos-tests/sim: streams', () => {
     })
   })
 
-  it('share with a process of the first release, which gives up all at each change', async () => {
+  it('share a group with an older instance that uses eager rebalancing', async () => {
     await play({ seed: 'eager' }, async (shop, all) => {
       await shop.start()
       await shop.start()
       const client = all.connect()
-      // It takes its share, and then hangs: others do that work when it is gone.
+      // This member takes its assignment and then hangs. The others take over once it has left.
       const old = new GroupMember(client, {
         group: 'shop',
         topics: ['numbers'],
@@ -160,8 +161,8 @@ describe('chaos-tests/sim: streams', () => {
       const before = shop.lines.length
       await shop.stop(last)
       await all.cluster.sim.runFor(1000)
-      const said = shop.lines.slice(before).join()
-      assert.equal(said.match(/reads/g)?.length, 2, 'the others keep what they have')
+      const logged = shop.lines.slice(before).join()
+      assert.equal(logged.match(/reads/g)?.length, 2, 'the others keep what they have')
     })
   })
 

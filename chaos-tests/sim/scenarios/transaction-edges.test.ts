@@ -1,7 +1,7 @@
 /**
- * Transactions in a simulated cluster, one request at a time: leadership that moves away and back,
- * requests that arrive late, and feature levels. The requests are those of a producer that keeps its
- * epoch between transactions, as librdkafka does.
+ * Tests transactions in a simulated cluster, one request at a time: leadership that moves away and
+ * back, requests that arrive late, and feature levels. The requests are those of a producer that
+ * keeps its epoch between transactions, as librdkafka does.
  */
 import assert from 'node:assert/strict'
 import { produce } from '../../../kafka/api/00-produce.ts'
@@ -41,8 +41,8 @@ const SETTINGS = {
   'producer.id.expiration.check.interval.ms': '200',
 }
 
-function play(name: string, story: (all: Operated) => Promise<void>): Promise<void> {
-  return Operated.play(name, story, { nodes: 3, settingsOf: () => SETTINGS })
+function play(name: string, scenario: (all: Operated) => Promise<void>): Promise<void> {
+  return Operated.play(name, scenario, { nodes: 3, settingsOf: () => SETTINGS })
 }
 
 /** Moves the leadership of a topic, and waits until a coordinator on it has loaded. */
@@ -282,7 +282,7 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
   }
 
   for (const writesAgain of [true, false]) {
-    it(`a restarted producer does not commit its hanging transaction (writes: ${writesAgain})`, () =>
+    it(`a new producer does not commit a hanging transaction (writes: ${writesAgain})`, () =>
       play('hanging', async (all) => {
         const [producer, first] = await RawProducer.start(all)
         const { coordinators, partitions } = all.node(1).running!

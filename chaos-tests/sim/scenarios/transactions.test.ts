@@ -1,7 +1,7 @@
 /**
- * Transactions while nodes are killed, on virtual time: each writes one value to two topics, and the
- * offset of what it "read" to a group. What was committed is everywhere, once and in order; what was
- * aborted is nowhere; what nobody was told is one or the other; and no reader waits for ever.
+ * Runs transactions while nodes are killed. Each writes one value to two topics and commits an
+ * offset. Committed transactions must be visible everywhere, once and in order, and aborted ones
+ * nowhere. Those with an unknown outcome must be atomic, and none may block consumers forever.
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
@@ -20,7 +20,7 @@ const TRANSACTIONS = 40
 
 type Outcome = 'committed' | 'aborted' | 'unknown'
 
-/** Transactions one after the other; a producer that failed is succeeded by one that fences it. */
+/** Runs transactions in sequence. A producer that fails is replaced by one that fences it. */
 class Copier {
   readonly outcomes: Outcome[] = []
   readonly #client: Cluster
@@ -65,7 +65,7 @@ class Copier {
     }
   }
 
-  /** Some go on with the producer, and ask it; else the next one fences it. */
+  /** After an error, either aborts to learn the outcome or lets the next producer fence it. */
   async #after(isDecided: boolean): Promise<Outcome> {
     const producer = this.#producer
     if (producer !== undefined && this.#random.chance(0.5)) {
@@ -74,7 +74,7 @@ class Copier {
         return 'aborted'
       } catch (error) {
         const isCommitted = error instanceof KafkaError && error.code === INVALID_TXN_STATE
-        if (isCommitted) assert.ok(isDecided, 'only what was to be committed can be')
+        if (isCommitted) assert.ok(isDecided, 'committed without a commit request')
         if (isCommitted) return 'committed'
       }
     }
@@ -119,7 +119,7 @@ function committedOffset(all: Operated): Promise<number> {
 
 describe('chaos-tests/sim: transactions', () => {
   for (let seed = 1; seed <= 6; seed++) {
-    it(`count whole or not at all while nodes are killed, seed ${seed}`, async () => {
+    it(`are atomic while nodes are killed, seed ${seed}`, async () => {
       const play = async (all: Operated) => {
         const random = all.cluster.sim.random.split('transactions')
         for (const topic of TOPICS) await all.make(topic, IDS, 2)
@@ -142,7 +142,7 @@ describe('chaos-tests/sim: transactions', () => {
         }
         await work
         await all.ask(client.close())
-        // A transaction that its producer left open is over by then.
+        // Wait for any transaction that was left open to time out.
         await all.cluster.sim.runFor(TIMEOUT_MS + 5000)
         const [one, other] = [await committedValues(all, 'a'), await committedValues(all, 'b')]
         assert.deepEqual(one, other, 'both or none')
@@ -151,7 +151,11 @@ describe('chaos-tests/sim: transactions', () => {
           return outcome === 'committed' || (outcome === 'unknown' && isCounted(value)) ? value : []
         })
         assert.deepEqual(one, expected, 'committed ones once, in order, and nothing else')
-        assert.equal(await committedOffset(all), (one.at(-1) ?? -1) + 1, 'offsets go with them')
+        assert.equal(
+          await committedOffset(all),
+          (one.at(-1) ?? -1) + 1,
+          'the committed offset matches the records',
+        )
         assert.ok(one.length > 5, `only ${one.length} were committed`)
       }
       await Operated.play(`transactions ${seed}`, play, { nodes: 3, voterIds: IDS })
