@@ -20,19 +20,19 @@ export class TakenPortError extends UserError {
   }
 }
 
-const SENTENCES: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'because another process does: stop that one, or choose another port',
-  EADDRNOTAVAIL: 'because this machine does not have that address: use one of its own, or 0.0.0.0',
-  ENOTFOUND: 'because that name has no address: use one of this machine, or 0.0.0.0',
+const REASONS: Readonly<Record<string, string>> = {
+  EADDRINUSE: 'because the port is in use: stop the other process, or choose another port',
+  EADDRNOTAVAIL: 'because the address is not local: use an address of this machine, or 0.0.0.0',
+  ENOTFOUND: 'because the host name cannot be resolved: use a local address, or 0.0.0.0',
 }
 
 /**
  * Explains EACCES: ports below 1024 are privileged, and Windows may reserve any port for Hyper-V.
  */
 function whyDenied(port: number): string {
-  if (port < 1024) return 'without more rights: choose a port above 1023'
+  if (port < 1024) return 'without elevated privileges: choose a port above 1023'
   return (
-    'because the system keeps that port for itself: choose another one (Windows lists them: ' +
+    'because the system has reserved that port: choose another one (on Windows, see ' +
     'netsh interface ipv4 show excludedportrange tcp)'
   )
 }
@@ -42,7 +42,7 @@ function whyDenied(port: number): string {
  */
 export function listenError(error: NodeJS.ErrnoException, address: Address): UserError {
   const code = error.code ?? /\b(E[A-Z]{4,})\b/.exec(error.message)?.[1]
-  const known = code === 'EACCES' ? whyDenied(address.port) : SENTENCES[code ?? '']
+  const known = code === 'EACCES' ? whyDenied(address.port) : REASONS[code ?? '']
   const text = known ?? `(${code ?? error.message}); check the address and the port`
   const message = `cannot listen on ${hostPort(address)} ${text}`
   if (code === 'EADDRINUSE') return new TakenPortError(message, address.port, { cause: error })

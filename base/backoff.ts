@@ -7,7 +7,7 @@ export class Backoff {
   #nextMs: number
 
   constructor(firstMs: number, longestMs: number) {
-    assert(firstMs > 0 && longestMs >= firstMs, 'a delay grows')
+    assert(firstMs > 0 && longestMs >= firstMs, 'the first delay is positive and within the limit')
     this.#firstMs = firstMs
     this.#longestMs = longestMs
     this.#nextMs = firstMs

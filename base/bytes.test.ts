@@ -40,7 +40,7 @@ describe('base/bytes', () => {
     }
   })
 
-  it('refuses int64 that are not safe', () => {
+  it('rejects an int64 that is not a safe integer', () => {
     const buffer = Buffer.alloc(8)
     for (const value of [2n ** 53n, -(2n ** 53n), 2n ** 63n - 1n, -(2n ** 63n), 2n ** 54n + 1n]) {
       buffer.writeBigInt64BE(value)
@@ -73,7 +73,7 @@ describe('base/bytes', () => {
     }
   })
 
-  it('refuses varints that are cut, too long or unsafe', () => {
+  it('rejects truncated, overlong and unsafe varints', () => {
     const cursor = new Cursor()
     for (const hex of ['', '80', 'ffff', `${'80'.repeat(10)}00`, `${'ff'.repeat(9)}01`]) {
       const bytes = Buffer.from(hex, 'hex')
@@ -100,7 +100,7 @@ describe('base/bytes', () => {
     }
   })
 
-  it('compares', () => {
+  it('compares byte ranges', () => {
     assert.ok(compareBytes(Buffer.from('a'), Buffer.from('b')) < 0)
     assert.ok(compareBytes(Buffer.from('a\xff', 'latin1'), Buffer.from('a')) > 0)
     assert.equal(compareBytes(Buffer.from('a'), Buffer.from('a')), 0)

@@ -11,7 +11,7 @@ const UUID_TEXT_LENGTH = 22
 const VARINT_BYTES_MAX = 10
 const HIGH_SAFE = 0x1fffff
 
-/** The uuid of 16 zero bytes. */
+/** The all-zero UUID. */
 export const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 
 /** A read position that the caller owns and that each read advances. */
@@ -24,7 +24,7 @@ export function readInt64(source: Buffer, at: number): number {
   const high = source.readInt32BE(at)
   const value = high * TWO_32 + source.readUInt32BE(at + 4)
   if (high > HIGH_SAFE || high < -HIGH_SAFE - 1 || !Number.isSafeInteger(value)) {
-    throw new RangeError(`an int64 beyond 2^53 at ${at}`)
+    throw new RangeError(`the int64 at position ${at} exceeds 2^53`)
   }
   return value
 }
@@ -122,7 +122,7 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 }
 
 function nextByte(source: Uint8Array, cursor: Cursor, end: number): number {
-  if (cursor.at >= end) throw new RangeError('a varint is cut')
+  if (cursor.at >= end) throw new RangeError('truncated varint')
   return source[cursor.at++]!
 }
 
@@ -138,9 +138,9 @@ function readTail(
   for (let count = 1; count < VARINT_BYTES_MAX; count++) {
     const byte = nextByte(source, cursor, end)
     value += (byte & 0x7f) * scale
-    if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('a varint beyond 2^53')
+    if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('varint exceeds 2^53')
     if (byte < 0x80) return value
     scale *= 0x80
   }
-  throw new RangeError('a varint of more than ten bytes')
+  throw new RangeError('varint is longer than 10 bytes')
 }

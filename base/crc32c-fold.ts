@@ -45,7 +45,7 @@ export class Folder {
    * continued from `previous`. The result is valid only until the next call.
    */
   fold(buffer: Uint8Array, start: number, end: number, previous: number): Uint8Array {
-    assert(end - start >= REACH_BYTES + STEP_BYTES, 'there is something to drop')
+    assert(end - start >= REACH_BYTES + STEP_BYTES, 'the input is long enough to fold')
     const memory = this.#memory
     const restStart = end - REACH_BYTES - ((end - start - REACH_BYTES) % STEP_BYTES)
     const earlier = PIECE_AT - REACH_BYTES
@@ -145,6 +145,6 @@ function sized(bytes: readonly number[]): number[] {
 
 /** Encodes a two-byte LEB128, which has the same value whether it is read as signed or unsigned. */
 function number(value: number): number[] {
-  assert(value >= 0 && value < 8192, 'a small number')
+  assert(value >= 0 && value < 8192, 'the value fits in a two-byte LEB128')
   return [0x80 | (value & 0x7f), value >> 7]
 }

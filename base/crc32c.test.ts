@@ -13,7 +13,7 @@ describe('base/crc32c', () => {
     assert.equal(crc32c(Buffer.from(Array.from({ length: 32 }, (_, i) => i))), 0x46dd794e)
   })
 
-  it('is the same by every path, for every range', () => {
+  it('gives the same result in every implementation, for every range', () => {
     assert.ok(isCrc32cNative, 'the prebuilt module loads here')
     const random = new SimRandom('crc32c')
     const bytes = random.bytes(5000)
@@ -30,7 +30,7 @@ describe('base/crc32c', () => {
     }
   })
 
-  it('is the same when a long input is folded, around the ends of steps and pieces', () => {
+  it('gives the same result for folded inputs, around step and piece boundaries', () => {
     const random = new SimRandom('fold')
     const bytes = random.bytes(300_000).subarray(3)
     const folder = new Folder()

@@ -37,7 +37,7 @@ export function crc32c(
   end: number = buffer.length,
   previous = 0,
 ): number {
-  assert(start >= 0 && start <= end && end <= buffer.length, 'a range of the buffer')
+  assert(start >= 0 && start <= end && end <= buffer.length, 'the range is within the buffer')
   if (end - start < FOLDED_FROM_BYTES) return sum(buffer, start, end, previous)
   if (folder === undefined) folder = makeFolder()
   if (folder === null) return sum(buffer, start, end, previous)

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { Heap } from './heap.ts'
 
 describe('heap', () => {
-  it('gives back what is in it in order, whatever is added in between', () => {
+  it('pops items in order, with pushes in between', () => {
     fc.assert(
       fc.property(fc.array(fc.option(fc.integer())), (steps) => {
         const heap = new Heap<number>((a, b) => a < b)

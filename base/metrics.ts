@@ -6,12 +6,12 @@
 export type MetricType = 'counter' | 'gauge' | 'histogram'
 export type Labels = Readonly<Record<string, string>>
 
-/** Durations: 0.5 ms x 2^n up to 8 s. */
+/** Bucket bounds for durations, which double from 0.5 ms up to 8 s. */
 export const SECONDS_BUCKETS: readonly number[] = Array.from(
   { length: 15 },
   (_, n) => 0.0005 * 2 ** n,
 )
-/** Sizes: powers of 4 from 64 B. */
+/** Bucket bounds for sizes: powers of 4, starting at 64 bytes. */
 export const BYTES_BUCKETS: readonly number[] = Array.from({ length: 12 }, (_, n) => 64 * 4 ** n)
 
 /**

@@ -14,7 +14,7 @@ describe('base/partition-lines', () => {
       .filter(({ level }) => level !== 'debug')
       .map(({ message, fields }) => [message, fields])
 
-  it('says what befalls many partitions in two lines, and each at debug', async () => {
+  it('summarizes a message for many partitions, and logs each at debug level', async () => {
     for (let partition = 0; partition < 100; partition++) {
       lines.info('A log is cut.', { topic: 't', partition, offset: 5 })
     }
@@ -29,7 +29,7 @@ describe('base/partition-lines', () => {
     assert.deepEqual(more, [])
   })
 
-  it('passes on what is of one partition, of none, or an error', async () => {
+  it('does not aggregate errors, single lines or lines without a partition', async () => {
     lines.info('A log is cut.', { topic: 't', partition: 1 })
     lines.warn('A log is cut.', { topic: 't', partition: 2 })
     for (let i = 0; i < 2; i++) lines.info('A node is there.', { node: i })
@@ -46,7 +46,7 @@ describe('base/partition-lines', () => {
     assert.deepEqual(told().at(-1), ['x', { event, others: 1, partitions: ['t:1'] }])
   })
 
-  it('says at its end what is left', () => {
+  it('flushes pending summaries on close', () => {
     for (let partition = 0; partition < 3; partition++) lines.warn('x', { topic: 't', partition })
     lines.close()
     assert.deepEqual(told().at(-1), ['x', { others: 2, partitions: ['t:1', 't:2'] }])

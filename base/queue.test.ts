@@ -3,7 +3,7 @@ import { BoundedQueue } from './queue.ts'
 import { SimRandom } from './sim/random.ts'
 
 describe('base/queue', () => {
-  it('does as an array does, up to its limit', () => {
+  it('behaves like an array, up to its limit', () => {
     for (const limit of [1, 2, 16, 17, 100]) {
       const random = new SimRandom(limit)
       const queue = new BoundedQueue<number>(limit)

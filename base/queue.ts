@@ -13,7 +13,7 @@ export class BoundedQueue<T> {
   #length = 0
 
   constructor(limit: number) {
-    assert(Number.isSafeInteger(limit) && limit > 0, 'a limit')
+    assert(Number.isSafeInteger(limit) && limit > 0, 'the limit is a positive integer')
     this.limit = limit
     this.#ring = new Array(Math.min(FIRST_CAPACITY, limit))
   }
@@ -36,7 +36,7 @@ export class BoundedQueue<T> {
     return this.#length === 0 ? undefined : this.#ring[this.#head]
   }
 
-  /** Takes the oldest item; undefined when there is none. */
+  /** Removes and returns the oldest item, or undefined if the queue is empty. */
   shift(): T | undefined {
     if (this.#length === 0) return undefined
     const item = this.#ring[this.#head]

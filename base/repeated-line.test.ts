@@ -4,7 +4,7 @@ import { SimClock } from './sim/clock.ts'
 import { Scheduler } from './sim/scheduler.ts'
 
 describe('base/repeated-line', () => {
-  it('writes one in ten seconds, and how many were left out', async () => {
+  it('logs once in ten seconds, with the number of suppressed lines', async () => {
     const scheduler = new Scheduler()
     const clock = new SimClock(scheduler)
     const line = new RepeatedLine()

@@ -15,10 +15,10 @@ export const FORWARD_BYTES_MAX = METADATA_CHANGE_BYTES_MAX
 /** The send queue for one Raft peer holds the largest entry in addition to an ordinary backlog. */
 export const RAFT_QUEUE_BYTES_MAX = METADATA_CHANGE_BYTES_MAX + 8 * MIB
 
-/** Received Raft messages that wait to be processed. A whole send queue fits. */
+/** The limit for received Raft messages that await processing. A whole send queue fits. */
 export const RAFT_MAILBOX_BYTES_MAX = RAFT_QUEUE_BYTES_MAX + 8 * MIB
 
-/** Raft proposals that are not committed yet. */
+/** The limit for Raft proposals that are not committed yet. */
 export const RAFT_UNCOMMITTED_BYTES_MAX = 4 * METADATA_CHANGE_BYTES_MAX
 
 /** The largest batch that the metadata log accepts. */
@@ -33,8 +33,7 @@ export const SNAPSHOT_BATCH_BYTES = METADATA_CHANGE_BYTES_MAX / 16
 export const RPC_REQUEST_BYTES_MAX = 8 * METADATA_CHANGE_BYTES_MAX
 
 /**
- * The largest gRPC message from the node that was called. A leader replicates a batch unchanged,
- * and `message.max.bytes` may be, or may once have been, any 32-bit size, so this is the largest
- * one.
+ * The largest gRPC message that a server may send. A leader replicates batches unchanged, and
+ * `message.max.bytes` can be (or can once have been) any int32, so the limit is the int32 maximum.
  */
 export const RPC_RESPONSE_BYTES_MAX = 2 ** 31 - 1

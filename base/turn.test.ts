@@ -13,7 +13,7 @@ class BusyClock extends SimClock {
 }
 
 describe('base/turn', () => {
-  it('goes on in the next turn when thousands take long, and answers in between', async () => {
+  it('spreads slow flushes over turns, and sends responses in between', async () => {
     const scheduler = new Scheduler()
     const clock = new BusyClock(scheduler)
     const turn = new Turn(clock)

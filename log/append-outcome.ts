@@ -1,7 +1,7 @@
 /** The context and outcome of an append. Callers reuse both objects to avoid allocations. */
 import type { RecordError } from './format/batch-validation.ts'
 
-/** `append` fills every field. */
+/** The result of an append. `append` sets every field. */
 export class AppendOutcome {
   /** Kafka error code, 0 when appended (or a duplicate). */
   error = 0
@@ -9,7 +9,7 @@ export class AppendOutcome {
   recordErrors: readonly RecordError[] = []
   firstOffset = -1
   lastOffset = -1
-  /** -1 unless the topic uses LogAppendTime. */
+  /** The append time, or -1 unless the topic uses LogAppendTime. */
   logAppendTimeMs = -1
   logStartOffset = -1
   isDuplicate = false

@@ -117,7 +117,7 @@ export class Appender {
     const { verdict } = state.shared
     if (context.leaderEpoch < state.epochs.latest) {
       // The CRC does not cover a batch's epoch, so the log's latest epoch may be a corrupt value.
-      throw new StorageError('UNKNOWN', state.directory, 'append, below its latest epoch, to')
+      throw new StorageError('UNKNOWN', state.directory, 'append with a stale leader epoch to')
     }
     const isClient = context.origin === 'client'
     this.#rules.isClient = isClient
@@ -268,8 +268,8 @@ export class Appender {
   ): void {
     const state = this.#state
     const { active } = state
-    assert(firstOffset >= state.logEndOffset && lastOffset >= firstOffset, 'offsets go on')
-    assert(leaderEpoch >= state.epochs.latest, 'a leader epoch does not go back')
+    assert(firstOffset >= state.logEndOffset && lastOffset >= firstOffset, 'offsets increase')
+    assert(leaderEpoch >= state.epochs.latest, 'leader epochs never decrease')
     const isDirect = size >= DIRECT_BYTES
     if (isDirect || this.#gathered + size > BufferPool.largestBytes) this.write()
     const position = active.sizeBytes
@@ -338,7 +338,7 @@ export class Appender {
     probe.writeSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
     this.#releaseGather()
     state.writtenOffset = state.logEndOffset
-    assert(state.active.writtenBytes === state.active.sizeBytes, 'all is written')
+    assert(state.active.writtenBytes === state.active.sizeBytes, 'all gathered batches are written')
   }
 
   #writeFile(source: Buffer, start: number, end: number): void {
@@ -450,7 +450,7 @@ export class Appender {
     if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, 'roll')
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')
-    assert(state.writtenOffset === state.logEndOffset, 'a snapshot is of written records')
+    assert(state.writtenOffset === state.logEndOffset, 'a snapshot covers only written records')
     // The snapshot is optional: without it, recovery replays more of the log.
     if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
     // A failure before the new file exists leaves the old segment active and no stray file.
@@ -474,16 +474,17 @@ function faultOf(
   least: number,
   epoch: number,
 ): string | undefined {
-  if (size < RECORDS_AT || at + size > end) return 'a fetched batch has an impossible length'
-  if (source[at + MAGIC_AT] !== MAGIC) return 'a fetched batch is of an unknown format'
+  if (size < RECORDS_AT || at + size > end) return 'a fetched batch has an invalid length'
+  if (source[at + MAGIC_AT] !== MAGIC) return 'a fetched batch has an unsupported magic byte'
   const baseOffset = baseOffsetAt(source, at)
   if (!Number.isSafeInteger(baseOffset) || baseOffset < least) {
-    return 'a fetched batch does not follow the log'
+    return 'a fetched batch has an invalid base offset for this log'
   }
-  if (lastOffsetDeltaAt(source, at) < 0) return 'a fetched batch has impossible offsets'
-  if (leaderEpochAt(source, at) < epoch) return 'a fetched batch is of an older epoch'
+  if (lastOffsetDeltaAt(source, at) < 0) return 'a fetched batch has a negative last offset delta'
+  if (leaderEpochAt(source, at) < epoch)
+    return 'a fetched batch has an older leader epoch than the log'
   if (crc32c(source, at + ATTRIBUTES_AT, at + size) !== crcAt(source, at)) {
-    return 'a fetched batch has a wrong CRC'
+    return 'a fetched batch fails its CRC'
   }
   return undefined
 }

@@ -4,7 +4,7 @@ import { Scheduler } from '../base/sim/scheduler.ts'
 import { Lock, SharedWork, Slices, Starts } from './concurrency.ts'
 
 describe('log/concurrency: SharedWork', () => {
-  it('runs once more for all who come while it runs', async () => {
+  it('shares one further run among the calls that arrive during a run', async () => {
     const ends: (() => void)[] = []
     let runs = 0
     const work = new SharedWork(() => {
@@ -24,7 +24,7 @@ describe('log/concurrency: SharedWork', () => {
     assert.equal(work.current, undefined)
   })
 
-  it('tells a failure to those who asked for that run only', async () => {
+  it('reports a failure only to the callers of that run', async () => {
     let runs = 0
     const work = new SharedWork(async () => {
       if (++runs === 1) throw new Error('the first')
@@ -37,7 +37,7 @@ describe('log/concurrency: SharedWork', () => {
 })
 
 describe('log/concurrency: Lock', () => {
-  it('lets one operation run at a time, also of many that waited for the same', async () => {
+  it('runs one operation at a time, even with many waiters', async () => {
     const lock = new Lock()
     let running = 0
     const order: number[] = []
@@ -61,7 +61,7 @@ describe('log/concurrency: Lock', () => {
   })
 })
 
-/** Its time passes while work is done, too. */
+/** A clock that also advances while work is being done. */
 class BusyClock extends SimClock {
   busyMs = 0
 
@@ -70,8 +70,8 @@ class BusyClock extends SimClock {
   }
 }
 
-describe('log/concurrency: work of thousands that come at once', () => {
-  /** The most that was done between two turns of the loop. */
+describe('log/concurrency: bursts of thousands of operations', () => {
+  /** The largest amount of work done between two event loop turns. */
   async function longestTurn(begin: (clock: BusyClock) => Promise<unknown>): Promise<number> {
     const scheduler = new Scheduler()
     const clock = new BusyClock(scheduler)
@@ -91,7 +91,7 @@ describe('log/concurrency: work of thousands that come at once', () => {
     return longestMs
   }
 
-  it('lets the loop turn between starts, and keeps their order', async () => {
+  it('yields to the event loop between starts, and keeps their order', async () => {
     const order: number[] = []
     const longestMs = await longestTurn((clock) => {
       const starts = new Starts(clock)
@@ -109,7 +109,7 @@ describe('log/concurrency: work of thousands that come at once', () => {
     assert.ok(longestMs <= 5, `held for ${longestMs} ms`)
   })
 
-  it('gives workers that share slices no more time than one', async () => {
+  it('gives workers that share a time slice no more time than one worker', async () => {
     const longestMs = await longestTurn((clock) => {
       const slices = new Slices(clock)
       let left = 500

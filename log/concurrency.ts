@@ -77,7 +77,7 @@ export class Slots {
   readonly #waiting: (() => void)[] = []
 
   constructor(count: number) {
-    assert(count > 0, 'a slot')
+    assert(count > 0, 'there is at least one slot')
     this.#free = count
   }
 
@@ -164,7 +164,7 @@ export class Starts {
       for (const start of this.#waiting.splice(0)) {
         if (slices.isOver()) await slices.rest()
         start()
-        await undefined // what has waited goes on before the next look at the clock
+        await undefined // Let the resumed caller run before the clock is checked again.
       }
     }
     this.#isRunning = false

@@ -10,9 +10,9 @@ export interface LogConfig {
   /** The segment rolls when its offset index or its time index reaches this size. */
   readonly segmentIndexBytes: number
   readonly indexIntervalBytes: number
-  /** -1 = no limit. */
+  /** -1 means unlimited. */
   readonly retentionMs: number
-  /** -1 = no limit. */
+  /** -1 means unlimited. */
   readonly retentionBytes: number
   readonly isCompacted: boolean
   readonly isDeleted: boolean
@@ -34,7 +34,7 @@ export interface LogConfig {
    */
   readonly flush: 'group' | 'interval' | 'none'
   readonly flushMs: number
-  /** A sync starts when this many records are not synced, in every mode. */
+  /** Under every fsync policy, this many unsynced records start an fsync. */
   readonly flushMessages: number
 }
 

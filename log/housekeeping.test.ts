@@ -11,11 +11,11 @@ import { LogProbe } from './probe.ts'
 
 const SEGMENTS = 200
 const SYNC_MS = 15
-/** A sync of records, of a name and of what is said of gaps, one after the other, and some more. */
+/** Time for consecutive fsyncs of the records, the directory and the gaps flag, plus a margin. */
 const FEW_SYNCS_MS = 6 * SYNC_MS
 const SMALL: LogConfig = { ...DEFAULT_LOG_CONFIG, segmentBytes: 200 }
 
-/** A log of many small segments on a disk that takes its time for each sync. */
+/** A log with many small segments, on a disk with slow fsyncs. */
 class SlowBench {
   readonly scheduler = new Scheduler()
   readonly clock = new SimClock(this.scheduler)
@@ -58,20 +58,20 @@ class SlowBench {
     log.write()
   }
 
-  /** Checkpoints, and says so as a store does. */
+  /** Runs a checkpoint and reports the saved recovery point, as the store does. */
   async checkpoint(): Promise<void> {
     await this.scheduler.complete(this.log.checkpoint())
     this.log.recoveryPointSaved(this.log.recoveryPoint)
   }
 
-  /** Virtual milliseconds until it resolves. */
+  /** Returns the virtual milliseconds until the promise resolves. */
   async timeOf(work: () => Promise<unknown>): Promise<number> {
     const startMs = this.scheduler.nowMs
     await this.scheduler.complete(work())
     return this.scheduler.nowMs - startMs
   }
 
-  /** Nobody who waits for a sync of new records notices that `upkeep` is under way. */
+  /** Checks that `upkeep` does not delay the fsyncs of new records. */
   async expectQuickSyncs(upkeep: Promise<void>): Promise<void> {
     const { log, scheduler } = this
     let isUnderWay = true
@@ -119,7 +119,7 @@ describe('log/housekeeping', () => {
     assert.equal(log.closedSegments()[0]!.baseOffset, SEGMENTS - 1)
   })
 
-  it('lets go of a checkpoint for a truncation, and goes on with the next one', async () => {
+  it('interrupts a checkpoint for a truncation, and resumes with the next one', async () => {
     const { log, scheduler } = bench
     const checkpoint = log.checkpoint()
     await scheduler.runFor(1)
@@ -131,7 +131,7 @@ describe('log/housekeeping', () => {
     assert.equal(log.recoveryPoint, offset)
   })
 
-  it('lets go of retention for a truncation and for the end', async () => {
+  it('interrupts retention for a truncation and for close', async () => {
     await bench.checkpoint()
     const { log, clock, scheduler } = bench
     log.advanceLogStart(log.syncedOffset - 2)
@@ -148,13 +148,13 @@ describe('log/housekeeping', () => {
     assert.ok(log.segmentCount() > SEGMENTS / 2)
   })
 
-  it('saves what stands beside many segments in a few rounds of syncs', async () => {
+  it('saves the indexes of many segments in a few rounds of fsyncs', async () => {
     const tookMs = await bench.timeOf(() => bench.log.checkpoint())
     assert.ok(tookMs < SEGMENTS * SYNC_MS, `${tookMs} ms`)
     assert.equal(bench.log.recoveryPoint, bench.log.syncedOffset)
   })
 
-  it('holds no file when it was abandoned in the middle of a truncation', async () => {
+  it('leaves no file open when abandoned during a truncation', async () => {
     for (let ms = 1; ms < 12 * SYNC_MS; ms += SYNC_MS) {
       const one = new SlowBench()
       await one.open()

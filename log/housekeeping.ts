@@ -136,7 +136,7 @@ export class Housekeeping {
   /** Deletes the oldest segment durably before the next one, so that a crash leaves no hole. */
   async #dropOldest(reason: DeletionReason): Promise<void> {
     const state = this.#state
-    assert(state.segments.length > 1, 'the active segment stays')
+    assert(state.segments.length > 1, 'the active segment is never deleted')
     const segment = state.segments.shift()!
     const { baseOffset } = state.segments[0]!
     if (baseOffset > state.logStartOffset) {
@@ -212,7 +212,7 @@ export class Housekeeping {
     const offset = state.logEndOffset
     if (state.snapshotOffset === offset) return
     const bytes = encodeSnapshot(state.producers)
-    assert(state.writtenOffset === offset, 'a snapshot is of written records')
+    assert(state.writtenOffset === offset, 'a snapshot covers only written records')
     await state.deps.disk.replaceFile(snapshotPath(state, offset), bytes)
     state.snapshotOffset = offset
     state.looseSnapshots.push(offset)
@@ -242,7 +242,7 @@ export class Housekeeping {
       active.noteTimeAtClose()
       active.saveIndexes()
     }
-    await this.rebuildIndexes() // a start after an orderly stop does not check them
+    await this.rebuildIndexes() // Startup after a clean shutdown does not check them.
     await this.checkpoint(Number.POSITIVE_INFINITY)
     const offset = state.logEndOffset
     if (offset === 0 || state.snapshotOffset === offset) return
@@ -253,18 +253,18 @@ export class Housekeeping {
 
   /** Deletes a file after a delay, because readers and tools may still have it open. */
   readonly removeLater = (path: string): void => {
-    if (this.#isStopped) return // a start removes it
+    if (this.#isStopped) return // The next startup removes it.
     const { deps, shared } = this.#state
     const { clock, disk } = deps
     const timer = clock.after(this.#state.config.fileDeleteDelayMs, () => {
       this.#removals?.delete(path)
       const removal = shared.unlinks.run(() => disk.remove(path, { isGradual: true }))
       removal.catch((error: unknown) => {
-        if (!(error instanceof StorageError)) throw error // a start removes it
+        if (!(error instanceof StorageError)) throw error // The next startup removes it.
       })
     })
     this.#removals ??= new Map()
-    this.#removals.get(path)?.cancel() // of an earlier file of this name
+    this.#removals.get(path)?.cancel() // An earlier file may have had the same name.
     this.#removals.set(path, timer)
   }
 
@@ -275,7 +275,7 @@ export class Housekeeping {
 
   /** Performs the delayed deletions immediately. Must be called after `stop`. */
   async removeNow(): Promise<void> {
-    assert(this.#isStopped, 'no more is set aside')
+    assert(this.#isStopped, 'no further deletions are scheduled')
     const paths = [...(this.#removals?.keys() ?? [])]
     this.#removals = undefined
     await Promise.all(paths.map((path) => removeIfThere(this.#state, path)))

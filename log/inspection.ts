@@ -58,7 +58,7 @@ export function abortedRangesOf(
     if (segment.aborted === undefined) segment.load()
     if (segment.aborted === undefined) {
       segment.needsRebuild = true
-      throw new CorruptionError(segment.stem, 'the transaction index is damaged')
+      throw new CorruptionError(segment.stem, 'the transaction index is corrupt')
     }
     for (const entry of segment.aborted) {
       if (entry.lastOffset >= fromOffset && entry.firstOffset < toOffset) ranges.push(entry)

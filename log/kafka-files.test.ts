@@ -13,7 +13,7 @@ import { LogProbe } from './probe.ts'
 import { decodeSnapshot, encodeSnapshot } from './producers/producer-snapshot.ts'
 import { Producers } from './producers/producer-state.ts'
 
-/** Directories of partitions as a broker of Apache Kafka 4.3.1 left them. */
+/** Partition directories written by Apache Kafka 4.3.1. */
 const KAFKA = fileURLToPath(new URL('../../log/testdata/kafka-4.3.1', import.meta.url))
 const TRANSACTIONS = 'transactions-0'
 const LZ4 = 'lz4-0'

@@ -51,7 +51,7 @@ export class LeaderEpochs {
     this.#entries.push({ epoch, startOffset })
     this.#markUnsaved(startOffset)
     const count = this.#entries.length
-    assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'epochs rise')
+    assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'leader epochs increase')
   }
 
   /** The epoch of the record at `offset`, or -1 if it is unknown. */

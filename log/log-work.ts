@@ -76,7 +76,7 @@ export class LogWork {
 
   /** Returns the appender, or undefined while the log rejects appends. */
   writable(): Appender | undefined {
-    assert(!this.#isClosed, 'a closed log takes no append')
+    assert(!this.#isClosed, 'the log is open')
     if (this.#failure !== undefined || this.#isEndChanging) return undefined
     if (this.#pendingError !== undefined) return undefined
     const appender = this.#writer()
@@ -140,12 +140,13 @@ export class LogWork {
   #fail(error: unknown): void {
     if (this.#failure !== undefined) return
     this.#failure = error
-    if (this.#isClosed) return // its directory has gone
+    if (this.#isClosed) return // Its directory was removed.
     this.#appender?.abandon()
     noteFailedSync(this.#state)
     const { deps } = this.#state
     deps.probe.failedLogs++
-    deps.logger.error('A log is out of service: its storage failed.', {
+    deps.logger.error('Log is offline after a storage failure', {
+      event: 'log.offline',
       ...this.#state.fields(),
       error: error instanceof Error ? error.message : String(error),
     })
@@ -334,7 +335,7 @@ export class LogWork {
       try {
         await swapIn(this.#state, replaced, cleaned, this.#housekeeping.removeLater)
       } catch (error) {
-        this.#fail(error) // which files the log has is not known any more
+        this.#fail(error) // It is no longer known which files make up the log.
         throw error
       }
       return true
@@ -390,7 +391,7 @@ export class LogWork {
   /** Resolves when no file operation is in flight. After `abandon`, no new one starts. */
   async settled(): Promise<void> {
     while (this.#lock.isBusy || this.#syncLock.isBusy || this.#copying !== undefined) {
-      await this.#copying?.catch(ignoreStorageError) // its caller gets the error
+      await this.#copying?.catch(ignoreStorageError) // The caller of the copy gets the error.
       await this.#lock.settled()
       await this.#syncLock.settled()
     }
@@ -398,5 +399,5 @@ export class LogWork {
 }
 
 function ignoreStorageError(error: unknown): void {
-  if (!(error instanceof StorageError)) throw error // a failed log has logged that itself
+  if (!(error instanceof StorageError)) throw error // A failed log reports its own error.
 }

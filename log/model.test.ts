@@ -2,7 +2,7 @@ import { ModelDriver } from './testing/model-driver.ts'
 
 const STEPS = 80
 const SEEDS = 100
-/** Each of these found a fault once, in the log or in the model. */
+/** Each of these seeds once found a bug in the log or in the model. */
 const ONCE_FAILED = [
   559, 580, 616, 1155, 1234, 1486, 1573, 1701, 1730, 2243, 2274, 2386, 2560, 2732, 4277, 9288,
   10732, 11478, 13527, 13584, 14065, 15746, 16289, 16569, 17561, 17640, 19434, 2405, 7882, 14138,
@@ -24,18 +24,18 @@ async function run(seeds: readonly number[], snapshotBytes?: number): Promise<vo
 }
 
 describe('log/model', () => {
-  it(`equals an array through ${SEEDS} histories with crashes at any operation`, async () => {
+  it(`matches the model in ${SEEDS} histories with crashes at any operation`, async () => {
     await run(Array.from({ length: SEEDS }, (_, seed) => seed))
   })
 
-  it('equals it when each checkpoint saves the indexes of the active segment', async () => {
+  it('matches the model when each checkpoint saves the active indexes', async () => {
     await run(
       Array.from({ length: SEEDS / 2 }, (_, seed) => seed),
       1,
     )
   })
 
-  it('equals it for the seeds that once found a fault', async () => {
+  it('matches the model for the seeds that once found a bug', async () => {
     await run(ONCE_FAILED)
   })
 })

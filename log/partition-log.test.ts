@@ -15,7 +15,7 @@ const STEPS = 80
 const DIRECTORY = 'data/t-0'
 const EVERYTHING = Number.MAX_SAFE_INTEGER
 
-/** One log on a simulated disk, and the array that it should be equal to. */
+/** One log on a simulated disk, and the array that models its contents. */
 class Bench {
   readonly random: SimRandom
   readonly disk: SimDisk
@@ -29,7 +29,7 @@ class Bench {
   recoveryPoint = 0
   epoch = 0
   next = 0
-  /** Reads whose size was known before. */
+  /** The number of reads whose size the index predicted. */
   promised = 0
 
   constructor(seed: number, config: Partial<LogConfig> = {}) {
@@ -89,7 +89,7 @@ class Bench {
     this.log.recoveryPointSaved(this.recoveryPoint)
   }
 
-  /** What the log holds from an offset on. */
+  /** Reads the log from an offset on. */
   read(fromOffset: number): { offset: number; value: string }[] {
     const plan = new ReadPlan()
     const target = Buffer.alloc(1_000_000)
@@ -115,7 +115,9 @@ class Bench {
     if (expected.length > 0) this.#readPromised(from)
   }
 
-  /** What the index promises is there to the byte, and ends with a batch below the limit. */
+  /**
+   * Checks that the size which the index predicts is exact, and ends with a batch below the limit.
+   */
   #readPromised(from: number): void {
     const { log, random } = this
     const plan = new ReadPlan()
@@ -168,7 +170,7 @@ async function step(bench: Bench): Promise<void> {
 }
 
 describe('log/partition-log', () => {
-  it(`equals an array through ${SEEDS} histories of appends, rolls and crashes`, async () => {
+  it(`matches the model in ${SEEDS} histories of appends, rolls and crashes`, async () => {
     let promised = 0
     for (let seed = 0; seed < SEEDS; seed++) {
       const bench = new Bench(seed)
@@ -185,7 +187,7 @@ describe('log/partition-log', () => {
     assert.ok(promised > 100, `${promised} reads of a known size`)
   })
 
-  it('answers a duplicate of a producer with its offsets, also after a crash', async () => {
+  it('returns the original offsets for a duplicate batch, also after a crash', async () => {
     const bench = new Bench(1)
     await bench.open()
     const send = (baseSequence: number) => {
@@ -211,7 +213,7 @@ describe('log/partition-log', () => {
     assert.deepEqual(send(2), [0, 2, false])
   })
 
-  it('refuses appends on a full disk, and goes on when there is space', async () => {
+  it('rejects appends on a full disk, and resumes when there is space', async () => {
     const bench = new Bench(2)
     await bench.open()
     assert.equal(bench.append(3), 0)
@@ -230,7 +232,7 @@ describe('log/partition-log', () => {
     bench.compare()
   })
 
-  it('leaves a repair that is refused to the next append', async () => {
+  it('retries a failed cleanup at the next append', async () => {
     const bench = new Bench(4)
     await bench.open()
     assert.equal(bench.append(3), 0)
@@ -256,7 +258,7 @@ describe('log/partition-log', () => {
     bench.compare()
   })
 
-  it('takes no write after a failed sync', async () => {
+  it('accepts no writes after a failed fsync', async () => {
     const bench = new Bench(3)
     await bench.open()
     bench.append(1)
@@ -285,7 +287,7 @@ describe('log/partition-log', () => {
         try {
           length = bench.log.copy(plan, EVERYTHING, target, 0, target.length)
         } catch {
-          continue // said, not served
+          continue // reported, and not served
         }
         for (const { offset, value } of decodeBatches(target, 0, length)) {
           assert.equal(value!.toString(), bench.values[offset], `seed ${seed}`)
@@ -294,7 +296,7 @@ describe('log/partition-log', () => {
     }
   })
 
-  it('says how much it cut off its end, be it unfinished or damaged', async () => {
+  it('reports how many torn or corrupt bytes recovery truncated', async () => {
     const bench = new Bench(5)
     await bench.open()
     for (let i = 0; i < 3; i++) bench.append(2, 20)
@@ -311,7 +313,7 @@ describe('log/partition-log', () => {
     assert.ok(bench.log.cutBytes > 0)
   })
 
-  it('is in doubt when damaged records are all that knew their epochs', async () => {
+  it('reports a truncation if only corrupt records had the lost epochs', async () => {
     const bench = new Bench(5)
     await bench.open()
     for (let i = 0; i < 3; i++) bench.append(2, 20)
@@ -329,7 +331,7 @@ describe('log/partition-log', () => {
     assert.ok(bench.log.cutBytes > 0)
   })
 
-  it('removes old segments by size, and starts where the rest begins', async () => {
+  it('deletes old segments by size, and advances the log start offset', async () => {
     const bench = new Bench(4, { retentionBytes: 5000 })
     await bench.open()
     for (let i = 0; i < 100; i++) bench.append(1, 100)
@@ -346,7 +348,7 @@ describe('log/partition-log', () => {
     assert.equal(bench.read(bench.log.logStartOffset)[0]!.offset, bench.log.logStartOffset)
   })
 
-  it('keeps what is appended while retention removes all that was there', async () => {
+  it('keeps records that are appended while retention deletes all others', async () => {
     const bench = new Bench(7, { retentionMs: 1000 })
     await bench.open()
     for (let i = 0; i < 100; i++) bench.append(1, 100)
@@ -360,7 +362,7 @@ describe('log/partition-log', () => {
     const maintained = bench.log.maintain(nowMs, expired).then(() => {
       isDone = true
     })
-    // Whenever something else has its turn meanwhile.
+    // Append at every point where retention yields.
     for (let turns = 0; !isDone && turns < 10_000; turns++) {
       if (bench.log.logStartOffset > 0 && bench.log.logEndOffset === expired) {
         bench.append(1, 0, nowMs)

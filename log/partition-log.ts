@@ -174,7 +174,7 @@ export class PartitionLog implements CleanableLog {
 
   /** Adopts the `tombstonesFrom` of the log from which this empty log will be replicated. */
   adoptTombstonesFrom(offset: number): void {
-    assert(this.logStartOffset === this.logEndOffset, 'nothing is here that could be outdated')
+    assert(this.logStartOffset === this.logEndOffset, 'the log is empty')
     this.#state.tombstones.adopt(offset)
   }
 
@@ -361,7 +361,7 @@ export class PartitionLog implements CleanableLog {
    * and KAFKA_STORAGE_ERROR if the file cannot be read.
    */
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
-    assert(!this.isClosed, 'a closed log is not read')
+    assert(!this.isClosed, 'the log is open')
     this.#reader.locate(fromOffset, upTo, plan)
   }
 
@@ -369,7 +369,7 @@ export class PartitionLog implements CleanableLog {
    * Base offset of the batch that contains `logStartOffset`. DeleteRecords can make them differ.
    */
   firstBatchOffset(): number {
-    assert(!this.isClosed, 'a closed log is not read')
+    assert(!this.isClosed, 'the log is open')
     return this.#reader.firstBatchOffset()
   }
 
@@ -380,7 +380,7 @@ export class PartitionLog implements CleanableLog {
    * that is the first batch. Also throws StorageError.
    */
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
-    assert(at + limitBytes <= target.length, 'the target has the room')
+    assert(at + limitBytes <= target.length, 'the range is within the target')
     if (this.isClosed) return 0
     return this.#reader.copy(plan, upTo, target, at, limitBytes)
   }
@@ -401,7 +401,7 @@ export class PartitionLog implements CleanableLog {
     at: number,
     limitBytes: number,
   ): Promise<number> {
-    assert(at + limitBytes <= target.length, 'the target has the room')
+    assert(at + limitBytes <= target.length, 'the range is within the target')
     if (this.isClosed) return Promise.resolve(0)
     return this.#reader.copyAsync(plan, upTo, target, at, limitBytes)
   }
@@ -479,7 +479,7 @@ export class PartitionLog implements CleanableLog {
    */
   advanceLogStart(offset: number): void {
     const state = this.#state
-    assert(offset <= state.logEndOffset, 'the start stays within the log')
+    assert(offset <= state.logEndOffset, 'the log start offset is at most the log end offset')
     if (offset <= state.logStartOffset) return
     state.logStartOffset = offset
     state.epochs.truncateFromStart(offset)
@@ -491,7 +491,7 @@ export class PartitionLog implements CleanableLog {
    * from another log. Throws StorageError.
    */
   trustedEnd(offset: number): number {
-    assert(offset >= this.logStartOffset && offset <= this.logEndOffset, 'an offset of the log')
+    assert(offset >= this.logStartOffset && offset <= this.logEndOffset, 'the offset is in the log')
     return trustedEnd(this.#state, offset)
   }
 
@@ -502,7 +502,7 @@ export class PartitionLog implements CleanableLog {
    */
   async truncateTo(offset: number): Promise<void> {
     const { logStartOffset, logEndOffset, epochs } = this.#state
-    assert(offset >= logStartOffset, 'a log is not cut before its start')
+    assert(offset >= logStartOffset, 'a log is not truncated below its start offset')
     if (offset >= logEndOffset) {
       epochs.truncateFromEnd(logEndOffset)
       return
@@ -517,7 +517,7 @@ export class PartitionLog implements CleanableLog {
    * free space is reported as ENOSPC before the copy starts.
    */
   copyToQuarantine(offset: number, goesOn: () => boolean): Promise<QuarantineCopy | undefined> {
-    assert(offset >= this.logStartOffset && offset < this.logEndOffset, 'there is something')
+    assert(offset >= this.logStartOffset && offset < this.logEndOffset, 'the offset is in the log')
     return this.#work.copyToQuarantine(offset, goesOn)
   }
 
@@ -586,7 +586,8 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Verifies closed segments and yields the start of each corruption. Rejects with StorageError.
+   * Verifies the segments that are due, and yields the first corrupt offset of each. Rejects with
+   * StorageError.
    */
   scrub(pace: ScrubPace): AsyncGenerator<number> {
     return scrubSegments(this.#state, pace)
@@ -601,7 +602,7 @@ export class PartitionLog implements CleanableLog {
     return this.#state.cuts
   }
 
-  // The offset below which the log may be compacted.
+  // The methods below implement `CleanableLog`.
 
   cleanableLimit(): number {
     const { active, savedRecoveryPoint } = this.#state

@@ -134,7 +134,7 @@ export class LogReader {
     }
     if (found.outcome === 'damaged') {
       plan.error = CORRUPT_MESSAGE
-      this.#say(segments[i]!, found.position, 'no batch can be made out')
+      this.#say(segments[i]!, found.position, 'no valid batch header was found')
       return
     }
     if (found.outcome === 'beyond' || found.baseOffset >= limit) return
@@ -226,7 +226,7 @@ export class LogReader {
       return segment.boundaryBefore(plan.position + limitBytes, limit) - plan.position
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      return 0 // the read meets it again
+      return 0 // The read that follows will report the error.
     }
   }
 
@@ -264,7 +264,7 @@ export class LogReader {
   #segmentOf(plan: ReadPlan): Segment | undefined {
     const { segment } = plan
     if (segment === undefined) return undefined
-    assert(segment instanceof Segment, 'a plan is made by locate')
+    assert(segment instanceof Segment, 'the plan was filled in by locate')
     return segment.isGone || segment.cuts !== plan.cuts ? undefined : segment
   }
 
@@ -276,7 +276,7 @@ export class LogReader {
     if (next === undefined || plan.nextOffset >= upTo) return false
     // The next `locate` reports the records that are missing here.
     if (!segment.hasGaps && plan.nextOffset < segment.nextOffset) return false
-    next.load() // whether it has gaps, and what its index says of offsets
+    next.load() // Validation needs the segment's gaps flag and offset index.
     plan.segment = next
     plan.cuts = next.cuts
     plan.position = 0
@@ -310,7 +310,7 @@ export class LogReader {
       if (!isWhole && size >= RECORDS_AT && position + size <= segment.writtenBytes) break
       const fault = isWhole
         ? this.#fault(segment, target, at, size, position, expected, at === start && isFirst)
-        : 'a batch has an impossible length'
+        : 'a batch has an invalid length'
       if (fault !== undefined) {
         this.#say(segment, position, fault)
         if (at === start && isFirst) throw new CorruptionError(segment.file.path, fault)
@@ -355,10 +355,10 @@ export class LogReader {
     expected: number,
     isFirst: boolean,
   ): string | undefined {
-    if (!segment.isPlausible(source, at, position)) return 'a batch header is impossible'
+    if (!segment.isPlausible(source, at, position)) return 'a batch header is invalid'
     // Mutation test: serve-corrupt-batch
     if (crc32c(source, at + ATTRIBUTES_AT, at + size) !== crcAt(source, at)) {
-      return 'a batch has a wrong CRC'
+      return 'a batch fails its CRC'
     }
     const baseOffset = baseOffsetAt(source, at)
     const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
@@ -368,10 +368,11 @@ export class LogReader {
     const isNext = segment.hasGaps ? baseOffset >= expected : baseOffset === follows
     const isInOrder = lastOffset >= expected && (isNext || (isFirst && baseOffset <= expected))
     if (!isInOrder) return 'a batch is out of order'
-    if (!segment.agreesWithIndex(position, lastOffset)) return 'a batch has a wrong offset'
+    if (!segment.agreesWithIndex(position, lastOffset))
+      return 'the offset of a batch does not match the index'
     if (leaderEpochAt(source, at) !== this.#state.epochs.at(baseOffset)) {
       const isBeforeStart = baseOffset < this.#state.logStartOffset
-      if (!isBeforeStart) return 'a batch has a wrong leader epoch'
+      if (!isBeforeStart) return 'a batch has an unexpected leader epoch'
     }
     return undefined
   }

@@ -20,7 +20,7 @@ function config(changes: Partial<LogConfig>): LogConfig {
 }
 
 describe('log/retention', () => {
-  it('lets segments go by age, the active one too, and none behind a younger one', () => {
+  it('deletes segments by age, including the active one, up to a younger one', () => {
     const byAge = config({ retentionMs: 50 })
     assert.equal(expiredSegments(segments(90, 60, 10), byAge, LIMITS).length, 2)
     assert.equal(expiredSegments(segments(90, 80, 70), byAge, LIMITS).length, 3)
@@ -29,7 +29,7 @@ describe('log/retention', () => {
     assert.equal(expiredSegments(segments(90, 90, 90), config({}), LIMITS).length, 0)
   })
 
-  it('lets whole segments go by size, the active one when no byte is to be kept', () => {
+  it('deletes whole segments by size, and the active one at a limit of 0', () => {
     const bySize = (retentionBytes: number) => config({ retentionBytes })
     assert.equal(expiredSegments(segments(0, 0, 0), bySize(300), LIMITS).length, 0)
     assert.equal(
@@ -42,14 +42,14 @@ describe('log/retention', () => {
     assert.equal(expiredSegments(segments(0, 0, 0), bySize(0), LIMITS).length, 3)
   })
 
-  it('lets go what lies below the start of the log, also where nothing else is deleted', () => {
+  it('deletes segments below the log start offset under any policy', () => {
     const compacted = config({ isCompacted: true, isDeleted: false, retentionMs: 1 })
     const limits = { ...LIMITS, logStartOffset: 25 }
     assert.equal(expiredSegments(segments(90, 90, 90, 90), compacted, limits).length, 2)
     assert.equal(expiredSegments(segments(90, 90, 90, 90), compacted, LIMITS).length, 0)
   })
 
-  it('lets segments go that compaction emptied, and keeps an active one without records', () => {
+  it('deletes segments that compaction emptied, but not an empty active one', () => {
     const byAge = config({ retentionMs: 50 })
     const emptied = segments(90, 90, 90, 90).map((segment, i) => {
       return i === 0 || i === 2 || i === 3 ? { ...segment, sizeBytes: 0 } : segment
@@ -57,14 +57,14 @@ describe('log/retention', () => {
     assert.equal(expiredSegments(emptied, byAge, LIMITS).length, 3)
   })
 
-  it('tells why each goes', () => {
+  it('reports the reason for each deletion', () => {
     const both = config({ retentionMs: 50, retentionBytes: 200 })
     const limits = { ...LIMITS, logStartOffset: 10 }
     const reasons = expiredSegments(segments(90, 90, 10, 10, 10), both, limits)
     assert.deepEqual(reasons, ['start_offset', 'time', 'size'])
   })
 
-  it('keeps what is not below the watermark', () => {
+  it('keeps segments that are not below the high watermark', () => {
     const byAge = config({ retentionMs: 50 })
     for (const [highWatermark, count] of [
       [0, 0],

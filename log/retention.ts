@@ -31,7 +31,8 @@ export function expiredSegments(
   for (const segment of segments) {
     const isActive = reasons.length === segments.length - 1
     if (segment.nextOffset > limits.highWatermark) break
-    if (isActive && segment.sizeBytes === 0) break // compaction empties closed ones
+    // A closed segment can be empty after compaction, and is deleted.
+    if (isActive && segment.sizeBytes === 0) break
     const isBelowStart = !isActive && segment.nextOffset <= limits.logStartOffset
     const isOld =
       config.isDeleted &&

@@ -122,7 +122,7 @@ export class FullDiskGate {
       return writableBytes >= Math.min(RESUME_BYTES, sizeBytes * RESUME_SHARE_MAX)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      return true // The next write will tell.
+      return true // The next write will show whether there is space.
     }
   }
 

@@ -81,7 +81,7 @@ export class Syncer {
     const target = state.writtenOffset
     const { tombstones } = state
     if (target === state.syncedOffset && state.areNamesDurable && tombstones.isSaved) {
-      this.#unsyncedSinceMs = -1 // the end may have been cut
+      this.#unsyncedSinceMs = -1 // A truncation may have removed the unsynced records.
       return
     }
     const startedMs = clock.monotonicMs()
@@ -103,7 +103,10 @@ export class Syncer {
       await allOf(work) // Throws the most serious of the errors.
       throw error
     }
-    assert(target >= state.syncedOffset && target <= state.writtenOffset, 'syncs go forward')
+    assert(
+      target >= state.syncedOffset && target <= state.writtenOffset,
+      'the synced offset only advances',
+    )
     state.syncedOffset = target
     this.#unsyncedSinceMs = target === state.writtenOffset ? -1 : startedMs
     this.schedule()

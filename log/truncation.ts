@@ -60,7 +60,7 @@ export async function prepareTruncation(state: LogState, offset: number): Promis
   // The offset may be past the segment's last batch, or inside a corrupt range.
   const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
   const endOffset = found.endBefore
-  assert(endOffset <= offset, 'a truncation keeps nothing behind its offset')
+  assert(endOffset <= offset, 'a truncation keeps nothing past its offset')
   state.cuts++
   await lowerCheckpoints(state, endOffset)
   return () => truncateSegment(state, i, position, endOffset)
@@ -79,8 +79,12 @@ async function truncateSegment(
     segment.isMissing = false
     segment.isSealed = false // Keeps its indexes in memory.
   })
-  deps.logger.debug('A log is truncated.', { ...state.fields(), offset: endOffset })
-  state.logEndOffset = state.writtenOffset = endOffset // readers go no further from now on
+  deps.logger.debug('Truncating a log', {
+    event: 'log.truncated',
+    ...state.fields(),
+    offset: endOffset,
+  })
+  state.logEndOffset = state.writtenOffset = endOffset // Readers now stop at the new end.
   const later = state.segments.splice(i + 1).reverse()
   await retries.run(async () => {
     for (const one of later) await removeSegment(state, one)
@@ -132,7 +136,7 @@ export async function prepareFullTruncation(state: LogState, offset: number): Pr
 async function truncateFully(state: LogState, offset: number): Promise<void> {
   const { retries } = state
   const { logger, clock } = state.deps
-  logger.info('A log is emptied.', { ...state.fields(), offset })
+  logger.info('Truncating a log fully', { event: 'log.truncated_fully', ...state.fields(), offset })
   const old = state.segments
   const fresh = state.newSegment(offset)
   fresh.startEmpty(clock.nowMs())
@@ -167,7 +171,7 @@ async function lowerCheckpoints(state: LogState, offset: number): Promise<void> 
 
 async function settle(state: LogState, endOffset: number): Promise<void> {
   state.logEndOffset = state.writtenOffset = endOffset
-  state.logStartOffset = Math.min(state.logStartOffset, endOffset) // it may lie within a batch
+  state.logStartOffset = Math.min(state.logStartOffset, endOffset) // It may be inside a batch.
   state.syncedOffset = Math.min(state.syncedOffset, endOffset)
   state.epochs.truncateFromEnd(endOffset)
   await state.retries.run(() => replaceEpochs(state))

@@ -17,7 +17,7 @@ const host = '127.0.0.1'
 const CLUSTER = 'abc_DEF-123'
 
 describe('proto/certificates', () => {
-  it('finds a node among the names of a certificate', () => {
+  it('finds the node identity among the subject alternative names', () => {
     const identity = { nodeId: 12, clusterId: CLUSTER }
     const uri = `URI:${identityUri(identity)}`
     for (const names of [uri, `DNS:localhost, ${uri}`, `${uri}, IP Address:127.0.0.1`]) {
@@ -53,7 +53,7 @@ function certificateTests(): void {
   })
   after(() => authority.remove())
 
-  it('names the hosts that clients look for beside the node', () => {
+  it('includes the host names that clients verify', () => {
     const [file = ''] = authority
       .run([authority.directory, CLUSTER, '7=*.example.com,10.0.0.1'])
       .split('\n')
@@ -94,7 +94,7 @@ function readTests(authority: () => TestAuthority): void {
       assert.equal(statSync(own).mode & 0o077, 0, 'for nobody else')
     })
 
-    it('are refused with what to do', () => {
+    it('are rejected with advice on what to do', () => {
       const { own, authority: path } = authority().make(CLUSTER, 7)
       const pem = readFileSync(own, 'utf8')
       const other = readFileSync(authority().make(CLUSTER, 8).own, 'utf8')
@@ -106,15 +106,15 @@ function readTests(authority: () => TestAuthority): void {
       const nowMs = realClock.nowMs()
       readCertificates({ ...good, authorities: `${stranger}\n${authorities}` }, 7, nowMs)
       const cases = [
-        [{ ...good, chain: 'x' }, 7, nowMs, /certificate of this node can't be read/],
-        [{ ...good, authorities: '' }, 7, nowMs, /certificate of the authority can't be read/],
-        [{ ...good, key: 'x' }, 7, nowMs, /private key of this node can't be read/],
-        [{ ...good, key: other }, 7, nowMs, /does not belong to the certificate/],
-        [good, 8, nowMs, /is of node 7, and this is node 8/],
+        [{ ...good, chain: 'x' }, 7, nowMs, /certificate of this node .*PEM/],
+        [{ ...good, authorities: '' }, 7, nowMs, /CA certificate .*PEM/],
+        [{ ...good, key: 'x' }, 7, nowMs, /private key .*PEM/],
+        [{ ...good, key: other }, 7, nowMs, /private key does not match/],
+        [good, 8, nowMs, /belongs to node 7.* node 8/],
         [{ ...good, chain: authorities, key: keyOf() }, 7, nowMs, /URI:odradek:\/\/CLUSTER-ID\/n/],
-        [good, 7, nowMs + 900 * 86_400_000, /make a new one/],
-        [good, 7, 0, /make a new one/],
-        [{ ...good, authorities: stranger }, 7, nowMs, /no authority of ssl.truststore has signed/],
+        [good, 7, nowMs + 900 * 86_400_000, /valid from/],
+        [good, 7, 0, /valid from/],
+        [{ ...good, authorities: stranger }, 7, nowMs, /not signed by .*ssl.truststore/],
       ] as const
       for (const [texts, nodeId, atMs, sentence] of cases) {
         assert.throws(
@@ -125,7 +125,7 @@ function readTests(authority: () => TestAuthority): void {
       }
     })
 
-    it('are made only for names that can be', () => {
+    it('are generated only for valid names', () => {
       const { directory } = authority()
       for (const args of [
         [],
@@ -192,7 +192,7 @@ function connectionTests(identities: () => Identities): void {
   }
 
   describe('proto/certificates on connections', () => {
-    it('prove both ends to each other', async () => {
+    it('authenticate both ends', async () => {
       const { one, two } = identities()
       const service = new Service()
       const server = await rpcOf(two).serve(
@@ -222,7 +222,7 @@ function connectionTests(identities: () => Identities): void {
       await server.close()
     })
 
-    it('are used where both ends have them, while others need none', async () => {
+    it('are used if both ends have them, in mixed mode', async () => {
       const { one, two } = identities()
       const [yes, no] = [true, false]
       for (const [client, server, mixed, proved] of [
@@ -238,7 +238,7 @@ function connectionTests(identities: () => Identities): void {
       }
     })
 
-    it('count for new connections when they are renewed', async () => {
+    it('apply to new connections after renewal', async () => {
       const { authority, one, two } = identities()
       const [client, server] = [rpcOf(one), rpcOf(two)]
       const service = new Service()
@@ -263,16 +263,16 @@ function connectionTests(identities: () => Identities): void {
       }
     })
 
-    it('keep two clusters apart that have one authority', async () => {
+    it('keep two clusters with the same CA apart', async () => {
       const { authority, one } = identities()
       const { answer, service } = await call(one, authority.certificates('another', 2))
       assert.ok(answer instanceof RpcError)
       assert.equal(answer.code, 'denied')
-      assert.match(answer.message, /is of cluster another, that of node 1 of cluster abc_DEF-123/)
+      assert.match(answer.message, /cluster another.* node 1 .*cluster abc_DEF-123/)
       assert.deepEqual(service.identities, [])
     })
 
-    it('keep out who has none, or those of a stranger', async () => {
+    it('reject a peer without a certificate, or with an untrusted one', async () => {
       const { one, two } = identities()
       const stranger = new TestAuthority()
       try {

@@ -37,7 +37,7 @@ export interface ServerCertificate {
   readonly expiresAtMs: number
 }
 
-const EXAMPLE = 'make certificates with deploy/local/certs.sh'
+const EXAMPLE = 'generate certificates with deploy/local/certs.sh'
 
 /**
  * Validates the key, identity, validity period and CA of a node certificate. Throws `UserError`.
@@ -50,26 +50,26 @@ export function readCertificates(
   const { chain, authorities } = texts
   const certificates = certificatesIn(chain, 'the certificate of this node')
   const certificate = certificates[0]!
-  const trusted = certificatesIn(authorities, 'the certificate of the authority')
+  const trusted = certificatesIn(authorities, 'the CA certificate')
   const key = keyOf(certificate, texts)
   const identity = identityIn(certificate.subjectAltName)
   if (identity === undefined) {
     throw new UserError(
-      'the certificate does not say whose it is; it needs the subject alternative name ' +
+      'the certificate does not identify a node; it needs the subject alternative name ' +
         `URI:${identityUri({ nodeId, clusterId: 'CLUSTER-ID' })}: ${EXAMPLE}`,
     )
   }
   if (identity.nodeId !== nodeId) {
     throw new UserError(
-      `the certificate is of node ${identity.nodeId}, and this is node ${nodeId}: ` +
-        'give this node its own',
+      `the certificate belongs to node ${identity.nodeId}, but this is node ${nodeId}: ` +
+        'use the certificate that was issued for this node',
     )
   }
   const expiresAtMs = endOf(certificate, nowMs)
   if (!isSigned(certificates, trusted)) {
     throw new UserError(
-      'no authority of ssl.truststore has signed the certificate of this node, so no other node ' +
-        `would trust it: give all nodes the ca.pem that theirs were made with, or ${EXAMPLE}`,
+      'the certificate of this node is not signed by a CA in ssl.truststore, so no other node ' +
+        `would trust it: give all nodes the ca.pem that signed their certificates, or ${EXAMPLE}`,
     )
   }
   return { chain, key: pemOf(key), authorities, identity, expiresAtMs }
@@ -90,14 +90,14 @@ const pemOf = (key: KeyObject) => key.export({ type: 'pkcs8', format: 'pem' }).t
 function keyOf(certificate: X509Certificate, texts: Omit<CertificateTexts, 'authorities'>) {
   const key = keyIn(texts)
   if (certificate.checkPrivateKey(key)) return key
-  throw new UserError(`the private key does not belong to the certificate of this node: ${EXAMPLE}`)
+  throw new UserError(`the private key does not match the certificate of this node: ${EXAMPLE}`)
 }
 
 /** Returns the expiry time. Throws `UserError` if the certificate is expired or not yet valid. */
 function endOf({ validFrom, validTo }: X509Certificate, nowMs: number): number {
   const expiresAtMs = Date.parse(validTo)
   if (expiresAtMs > nowMs && Date.parse(validFrom) <= nowMs) return expiresAtMs
-  throw new UserError(`the certificate is valid from ${validFrom} to ${validTo}: make a new one`)
+  throw new UserError(`the certificate is only valid from ${validFrom} to ${validTo}: renew it`)
 }
 
 const ONE_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
@@ -107,7 +107,7 @@ function certificatesIn(pem: string, what: string): readonly X509Certificate[] {
   try {
     return (pem.match(ONE_CERTIFICATE) ?? [pem]).map((one) => new X509Certificate(one))
   } catch (error) {
-    throw new UserError(`${what} can't be read as PEM: ${EXAMPLE}`, 1, { cause: error })
+    throw new UserError(`${what} is not valid PEM: ${EXAMPLE}`, 1, { cause: error })
   }
 }
 
@@ -133,8 +133,8 @@ function keyIn({ key, passphrase }: Omit<CertificateTexts, 'authorities'>): KeyO
     return createPrivateKey(passphrase === undefined ? key : { key, passphrase })
   } catch (error) {
     throw new UserError(
-      "the private key of this node can't be read: it has to be PEM, and ssl.key.password " +
-        'has to fit',
+      'the private key of this node cannot be read: it must be PEM, and ssl.key.password ' +
+        'must be correct',
       1,
       { cause: error },
     )
@@ -155,10 +155,10 @@ export function identityIn(names: string | undefined): RpcIdentity | undefined {
 
 /** Returns the reason to reject a peer authenticated as `other`, or undefined to accept it. */
 export function refusalOf(own: RpcIdentity, other: RpcIdentity | undefined): string | undefined {
-  if (other === undefined) return 'its certificate does not say which node it is'
+  if (other === undefined) return 'the certificate of the peer does not identify a node'
   if (other.clusterId === own.clusterId) return undefined
   return (
-    `its certificate is of cluster ${other.clusterId}, that of node ${own.nodeId} of cluster ` +
-    `${own.clusterId}: correct controller.quorum.voters, or give one of them other certificates`
+    `the certificate of the peer is for cluster ${other.clusterId}, but node ${own.nodeId} is in ` +
+    `cluster ${own.clusterId}: correct controller.quorum.voters, or replace one of the certificates`
   )
 }

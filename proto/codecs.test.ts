@@ -25,7 +25,7 @@ describe('proto/codecs', () => {
     assert.deepEqual(served.sort(), declared.sort())
   })
 
-  it('fills in what is left out, and keeps numbers whole', () => {
+  it('fills in omitted fields, and keeps integers exact', () => {
     const heartbeat = {
       sequence: 2 ** 40 + 1,
       brokerEpoch: -1,
@@ -52,7 +52,7 @@ describe('proto/codecs', () => {
     })
   })
 
-  it('gives views of bytes, not copies', () => {
+  it('returns views of bytes fields, not copies', () => {
     const data = Buffer.alloc(1000, 7)
     const append = {
       prevEnd: 0,
@@ -71,7 +71,7 @@ describe('proto/codecs', () => {
     assert.equal(message!.vote, undefined)
   })
 
-  it('refuses what is no message', () => {
+  it('rejects bytes that cannot be decoded', () => {
     for (const bytes of ['ff', '0a05ff', '0a01']) {
       assert.throws(() => firstFrame.decode(Buffer.from(bytes, 'hex')), ProtocolError, bytes)
     }

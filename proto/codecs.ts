@@ -76,7 +76,7 @@ function codec<T>(name: string): MessageCodec<T> {
       try {
         return serializers().deserialize(bytes) as T
       } catch (error) {
-        throw new ProtocolError(`${bytes.length} bytes are no ${name}`, { cause: error })
+        throw new ProtocolError(`cannot decode ${bytes.length} bytes as ${name}`, { cause: error })
       }
     },
   }

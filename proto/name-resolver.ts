@@ -55,7 +55,7 @@ class NameResolver implements experimental.Resolver {
         answer(experimental.statusOrFromValue(endpoints))
       },
       ({ code }: NodeJS.ErrnoException) => {
-        const details = `no address is known for ${host} (${code})`
+        const details = `cannot resolve ${host} (${code})`
         const metadata = new Metadata()
         answer(experimental.statusOrFromError({ code: status.UNAVAILABLE, details, metadata }))
       },

@@ -25,7 +25,7 @@ const ignore: RpcStreamHandler = { onMessage() {}, onDrain() {}, onClose() {} }
 const echo: RpcService = { onStream: () => ignore, onCall: async (_method, request) => request }
 
 describe('proto/rpc', () => {
-  it('finds a silent peer long before gRPC does by itself', async () => {
+  it('detects an unresponsive peer long before the gRPC default', async () => {
     const rpc = newRpc()
     const server = await rpc.serve({ host, port: 0 }, echo)
     const proxy = await silentProxy(server.port)
@@ -50,7 +50,7 @@ describe('proto/rpc', () => {
     await server.close()
   })
 
-  it('without a host listens to both families', async function () {
+  it('listens on IPv4 and IPv6 by default', async function () {
     await skipWithoutIpv6(this)
     const rpc = newRpc()
     const server = await rpc.serve({ host: '', port: 0 }, echo)
@@ -62,7 +62,7 @@ describe('proto/rpc', () => {
     await server.close()
   })
 
-  it('brings a follower any batch that a leader could take from a client', async () => {
+  it('can replicate the largest batch that a leader accepts', async () => {
     const rpc = newRpc(100_000)
     const onStream: RpcService['onStream'] = (_method, stream) => {
       return { ...ignore, onMessage: () => stream.send(Buffer.alloc(300_000)) }
@@ -79,7 +79,7 @@ describe('proto/rpc', () => {
     await server.close()
   })
 
-  it('lets go of connections to a process that stands still', async () => {
+  it('closes connections to a stalled process', async () => {
     let [spoken, closed] = [0, 0]
     const mute = () => {
       let isFirst = true
@@ -100,7 +100,7 @@ describe('proto/rpc', () => {
     await frozen.close()
   })
 
-  it('refuses messages that are too large, and goes on', async () => {
+  it('rejects oversized messages, and keeps working', async () => {
     const rpc = newRpc(100_000)
     const server = await rpc.serve({ host, port: 0 }, echo)
     const peer = rpc.peer({ host, port: server.port })
@@ -113,17 +113,17 @@ describe('proto/rpc', () => {
     await server.close()
   })
 
-  it('says which name has no address', async () => {
+  it('reports the host name that cannot be resolved', async () => {
     const peer = newRpc().peer({ host: 'x'.repeat(300), port: 1 }) // exceeds the DNS name limit
     await assert.rejects(
       peer.call('test/echo', Buffer.from('x'), 5000),
       ({ code, message }: RpcError) =>
-        code === 'unavailable' && /no address is known for x+ \(/.test(message),
+        code === 'unavailable' && /cannot resolve x+ \(/.test(message),
     )
     peer.close()
   })
 
-  it('says in one sentence that a port is taken', async () => {
+  it('reports a port that is in use with a one-line error', async () => {
     const rpc = newRpc()
     const server = await rpc.serve({ host, port: 0 }, echo)
     const { port } = server
@@ -131,7 +131,7 @@ describe('proto/rpc', () => {
       assert.ok(error instanceof UserError)
       assert.match(
         error.message,
-        new RegExp(`^cannot listen on ${host}:${port} because another process does`),
+        new RegExp(`^cannot listen on ${host}:${port} because the port is in use`),
       )
       return true
     })

@@ -97,7 +97,7 @@ export class GrpcRpc implements Rpc {
    * Replaces the certificates for new connections in both directions. Throws if they are unusable.
    */
   renew(certificates: NodeCertificates): void {
-    assert(this.#certificates !== undefined, 'links have certificates from the start, or none')
+    assert(this.#certificates !== undefined, 'TLS was enabled at startup')
     this.#certificates.renew(certificates)
   }
 
@@ -215,7 +215,7 @@ class GrpcServer implements RpcServer {
 
   async #close(): Promise<void> {
     this.#door?.close()
-    const error = new RpcError('unavailable', 'the server closes')
+    const error = new RpcError('unavailable', 'the server is shutting down')
     for (const stream of [...this.#streams]) stream.breakOff(error)
     await new Promise<void>((resolve) => {
       const timer = this.#clock.after(SHUTDOWN_MS, () => {
@@ -294,7 +294,9 @@ class GrpcPeer implements RpcPeer {
       this.#calls.add(call)
       // Use a monotonic timer, because grpc-js deadlines use the wall clock.
       timer = this.#clock.after(timeoutMs, () => {
-        reject(new RpcError('timeout', `${method} of ${this.#remote}: ${timeoutMs} ms`))
+        reject(
+          new RpcError('timeout', `${method} on ${this.#remote} timed out after ${timeoutMs} ms`),
+        )
         call.cancel()
       })
     })
@@ -317,7 +319,7 @@ class GrpcPeer implements RpcPeer {
 
   #path(method: string, isStream: boolean): string {
     const path = this.#paths.get(keyOf(method, isStream))
-    assert(path !== undefined, `${method} is a method`)
+    assert(path !== undefined, `${method} is a known RPC method`)
     return path
   }
 }
@@ -440,12 +442,12 @@ const NOISE =
 
 function messageOf(details: string): string {
   if (details.includes('wrong version number')) {
-    return 'it does not speak TLS, and this node does: correct listener.security.protocol.map'
+    return 'the peer does not use TLS, but this node does: correct listener.security.protocol.map'
   }
-  if (ENDED.test(details)) return 'the connection ended'
+  if (ENDED.test(details)) return 'the connection was closed'
   if (!TLS_REFUSAL.test(details)) return details
   const reason = details.split(':').findLast((part) => /[a-z]/.test(part) && !part.includes('/'))
-  return `its certificate or ours is not accepted (${reason?.trim()}): correct the ssl settings`
+  return `the TLS handshake failed (${reason?.trim()}): check the ssl settings of both nodes`
 }
 
 /** Matches a closed connection, whichever layer reported it. */
@@ -471,7 +473,7 @@ function codeOf(status: Status): RpcError['code'] {
 }
 
 function noAnswer(method: string): RpcError {
-  return new RpcError('unavailable', `${method}: no answer came`)
+  return new RpcError('unavailable', `${method}: no response was received`)
 }
 
 function asRpcError(error: unknown): RpcError {

@@ -74,7 +74,7 @@ function typeOf({ label, type, typeName }: FieldType): string {
   const isMessage = type === 'TYPE_MESSAGE'
   const isNamed = isMessage || type === 'TYPE_ENUM'
   const scalar = isNamed ? typeName : SCALARS[type]
-  assert(scalar !== undefined, `${type} has a type here`)
+  assert(scalar !== undefined, `${type} has a TypeScript equivalent`)
   if (label === 'LABEL_REPEATED') return `readonly ${scalar}[]`
   return isMessage ? `${scalar} | null` : scalar
 }

@@ -38,7 +38,7 @@ function checkWhole(cluster: TestCluster, count: number): void {
   }
 }
 
-describe('replication of damaged logs', () => {
+describe('replication of corrupt logs', () => {
   it('a leader repairs a corrupt record from a follower and keeps leading', async () => {
     const cluster = await start(1)
     damage(cluster.node(0), 4)
@@ -61,7 +61,9 @@ describe('replication of damaged logs', () => {
     assert.deepEqual([...cluster.controller.partitions[0]!.isr].sort(), [0, 1, 2])
   })
 
-  /** What a device wrote to a wrong place: whole, with offsets that fit, and damage behind it. */
+  /**
+   * Simulates a misdirected write: a valid batch with fitting offsets, followed by corrupt bytes.
+   */
   function misdirect(node: TestNode, record: number): void {
     const records = values(100, 3).map((value) => {
       return { timestampMs: 1, key: null, value: Buffer.from(value) }
@@ -103,12 +105,12 @@ describe('replication of damaged logs', () => {
     })
   }
 
-  it('a leader finds damage when a follower needs the records', async () => {
+  it('a leader finds corruption when a follower needs the records', async () => {
     const cluster = await start(2)
     cluster.node(2).kill()
     cluster.controller.fence(2)
     await cluster.world.runUntil(() => cluster.leaderOf()?.isr.length === 2, 1000)
-    // It comes back with nothing, as on a new disk.
+    // The node returns with an empty disk.
     cluster.node(2).host.disk.wipe()
     damage(cluster.node(0), 3)
     await cluster.boot(2)
@@ -135,7 +137,7 @@ describe('replication of damaged logs', () => {
     checkWhole(cluster, 10)
   })
 
-  it('the one replica that is in sync goes on with what it has', async () => {
+  it('the only in-sync replica continues with the records it has', async () => {
     const cluster = await start(4)
     cluster.node(1).kill()
     cluster.node(2).kill()
@@ -148,11 +150,11 @@ describe('replication of damaged logs', () => {
     await cluster.run(500)
     assert.equal(cluster.leaderOf(), leader)
     assert.equal(leader.isDamaged, true)
-    // Whoever was away has the rest, but may not lead before it is in sync.
+    // The replica that was offline has the rest, but may not lead until it is in sync.
     assert.equal(leader.highWatermark, 10)
   })
 
-  it('a replica whose sync fails takes no record again, and the others go on', async () => {
+  it('a replica whose fsync fails goes offline, and the others continue', async () => {
     const cluster = await start(5)
     cluster.node(0).host.disk.fault = (operation) => (operation === 'sync' ? 'EIO' : undefined)
     const refused = send(cluster.leaderOf()!, values(10, 1))
@@ -163,7 +165,7 @@ describe('replication of damaged logs', () => {
     assert.deepEqual([...cluster.leaderOf()!.isr].sort(), [1, 2])
   })
 
-  it('a follower whose sync fails leaves the ISR at once', async () => {
+  it('a follower whose fsync fails leaves the ISR immediately', async () => {
     const cluster = await start(6)
     cluster.node(2).host.disk.fault = (operation) => (operation === 'sync' ? 'EIO' : undefined)
     const beganMs = cluster.world.scheduler.nowMs
@@ -173,7 +175,7 @@ describe('replication of damaged logs', () => {
     assert.ok(cluster.node(2).failures[0]?.log.failure instanceof StorageError)
   })
 
-  it('a follower with a full disk leaves the ISR, and comes back when there is room', async () => {
+  it('a follower with a full disk leaves the ISR, and rejoins with space', async () => {
     const cluster = await start(7)
     const { disk } = cluster.node(2).host
     disk.fault = (operation) => (operation === 'write' ? 'ENOSPC' : undefined)
@@ -185,7 +187,7 @@ describe('replication of damaged logs', () => {
     checkWhole(cluster, 11)
   })
 
-  it('a full disk of a leader: another leads, and it follows when there is room', async () => {
+  it('a leader with a full disk hands over, and follows once it has space', async () => {
     const cluster = await start(8)
     const { disk } = cluster.node(0).host
     disk.fault = (operation) => (operation === 'write' ? 'ENOSPC' : undefined)
@@ -198,9 +200,9 @@ describe('replication of damaged logs', () => {
   })
 })
 
-/** The epoch of a batch is outside of its checksum. */
-describe('replication of batches whose epoch is damaged', () => {
-  /** Replica 0 has a last record of epoch 9, though 1 is the latest that has been. */
+/** The CRC of a batch does not cover its leader epoch. */
+describe('replication of batches with a corrupt leader epoch', () => {
+  /** The last record of replica 0 has epoch 9, although the latest real epoch is 1. */
   async function meet(seed: number, leaderId: number): Promise<TestCluster> {
     const cluster = new TestCluster({ seed, nodes: 2, lagMaxMs: 300 })
     for (const node of cluster.nodes) {
@@ -227,7 +229,7 @@ describe('replication of batches whose epoch is damaged', () => {
   }
 
   for (const leaderId of [0, 1]) {
-    it(`is mended where replica ${leaderId} leads first`, async () => {
+    it(`is repaired if replica ${leaderId} leads first`, async () => {
       const cluster = await meet(20 + leaderId, leaderId)
       await cluster.settled()
       for (const node of cluster.nodes) {

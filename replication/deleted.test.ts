@@ -10,7 +10,7 @@ async function acked(cluster: TestCluster, sent: Sent): Promise<number> {
   return sent.ack!
 }
 
-/** Two records in all replicas; then node 2 is away while ten more come in batches of five. */
+/** All replicas get two records. Node 2 is then offline while two batches of five are appended. */
 async function withOneAway(seed: number): Promise<TestCluster> {
   const cluster = await TestCluster.start({ seed, config: { segmentBytes: 200 } })
   assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(0, 2))), 0)
@@ -32,14 +32,14 @@ async function checkBack(cluster: TestCluster, logStartOffset: number): Promise<
 }
 
 describe('a follower, when records were deleted meanwhile', () => {
-  it('begins with the whole batch when the log of its leader starts within one', async () => {
+  it('fetches the whole batch that contains the log start offset', async () => {
     const cluster = await withOneAway(1)
     cluster.leaderOf()!.deleteRecordsBefore(9)
     await cluster.boot(2)
     await checkBack(cluster, 9)
   })
 
-  it('goes on where that batch is the next that it lacks', async () => {
+  it('continues if that batch is the next one that it needs', async () => {
     const cluster = await withOneAway(2)
     cluster.leaderOf()!.deleteRecordsBefore(4)
     await cluster.boot(2)
@@ -47,7 +47,7 @@ describe('a follower, when records were deleted meanwhile', () => {
     assert.equal(cluster.node(2).probe.truncations, 0)
   })
 
-  it('begins anew within a batch, and again when the start has moved on', async () => {
+  it('restarts its log inside a batch, and again when the start advances', async () => {
     const cluster = await withOneAway(3)
     cluster.leaderOf()!.deleteRecordsBefore(4)
     await cluster.boot(2)
@@ -82,7 +82,7 @@ describe('deleted records', () => {
     await cluster.world.runUntil(() => answer === 0, 1000)
   })
 
-  it('are said to be deleted at once when the leader of before follows', async () => {
+  it('are acknowledged as deleted as soon as the former leader follows', async () => {
     const cluster = await TestCluster.start({ seed: 6 })
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(0, 2))), 0)
     await cluster.settled()
@@ -97,8 +97,8 @@ describe('deleted records', () => {
   })
 })
 
-describe('a leader of which retention has left nothing', () => {
-  it('does not make others cut what it can not compare any more', async () => {
+describe('a leader whose log was emptied by retention', () => {
+  it('does not make followers truncate records that it cannot compare', async () => {
     const cluster = await TestCluster.start({ seed: 5, config: { retentionMs: 1000 } })
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(0, 6))), 0)
     await cluster.settled()
@@ -116,7 +116,7 @@ describe('a leader of which retention has left nothing', () => {
   })
 })
 
-describe('records that were said to be deleted', () => {
+describe('records whose deletion was acknowledged', () => {
   it('do not come back when all nodes lose their power', async () => {
     const cluster = await TestCluster.start({ seed: 4 })
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(0, 6))), 0)
@@ -129,11 +129,12 @@ describe('records that were said to be deleted', () => {
     for (const node of cluster.nodes) assert.equal(node.partition().logStartOffset, 4)
   })
 
-  it('are not said to be deleted while others may lead that have them still', async () => {
+  it('are not acknowledged while an eligible replica still has them', async () => {
     const cluster = await TestCluster.start({ seed: 7, minInsyncReplicas: 2 })
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(0, 6))), 0)
     await cluster.settled()
-    // They have all that was acknowledged, and stay eligible: nothing more is, without them.
+    // They have every acknowledged record and stay eligible, since nothing more can commit without
+    // them.
     for (const id of [1, 2]) {
       cluster.node(id).kill()
       cluster.controller.fence(id)
@@ -153,11 +154,11 @@ describe('records that were said to be deleted', () => {
     assert.equal(cluster.node(1).partition().logStartOffset, 4)
   })
 
-  it('are none before the first offset, whatever is known of the others', async () => {
+  it('need no wait for followers at offset 0', async () => {
     const cluster = await TestCluster.start({ seed: 6 })
     cluster.world.links.cut('n1', 'n2')
     cluster.node(0).kill()
-    cluster.controller.fence(0) // node 1 leads, and has not heard of node 2
+    cluster.controller.fence(0) // Node 1 leads, and has not heard from node 2.
     await cluster.world.runUntil(() => cluster.leaderOf() !== undefined, 5000)
     assert.equal(await cluster.world.complete(cluster.leaderOf()!.deleted(0, 1000)), 0)
   })

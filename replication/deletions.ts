@@ -46,14 +46,15 @@ export class Deletions {
       (error: unknown) => {
         this.#isSaving = false
         if (!(error instanceof StorageError)) throw error
-        this.#waiters.failAll(KAFKA_STORAGE_ERROR) // a full disk: once more, when there is room
+        // The disk is full. Clients can retry once there is space.
+        this.#waiters.failAll(KAFKA_STORAGE_ERROR)
       },
     )
   }
 
   /** Resolves with 0 when the low watermark reaches `offset`, or with an error code. */
   wait(offset: number, deadlineMs: number): Promise<number> {
-    assert(offset > 0, 'nothing is before the first offset')
+    assert(offset > 0, 'the offset is positive')
     return new Promise((resolve) => {
       this.#waiters.add(offset - 1, deadlineMs, { onAck: (_slot, error) => resolve(error) }, 0)
     })

@@ -38,7 +38,7 @@ const NOTHING: ListedOffset = { error: 0, offset: -1, timestampMs: -1, leaderEpo
 
 /**
  * Looks up an offset below the consumer's limit (high watermark or last stable offset). A sole
- * in-sync replica answers acks=1 before its fsync, so a later lookup waits for that fsync. The
+ * in-sync replica acknowledges acks=1 before its fsync, so a later lookup waits for that fsync. The
  * client then finds its own records, as it would in Kafka.
  */
 export async function offsetForListing(
@@ -69,7 +69,7 @@ export async function offsetForListing(
       return { error: 0, offset, timestampMs: -1, leaderEpoch }
     }
     case LATEST_TIERED:
-    case EARLIEST_PENDING_UPLOAD: // nothing is tiered
+    case EARLIEST_PENDING_UPLOAD: // There is no tiered storage.
       return { ...NOTHING }
     case MAX_TIMESTAMP: {
       const found = await log.maxTimestamp(limit)

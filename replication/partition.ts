@@ -120,7 +120,7 @@ export class Partition
     deps: PartitionDeps
   }) {
     super(options, options.deps)
-    assert(options.minInsyncReplicas >= 1, 'the leader counts itself')
+    assert(options.minInsyncReplicas >= 1, 'min.insync.replicas is at least 1')
     this.minInsyncReplicas = options.minInsyncReplicas
     this.#nodeId = options.nodeId
     this.#deps = options.deps
@@ -251,8 +251,8 @@ export class Partition
   #startLeading(): void {
     const { leaderEpoch, replicas, isr, partitionEpoch } = this.#leadership
     this.end.trust()
-    assert(this.#leader === undefined, 'a term begins after the one before')
-    assert(!this.end.isChanging, 'a leader knows where its log ends')
+    assert(this.#leader === undefined, 'the previous term has ended')
+    assert(!this.end.isChanging, 'no truncation is in progress')
     // Committed records missing here were lost to an unclean election or to corruption.
     // Mutation test: new-leader-exposes-tail
     this.watermark.lead(this.log.logEndOffset)
@@ -482,7 +482,7 @@ export class Partition
       : leader.watermark(this.position, minIsr, this.highWatermark)
     if (next > this.highWatermark) {
       assert(next <= this.log.logEndOffset, 'the watermark stays within the log')
-      assert(next <= this.position, 'what is committed is safe here too')
+      assert(next <= this.position, 'the watermark does not pass the local position')
       this.watermark.raise(next)
       leader.onWatermark()
       this.wakeReaders()
@@ -520,18 +520,18 @@ export class Partition
 
   /** Attaches the fetcher subscription that delivers the leader's records. */
   follow(link: FollowLink): void {
-    assert(this.#leader === undefined, 'a leader follows nobody')
+    assert(this.#leader === undefined, 'a leader does not follow')
     this.#following.begin(link, this.position, this.log.savedLogStart)
   }
 
   unfollow(link: FollowLink): void {
     this.#following.end(link)
-    this.wake() // it may have left a sync for later
+    this.wake() // An fsync may have been deferred while catching up.
   }
 
   /** Appends the leader's batches in source[start, end). Throws CorruptionError or StorageError. */
   appendFetched(source: Buffer, start: number, end: number): void {
-    assert(this.state === 'following', 'only a follower takes batches as they are')
+    assert(this.state === 'following', 'only a follower appends fetched batches')
     const before = this.log.logEndOffset
     checkEpochs(source, start, end, this.leaderEpoch, this.log.directory)
     try {
@@ -726,7 +726,8 @@ export class Partition
     this.#failure = error
     this.tail.clear()
     this.#deps.probe.failedReplicas++
-    this.#deps.logger.error('A replica is out of service: its storage failed.', {
+    this.#deps.logger.error('Replica is offline after a storage failure', {
+      event: 'replica.offline',
       topic: this.topic,
       partition: this.index,
       error: error instanceof Error ? error.message : String(error),

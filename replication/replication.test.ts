@@ -10,7 +10,7 @@ async function acked(cluster: TestCluster, sent: Sent, limitMs = 5000): Promise<
   return sent.ack!
 }
 
-/** All living replicas hold the same, and the leader has committed it. */
+/** Checks that all live replicas have the same records, and that the leader has committed them. */
 function checkEqual(cluster: TestCluster, expected: readonly string[], index = 0): void {
   for (const node of cluster.nodes) {
     if (!node.isRunning) continue
@@ -19,7 +19,7 @@ function checkEqual(cluster: TestCluster, expected: readonly string[], index = 0
 }
 
 describe('replication', () => {
-  it('replicates acks=all to all in-sync replicas before it answers', async () => {
+  it('replicates acks=all to all in-sync replicas before it responds', async () => {
     const cluster = await TestCluster.start({ seed: 1 })
     const leader = cluster.leaderOf()!
     const sent = send(leader, ['a', 'b'])
@@ -44,19 +44,19 @@ describe('replication', () => {
     assert.equal(cluster.node(2).partition().log.syncedOffset, 1)
   })
 
-  it('counts what is in the page cache where the topic asks for no more', async () => {
+  it('counts records in the page cache if the topic requires no fsync', async () => {
     const cluster = await TestCluster.start({ seed: 3, config: { flush: 'none' } })
     for (const { host } of cluster.nodes) host.disk.latencyUs = () => 10_000_000
     const sent = send(cluster.leaderOf()!, ['a'])
     assert.equal(await acked(cluster, sent, 50), 0)
   })
 
-  it('takes few messages for a small record', async () => {
+  it('needs few messages for a small record', async () => {
     const cluster = await TestCluster.start({ seed: 4 })
     const before = cluster.nodes.map(({ probe }) => ({ ...probe }))
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['a'])), 0)
     await cluster.run(50)
-    // To each follower the record and, later, the watermark; from each follower one position.
+    // Each follower receives the record and then the high watermark, and sends one position.
     assert.equal(cluster.node(0).probe.sentMessages - before[0]!.sentMessages, 4)
     for (const id of [1, 2]) {
       const { acknowledgements, receivedMessages } = cluster.node(id).probe
@@ -65,7 +65,7 @@ describe('replication', () => {
     }
   })
 
-  it('sends what followers miss in whole batches of many partitions, to the same end', async () => {
+  it('catches followers up with whole batches of many partitions', async () => {
     const cluster = await TestCluster.start({ seed: 5, config: { segmentBytes: 100_000 } }, 8)
     const sent: Sent[] = []
     const expected = new Map<number, string[]>()
@@ -84,14 +84,14 @@ describe('replication', () => {
     }
   })
 
-  it('takes a batch that is larger than a message', async () => {
+  it('replicates a batch that is larger than a message', async () => {
     const cluster = await TestCluster.start({ seed: 6, config: { maxMessageBytes: 8_000_000 } })
     const large = ['y'.repeat(3_000_000)]
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, large)), 0)
     checkEqual(cluster, large)
   })
 
-  it('goes on with a follower that was killed, from where it was', async () => {
+  it('resumes a killed follower from where it was', async () => {
     const cluster = await TestCluster.start({ seed: 7 })
     const leader = cluster.leaderOf()!
     assert.equal(await acked(cluster, send(leader, values(0, 5))), 0)
@@ -107,7 +107,7 @@ describe('replication', () => {
     assert.equal(cluster.node(2).probe.truncations, 0)
   })
 
-  it('takes a silent follower out of the ISR after the lag, and in again', async () => {
+  it('removes a lagging follower from the ISR, and adds it again', async () => {
     const cluster = await TestCluster.start({ seed: 8, lagMaxMs: 400 })
     const { links } = cluster.world
     links.cut('n0', 'n2')
@@ -122,7 +122,7 @@ describe('replication', () => {
     checkEqual(cluster, ['a'])
   })
 
-  it('does not let writers wait for long for a follower behind a cut link', async () => {
+  it('does not block producers for long on a partitioned follower', async () => {
     const cluster = await TestCluster.start({ seed: 8, lagMaxMs: 60_000, minInsyncReplicas: 2 })
     cluster.world.links.cut('n0', 'n2')
     await cluster.run(10_000)
@@ -132,7 +132,7 @@ describe('replication', () => {
     cluster.world.links.healAll()
     await cluster.settled()
     checkEqual(cluster, ['a'])
-    // Not below the minimum: that would only refuse what waits.
+    // The ISR does not shrink below the minimum, which would only fail the waiting requests.
     cluster.world.links.cut('n0', 'n1')
     cluster.world.links.cut('n0', 'n2')
     const sent = send(cluster.leaderOf()!, ['b'])
@@ -143,14 +143,14 @@ describe('replication', () => {
     assert.equal(await acked(cluster, sent), 0)
   })
 
-  it('keeps a follower in the ISR that is away while nothing is written', async () => {
+  it('keeps an offline follower in the ISR while nothing is written', async () => {
     const cluster = await TestCluster.start({ seed: 9, lagMaxMs: 400 })
     await cluster.run(3000)
     assert.equal(cluster.controller.proposals.length, 0)
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['a']), 50), 0)
   })
 
-  it('refuses before the append, and says after it, that there are too few replicas', async () => {
+  it('reports too few replicas both before and after the append', async () => {
     const cluster = await TestCluster.start({ seed: 10, minInsyncReplicas: 2, lagMaxMs: 200 })
     const leader = cluster.leaderOf()!
     cluster.world.links.cut('n0', 'n1')
@@ -159,7 +159,8 @@ describe('replication', () => {
     assert.equal(await acked(cluster, late), 20)
     assert.deepEqual(leader.isr, [0])
     assert.equal(send(leader, ['b']).ack, 19)
-    // KIP-966: below the minimum nothing is committed, so that those who were in sync have all.
+    // KIP-966: nothing is committed below the minimum, so former ISR members have all committed
+    // records.
     assert.equal(leader.highWatermark, 0)
     assert.equal(leader.log.syncedOffset, 1)
     cluster.world.links.healAll()
@@ -168,7 +169,7 @@ describe('replication', () => {
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['c'])), 0)
   })
 
-  it('asks again when the answer of the controller is lost', async () => {
+  it('retries AlterPartition when the response is lost', async () => {
     const cluster = await TestCluster.start({ seed: 11, lagMaxMs: 200 })
     cluster.world.links.cut('n0', 'n2')
     cluster.controller.losesAnswers = true
@@ -179,7 +180,7 @@ describe('replication', () => {
     cluster.world.links.healAll()
     await cluster.run(1000)
     assert.deepEqual(cluster.controller.partitions[0]!.isr, [0, 1])
-    // Until it hears, the watermark counts the one that it wants to add (KIP-497).
+    // Until the response arrives, the high watermark also waits for the proposed member (KIP-497).
     const leader = cluster.leaderOf()!
     assert.deepEqual(leader.leader!.isr.proposed, [0, 1, 2])
     cluster.controller.isReachable = true
@@ -199,7 +200,7 @@ describe('replication', () => {
     checkEqual(cluster, ['a'])
   })
 
-  it('tells waiting produces when another node leads, and keeps what was committed', async () => {
+  it('fails waiting produces on a leader change, and keeps committed records', async () => {
     const cluster = await TestCluster.start({ seed: 13 })
     cluster.node(1).host.disk.latencyUs = (operation) => (operation === 'sync' ? 60_000 : 0)
     const sent = send(cluster.leaderOf()!, ['a'])
@@ -237,7 +238,7 @@ describe('replication', () => {
     }
   })
 
-  it('brings a follower back that was away for long, without holding up the others', async () => {
+  it('catches up a follower after a long outage without delaying others', async () => {
     const config = { segmentBytes: 500_000, flush: 'none' as const }
     const cluster = await TestCluster.start({ seed: 15, config }, 2)
     cluster.node(2).kill()
@@ -248,7 +249,7 @@ describe('replication', () => {
       assert.equal(await acked(cluster, send(leader, bulk)), 0)
     }
     await cluster.boot(2)
-    // While it catches up with the first partition, the second goes on as ever.
+    // While the first partition catches up, the second one replicates normally.
     const other = cluster.leaderOf(1)!
     let slowestMs = 0
     for (let i = 0; i < 20; i++) {
@@ -262,7 +263,7 @@ describe('replication', () => {
     assert.equal(cluster.node(2).partition(0).logEndOffset, 6000)
   })
 
-  it('syncs in small steps while it has less than is committed, and all in the end', async () => {
+  it('syncs in small steps while catching up, and completely at the end', async () => {
     const cluster = await TestCluster.start({ seed: 32 })
     cluster.node(2).kill()
     cluster.controller.fence(2)
@@ -297,7 +298,7 @@ describe('replication', () => {
     await cluster.run(500)
     const behind = cluster.node(2).partition().logEndOffset
     assert.ok(behind > 300 && behind < 900, `${behind} of 2000 after half a second`)
-    // The follower that keeps up is not held back.
+    // The in-sync follower is not throttled.
     const sentMs = cluster.world.scheduler.nowMs
     assert.equal(await acked(cluster, send(leader, ['a'])), 0)
     assert.ok(cluster.world.scheduler.nowMs - sentMs < 30)
@@ -306,7 +307,7 @@ describe('replication', () => {
     assert.ok(tookMs > 1500 && tookMs < 3000, `${tookMs} ms for 2 MB`)
   }
 
-  it('starts a follower anew whose log ends before the leader begins', async () => {
+  it('restarts the log of a follower that ends before the leader starts', async () => {
     const cluster = await TestCluster.start({ seed: 16, config: { segmentBytes: 200 } })
     const leader = cluster.leaderOf()!
     assert.equal(await acked(cluster, send(leader, values(0, 2))), 0)
@@ -332,7 +333,7 @@ describe('replication', () => {
     for (const node of cluster.nodes) assert.equal(node.partition().logStartOffset, 3)
   })
 
-  it('says that records are deleted when all in-sync replicas have deleted them', async () => {
+  it('acknowledges DeleteRecords once all in-sync replicas have applied it', async () => {
     const cluster = await TestCluster.start({ seed: 22, lagMaxMs: 100_000 })
     const leader = cluster.leaderOf()!
     for (let i = 0; i < 6; i += 2) assert.equal(await acked(cluster, send(leader, values(i, 2))), 0)
@@ -344,7 +345,7 @@ describe('replication', () => {
     for (const node of cluster.nodes) assert.equal(node.partition().logStartOffset, 4)
   })
 
-  it('lets a follower serve committed records, and sends readers near (KIP-392)', async () => {
+  it('serves fetches from a follower in the rack of the consumer (KIP-392)', async () => {
     const cluster = await TestCluster.start({ seed: 23 })
     cluster.racks = ['a', 'b', 'b']
     const leader = cluster.leaderOf()!
@@ -374,7 +375,7 @@ describe('replication', () => {
     assert.equal(leader.preferredReplica('b', 0), 2)
   })
 
-  it('lets no follower serve readers before its leader has told where the log starts', async () => {
+  it('serves nothing from a follower until it knows the log start offset', async () => {
     const cluster = await TestCluster.start({ seed: 28 })
     const leader = cluster.leaderOf()!
     assert.equal(await acked(cluster, send(leader, values(0, 3))), 0)
@@ -405,7 +406,7 @@ describe('replication', () => {
     assert.equal((await leader.listOffset(-1, 'uncommitted')).offset, 3)
   })
 
-  it('tells who wrote with acks=1 to a replica without others of its own records', async () => {
+  it('includes acks=1 records in ListOffsets on a sole replica', async () => {
     const cluster = await TestCluster.start({ seed: 27, nodes: 1 })
     cluster.node(0).host.disk.latencyUs = (operation) => (operation === 'sync' ? 20_000 : 0)
     const leader = cluster.leaderOf()!
@@ -418,7 +419,7 @@ describe('replication', () => {
     assert.equal((await leader.listOffset(-1, 'uncommitted')).offset, 2)
   })
 
-  it('does not say what is the latest, nor takes acks=1, when others may lead by now', async () => {
+  it('rejects the latest offset and acks=1 once another node may lead', async () => {
     const cluster = await TestCluster.start({ seed: 25 })
     const leader = cluster.leaderOf()!
     const { clock } = cluster.node(0).world
@@ -430,7 +431,7 @@ describe('replication', () => {
     assert.equal(leader.checkReader(-1), 0)
     await cluster.run(4000)
     assert.deepEqual([leader.refusal(1), leader.checkReader(-1)], [6, 6])
-    // Those who have to agree would know better.
+    // acks=all is still safe, because the followers would know of a new leader.
     assert.equal(await acked(cluster, send(leader, values(0, 1))), 0)
   })
 
@@ -443,7 +444,7 @@ describe('replication', () => {
     assert.equal((await leader.listOffset(-2, 'uncommitted')).error, 78)
   })
 
-  it('sends writers with acks=all elsewhere when no replica follows it', async () => {
+  it('redirects acks=all producers when no follower is connected', async () => {
     const cluster = await TestCluster.start({ seed: 28, lagMaxMs: 60_000 })
     const leader = cluster.leaderOf()!
     const { clock } = cluster.node(0).world
@@ -467,7 +468,7 @@ describe('replication', () => {
     checkEqual(cluster, ['a', 'b', 'd'])
   })
 
-  it('goes on with acks=all when it is alone in its ISR, since no other is elected', async () => {
+  it('accepts acks=all when alone in its ISR, since no other is elected', async () => {
     const cluster = await TestCluster.start({ seed: 29, lagMaxMs: 200 })
     const leader = cluster.leaderOf()!
     cluster.world.links.cut('n0', 'n1')
@@ -485,7 +486,7 @@ describe('replication', () => {
     ['has no lease any more', 'wait'],
     ['is fenced', 'fence'],
   ] as const) {
-    it(`shows nothing new before the one that led ${what}`, async () => {
+    it(`exposes nothing new before the former leader ${what}`, async () => {
       const cluster = await TestCluster.start({ seed: 26 })
       const before = cluster.leaderOf()!
       assert.equal(await acked(cluster, send(before, ['a'])), 0)
@@ -541,7 +542,7 @@ describe('replication', () => {
     assert.deepEqual([sent.ack, next.highWatermark], [0, 2])
   })
 
-  it('hears how far a follower is that asked before the leader knew of its role', async () => {
+  it('learns the position of a follower whose subscription was parked', async () => {
     const cluster = await TestCluster.start({ seed: 45, lagMaxMs: 100_000 })
     cluster.node(2).host.disk.latencyUs = (operation) => (operation === 'sync' ? 50_000 : 0)
     send(cluster.leaderOf()!, ['a'])
@@ -558,7 +559,7 @@ describe('replication', () => {
     assert.deepEqual([next.isLeader, next.highWatermark], [true, 1])
   })
 
-  it('expires what waits too long, and the record may still be committed', async () => {
+  it('times out a delayed produce, whose record may still be committed', async () => {
     const cluster = await TestCluster.start({ seed: 18, lagMaxMs: 100_000 })
     cluster.world.links.cut('n0', 'n2')
     const { clock } = cluster.node(0).world
@@ -569,7 +570,7 @@ describe('replication', () => {
     assert.equal(cluster.leaderOf()!.highWatermark, 1)
   })
 
-  it('adds a replica and takes another away', async () => {
+  it('adds a replica and removes another', async () => {
     const cluster = await TestCluster.start({ seed: 19, nodes: 4 })
     cluster.controller.reassign(0, [0, 1])
     await cluster.settled()
@@ -584,7 +585,7 @@ describe('replication', () => {
     assert.deepEqual([...readAll(cluster.node(3).partition()).values()], values(0, 6))
   })
 
-  it('gives the batch of one node byte for byte to the others', async () => {
+  it('replicates a batch byte for byte', async () => {
     const cluster = await TestCluster.start({ seed: 20 })
     assert.ok(batchOf(['a']).length > 60)
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['a'])), 0)

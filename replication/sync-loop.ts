@@ -30,14 +30,14 @@ export class SyncLoop {
 
   /** Starts an fsync if one is needed. Called at the end of a turn, after the write. */
   start(): void {
-    assert(!this.#hasFailed, 'a failed sync is never tried again')
+    assert(!this.#hasFailed, 'a failed fsync is never retried')
     const { log } = this.#owner
     if (this.#isSyncing || log.config.flush !== 'group') return
     if (log.syncedOffset >= log.writtenOffset) return
     this.#isSyncing = true
     log.sync().then(
       () => {
-        assert(this.#isSyncing, 'a sync that ends has begun')
+        assert(this.#isSyncing, 'an fsync is in flight')
         this.#isSyncing = false
         if (!this.#isClosed) this.#turn.stores(this.#owner)
       },

@@ -1,4 +1,4 @@
-/** Compacted topics of which a replica was away, or lost something, while keys were deleted. */
+/** Compacted topics whose keys are deleted while a replica is offline or has lost data. */
 import assert from 'node:assert/strict'
 import { decodeBatches, encodeBatch } from '../log/format/records.ts'
 import { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
@@ -13,7 +13,7 @@ const COMPACTED = {
   minCleanableDirtyRatio: 0,
   deleteRetentionMs: 1000,
 }
-/** As the cleaner's round. */
+/** Runs one compaction round. */
 const ROUND_MS = 15_000
 const MONTH_MS = 31 * 86_400_000
 
@@ -31,7 +31,7 @@ class Bench {
     return new Bench(await TestCluster.start({ seed, config: COMPACTED, checkpointMs: 1000 }))
   }
 
-  /** Committed when it resolves. */
+  /** Resolves when the record is committed. */
   async write(...records: KeyValue[]): Promise<void> {
     const leader = this.cluster.leaderOf()!
     const timestampMs = 1_700_000_000_000
@@ -46,7 +46,7 @@ class Bench {
     await this.cluster.world.runUntil(() => leader.highWatermark === leader.logEndOffset, 10_000)
   }
 
-  /** Several rounds of the cleaner, each of which finds something new. */
+  /** Runs several compaction rounds, each with new records to compact. */
   async clean(rounds = 4): Promise<void> {
     for (let i = 0; i < rounds; i++) {
       const fillers = Array.from({ length: 4 }, (): KeyValue => [`f${this.#fillers++ % 8}`, 'f'])
@@ -55,7 +55,7 @@ class Bench {
     }
   }
 
-  /** What the replicas have of a key, null for a tombstone, when all are in sync. */
+  /** Each replica's values for a key once all are in sync. A tombstone is null. */
   async found(key: string): Promise<(string | null)[][]> {
     await this.cluster.settled()
     return this.cluster.nodes.map((node) => valuesOf(node.partition(), key))
@@ -79,10 +79,10 @@ function valuesOf({ log }: Partition, wanted: string): (string | null)[] {
 }
 
 const hasBegunAnew = ({ host }: TestNode): boolean =>
-  host.logLines.some(({ message }) => message.startsWith('A replica begins anew'))
+  host.logLines.some(({ fields }) => fields['event'] === 'replica.tombstones_missed')
 
 describe('replication: deleted keys of compacted topics', () => {
-  it('do not come back with a broker that was away for longer than tombstones live', async () => {
+  it('do not return with a broker that was offline past delete.retention.ms', async () => {
     const bench = await Bench.start(1)
     const { cluster } = bench
     await bench.write(['a', 'old'], ['b', 'kept'])
@@ -102,7 +102,7 @@ describe('replication: deleted keys of compacted topics', () => {
     assert.deepEqual(await bench.found('b'), [['kept'], ['kept'], ['kept']])
   })
 
-  it('do not come back with one that was away for so long that they are gone', async () => {
+  it('do not return with a broker that has missed their tombstones', async () => {
     const bench = await Bench.start(2)
     const { cluster } = bench
     await bench.write(['a', 'old'], ['b', 'kept'])
@@ -118,7 +118,7 @@ describe('replication: deleted keys of compacted topics', () => {
     assert.deepEqual(await bench.found('a'), [[], [], []])
     assert.deepEqual(await bench.found('b'), [['kept'], ['kept'], ['kept']])
     assert.ok(hasBegunAnew(cluster.node(2)))
-    // It has copied a log without them: one that knows as much goes on from there, whoever leads.
+    // The replica has copied a log without the tombstones, and resumes from there under any leader.
     const [first, , last] = cluster.nodes.map((node) => node.partition().log.tombstonesFrom)
     assert.ok(first! > 0)
     assert.equal(last, first)
@@ -142,7 +142,7 @@ describe('replication: deleted keys of compacted topics', () => {
     assert.deepEqual(await bench.found('b'), [['kept'], ['kept'], ['kept']])
   })
 
-  it('leave a value where its successor is cut, since only an older replica was left', async () => {
+  it('keep their old value if an unclean election truncates the newer one', async () => {
     const bench = await Bench.start(5)
     const { cluster } = bench
     await bench.write(['a', 'old'], ['b', 'kept'])

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Watermark } from './watermark.ts'
 
-/** Shown up to 8, then cut: at 2 a new history begins. */
+/** A high watermark that was exposed up to 8, after a truncation to offset 2. */
 function cutAtTwo(): Watermark {
   const watermark = new Watermark(5)
   assert.equal(watermark.raise(8), true)
@@ -12,7 +12,7 @@ function cutAtTwo(): Watermark {
 const of = ({ shown, sure }: Watermark) => ({ shown, sure })
 
 describe('replication/watermark', () => {
-  it('shows no less after a cut, and more only when all of that is committed again', () => {
+  it('does not decrease on truncation, and grows once it is caught up again', () => {
     const watermark = cutAtTwo()
     assert.deepEqual(of(watermark), { shown: 8, sure: 2 })
     assert.equal(watermark.raise(7), false)
@@ -22,7 +22,7 @@ describe('replication/watermark', () => {
     assert.equal(watermark.raise(8), false)
   })
 
-  it('goes back for who joins the ISR with less, and for nobody else there', () => {
+  it('decreases only for a replica that joins the ISR with a shorter log', () => {
     const shorter = cutAtTwo()
     shorter.raise(4)
     shorter.join(6)
@@ -32,7 +32,7 @@ describe('replication/watermark', () => {
     assert.deepEqual(of(same), { shown: 8, sure: 2 })
   })
 
-  it('is what was shown for who leads, as far as its log goes', () => {
+  it('keeps its exposed value on becoming the leader, up to the log end', () => {
     const whole = cutAtTwo()
     whole.join(8)
     whole.lead(9)

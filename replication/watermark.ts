@@ -13,7 +13,7 @@ export class Watermark {
   #sure: number
 
   constructor(offset: number) {
-    assert(offset >= 0, 'an offset of the log')
+    assert(offset >= 0, 'the offset is not negative')
     this.#shown = offset
     this.#sure = offset
   }
@@ -44,7 +44,7 @@ export class Watermark {
 
   /** Called on truncation: records written from `offset` on have to be committed again. */
   cut(offset: number): void {
-    assert(offset >= 0, 'an offset of the log')
+    assert(offset >= 0, 'the offset is not negative')
     this.#sure = Math.min(this.#sure, offset)
   }
 

@@ -97,7 +97,7 @@ describe('security/tls', () => {
     assert.deepEqual(network.refused, [], 'a look at the port is no attempt')
     for (const [text, reason] of [
       ['GET / HTTP/1.1\r\n\r\n', /HTTP request/],
-      ['\0\0\0\x13\0\x12\0\x03\0\0\0\0\0\x04test\0\0\0', /does not speak TLS/],
+      ['\0\0\0\x13\0\x12\0\x03\0\0\0\0\0\x04test\0\0\0', /security\.protocol/],
     ] as const) {
       const socket = net.connect(port, '127.0.0.1')
       socket.on('error', () => {})
@@ -147,10 +147,10 @@ describe('security/tls', () => {
       await knock(authority.sign())
       assert.deepEqual(seen.splice(0), ['CN=test,O=Odradek', 'CN=test,O=Odradek'])
       await knock(theirs.sign())
-      assert.match(refused.splice(0).join(), /^its certificate is not trusted.*,its cert/)
+      assert.match(refused.splice(0).join(), /ssl\.truststore,.*ssl\.truststore$/)
       await knock()
       if (asks === 'requested') assert.deepEqual(seen, [undefined, undefined])
-      else assert.match(refused.join(), /^it shows no certificate.*,it shows no certificate/)
+      else assert.match(refused.join(), /ssl\.client\.auth.*,.*ssl\.client\.auth/)
       await listener.close()
     }
   })

@@ -52,7 +52,7 @@ describe('codecs', () => {
     assert.equal(flexible.encode({ name: '', pets: [] }).toString('hex'), '0100ffff0100')
   })
 
-  it('write tags in order, and only those that say something', () => {
+  it('write tags in order, omitting default values', () => {
     const written: Written<typeof person> = {
       name: 'a',
       pets: [{ kind: 'cat' }, { kind: 'bird', legs: 2 }],
@@ -78,7 +78,7 @@ describe('codecs', () => {
     assert.match(encoded.toString('hex'), /^.*0303010105050200000001070702730000000100$/)
   })
 
-  it('drop silently only what may be dropped', () => {
+  it('silently drop only ignorable fields', () => {
     assert.equal(plain.encode({ name: 'a', age: 3 }).length, 3)
     assert.throws(() => plain.encode({ name: 'a', nick: 'b' }), /nick is set/)
     assert.throws(() => plain.encode({ name: 'a', marks: [1] }), /marks is set/)
@@ -95,7 +95,7 @@ describe('codecs', () => {
     plain.encode({ name: 'a', surname: 'b' })
   })
 
-  it('refuse values that do not fit', () => {
+  it('reject values that do not fit', () => {
     const numbers = struct({ a: int16({ default: 0 }), b: uint16({ default: 0 }) })
     const codec = compile(numbers, { version: 0, isFlexible: false })
     for (const value of [{ a: 32768 }, { a: 1.5 }, { b: -1 }, { b: 65536 }, { a: Number.NaN }]) {
@@ -109,7 +109,7 @@ describe('codecs', () => {
     assert.throws(() => text.encode({ text: 'x'.repeat(32768) }), /32767/)
   })
 
-  it('grow with what is written', () => {
+  it('grow their buffer as needed', () => {
     const codec = compile(struct({ a: bytes(), b: string() }), { version: 0, isFlexible: true })
     const value = { a: Buffer.alloc(100_000, 7), b: 'ü'.repeat(40_000) }
     assert.deepEqual(codec.decode(codec.encode(value)), value)
@@ -119,7 +119,7 @@ describe('codecs', () => {
     assert.equal(writer.finish().toString('hex', 0, 3), 'ac0200')
   })
 
-  it('keep numbers of each kind', () => {
+  it('round-trip each numeric type', () => {
     const schema = struct({ a: uint16(), b: uint32(), c: float64(), d: bool(), e: int64() })
     const codec = compile(schema, { version: 0, isFlexible: false })
     const value = { a: 65535, b: 4294967295, c: -0.25, d: true, e: -(2 ** 53) + 1 }
@@ -138,7 +138,7 @@ describe('int64', () => {
     return buffer
   }
 
-  it('is refused beyond 2^53, or taken as the nearest', () => {
+  it('is rejected beyond 2^53, or clamped in a saturating field', () => {
     const safe = BigInt(Number.MAX_SAFE_INTEGER)
     for (const value of [safe, -safe, 0n, -1n, 2n ** 32n, -(2n ** 32n)]) {
       const number = Number(value)
@@ -161,7 +161,7 @@ describe('int64', () => {
   })
 })
 
-describe('bad bytes', () => {
+describe('malformed messages', () => {
   const refuse = (hex: string, pattern: RegExp) => {
     const buffer = Buffer.from(hex, 'hex')
     const isExpected = (error: unknown) => error instanceof WireError && pattern.test(error.message)
@@ -171,18 +171,18 @@ describe('bad bytes', () => {
   // name '', nick null, age -1, no pets
   const HEAD = '0100ffff01'
 
-  it('are refused: tags', () => {
+  it('are rejected: tags', () => {
     assert.equal(flexible.decode(Buffer.from(`${HEAD}0103020261`, 'hex')).notes, 'a')
-    refuse(`${HEAD}02030100030100`, /tag 3 after tag 3/)
-    refuse(`${HEAD}020500030100`, /count 2 with 2 bytes left/)
-    refuse(`${HEAD}0209000800`, /tag 8 after tag 9/)
-    refuse(`${HEAD}0103030261`, /bytes wanted/)
-    refuse(`${HEAD}010303026100`, /another size/)
-    refuse(`${HEAD}01ffffffff7f00`, /more than 32 bits/)
-    refuse(`${HEAD}ffffffff0f`, /bytes wanted/)
+    refuse(`${HEAD}02030100030100`, /tag 3 .* tag 3/)
+    refuse(`${HEAD}020500030100`, /count 2 .* 2 bytes left/)
+    refuse(`${HEAD}0209000800`, /tag 8 .* tag 9/)
+    refuse(`${HEAD}0103030261`, /truncated/)
+    refuse(`${HEAD}010303026100`, /declared size/)
+    refuse(`${HEAD}01ffffffff7f00`, /32 bits/)
+    refuse(`${HEAD}ffffffff0f`, /truncated/)
   })
 
-  it('are refused: too many unknown tags', () => {
+  it('are rejected: too many unknown tags', () => {
     const tags = (count: number) => {
       const section = Array.from({ length: count }, (_, i) => [0x80 | (i + 10), 0x01, 0x00])
       return Buffer.from([...Buffer.from(HEAD, 'hex'), count, ...section.flat()])
@@ -191,17 +191,17 @@ describe('bad bytes', () => {
     assert.throws(() => flexible.decode(tags(UNKNOWN_TAGS_MAX + 1)), /more than 64 unknown tags/)
   })
 
-  it('are refused: null, lengths, UTF-8', () => {
-    refuse('00', /null where/)
-    refuse('05616263', /bytes wanted/)
-    refuse('0100ffff00', /null where/)
-    refuse('0100ffffffffffff0f', /count 4294967294 with 0 bytes left/)
+  it('are rejected: null, lengths, UTF-8', () => {
+    refuse('00', /non-nullable/)
+    refuse('05616263', /truncated/)
+    refuse('0100ffff00', /non-nullable/)
+    refuse('0100ffffffffffff0f', /count 4294967294 .* 0 bytes left/)
     for (const text of ['ff', 'c080', 'eda080', 'f5808080', 'e697']) {
       refuse(`${(text.length / 2 + 1).toString(16).padStart(2, '0')}${text}00ffff0100`, /UTF-8/)
     }
   })
 
-  it('are refused: a million elements', () => {
+  it('are rejected: a million elements', () => {
     const codec = compile(struct({ names: array(string()) }), { version: 0, isFlexible: true })
     const writer = new Writer()
     writer.uvarint(ELEMENTS_MAX + 2)
@@ -209,7 +209,7 @@ describe('bad bytes', () => {
     assert.throws(() => codec.decode(writer.finish()), /more than 1000000 array elements/)
   })
 
-  it('are refused: a request of a hundred thousand elements, read at once or left on the wire', () => {
+  it('are rejected: a request with 100,000 elements, eager or lazy', () => {
     const schema = struct({ names: array(string()), numbers: array(int32()) })
     const codec = compile(schema, { version: 0, isFlexible: true })
     const bytes = (count: number) =>
@@ -221,7 +221,7 @@ describe('bad bytes', () => {
   })
 })
 
-describe('an array left on the wire', () => {
+describe('a lazy array', () => {
   const schema = struct({
     topics: array({ name: string(), partitions: array(int32()), id: uuid() }),
   })
@@ -258,7 +258,7 @@ describe('an array left on the wire', () => {
     }
   })
 
-  it('can not be written', () => {
+  it('is read-only', () => {
     const writable = lazy as unknown as { name: string }[]
     assert.throws(() => writable.push({ name: 'x' }), TypeError)
     assert.throws(() => {
@@ -266,7 +266,7 @@ describe('an array left on the wire', () => {
     }, TypeError)
   })
 
-  it('is used where a plain one would cost too much', () => {
+  it('is used when eager decoding would exceed the heap budget', () => {
     const codecs = compile(struct({ names: array(string()) }), { version: 0, isFlexible: true })
     const names = Array.from({ length: 100_000 }, () => '')
     const decoded = codecs.decode(codecs.encode({ names })).names

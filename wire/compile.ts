@@ -53,7 +53,7 @@ const runtime = {
   lazyArray,
   mismatch,
   lost(name: string): never {
-    throw new WireError(`${name} is set, but this version does not have it`)
+    throw new WireError(`${name} is set, but this version does not support it`)
   },
 }
 
@@ -126,5 +126,5 @@ function readLazily(program: Program, reader: Reader, checkEnd: CheckEnd): unkno
 
 function refuseTrailing(reader: Reader): void {
   const left = reader.end - reader.position
-  if (left !== 0) throw new WireError(`${left} bytes after the message`)
+  if (left !== 0) throw new WireError(`${left} trailing bytes after the message`)
 }

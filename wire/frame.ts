@@ -25,7 +25,8 @@ export class FrameHeader {
    * size prefix. Throws `WireError`. Call `skipTags` next if the header version is 2.
    */
   parse(buffer: Buffer, start: number, end: number): void {
-    if (end - start < HEADER_BYTES_MIN) throw new WireError(`request of ${end - start} bytes`)
+    if (end - start < HEADER_BYTES_MIN)
+      throw new WireError(`request of ${end - start} bytes is too short`)
     this.apiKey = ((buffer[start]! << 24) >> 16) | buffer[start + 1]!
     this.apiVersion = ((buffer[start + 2]! << 24) >> 16) | buffer[start + 3]!
     this.correlationId =
@@ -36,13 +37,14 @@ export class FrameHeader {
     const length = ((buffer[start + 8]! << 24) >> 16) | buffer[start + 9]!
     const clientIdStart = start + HEADER_BYTES_MIN
     if (length < 0) {
-      if (length !== -1) throw new WireError(`client id of length ${length}`)
+      if (length !== -1) throw new WireError(`invalid client ID length ${length}`)
       this.clientIdStart = -1
       this.clientIdEnd = -1
       this.position = clientIdStart
       return
     }
-    if (length > end - clientIdStart) throw new WireError('client id beyond the request')
+    if (length > end - clientIdStart)
+      throw new WireError('client ID extends past the end of the request')
     this.clientIdStart = clientIdStart
     this.clientIdEnd = clientIdStart + length
     this.position = this.clientIdEnd
@@ -63,7 +65,7 @@ export class FrameHeader {
   clientId(buffer: Buffer): string | null {
     if (this.clientIdStart < 0) return null
     const bytes = buffer.subarray(this.clientIdStart, this.clientIdEnd)
-    if (!isUtf8(bytes)) throw new WireError('client id is not UTF-8')
+    if (!isUtf8(bytes)) throw new WireError('client ID is not valid UTF-8')
     return bytes.toString('utf8')
   }
 }

@@ -86,6 +86,7 @@ export class Generator {
       OBJECT_BYTES,
     )
 
+    const defaultChecks = parts.map((part) => this.#isDefault(part.field, `v.${part.name}`))
     this.#functions.push(
       `function read${id}(r) {`,
       `  r.charge(${heapBytes})`,
@@ -120,7 +121,7 @@ export class Generator {
       ...(isFlexible ? this.#writeTags(tagged) : []),
       '}',
       `function isDefault${id}(v) {`,
-      `  return ${parts.map((part) => this.#isDefault(part.field, `v.${part.name}`)).join(' && ') || 'true'}`,
+      `  return ${defaultChecks.join(' && ') || 'true'}`,
       '}',
     )
     this.#ids.set(schema, id)
@@ -294,8 +295,10 @@ export class Generator {
         return `(${value} === undefined || (${value} !== null && ${value}.length === 0))`
       case 'records':
         return `${value} == null`
-      case 'struct':
-        return `(${value} === undefined || (${value} !== null && ${this.#structDefault(field, value)}))`
+      case 'struct': {
+        const isDefault = this.#structDefault(field, value)
+        return `(${value} === undefined || (${value} !== null && ${isDefault}))`
+      }
       default:
         return `(${value} === undefined || ${value} === ${this.#default(field)})`
     }

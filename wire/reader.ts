@@ -179,7 +179,7 @@ export class Reader {
       if (byte < 0x80) return value
     }
     byte = buffer[this.take(1)]!
-    if (byte > 0x0f) throw new WireError('varint of more than 32 bits')
+    if (byte > 0x0f) throw new WireError('varint exceeds 32 bits')
     return value + byte * 2 ** 28
   }
 
@@ -196,9 +196,9 @@ export class Reader {
 
   /** Checks a declared count against the bytes that remain. */
   count(declared: number, elementBytesMin: number): number {
-    if (declared < 0) throw new WireError('null where the schema allows none')
+    if (declared < 0) throw new WireError('null in a non-nullable field')
     if (declared * elementBytesMin > this.end - this.position) {
-      throw new WireError(`count ${declared} with ${this.end - this.position} bytes left`)
+      throw new WireError(`count ${declared} exceeds the ${this.end - this.position} bytes left`)
     }
     this.elements -= declared
     if (this.elements < 0) throw new WireError(`more than ${this.#elementsMax} array elements`)
@@ -226,7 +226,7 @@ export class Reader {
 
   /** Returns true if a length denotes null (-1). Throws for any other negative length. */
   nullableLength(length: number): boolean {
-    if (length < -1) throw new WireError(`length ${length}`)
+    if (length < -1) throw new WireError(`invalid length ${length}`)
     return length === -1
   }
 
@@ -254,7 +254,7 @@ export class Reader {
   }
 
   checkedBytes(length: number): number {
-    if (length < 0) throw new WireError('null where the schema allows none')
+    if (length < 0) throw new WireError('null in a non-nullable field')
     return this.take(length)
   }
 
@@ -273,7 +273,7 @@ export class Reader {
   /** Reads the next tag. Tags must be in ascending order (KIP-482). */
   tag(previous: number): number {
     const tag = this.uvarint()
-    if (tag <= previous) throw new WireError(`tag ${tag} after tag ${previous}`)
+    if (tag <= previous) throw new WireError(`tag ${tag} is out of order after tag ${previous}`)
     return tag
   }
 
@@ -285,7 +285,7 @@ export class Reader {
   }
 
   endTag(end: number): void {
-    if (this.position !== end) throw new WireError('a tagged field has another size than declared')
+    if (this.position !== end) throw new WireError('tagged field does not match its declared size')
   }
 
   skipTag(unknownBefore: number, end: number): number {
@@ -308,5 +308,5 @@ export class Reader {
 }
 
 function tooShort(wanted: number, left: number): WireError {
-  return new WireError(`${wanted} bytes wanted, ${left} left`)
+  return new WireError(`message is truncated: needed ${wanted} bytes, but ${left} are left`)
 }

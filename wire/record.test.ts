@@ -48,7 +48,7 @@ describe('records of Kafka', () => {
     })
   }
 
-  it('refuses other types and versions', () => {
+  it('rejects other types and versions', () => {
     const schema = struct({ name: string() })
     const value = { name: 'a' }
     const key = defineRecord({ name: 'Key', id: 2, prefix: 'type', versions: [0, 0], schema })

@@ -66,13 +66,13 @@ export function defineRecord<S extends Struct>(definition: RecordDefinition<S>):
       const found = readPrefix(buffer, prefix)
       const version = prefix === 'type' ? versions[0] : found.version
       if (prefix !== 'version' && found.id !== id) {
-        throw new WireError(`${name}: record type ${found.id}`)
+        throw new WireError(`${name}: unexpected record type ${found.id}`)
       }
-      if (!knows(version)) throw new WireError(`${name}: version ${version}`)
+      if (!knows(version)) throw new WireError(`${name}: unsupported version ${version}`)
       return codec(version).decode(buffer, found.position)
     },
     decodeKnown(buffer) {
-      assert(prefix === 'version', 'the prefix is a version alone')
+      assert(prefix === 'version', 'the prefix contains only a version')
       if (buffer.length < INT16_BYTES) return undefined
       const version = buffer.readInt16BE(0)
       return knows(version) ? codec(version).decode(buffer, INT16_BYTES) : undefined
@@ -100,7 +100,8 @@ export interface ReadPrefix {
 /** Reads a record's prefix, so that the caller can select its type. Throws `WireError`. */
 export function readPrefix(buffer: Buffer, prefix: RecordPrefix): ReadPrefix {
   if (prefix !== 'metadata') {
-    if (buffer.length < INT16_BYTES) throw new WireError(`a record of ${buffer.length} bytes`)
+    if (buffer.length < INT16_BYTES)
+      throw new WireError(`record of ${buffer.length} bytes is too short`)
     const first = buffer.readInt16BE(0)
     const isType = prefix === 'type'
     return { id: isType ? first : -1, version: isType ? -1 : first, position: INT16_BYTES }

@@ -57,7 +57,7 @@ describe('base/real/cut-rpc', () => {
     rpc = new CutRpc(echo, (address) => cut.has(address))
   })
 
-  it('loses what a cut link is given, and breaks the stream when it is whole again', () => {
+  it('drops messages during a partition, and breaks the stream on healing', () => {
     const heard = new Heard()
     const stream = peer().stream('m', heard)
     stream.send(text('a'))
@@ -79,7 +79,7 @@ describe('base/real/cut-rpc', () => {
     assert.deepEqual([heard.messages, heard.ends], [['a'], [undefined]])
   })
 
-  it('opens no stream on a link that is cut, and says so when it is whole again', async () => {
+  it('opens no stream during a partition, and reports that on healing', async () => {
     const heard = new Heard()
     cut.add('node:2')
     const stream = peer().stream('m', heard)
@@ -92,7 +92,7 @@ describe('base/real/cut-rpc', () => {
     assert.deepEqual([echo.reached, heard.ends], [[], ['unavailable']])
   })
 
-  it('ends streams that nobody heard of with their peer', async () => {
+  it('closes streams that never connected when their peer is closed', async () => {
     const heard = new Heard()
     cut.add('node:2')
     const one = peer()
@@ -102,13 +102,13 @@ describe('base/real/cut-rpc', () => {
     assert.deepEqual(heard.ends, ['cancelled'])
   })
 
-  it('answers no call on a link that is cut', async () => {
+  it('times out calls during a partition', async () => {
     assert.equal(String(await peer().call('m', text('a'), 1)), 'a')
     cut.add('node:2')
     await assert.rejects(peer().call('m', text('a'), 1), { code: 'timeout' })
   })
 
-  it('reads the addresses of a file', () => {
+  it('reads the blocked addresses from a file', () => {
     const folder = mkdtempSync(join(tmpdir(), 'odradek-'))
     try {
       const file = join(folder, 'cuts')

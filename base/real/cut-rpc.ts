@@ -101,7 +101,7 @@ class CutPeer implements RpcPeer {
   async call(method: string, request: Uint8Array, timeoutMs: number): Promise<Buffer> {
     if (!this.#isCut()) return await this.#peer.call(method, request, timeoutMs)
     await new Promise((resolve) => setTimeout(resolve, timeoutMs).unref())
-    throw new RpcError('timeout', `${method}: no answer of ${this.#address}`)
+    throw new RpcError('timeout', `${method}: no response from ${this.#address}`)
   }
 
   close(): void {
@@ -123,7 +123,7 @@ class LostStream implements RpcStream {
   }
 
   send(): boolean {
-    if (!this.#isCut()) this.#onEnd(new RpcError('unavailable', 'the link was cut'))
+    if (!this.#isCut()) this.#onEnd(new RpcError('unavailable', 'the network is partitioned'))
     return true
   }
 
@@ -185,7 +185,7 @@ class CutStream implements RpcStream, RpcStreamHandler {
   onClose(error: RpcError | undefined): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    const broken = new RpcError('unavailable', 'the link was cut')
+    const broken = new RpcError('unavailable', 'the network is partitioned')
     this.#handler.onClose(this.#hasLost ? broken : error)
   }
 

@@ -59,7 +59,7 @@ class Pool {
       }
       if (this.#inFlight < IN_FLIGHT_MAX) begin()
       else if (!this.#waiting.push(begin)) {
-        reject(new StorageError('UNKNOWN', path, `${action}, too many calls wait:`))
+        reject(new StorageError('UNKNOWN', path, `${action} (I/O queue is full)`))
       }
     })
   }
@@ -120,7 +120,7 @@ class RealFile implements DiskFile {
 
   write(source: Uint8Array, start: number, end: number, position: number): void {
     this.#checkOpen()
-    assert(0 <= start && start <= end && end <= source.length, 'a range of the source')
+    assert(0 <= start && start <= end && end <= source.length, 'the range is within the source')
     let from = start
     try {
       while (from < end) {
@@ -152,7 +152,7 @@ class RealFile implements DiskFile {
   }
 
   #checkOpen(): void {
-    assert(!this.#isClosed, 'no call after close')
+    assert(!this.#isClosed, 'the file is open')
   }
 }
 
@@ -197,7 +197,7 @@ export class RealDisk implements Disk {
   }
 
   makeDirectory(path: string): void {
-    attempt(path, 'make directory', () => makePath(path))
+    attempt(path, 'create directory', () => makePath(path))
   }
 
   rename(from: string, to: string): void {
@@ -318,7 +318,7 @@ function makePath(path: string): void {
     const code = isErrno(error) ? error.code : undefined
     if (code === 'EEXIST') {
       if (fs.statSync(path).isDirectory()) return
-      throw new StorageError('ENOTDIR', path, 'make directory', { cause: error })
+      throw new StorageError('ENOTDIR', path, 'create directory', { cause: error })
     }
     const parent = dirname(path)
     if (code !== 'ENOENT' || parent === path || fs.existsSync(parent)) throw error

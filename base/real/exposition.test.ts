@@ -16,7 +16,7 @@ function start(hasProcess = false) {
 metricsSuite('of a node', () => start())
 
 describe('base/real/exposition', () => {
-  it('brings the figures of the process, without those that promtool refuses', async () => {
+  it('includes process metrics, except those that promtool rejects', async () => {
     const { metrics, scrape } = start(true)
     metrics.register({
       name: 'x_total',
@@ -37,7 +37,7 @@ describe('base/real/exposition', () => {
     metrics.close()
   })
 
-  it('has no number for delays of the event loop where none was counted since', async () => {
+  it('omits event loop delays if none was sampled since the last scrape', async () => {
     const { metrics, scrape } = start(true)
     await scrape()
     for (const [name, { samples }] of parseExposition(await scrape())) {
@@ -48,7 +48,7 @@ describe('base/real/exposition', () => {
     metrics.close()
   })
 
-  it('serves others between the figures of the process and ours', async () => {
+  it('yields to the event loop after the process metrics', async () => {
     let pauses = 0
     const soon = (run: () => void) => {
       pauses++
@@ -81,7 +81,7 @@ describe('base/real/exposition', () => {
     })
   }
 
-  it('writes labels that are used again as it writes others', async () => {
+  it('renders cached label sets like any others', async () => {
     const { metrics, scrape } = start()
     const histogram = new Histogram(SECONDS_BUCKETS)
     histogram.observe(0.1)
@@ -104,7 +104,7 @@ describe('base/real/exposition', () => {
     assert.equal(of('a_seconds').length, 2 + SECONDS_BUCKETS.length + 1 + 2)
   })
 
-  it('speaks OpenMetrics to whom asks for it', async () => {
+  it('renders OpenMetrics on request', async () => {
     const { metrics } = start(true)
     metrics.register({
       name: 'x_total',
@@ -118,7 +118,7 @@ describe('base/real/exposition', () => {
     metrics.close()
   })
 
-  it('serves others within a long family, and makes one page for all who ask', async () => {
+  it('yields within a large family, and shares one rendering among scrapes', async () => {
     // Time advances on every read of the clock.
     let ms = 0
     let pauses = 0

@@ -19,7 +19,7 @@ const MISNAMED = [
   'nodejs_active_resources_total',
 ]
 
-/** We compute this metric, because the library lists thousands of descriptors synchronously. */
+/** This metric is computed here, because prom-client lists every descriptor synchronously. */
 const OPEN_FILES = 'process_open_fds'
 const OPEN_FILES_FOLDER = '/proc/self/fd'
 
@@ -70,10 +70,10 @@ export class PrometheusMetrics implements Metrics {
 
   register(family: MetricFamily): () => void {
     assert(!this.#families.has(family.name), `${family.name} is registered once`)
-    assert(/^[a-z][a-z0-9_]*$/.test(family.name), 'a metric has a plain name')
+    assert(/^[a-z][a-z0-9_]*$/.test(family.name), 'a metric name is lowercase snake_case')
     assert(
       (family.type === 'counter') === family.name.endsWith('_total'),
-      `${family.name}: _total is for counters, and for them alone`,
+      `${family.name}: counters, and only counters, end in _total`,
     )
     this.#families.set(family.name, family)
     return () => this.#families.delete(family.name)

@@ -23,7 +23,7 @@ const PROGRAM = `
 `
 
 describe('freed memory', () => {
-  it('is used again without a page fault', async function () {
+  it('is reused without a page fault', async function () {
     const { header } = process.report.getReport() as { header: { glibcVersionRuntime?: string } }
     if (header.glibcVersionRuntime === undefined) skip(this, 'memory is not that of glibc here')
     const flags = ['--input-type=module', '--eval', PROGRAM]

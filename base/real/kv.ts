@@ -125,7 +125,7 @@ class RealKv implements Kv {
   }
 }
 
-/** Why level is unavailable: undefined if it is available, and null if not checked yet. */
+/** The reason why `level` cannot be used: undefined if it can, and null if not checked yet. */
 let lack: string | undefined | null = null
 
 /**
@@ -147,7 +147,7 @@ function whyMissing(): string | undefined {
 function whyNot(error: unknown): string {
   const arch = process.env['npm_config_arch'] ?? process.arch
   const [reason] = String(error).split('\n')
-  return `level has no program for ${process.platform} on ${arch} (${reason})`
+  return `LevelDB has no native module for ${process.platform} on ${arch} (${reason})`
 }
 
 /** Loads level on demand, because it takes time and 7 MB, and most nodes never need it. */
@@ -218,12 +218,14 @@ function translated(error: unknown, directory: string, action: string): unknown 
   const { cause } = error
   const found = `${codeOf(error)} ${codeOf(cause)}`
   if (found.includes('LEVEL_CORRUPTION')) {
-    return new CorruptionError(directory, `${action}: level found damage`, { cause: error })
+    return new CorruptionError(directory, `${action}: LevelDB reported corruption`, {
+      cause: error,
+    })
   }
   // These messages mean that the store's files refer to other files that do not exist.
   const isUnreadable = cause instanceof Error && UNREADABLE.test(cause.message)
   if (action === 'open' && isUnreadable) {
-    return new CorruptionError(directory, 'level cannot read it', { cause: error })
+    return new CorruptionError(directory, 'LevelDB cannot read the store', { cause: error })
   }
   const isOver = CLOSED.test(found)
   if (isOver || found.includes('LEVEL_IO_ERROR') || found.includes('LEVEL_LOCKED')) {

@@ -35,7 +35,7 @@ export async function damageIn(directory: string): Promise<string | undefined> {
   }
   try {
     const current = await readFile(join(directory, 'CURRENT'), 'latin1')
-    if (!/^MANIFEST-\d+\n$/.test(current)) throw new Damage('it does not say what is current')
+    if (!/^MANIFEST-\d+\n$/.test(current)) throw new Damage('CURRENT does not name a manifest')
     const manifest = await readFile(join(directory, current.trimEnd()))
     const { logNumber, tables } = readVersions(manifest)
     await checkLogs(directory, names, logNumber)
@@ -95,9 +95,10 @@ function* logRecords(log: Buffer): Generator<Buffer> {
     const type = log.readUInt8(at + 6)
     const end = at + LOG_HEADER_BYTES + log.readUInt16LE(at + 4)
     if (end > log.length && end - at <= left) return
-    if (type < FULL || type > LAST || end - at > left) throw new Damage('a log has no record')
+    if (type < FULL || type > LAST || end - at > left)
+      throw new Damage('a write-ahead log has an invalid record header')
     if (log.readUInt32LE(at) !== masked(crc32c(log, at + 6, end))) {
-      throw new Damage('a record of a log fails its checksum')
+      throw new Damage('a write-ahead log record fails its checksum')
     }
     pieces.push(log.subarray(at + LOG_HEADER_BYTES, end))
     at = end
@@ -132,7 +133,7 @@ function readVersions(manifest: Buffer) {
         tables.set(edit.varint(), edit.varint())
         edit.skip()
         edit.skip()
-      } else throw new Damage(`the manifest has an unknown part ${tag}`)
+      } else throw new Damage(`the manifest has an unknown tag ${tag}`)
     }
   }
   return { logNumber, tables }
@@ -148,9 +149,10 @@ async function checkLogs(directory: string, names: readonly string[], first: num
     const isFirst = Number.parseInt(name, 10) === first
     for (const record of logRecords(await readFile(join(directory, name)))) {
       if (record.length < WRITES_HEADER_BYTES)
-        throw new Damage('a log has a write without a number')
+        throw new Damage('a write batch has no sequence number')
       const number = Number(record.readBigUInt64LE(0))
-      if (next === undefined ? !isFirst : number !== next) throw new Damage('writes are missing')
+      if (next === undefined ? !isFirst : number !== next)
+        throw new Damage('the sequence numbers have a gap')
       next = number + record.readUInt32LE(8)
     }
   }
@@ -167,17 +169,19 @@ async function checkTable(
   if (name === undefined) throw new Damage(`the table ${digits} is missing`)
   const path = join(directory, name)
   // Check the size first, to avoid reading an oversized file.
-  if ((await stat(path)).size !== size) throw new Damage(`${name} has another size`)
+  if ((await stat(path)).size !== size)
+    throw new Damage(`the size of ${name} differs from the manifest`)
   const table = await readFile(path)
   const footer = table.length - TABLE_FOOTER_BYTES
   if (footer < 0 || table.readBigUInt64LE(table.length - 8) !== TABLE_MAGIC) {
-    throw new Damage(`${name} is no table`)
+    throw new Damage(`${name} is not a table file`)
   }
   const reader = new Reader(table, footer)
-  for (const what of ['filters', 'index']) {
+  for (const what of ['filter', 'index']) {
     const block = { start: reader.varint(), size: reader.varint() }
     checkBlock(table, block, name)
-    if (table[block.start + block.size] !== 0) throw new Damage(`${name} has packed ${what}`)
+    if (table[block.start + block.size] !== 0)
+      throw new Damage(`${name} has a compressed ${what} block`)
     for (const one of handlesIn(table, block)) checkBlock(table, one, name)
   }
 }
@@ -189,7 +193,8 @@ interface Block {
 
 function checkBlock(table: Buffer, { start, size }: Block, name: string): void {
   const end = start + size
-  if (end + BLOCK_TRAILER_BYTES > table.length) throw new Damage(`${name} names what it has not`)
+  if (end + BLOCK_TRAILER_BYTES > table.length)
+    throw new Damage(`a block of ${name} is out of bounds`)
   // The checksum also covers the compression type byte that follows the block.
   if (table.readUInt32LE(end + 1) === masked(crc32c(table, start, end + 1))) return
   throw new Damage(`a block of ${name} fails its checksum`)

@@ -29,7 +29,7 @@ const unasked: Directory = { lookup: () => assert.fail('the system has answered'
 const mute: Directory = { lookup: () => Promise.reject(new Error('ETIMEOUT')) }
 
 describe('base/real/names', () => {
-  it('finds this machine, and takes addresses as they are', async () => {
+  it('resolves localhost, and passes IP addresses through', async () => {
     const names = new Names()
     const found = await names.lookup('localhost')
     assert.ok(
@@ -39,7 +39,7 @@ describe('base/real/names', () => {
     assert.deepEqual(await names.lookup('::1'), [{ address: '::1', family: 6 }])
   })
 
-  it('asks the system once for all who wait for the same name', async () => {
+  it('shares one system lookup among concurrent callers', async () => {
     const system = new Slow()
     const names = new Names(system, unasked)
     const answers = Promise.all([names.lookup('a'), names.lookup('a')])
@@ -48,14 +48,14 @@ describe('base/real/names', () => {
     assert.deepEqual(system.questions, ['a'])
   })
 
-  it('asks a name server when the system is silent', async () => {
+  it('queries a DNS server when the system resolver is slow', async () => {
     const system = new Slow()
     const names = new Names(system, { lookup: async () => SECOND })
     assert.deepEqual(await names.lookup('a'), SECOND)
     system.fail('EAI_AGAIN')
   })
 
-  it('goes on with what was known when nobody answers', async () => {
+  it('falls back on the last known addresses when no resolver responds', async () => {
     const system = new Slow()
     const names = new Names(system, mute)
     const first = names.lookup('a')
@@ -68,7 +68,7 @@ describe('base/real/names', () => {
     assert.deepEqual(await again, FIRST)
   })
 
-  it('asks a name server for the names that the system would ask for', async () => {
+  it('applies the system search list when it queries a DNS server', async () => {
     const pod = 'search shop.svc.cluster.local svc.cluster.local\noptions ndots:5 timeout:1\n'
     assert.deepEqual(wholeNames('node-1.nodes.shop.svc', pod), [
       'node-1.nodes.shop.svc.shop.svc.cluster.local',
@@ -94,7 +94,7 @@ describe('base/real/names', () => {
     await assert.rejects(server.lookup('node2'), { code: 'ENOTFOUND' })
   })
 
-  it('says what the system says when the name is not known', async () => {
+  it('reports the error of the system resolver for an unknown name', async () => {
     const system = new Slow()
     const names = new Names(system, mute)
     for (const code of ['ENOTFOUND', 'EAI_AGAIN']) {

@@ -130,7 +130,7 @@ export class RealNetwork implements Network {
           ? net.connect({ ...target, onread: onReadInto(onBytes), allowHalfOpen: false })
           : client.connect(target, onBytes)
       const timer = setTimeout(() => {
-        socket.destroy(new Error(`no connection to ${where} within ${timeoutMs} ms`))
+        socket.destroy(new Error(`connection to ${where} timed out after ${timeoutMs} ms`))
       }, timeoutMs)
       const failed = (error: Error) => {
         clearTimeout(timer)
@@ -156,7 +156,7 @@ export class RealNetwork implements Network {
   }
 
   #encrypted({ asksCertificate }: ListenOptions, accept: Accept): net.Server {
-    assert(this.#tls !== undefined, 'who listens by TLS has a certificate')
+    assert(this.#tls !== undefined, 'a TLS listener has a certificate')
     return this.#tls.server((socket) => this.#accepted(socket, accept, 'events'), asksCertificate)
   }
 

@@ -15,7 +15,7 @@ class RealRandom implements Random {
   }
 
   below(bound: number): number {
-    assert(Number.isInteger(bound) && bound >= 1 && bound <= TWO_32, 'a bound from 1 to 2^32')
+    assert(Number.isInteger(bound) && bound >= 1 && bound <= TWO_32, 'the bound is from 1 to 2^32')
     // Use rejection sampling to avoid modulo bias.
     const limit = TWO_32 - (TWO_32 % bound)
     for (;;) {
@@ -36,7 +36,7 @@ class RealRandom implements Random {
     return Buffer.from(this.#pool.subarray(at, at + length))
   }
 
-  /** All streams are independent already. */
+  /** Returns the same generator, because secure random numbers are already independent. */
   split(_name: string): Random {
     return this
   }

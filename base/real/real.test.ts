@@ -79,7 +79,7 @@ describe('base/real', () => {
       await assert.rejects(disk.remove(path, { isGradual: true }), /ENOENT/)
     })
 
-    it('renames on Windows what a virus scanner has open for a moment', () => {
+    it('retries a rename on Windows while a virus scanner has the file open', () => {
       const held = (times: number, code: string) => () => {
         if (times-- > 0) throw Object.assign(new Error(code), { code, syscall: 'rename' })
       }
@@ -89,7 +89,7 @@ describe('base/real', () => {
       assert.throws(() => patiently('linux', held(1, 'EPERM')), { code: 'EPERM' })
     })
 
-    it('knows a process of macOS again when the machine has travelled', function () {
+    it('recognises a process on macOS after a time zone change', function () {
       if (spawnSync('ps', ['-o', 'lstart=', '-p', '1']).status !== 0) skip(this, 'there is no ps')
       const { TZ } = process.env
       const seen = ['Asia/Tokyo', 'America/Lima'].map((zone) => {
@@ -102,7 +102,7 @@ describe('base/real', () => {
       assert.equal(seen[0], seen[1])
     })
 
-    it('takes a lock after a restart of the machine, also where its start can not be seen', () => {
+    it('takes over a lock after a reboot, even without the boot ID', () => {
       assert.ok(isSameStart('boot1/500', 'boot1/500') && isSameStart('boot1/500', '/500'))
       assert.ok(!isSameStart('boot1/500', 'boot2/500') && !isSameStart('/500', '/501'))
       assert.ok(!isSameStart('boot1/500', ''), 'a process that is dead and not yet reaped')
@@ -121,7 +121,7 @@ describe('base/real', () => {
       }
     })
 
-    it('takes the lock of a process whose id was given to another', () => {
+    it('takes over the lock of a process whose PID was reused', () => {
       const path = join(directory, '.lock')
       fs.writeFileSync(path, JSON.stringify({ pid: process.pid, started: 'before', nonce: 'ab' }))
       const lock = new RealDisk().lock(path)
@@ -130,7 +130,7 @@ describe('base/real', () => {
       assert.equal(fs.existsSync(path), false)
     })
 
-    it('names the file and keeps the cause when the system refuses', async () => {
+    it('reports the path and the cause of a system error', async () => {
       const disk = new RealDisk()
       assert.throws(
         () => disk.readFile(join(directory, 'missing')),
@@ -145,7 +145,7 @@ describe('base/real', () => {
       await assert.rejects(disk.remove(directory), StorageError)
     })
 
-    it('repeats what the system cut short', () => {
+    it('continues short reads and writes', () => {
       const file = new RealDisk().open(join(directory, 'a'), 'new')
       const { writeSync, readSync } = fs
       const short = (length: number) => Math.min(length, 7)
@@ -169,7 +169,7 @@ describe('base/real', () => {
   })
 
   describe('kv', () => {
-    it('finds all damage when it looks at each byte, but for what was written last', async () => {
+    it('detects corruption of any byte, except in the latest writes', async () => {
       const store = join(directory, 'store')
       const random = new SimRandom('checked')
       const value = random.bytes(600)
@@ -201,7 +201,7 @@ describe('base/real', () => {
       assert.ok(found.damage > 10 && found.older > 0 && found.whole > 0, JSON.stringify(found))
     })
 
-    it('never gives a damaged value', async () => {
+    it('never returns a corrupt value', async () => {
       const store = join(directory, 'store')
       const random = new SimRandom('damage')
       const model = new Map<string, Buffer>()
@@ -222,7 +222,7 @@ describe('base/real', () => {
       assert.ok(found > 0, 'some of the flips hit values or the store’s own checks')
     })
 
-    it('says so when the store cannot be read', async () => {
+    it('reports a store that cannot be read', async () => {
       const store = join(directory, 'store')
       const kv = await realKvStores.open(store)
       await assert.rejects(realKvStores.open(store), StorageError, 'it is open already')
@@ -233,7 +233,7 @@ describe('base/real', () => {
   })
 
   describe('stores', () => {
-    it('are missing where level has no program for the processor, and nothing ends for it', () => {
+    it('are unavailable, without a crash, if LevelDB lacks a native module', () => {
       const program = `
         const { realKvStores } = await import(${JSON.stringify(new URL('kv.js', import.meta.url))})
         const error = await realKvStores.open(${JSON.stringify(directory)}).catch((one) => one)
@@ -241,13 +241,13 @@ describe('base/real', () => {
       const args = ['--input-type=module', '-e', program]
       const env = { ...process.env, npm_config_arch: 'riscv64' } // read by level's addon loader
       const { stdout } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
-      assert.match(stdout, /^StorageError level has no program for \w+ on riscv64/)
+      assert.match(stdout, /^StorageError LevelDB .* for \w+ on riscv64/)
       assert.equal(realKvStores.missing(), undefined)
     })
   })
 
   describe('network', () => {
-    it('without a host listens to both families, and knows IPv4 addresses', async function () {
+    it('listens on IPv4 and IPv6 by default, and unmaps IPv4 addresses', async function () {
       await skipWithoutIpv6(this)
       const ignore = { onBytes() {}, onDrain() {}, onClose() {} }
       let tell: (address: string) => void
@@ -270,7 +270,7 @@ describe('base/real', () => {
       }
     })
 
-    it('says what to do about an address that is not ours', async () => {
+    it('explains what to do about an address that is not local', async () => {
       const listen = realNetwork.listen({ host: '203.0.113.1', port: 0 }, () => {
         throw new Error('nobody comes')
       })
@@ -283,7 +283,7 @@ describe('base/real', () => {
   })
 
   describe('logger', () => {
-    it('writes from its level on, as JSON with a time', () => {
+    it('writes timestamped JSON at or above its level', () => {
       const lines: string[] = []
       const logger = realLogger({
         level: 'warn',
@@ -298,7 +298,7 @@ describe('base/real', () => {
     })
   })
 
-  it('bends nothing in production', () => {
+  it('injects no faults in production', () => {
     const { rpc } = new SimWorld(1).host('a').world
     const world = realWorld({ logger: SILENT, metrics: UNSCRAPED, rpc })
     for (let i = 0; i < 100; i++) assert.equal(world.maybe('anything'), false)

@@ -100,7 +100,7 @@ export class TlsListeners {
     socket.on('error', () => {})
     if (this.#beginning.size >= HANDSHAKES_MAX) {
       socket.destroy()
-      this.#options.onRefused(remote, 'too many others are about to connect')
+      this.#options.onRefused(remote, 'too many TLS handshakes are in progress')
       return
     }
     this.#beginning.add(remote)
@@ -163,10 +163,11 @@ export function certificateOf(socket: net.Socket): Buffer | undefined {
 function refusalOf(socket: tls.TLSSocket, asks: CertificateDemand): string | undefined {
   if (socket.getPeerX509Certificate() === undefined) {
     if (asks === 'requested') return undefined
-    return 'it shows no certificate, and ssl.client.auth is required'
+    return 'the client presented no certificate, but ssl.client.auth is required'
   }
   if (socket.authorized) return undefined
-  return `its certificate is not trusted (${String(socket.authorizationError)}): see ssl.truststore`
+  const code = String(socket.authorizationError)
+  return `the client certificate is not trusted (${code}): check ssl.truststore`
 }
 
 function remoteOf({ remoteAddress: host, remotePort: port }: net.Socket): string {
@@ -176,13 +177,14 @@ function remoteOf({ remoteAddress: host, remotePort: port }: net.Socket): string
 /** Translates OpenSSL's cryptic errors for common client misconfigurations. */
 function reasonOf(error: Error): string {
   const code = 'code' in error ? String(error.code) : ''
-  if (code === 'ERR_SSL_HTTP_REQUEST') return 'it sent an HTTP request'
+  if (code === 'ERR_SSL_HTTP_REQUEST') return 'the client sent a plaintext HTTP request'
   if (/WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|UNEXPECTED_MESSAGE|BAD_RECORD_TYPE/.test(code)) {
-    return 'it does not speak TLS: set its security.protocol'
+    return 'the client does not use TLS: set its security.protocol to SSL or SASL_SSL'
   }
-  if (/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW/.test(code)) return 'its version of TLS is too old'
+  if (/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW/.test(code))
+    return 'the TLS version of the client is too old'
   if (/ALERT_(UNKNOWN_CA|BAD_CERTIFICATE|CERTIFICATE_UNKNOWN)/.test(code)) {
-    return 'it does not trust the certificate of this node: give it the authority'
+    return 'the client does not trust the certificate of this node: add the CA to its truststore'
   }
   return error.message
 }

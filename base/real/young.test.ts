@@ -3,7 +3,7 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { spendYoung } from './young.ts'
 
 describe('young buffers', () => {
-  it('are collected now and then, without a look at the whole heap', async () => {
+  it('are freed periodically without a full garbage collection', async () => {
     const kinds = new Set<unknown>()
     const seen = new Promise<void>((resolve) => {
       const observer = new PerformanceObserver((list) => {

@@ -21,7 +21,7 @@ export class SimClock implements Clock {
   offsetMs = 0
   /** The drift of the wall clock, in milliseconds per second of virtual time. */
   skewMsPerSecond = 0
-  /** Timers that neither ran nor were cancelled. */
+  /** The number of timers that have neither fired nor been cancelled. */
   pendingTimers = 0
   readonly #scheduler: Scheduler
   readonly #life: Life

@@ -131,7 +131,7 @@ export class SimInode {
 
   /** Truncates the cached contents and makes the result durable. */
   shorten(size: number): void {
-    assert(size <= this.size, 'shorter than it was')
+    assert(size <= this.size, 'a truncation does not grow the file')
     this.#cache.resize(size)
     this.#cache.takeDelta()
     this.#durable = this.#cache.clone()
@@ -142,7 +142,7 @@ export class SimInode {
 
   /** Silently overwrites bytes in both the cache and the durable image. */
   corrupt(position: number, bytes: Uint8Array): void {
-    assert(position >= 0 && position + bytes.length <= this.size, 'within the file')
+    assert(position >= 0 && position + bytes.length <= this.size, 'the range is within the file')
     this.#cache.write(bytes, 0, bytes.length, position)
     const durableEnd = Math.min(position + bytes.length, this.#durable.size)
     if (durableEnd > position) this.#durable.write(bytes, 0, durableEnd - position, position)

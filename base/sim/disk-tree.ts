@@ -94,14 +94,15 @@ export class SimTree {
   makeDirectory(path: string): void {
     let directory = this.#root
     for (const part of partsOf(path)) {
-      checkLength(part, path, 'make directory')
+      checkLength(part, path, 'create directory')
       const name = this.#known(directory.entries, part)
       let next = directory.entries.get(name)
       if (next === undefined) {
         next = new SimDirectory()
         this.#change([{ directory, name, node: next }])
       }
-      if (!(next instanceof SimDirectory)) throw new StorageError('ENOTDIR', path, 'make directory')
+      if (!(next instanceof SimDirectory))
+        throw new StorageError('ENOTDIR', path, 'create directory')
       directory = next
     }
   }

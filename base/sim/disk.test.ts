@@ -35,7 +35,7 @@ async function outcomes(prepare: (disk: SimDisk) => Promise<void>, path: string)
 }
 
 describe('base/sim/disk', () => {
-  it('writes what the buffer held at the call, whatever its owner does with it later', async () => {
+  it('copies the buffer at the time of the write', async () => {
     const content = await outcomes(async (disk) => {
       const file = disk.open('/a', 'new')
       const source = Buffer.from('before')
@@ -112,7 +112,7 @@ describe('base/sim/disk', () => {
     assert.deepEqual([...synced.keys()], ['abc'])
   })
 
-  it('renames all or nothing', async () => {
+  it('renames atomically', async () => {
     const replace = async (disk: SimDisk) => {
       await disk.replaceFile('/a', Buffer.from('old'))
       const file = disk.open('/b', 'new')
@@ -128,7 +128,7 @@ describe('base/sim/disk', () => {
     assert.deepEqual([...both.keys()], ['new'])
   })
 
-  it('does not bring a name back that was moved away by a synced rename', async () => {
+  it('does not restore the old name after a synced rename', async () => {
     const seen = await outcomes(async (disk) => {
       disk.makeDirectory('/x')
       disk.makeDirectory('/y')
@@ -140,7 +140,7 @@ describe('base/sim/disk', () => {
     assert.deepEqual([...seen.keys()], ['gone'])
   })
 
-  it('may lose a directory with all that was synced in it', async () => {
+  it('may lose an unsynced directory, even with synced files in it', async () => {
     const seen = await outcomes(async (disk) => {
       disk.makeDirectory('/x')
       await disk.replaceFile('/x/a', Buffer.from('abc'))
@@ -148,7 +148,7 @@ describe('base/sim/disk', () => {
     assert.deepEqual([...seen.keys()].sort(), ['abc', 'gone'])
   })
 
-  it('covers by a sync what was written before the call only', async () => {
+  it('makes only the writes before an fsync durable', async () => {
     const scheduler = new Scheduler()
     let lost = 0
     for (let seed = 0; seed < SEEDS; seed++) {
@@ -192,7 +192,7 @@ describe('base/sim/disk', () => {
     assert.notEqual(disk.readFile('/d/a').toString(), 'abc')
   })
 
-  it('fails where it is told to, fills up, and is damaged', async () => {
+  it('injects errors, a full disk and corruption', async () => {
     const { disk, file } = await diskWithFile(1)
     disk.fault = (operation, path) => (operation === 'write' && path === '/d/a' ? 'EIO' : undefined)
     const isEio = (error: unknown) => error instanceof StorageError && error.code === 'EIO'
@@ -210,7 +210,7 @@ describe('base/sim/disk', () => {
     assert.deepEqual([...disk.readFile('/d/a')], [2, 2, 2, 3, 9, 2, 2, 2, 2, 2])
   })
 
-  it('finds a name in any letter case where it is to, and keeps it as it was made', async () => {
+  it('can be case-insensitive and case-preserving', async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const disk = new SimDisk({ random: new SimRandom(seed), ignoresCase: true })
       disk.makeDirectory('/Data')
@@ -227,7 +227,7 @@ describe('base/sim/disk', () => {
     }
   })
 
-  it('takes copies, and puts them back as often as somebody wants', async () => {
+  it('takes copies and restores them repeatedly', async () => {
     const { disk, file } = await diskWithFile(1)
     file.write(Buffer.from('abc'), 0, 3, 0)
     const before = disk.copy('/d')

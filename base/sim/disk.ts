@@ -248,7 +248,7 @@ export class SimDisk implements Disk {
   flip(path: string, position: number, bit = this.#random.below(8)): void {
     const inode = this.#tree.file(path, 'flip')
     const byte = new Uint8Array(1)
-    assert(inode.read(byte, 0, 1, position) === 1, 'a position within the file')
+    assert(inode.read(byte, 0, 1, position) === 1, 'the position is within the file')
     byte[0]! ^= 1 << bit
     inode.corrupt(position, byte)
   }
@@ -273,7 +273,7 @@ export class SimDisk implements Disk {
     return node instanceof SimDirectory ? undefined : node?.durableMark
   }
 
-  /** Operations that a power loss may undo. */
+  /** The number of operations that a power loss may undo. */
   unsyncedCount(): number {
     const files = this.#tree.files()
     return files.reduce((count, file) => count + file.unsyncedCount, this.#tree.unsyncedCount)
@@ -390,7 +390,7 @@ class SimFile implements DiskFile {
   }
 
   write(source: Uint8Array, start: number, end: number, position: number): void {
-    assert(0 <= start && start <= end && end <= source.length, 'a range of the source')
+    assert(0 <= start && start <= end && end <= source.length, 'the range is within the source')
     assert(Number.isSafeInteger(position) && position >= 0)
     this.#checkWritable('write')
     const length = end - start
@@ -428,7 +428,7 @@ class SimFile implements DiskFile {
   }
 
   #checkOpen(action: string): void {
-    assert(!this.#isClosed, 'no call after close')
+    assert(!this.#isClosed, 'the file is open')
     if (this.#generation === this.#disk.generation) return
     throw new StorageError('EIO', this.path, `${action} by a process that has ended`)
   }

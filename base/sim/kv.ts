@@ -91,7 +91,7 @@ export class SimKvStores implements KvStores {
   fault: (operation: KvOperation) => StorageCode | undefined = () => undefined
   /** See `SimDisk.tell`. */
   tell: (settle: () => void) => void = (settle) => settle()
-  /** The value that `missing` returns. */
+  /** The reason that `missing` reports, to simulate a platform without LevelDB. */
   lack: string | undefined
   #generation = 0
 

@@ -26,7 +26,7 @@ export class SimProcess implements Life {
 
   /** Registers a callback for when the process dies, and returns a function that unregisters it. */
   atEnd(run: (how: ProcessEnd) => void): () => void {
-    assert(this.isAlive, 'only the living make plans')
+    assert(this.isAlive, 'the process is alive')
     this.#atEnd.add(run)
     return () => this.#atEnd.delete(run)
   }

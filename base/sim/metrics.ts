@@ -6,7 +6,7 @@ export class SimMetrics implements Metrics {
 
   register(family: MetricFamily): () => void {
     const { name } = family
-    if (this.#families.has(name)) throw new Error(`a metric of this name exists: ${name}`)
+    if (this.#families.has(name)) throw new Error(`metric ${name} is already registered`)
     this.#families.set(name, family)
     return () => {
       if (this.#families.get(name) === family) this.#families.delete(name)

@@ -93,7 +93,7 @@ export class SimNetwork implements Network {
     const port = options.port === 0 ? this.#fabric.freePort() : options.port
     const listener = { process: this.#process, accept }
     if (this.#fabric.resolve(host, this.#process.machine) !== this.#process.machine) {
-      throw new UserError(`cannot listen on ${host}:${port}: this machine is another one`)
+      throw new UserError(`cannot listen on ${host}:${port}: the address is not local`)
     }
     if (!this.#fabric.addListener(port, listener)) {
       throw new UserError(`cannot listen on ${host}:${port}: choose another port`)
@@ -155,7 +155,7 @@ class Attempt {
   start(): void {
     const { timeoutMs } = this.#to
     this.#timeout = this.#after(timeoutMs * 1000, 'connect timeout', () => {
-      this.#fail(`no answer within ${timeoutMs} ms`)
+      this.#fail(`timed out after ${timeoutMs} ms`)
     })
     this.#ask()
   }

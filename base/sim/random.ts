@@ -32,7 +32,7 @@ export class SimRandom implements Random {
   }
 
   below(bound: number): number {
-    assert(Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32, 'a bound from 1 to 2^32')
+    assert(Number.isInteger(bound) && bound >= 1 && bound <= 2 ** 32, 'the bound is from 1 to 2^32')
     return Math.floor(this.unit() * bound)
   }
 
@@ -57,7 +57,7 @@ export class SimRandom implements Random {
     return this.unit() < probability
   }
 
-  /** Uniform in from .. to, both included. */
+  /** Returns a uniformly distributed integer from `from` to `to`, inclusive. */
   between(from: number, to: number): number {
     return from + this.below(to - from + 1)
   }

@@ -157,7 +157,9 @@ class SimRpcPeer implements RpcPeer {
         return new Wire(this.#fabric, { from, to }, options)
       }
       const timeout = this.#fabric.scheduler.after(timeoutMs * 1000, 'rpc timeout', () => {
-        fail(new RpcError('timeout', `${method} of ${this.#remote}: ${timeoutMs} ms`))
+        fail(
+          new RpcError('timeout', `${method} on ${this.#remote} timed out after ${timeoutMs} ms`),
+        )
       })
       if (this.#fabric.links.drawLoss()) return
       wire(own, machine).send(() => {

@@ -12,7 +12,7 @@ import { hashText } from './random.ts'
 const EVENTS_BETWEEN_REAL_TURNS = 512
 /** The immediate queue is compacted once this many of its events have run. */
 const ROW_SPENT_MAX = 1024
-/** Below this size cancelled events stay in the heap. */
+/** Cancelled events are not purged from a heap that is smaller than this. */
 const HEAP_SMALL = 256
 
 export interface SimEvent {
@@ -108,11 +108,11 @@ export class Scheduler {
     throw new Error(
       this.#first() === undefined
         ? `no event is left at ${this.nowMs} ms, and the condition does not hold: ${condition}`
-        : `not within ${limitMs} virtual ms: ${condition}`,
+        : `condition not met within ${limitMs} virtual ms: ${condition}`,
     )
   }
 
-  /** Runs until `promise` settles, and returns or throws what it does. */
+  /** Runs until `promise` settles, then returns its value or throws its error. */
   async complete<T>(promise: Promise<T>, limitMs = 60_000): Promise<T> {
     let isSettled = false
     promise.then(
@@ -266,4 +266,4 @@ function realTurn<T>(run: () => T): Promise<T> {
  * virtual event would be several times slower.
  */
 const settlePromises = (process as unknown as { _tickCallback(): void })._tickCallback
-assert(typeof settlePromises === 'function', 'Node can be told to settle promises')
+assert(typeof settlePromises === 'function', 'Node exposes a way to drain the microtask queue')

@@ -82,7 +82,7 @@ async function openStream(sim: SimWorld) {
 
 describe('base/sim/world', () => {
   describe('a frozen process', () => {
-    it('hears of everything at its thaw, in order, and of no timer that it cancelled', async () => {
+    it('gets its events in order on resuming, except cancelled timers', async () => {
       const sim = new SimWorld(3)
       const host = sim.host('a')
       const { clock, disk } = host.world
@@ -104,7 +104,7 @@ describe('base/sim/world', () => {
       assert.deepEqual(told, ['sync', 'timer'])
     })
 
-    it('takes bytes as an unread socket does, and its streams are found silent', async () => {
+    it('buffers incoming bytes, and its streams time out', async () => {
       const sim = new SimWorld(4)
       const { client, server } = await connected(sim)
       const rpc = await openStream(sim)
@@ -121,7 +121,7 @@ describe('base/sim/world', () => {
       assert.equal(rpc.server.error?.code, 'unavailable', 'it hears that it was given up')
     })
 
-    it('can be killed, and hears of nothing then', async () => {
+    it('gets no events after it is killed', async () => {
       const sim = new SimWorld(5)
       const host = sim.host('a')
       host.world.clock.after(10, () => assert.fail('dead'))
@@ -136,7 +136,7 @@ describe('base/sim/world', () => {
   })
 
   describe('network', () => {
-    it('holds bytes at a cut link until it is healed', async () => {
+    it('holds bytes during a partition until it heals', async () => {
       const sim = new SimWorld(1)
       const { client, server } = await connected(sim)
       sim.links.cutOneWay('a', 'b')
@@ -150,7 +150,7 @@ describe('base/sim/world', () => {
       assert.equal(server.received.toString(), 'to b')
     })
 
-    it('keeps what has left the process, whatever becomes of the buffer', async () => {
+    it('copies sent bytes, so the buffer can be reused', async () => {
       const sim = new SimWorld(7)
       const { client, server } = await connected(sim)
       const lent = Buffer.from('as it was')
@@ -161,7 +161,7 @@ describe('base/sim/world', () => {
       assert.equal(server.received.toString(), 'as it was')
     })
 
-    it('gives up at last, and cannot connect meanwhile', async () => {
+    it('times out during a long partition, and cannot connect', async () => {
       const sim = new SimWorld(2)
       const { client, server } = await connected(sim)
       sim.links.cut('a', 'b')
@@ -172,7 +172,7 @@ describe('base/sim/world', () => {
       const again = sim
         .host('a')
         .world.network.connect({ host: 'b', port: 9092, timeoutMs: 500 }, () => new End())
-      await assert.rejects(sim.complete(again), /no answer within 500 ms/)
+      await assert.rejects(sim.complete(again), /timed out after 500 ms/)
     })
 
     it('tells a writer whose window is full that the reader has closed', async () => {
@@ -189,7 +189,7 @@ describe('base/sim/world', () => {
       }
     })
 
-    it('resets with any part delivered', async () => {
+    it('delivers part of the data in flight on a reset', async () => {
       const lengths = new Set<number>()
       for (let seed = 0; seed < 40; seed++) {
         const sim = new SimWorld(seed)
@@ -207,7 +207,7 @@ describe('base/sim/world', () => {
       assert.ok(lengths.size >= 3, [...lengths].join())
     })
 
-    it('closes what a killed process had open, not what a silent machine had', async () => {
+    it('closes connections after a kill, but not after a power loss', async () => {
       for (const how of ['kill', 'powerLoss'] as const) {
         const sim = new SimWorld(3)
         const { client, server } = await connected(sim)
@@ -228,7 +228,7 @@ describe('base/sim/world', () => {
       }
     })
 
-    it('tells by keep-alive of a machine that went silent, and of no other', async () => {
+    it('detects only a dead machine by keepalive', async () => {
       const sim = new SimWorld(3)
       const { client } = await connected(sim)
       sim.keepAlive()
@@ -240,7 +240,7 @@ describe('base/sim/world', () => {
       assert.equal(client.error?.message, 'ETIMEDOUT')
     })
 
-    it('overwrites the bytes that it lent', async () => {
+    it('overwrites the receive buffer after each callback', async () => {
       const sim = new SimWorld(4)
       const { client, server } = await connected(sim)
       client.connection?.write([Buffer.from('keep me')])
@@ -251,7 +251,7 @@ describe('base/sim/world', () => {
   })
 
   describe('rpc', () => {
-    it('finds a silent peer in about a second, on both sides of a cut', async () => {
+    it('detects a partition on both sides in about a second', async () => {
       const sim = new SimWorld(5)
       const { client, server, peer } = await openStream(sim)
       sim.links.cut('a', 'b')
@@ -264,7 +264,7 @@ describe('base/sim/world', () => {
       assert.equal(answer.toString(), 'x')
     })
 
-    it('hears at once of a killed process, and in a second of a silent machine', async () => {
+    it('detects a kill immediately, and a power loss within a second', async () => {
       for (const [how, withinMs] of [
         ['kill', 50],
         ['powerLoss', 1100],
@@ -313,7 +313,7 @@ describe('base/sim/world', () => {
       assert.equal(kept.size, 4)
     })
 
-    it('goes with a copy of the directory in which it lies', async () => {
+    it('is included in a copy of its directory', async () => {
       const sim = new SimWorld(8)
       const host = sim.host('a')
       const kv = await sim.complete(host.world.kv.open('/data/store'))
@@ -329,7 +329,7 @@ describe('base/sim/world', () => {
       assert.ok(host.disk.exists('/other') && !host.disk.exists('/data'))
     })
 
-    it('finds damage, or loses keys without a word', async () => {
+    it('reports corruption, or silently loses keys', async () => {
       const sim = new SimWorld(8)
       const host = sim.host('a')
       const kv = await sim.complete(host.world.kv.open('/store'))
@@ -346,7 +346,7 @@ describe('base/sim/world', () => {
   })
 
   describe('time', () => {
-    it('gives each host a wall clock of its own, and one monotonic time', async () => {
+    it('gives each host its own wall clock, and shared monotonic time', async () => {
       const sim = new SimWorld(9)
       const [a, b] = [sim.host('a').world.clock, sim.host('b').world.clock]
       sim.host('b').setClock(-3_600_000, 5)
@@ -356,7 +356,7 @@ describe('base/sim/world', () => {
       assert.deepEqual([a.monotonicMs(), b.monotonicMs()], [10_000, 10_000])
     })
 
-    it('holds nothing that code of a process before it has opened after its end', () => {
+    it('forgets files that a previous process opened after it exited', () => {
       const host = new SimWorld(1).host('a')
       const { disk } = host.boot()
       host.kill()
@@ -415,7 +415,7 @@ describe('base/sim/world', () => {
       assert.ok(tookMs < 5000, `10,000 virtual seconds took ${tookMs} ms of computing`)
     })
 
-    it('says why a condition cannot come true', async () => {
+    it('explains why a condition was not met', async () => {
       const sim = new SimWorld(13)
       await assert.rejects(
         sim.runUntil(() => false, 1000),
@@ -424,13 +424,13 @@ describe('base/sim/world', () => {
       sim.host('a').world.clock.after(5000, () => {})
       await assert.rejects(
         sim.runUntil(() => false, 1000),
-        /not within 1000 virtual ms/,
+        /within 1000 virtual ms/,
       )
     })
   })
 
   describe('seed', () => {
-    it('gives the same run twice, and another run to another seed', async () => {
+    it('gives the same run for the same seed, and another for a different one', async () => {
       const first = await busyRun(1)
       assert.deepEqual(await busyRun(1), first)
       const other = await busyRun(2)
@@ -438,7 +438,7 @@ describe('base/sim/world', () => {
       assert.ok(first.events > 500, String(first.events))
     })
 
-    it('bends rare paths as often as it is told', () => {
+    it('triggers rare paths with the configured probability', () => {
       const count = (probability: number) => {
         const { world } = new SimWorld(1, { maybeProbability: probability }).host('a')
         return Array.from({ length: 1000 }, () => world.maybe('x')).filter(Boolean).length

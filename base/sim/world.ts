@@ -246,14 +246,14 @@ export class SimHost {
     this.#deps.links.silence()
   }
 
-  /** SIGCONT. */
+  /** Simulates SIGCONT. */
   thaw(): void {
     this.#process?.thaw(this.#deps.scheduler)
   }
 
-  /** The machine gets an empty disk. */
+  /** Replaces the machine's disk with an empty one. */
   wipe(): void {
-    assert(!this.isRunning, 'a disk in use stays')
+    assert(!this.isRunning, 'no process is using the disk')
     this.disk.wipe()
     this.kv.wipe()
   }
@@ -265,7 +265,7 @@ export class SimHost {
 
   /** Replaces `path` with a copy, or removes it if `copy` is undefined. */
   replace(path: string, copy: SimCopy | undefined): void {
-    assert(!this.isRunning, 'a disk in use stays')
+    assert(!this.isRunning, 'no process is using the disk')
     this.disk.replace(path, copy?.files)
     this.kv.replace(path, copy?.stores ?? new Map())
   }

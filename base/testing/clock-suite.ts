@@ -18,7 +18,7 @@ export function clockSuite(name: string, start: () => ClockUnderTest): void {
       driver = deps
     })
 
-    it('tells the wall clock in whole milliseconds of this age', () => {
+    it('returns a plausible wall-clock time in whole milliseconds', () => {
       assert.ok(Number.isSafeInteger(clock.nowMs()))
       assert.ok(clock.nowMs() > Date.UTC(2024, 0))
     })
@@ -50,7 +50,7 @@ export function clockSuite(name: string, start: () => ClockUnderTest): void {
       assert.equal(count, 1)
     })
 
-    it('does not run a timer of many years at once', async () => {
+    it('does not fire a timer of many years immediately', async () => {
       let count = 0
       const timer = clock.after(2 ** 40, () => count++)
       await driver.complete(delay(clock, 10))
@@ -58,7 +58,7 @@ export function clockSuite(name: string, start: () => ClockUnderTest): void {
       assert.equal(count, 0)
     })
 
-    it('runs what comes soon in order, when promises have settled', async () => {
+    it('runs soon() callbacks in order, after pending promises', async () => {
       const order: string[] = []
       clock.soon(() => order.push('a'))
       clock.soon(() => {

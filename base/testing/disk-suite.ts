@@ -88,7 +88,7 @@ function filesTests(parts: Parts, at: At): void {
     assert.throws(() => disk.open(parts().directory, 'write'), code('EISDIR'))
   })
 
-  it('cuts, extends with zeros, and syncs', async () => {
+  it('truncates, extends with zeros, and syncs', async () => {
     const { disk, complete } = parts()
     const file = disk.open(at('a'), 'new')
     file.write(Buffer.alloc(10_000, 1), 0, 10_000, 0)
@@ -104,7 +104,7 @@ function filesTests(parts: Parts, at: At): void {
     assert.equal(disk.sizeOf(at('a')), 6000)
   })
 
-  it('does many slow calls at once', async () => {
+  it('runs many asynchronous calls concurrently', async () => {
     const { disk, complete } = parts()
     const file = disk.open(at('a'), 'new')
     file.write(Buffer.from(Array.from({ length: 256 }, (_, i) => i)), 0, 256, 0)
@@ -154,7 +154,7 @@ function namesTests(parts: Parts, at: At): void {
     await assert.rejects(complete(disk.syncDirectory(at('missing'))), code('ENOENT'))
   })
 
-  it('refuses a name of more than 255 bytes', () => {
+  it('rejects a name of more than 255 bytes', () => {
     const { disk } = parts()
     const longest = at('n'.repeat(255))
     const tooLong = `${longest}n`
@@ -181,7 +181,7 @@ function namesTests(parts: Parts, at: At): void {
     await complete(disk.removeDirectory(at('d')))
   })
 
-  it('locks for one owner', async () => {
+  it('grants a lock to only one owner', async () => {
     const { disk } = parts()
     const lock = disk.lock(at('.lock'))
     assert.ok(lock !== undefined)
@@ -212,7 +212,7 @@ function wholeFilesTests(parts: Parts, at: At): void {
     )
   })
 
-  it('tells sizes, times and space', async () => {
+  it('reports sizes, modification times and free space', async () => {
     const { disk, complete } = parts()
     const file = disk.open(at('a'), 'new')
     file.write(Buffer.alloc(100), 0, 100, 0)

@@ -83,7 +83,7 @@ export function kvSuite(name: string, start: () => Promise<KvUnderTest>): void {
       await parts.complete(kv.close())
     })
 
-    it('refuses what is asked after its end, and what that end meets under way', async () => {
+    it('rejects calls after close, and calls that close interrupts', async () => {
       const kv = await open()
       await batch(
         kv,
@@ -103,7 +103,7 @@ export function kvSuite(name: string, start: () => Promise<KvUnderTest>): void {
       await assert.rejects(parts.complete(kv.clear({})), StorageError)
     })
 
-    it('lists ranges in the order of bytes, as of the call', async () => {
+    it('iterates over a snapshot of a range in byte order', async () => {
       const kv = await open()
       const random = new SimRandom('kv')
       const model = new Map<string, string>()

@@ -8,7 +8,7 @@ export interface LoggerUnderTest {
   lines(): ReadonlyMap<string, unknown>[]
 }
 
-/** `start` gives a logger of level 'debug'. */
+/** `start` returns a logger at level 'debug'. */
 export function loggerSuite(name: string, start: () => LoggerUnderTest): void {
   describe(`base/logger ${name}`, () => {
     it('writes a line with level, message and fields', () => {

@@ -10,7 +10,7 @@ export interface MetricsUnderTest {
 
 export function metricsSuite(name: string, start: () => MetricsUnderTest): void {
   describe(`base/metrics ${name}`, () => {
-    it('reads counters and gauges when somebody scrapes', async () => {
+    it('reads counters and gauges on each scrape', async () => {
       const { metrics, scrape } = start()
       let count = 0
       metrics.register({
@@ -56,7 +56,7 @@ export function metricsSuite(name: string, start: () => MetricsUnderTest): void 
       assert.match(text, /^test_seconds_count\{kind="a"\} 5$/m)
     })
 
-    it('takes each name once, and gives it back', async () => {
+    it('rejects a duplicate name until it is unregistered', async () => {
       const { metrics, scrape } = start()
       const takeOut = metrics.register(gauge('test_depth', () => 1))
       assert.throws(() => metrics.register(gauge('test_depth', () => 2)))
@@ -66,7 +66,7 @@ export function metricsSuite(name: string, start: () => MetricsUnderTest): void 
       assert.match(await scrape(), /^test_depth 2$/m)
     })
 
-    it('escapes what labels hold', async () => {
+    it('escapes label values', async () => {
       const { metrics, scrape } = start()
       metrics.register({
         name: 'test_depth',

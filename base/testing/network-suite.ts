@@ -119,7 +119,7 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     assert.ok((server.connection?.remoteAddress.length ?? 0) > 0)
   })
 
-  it('carries megabytes both ways at once, and lends its slabs', async () => {
+  it('carries megabytes both ways concurrently, in reused buffers', async () => {
     const { client, server } = await pair()
     const random = new SimRandom('network')
     const sent = [client, server].map((end) => {
@@ -138,7 +138,7 @@ function bytesTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     assert.ok(client.received.equals(sent[1]!))
   })
 
-  it('counts what is queued for an end that does not read, and says when it has left', async () => {
+  it('counts queued bytes under backpressure, and signals the drain', async () => {
     const { client, server } = await pair()
     server.connection?.pause()
     server.connection?.pause()
@@ -199,14 +199,14 @@ function endTests(deps: () => NetworkUnderTest, pair: MakePair): void {
     client.connection?.destroy()
   })
 
-  it('tells why it was destroyed', async () => {
+  it('reports the error with which it was destroyed', async () => {
     const { client, server } = await pair()
     server.connection?.destroy(new Error('the frame is too long'))
     await deps().until(() => server.closes === 1 && client.closes === 1)
     assert.equal(server.error?.message, 'the frame is too long')
   })
 
-  it('may be destroyed by what it receives', async () => {
+  it('can be destroyed from its receive callback', async () => {
     const { client, server } = await pair()
     server.onChunk = () => server.connection?.destroy()
     client.connection?.write([Buffer.alloc(1_000_000)])
@@ -219,7 +219,7 @@ function listenTests(deps: () => NetworkUnderTest): void {
     throw new Error('nobody should come')
   }
 
-  it('refuses a port that is taken, in one sentence', async () => {
+  it('rejects a port that is in use with a one-line error', async () => {
     const { network, host, complete } = deps()
     const listener = await complete(network.listen({ host, port: 0 }, refuse))
     const { port } = listener
@@ -247,7 +247,7 @@ function listenTests(deps: () => NetworkUnderTest): void {
     )
   })
 
-  it('lets accepted connections live when it stops to listen', async () => {
+  it('keeps accepted connections open when the listener closes', async () => {
     const { client, server, listener } = await connectPair(deps())
     await deps().complete(listener.close())
     client.connection?.write([Buffer.from('still here')])

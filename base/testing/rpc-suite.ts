@@ -127,7 +127,7 @@ function streamTests(parts: Parts, setup: GetSetup): void {
     assert.ok(client.stream?.remote.includes(`${setup().server.port}`))
   })
 
-  it('holds a sender back, and says when it may go on', async () => {
+  it('applies backpressure to a sender, and signals the drain', async () => {
     const { client, server } = await openStream(parts(), setup())
     for (const [from, to] of [
       [client, server],
@@ -213,7 +213,7 @@ function endTests(parts: Parts, setup: GetSetup): void {
     await complete(again.close())
   })
 
-  it('tells a client that it was refused', async () => {
+  it('tells a client that its stream was rejected', async () => {
     const client = new End()
     setup().peer.stream('test/denied', client)
     await parts().until(() => client.closes === 1)
@@ -238,7 +238,7 @@ function callTests(parts: Parts, setup: GetSetup): void {
   const call = (method: string, text: string, timeoutMs = 5000) =>
     parts().complete(setup().peer.call(method, Buffer.from(text), timeoutMs))
 
-  it('answers calls', async () => {
+  it('responds to unary calls', async () => {
     assert.equal((await call('test/echo', 'hello')).toString(), 'test/echo hello')
     assert.equal((await call('test/echo', '')).toString(), 'test/echo ')
     const answers = await parts().complete(

@@ -24,7 +24,7 @@ const READY_LIMIT_MS = 15_000
 /** Matches an error message or log line that reports corruption. */
 const EVIDENCE = new RegExp(
   '^odradek: |damage|corrupt|checksum|crc|rebuilt|made again|' +
-    "not be read|can't be|can not be opened|distrust|cut off|truncat|unreadable|not served|broken",
+    "not be read|can't be|open_failed|distrust|cut off|truncat|unreadable|not served|broken",
   'im',
 )
 

@@ -112,7 +112,7 @@ describe('durability/shortages', () => {
     })
     for (const node of group.nodes) {
       assert.ok(node.isRunning)
-      assert.doesNotMatch(node.logTail(100_000), /its storage failed/)
+      assert.doesNotMatch(node.logTail(100_000), /(log|replica)\.offline/)
     }
   }
 

@@ -47,10 +47,10 @@ describe('hardship/certificates', () => {
       const cases: readonly [Record<string, string>, RegExp][] = [
         [{ 'ssl.keystore.location': gone }, /ssl\.keystore\.location: .*gone\.pem/],
         [{ 'ssl.truststore.location': gone }, /ssl\.truststore\.location: .*gone\.pem/],
-        [{ 'ssl.keystore.location': garbage }, /can't be read as PEM: make certificates with/],
-        [{ 'ssl.keystore.location': two }, /is of node 2, and this is node 1: give this node/],
-        [{ 'ssl.keystore.location': mixed }, /key does not belong to the certificate of this/],
-        [{ 'ssl.keystore.location': foreign }, /no authority of ssl\.truststore has signed/],
+        [{ 'ssl.keystore.location': garbage }, /not valid PEM: .*certs\.sh/],
+        [{ 'ssl.keystore.location': two }, /belongs to node 2.* node 1/],
+        [{ 'ssl.keystore.location': mixed }, /private key does not match/],
+        [{ 'ssl.keystore.location': foreign }, /not signed by .*ssl\.truststore/],
         [{ 'cluster.id': OTHER }, new RegExp(`cluster\\.id=${CLUSTER}`)],
         [
           {

@@ -126,10 +126,7 @@ describe('hardship/starts', () => {
   it('directories: one in use by another node, and a file instead of a directory', async () => {
     const server = await startServer({ peer: 'odradek' })
     const taken = await messageOf(await propertiesOf(server.dataDirectory))
-    assert.match(
-      taken,
-      /is in use by another node: stop that one.* It is the node of \S+, process \d+/,
-    )
+    assert.match(taken, /is in use by another node: .* It is the node of \S+, process \d+/)
     await server.remove()
     const file = join(root, 'a-file')
     writeFileSync(file, '')

@@ -100,7 +100,7 @@ describe('frames', () => {
       assert.throws(() => {
         header.parse(bytes, 0, end)
         header.skipTags(bytes, end)
-      }, /bytes|beyond/)
+      }, /bytes|past the end/)
     }
     const negative = Buffer.from(bytes)
     negative.writeInt16BE(-2, 8)

@@ -156,7 +156,8 @@ export class BatchCleaner {
       sink.write(source, position, end)
       return
     }
-    if (slices.isOver()) await slices.rest() // it may have to be compressed
+    // Yield first, because the batch may have to be compressed.
+    if (slices.isOver()) await slices.rest()
     const deleteHorizonMs = isFirstSight
       ? this.#options.nowMs + this.#options.deleteRetentionMs
       : undefined
@@ -192,7 +193,7 @@ export class BatchCleaner {
 
   #step(position: number): void {
     if (this.#cursor.next()) return
-    const what = this.#cursor.fault ?? 'a record is damaged'
+    const what = this.#cursor.fault ?? 'a record is corrupt'
     throw new CorruptionError(`record batch at byte ${position}`, what)
   }
 
@@ -224,7 +225,10 @@ export class BatchCleaner {
     this.#options.tally.droppedRecords += count
     if (!this.#isLastOfProducer(source, position)) return
     const batch = emptyBatch(source, position)
-    assert(lastOffsetAt(batch, 0) === lastOffsetAt(source, position), 'offsets stay')
+    assert(
+      lastOffsetAt(batch, 0) === lastOffsetAt(source, position),
+      'compaction preserves the last offset',
+    )
     sink.write(batch, 0, batch.length)
   }
 
@@ -343,7 +347,7 @@ export function rebuildBatch(source: Buffer, position: number, rebuild: Rebuild)
   let at = 0
   for (let index = 0; index < kept.length; index++) {
     const isThere = cursor.next()
-    assert(isThere, 'the records were checked')
+    assert(isThere, 'the records were validated')
     if (kept[index] === 0) continue
     const timestamp = baseTimestamp + cursor.timestampDelta
     maxTimestamp = Math.max(maxTimestamp, timestamp)
@@ -353,7 +357,7 @@ export function rebuildBatch(source: Buffer, position: number, rebuild: Rebuild)
         ? at + records.copy(target, at, cursor.start, cursor.end)
         : writeRebased(records, cursor, timestamp - deleteHorizonMs, target, at)
   }
-  assert(count > 0, 'a record stays')
+  assert(count > 0, 'at least one record is retained')
   return frame(source, position, target.subarray(0, at), { count, maxTimestamp, deleteHorizonMs })
 }
 

@@ -15,7 +15,7 @@ import { Cleaner, type CleanerCheckpoint } from './cleaner.ts'
 const NOW_MS = 1_700_000_000_000
 const DAY_MS = 86_400_000
 
-/** Time goes on by a step with each look, and timers fire at once. */
+/** A clock that advances by one step on each read, and whose timers fire immediately. */
 class SteppingClock implements Clock {
   rests = 0
   #monotonicMs = 0
@@ -81,7 +81,7 @@ describe('log/compaction/cleaner', () => {
     assert.equal(result.isComplete, true)
     assert.equal(result.keptRecords, 4)
     assert.equal(result.droppedRecords, 2)
-    // The active segment does not count: a=2 stays although a=3 is there.
+    // The active segment is not in the key map, so a=2 is kept despite a=3.
     assert.deepEqual(valuesOf(log), ['2 a=2', '3 c=1', '4 b=2', '5 d=1', '6 a=3'])
     assert.equal(checkpoint.offset, 6)
     assert.equal(log.closedSegments().length, 1, 'small segments are joined')
@@ -148,7 +148,7 @@ describe('log/compaction/cleaner', () => {
     assert.deepEqual(valuesOf(log), ['1 b=1', '3 c=1', '4 d=1'])
   })
 
-  it('keeps an append time that the batch has', async () => {
+  it('preserves the LogAppendTime of a batch', async () => {
     const { cleaner, log } = setUp()
     log.appendWith({ logAppendTimeMs: 777 }, ['a', '1'], ['b', '1'])
     log.append(['a', '2'])
@@ -157,7 +157,7 @@ describe('log/compaction/cleaner', () => {
     assert.equal(log.records()[0]!.timestampMs, 777)
   })
 
-  it('drops aborted data at once, and the marker a horizon after its data', async () => {
+  it('drops aborted data immediately, and its marker after the delete horizon', async () => {
     const { cleaner, log } = setUp()
     log.append(['a', '1'])
     log.appendTransactional(5, ['a', '2'], ['b', '2'])
@@ -192,12 +192,13 @@ describe('log/compaction/cleaner', () => {
     assert.deepEqual(log.markers(), [1])
     log.append(['a', '2'])
     log.roll()
-    await cleaner.clean(log, NOW_MS + 10 * DAY_MS) // a=1 goes
+    await cleaner.clean(log, NOW_MS + 10 * DAY_MS) // removes a=1
     for (const day of [11, 13]) {
       assert.deepEqual(log.markers(), [1])
       log.append(['c', `${day}`])
       log.roll()
-      await cleaner.clean(log, NOW_MS + day * DAY_MS) // gets its horizon, then goes
+      // sets the delete horizon, then removes the marker
+      await cleaner.clean(log, NOW_MS + day * DAY_MS)
     }
     assert.deepEqual(log.markers(), [])
   })
@@ -261,7 +262,7 @@ describe('log/compaction/cleaner', () => {
     assert.equal(log.records().at(-1)!.value?.toString(), '2')
   })
 
-  it('joins segments as far as one may grow', async () => {
+  it('merges segments up to the segment size', async () => {
     const { cleaner, log } = setUp()
     for (let i = 0; i < 10; i++) {
       log.append(...many(`${i}`, 30, i * 30))
@@ -275,7 +276,7 @@ describe('log/compaction/cleaner', () => {
     assert.equal(log.records().length, 300)
   })
 
-  it('says what is due: ratio, age, lag and what may be cleaned', async () => {
+  it('computes what is due from the dirty ratio, age, lag and cleanable range', async () => {
     const { cleaner, log, checkpoint } = setUp()
     assert.equal(cleaner.need(log, NOW_MS).isDue, false)
     for (let i = 0; i < 4; i++) {
@@ -304,7 +305,7 @@ describe('log/compaction/cleaner', () => {
     assert.equal(cleaner.need(log, NOW_MS).firstDirtyOffset, 0, 'not an offset of this log')
   })
 
-  it('gives up when the log changes under it', async () => {
+  it('aborts when the log changes during a pass', async () => {
     const { cleaner, log, checkpoint } = setUp()
     log.append(['a', '1'], ['a', '2'])
     log.roll()
@@ -318,7 +319,7 @@ describe('log/compaction/cleaner', () => {
     assert.deepEqual(log.unfinished, [])
   })
 
-  it('does not call clean what was appended after a cut of the log', async () => {
+  it('does not mark records appended after a truncation as clean', async () => {
     const { cleaner, log, checkpoint } = setUp()
     log.append(['a', '1'], ['a', '2'])
     log.roll()
@@ -332,7 +333,7 @@ describe('log/compaction/cleaner', () => {
     assert.equal(checkpoint.offset, undefined)
   })
 
-  it('stops at damaged bytes and leaves the log as it was', async () => {
+  it('stops at corrupt bytes and leaves the log unchanged', async () => {
     const { cleaner, log, checkpoint } = setUp()
     log.append(['a', '1'], ['a', '2'])
     log.append(['b', '1'])
@@ -347,7 +348,7 @@ describe('log/compaction/cleaner', () => {
     assert.deepEqual(log.unfinished, [])
   })
 
-  it('stops at a batch of another place, and at one that is longer than what is left', async () => {
+  it('stops at a misplaced batch, and at one that overruns its segment', async () => {
     const { cleaner, log } = setUp()
     log.append(['a', '1'])
     log.append(['a', '2'])
@@ -356,9 +357,9 @@ describe('log/compaction/cleaner', () => {
     const segment = log.closedSegments()[0]!
     const [first, second] = log.batches()
     const places: [at: number, says: RegExp][] = [
-      [first!.length + BASE_OFFSET_AT + 3, /another place/], // 2 ** 32 too high
-      [first!.length + BASE_OFFSET_AT + 7, /another place/], // that of the batch before
-      [first!.length + second!.length + BATCH_LENGTH_AT + 2, /cut off/],
+      [first!.length + BASE_OFFSET_AT + 3, /its position/], // 2 ** 32 too high
+      [first!.length + BASE_OFFSET_AT + 7, /its position/], // the previous batch's offset
+      [first!.length + second!.length + BATCH_LENGTH_AT + 2, /truncated/],
     ]
     for (const [at, says] of places) {
       log.flip(segment, at)
@@ -371,7 +372,7 @@ describe('log/compaction/cleaner', () => {
     assert.equal((await cleaner.clean(log, NOW_MS)).isComplete, true)
   })
 
-  it('takes no segment for damaged that is cut while it is read', async () => {
+  it('does not report a segment as corrupt if it is truncated during a read', async () => {
     const { cleaner, log } = setUp()
     log.append(['a', '1'], ['a', '2'])
     log.roll()
@@ -385,21 +386,21 @@ describe('log/compaction/cleaner', () => {
     assert.equal((await cleaner.clean(log, NOW_MS)).isComplete, false)
   })
 
-  it('works in slices', async () => {
+  it('yields to the event loop between time slices', async () => {
     const { cleaner, log, clock } = setUp({ stepMs: 0.1 })
     for (let i = 0; i < 30; i++) log.append(...many(`${i}`, 400))
     log.roll()
     await cleaner.clean(log, NOW_MS)
-    // 24,000 records with a look each 64, and a rest each 20 looks.
+    // 24,000 records, with a clock check every 64 records and a yield every 20 checks.
     assert.ok(clock.rests >= 10, `${clock.rests}`)
   })
 
-  it('leaves what a reader of committed records would have seen at the end', async () => {
+  it('preserves the final state that a read_committed consumer sees', async () => {
     const seed = String(process.hrtime.bigint())
     for (let run = 0; run < 25; run++) await compareWithModel(`${seed}/${run}`)
   })
 
-  it('does the work of one batch, or writes 32 KiB, between two yields at the most', async () => {
+  it('handles at most one batch, or writes 32 KiB, between two yields', async () => {
     const { clock, cleaner, log } = setUp({ stepMs: 3 })
     const writes: { bytes: number; rests: number }[] = []
     const start = log.startCleaned.bind(log)
@@ -415,7 +416,7 @@ describe('log/compaction/cleaner', () => {
     const SMALL = 600
     for (let i = 0; i < SMALL; i++) log.append([`small-${i}`, 'v'.repeat(200)])
     const RECORDS = 512
-    // Every second record is outdated by the next batch: each batch is made anew.
+    // The next batch supersedes every second record, so each batch is rebuilt.
     for (let batch = 0; batch < 4; batch++) {
       const key = (i: number) => (i % 2 === 0 ? `key-${i}` : `key-${batch}-${i}`)
       const records = Array.from({ length: RECORDS }, (_, i) => [key(i), 'v'.repeat(200)] as const)
@@ -427,7 +428,7 @@ describe('log/compaction/cleaner', () => {
     const small = writes.filter(({ bytes }) => bytes <= 32_768)
     assert.equal(large.length, 4, 'a batch is written as a whole')
     assert.ok(small.length >= 4)
-    // One look after the check of a batch, one before its records, one behind it.
+    // The clock is checked after validating a batch, before its records, and after them.
     const perSmall = 3
     const smallBytes = small.reduce((sum, { bytes }) => sum + bytes, 0)
     for (const [i, write] of small.entries()) {
@@ -436,7 +437,7 @@ describe('log/compaction/cleaner', () => {
       const batches = Math.floor((write.bytes * SMALL) / smallBytes)
       assert.ok(write.rests - before.rests >= perSmall * (batches - 1), `write ${i}`)
     }
-    // And one after each 64 records, and one before it is put together.
+    // It is also checked after every 64 records, and before the batch is rebuilt.
     const gaps = large.slice(1).map(({ rests }, i) => rests - large[i]!.rests)
     assert.ok(
       gaps.every((gap) => gap >= RECORDS / 64 + 2),

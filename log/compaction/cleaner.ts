@@ -33,9 +33,9 @@ export interface CleanableSegment {
   readonly baseOffset: number
   /** Base offset of the next segment. */
   readonly nextOffset: number
-  /** Bytes of the `.log` file. */
+  /** Size of the `.log` file. */
   readonly sizeBytes: number
-  /** Timestamp of the first batch (its max timestamp will do); -1 when the segment is empty. */
+  /** Max timestamp of the first batch, or -1 if the segment is empty. */
   readonly firstTimestampMs: number
   /** Largest timestamp in the segment; -1 when it is empty. */
   readonly maxTimestampMs: number
@@ -324,7 +324,7 @@ class Pass {
     const dirty = { start: firstDirtyOffset, end: endOffset, transactions }
     const reading = this.#batchCleaner(map, dirty, nowMs)
     const mapEnd = await this.#fillMap(reading, mapped)
-    this.#tally.readBytes = 0 // they are read again, and count once
+    this.#tally.readBytes = 0 // The rewrite reads the same bytes again, so count them only once.
     assert(mapEnd > firstDirtyOffset && mapEnd <= endOffset, 'a pass makes progress')
     const segments = log.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
@@ -430,7 +430,7 @@ class Pass {
       filePosition += used
       held -= used
     }
-    if (held > 0) throw this.#damage(segment, 'its last batch is cut off')
+    if (held > 0) throw this.#damage(segment, 'its last batch is truncated')
   }
 
   /** Reports corruption, unless the segment was truncated or removed during the read. */
@@ -459,7 +459,7 @@ class Pass {
         if (!segment.isInPlace(this.#buffer, at, filePosition + at, this.#nextOffset)) {
           throw new CorruptionError(
             `record batch at byte ${filePosition + at}`,
-            'it is of another place',
+            'its offsets do not match its position in the segment',
           )
         }
         this.#nextOffset = lastOffsetAt(this.#buffer, at) + 1

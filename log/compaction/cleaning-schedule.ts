@@ -164,7 +164,7 @@ export class Cleaning {
       probe.cleanedRecords += result.droppedRecords
       probe.cleaningSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
       const { topic, partition } = log
-      logger.debug('A log was compacted.', { topic, partition, ...result })
+      logger.debug('Compacted a log', { event: 'log.compacted', topic, partition, ...result })
     } catch (error) {
       probe.abandonedCleanings++
       this.#onFailure(log, error)
@@ -177,13 +177,20 @@ export class Cleaning {
     const { logger, probe } = this.#deps
     const { topic, partition } = log
     const fields = { topic, partition, error: error.message }
-    if (log.isFailed || log.isClosed) return // it has logged that itself, or was deleted
+    // The log has reported its own failure, or was deleted.
+    if (log.isFailed || log.isClosed) return
     if (isShortage(error)) {
-      logger.warn('Compaction of a log had to stop; it is tried again.', fields)
+      logger.warn('Compaction was interrupted and will be retried', {
+        event: 'log.compaction_interrupted',
+        ...fields,
+      })
       return
     }
     this.#uncleanable.set(log, [...log.closedSegments()])
     probe.uncleanableLogs++
-    logger.error('A log can not be compacted as it is: it keeps all records.', fields)
+    logger.error('Failed to compact a log; marking it as uncleanable', {
+      event: 'log.uncleanable',
+      ...fields,
+    })
   }
 }

@@ -3,7 +3,7 @@ import { SimRandom } from '../../base/sim/random.ts'
 import { KeyMap } from './key-map.ts'
 
 describe('log/compaction/key-map', () => {
-  it('is a map of the largest offsets, until nine tenths are taken', () => {
+  it('keeps the largest offset of each key, until it is 90% full', () => {
     const seed = String(process.hrtime.bigint())
     const random = new SimRandom(seed)
     const map = new KeyMap(1024)
@@ -24,7 +24,7 @@ describe('log/compaction/key-map', () => {
     }
   })
 
-  it('tells the empty key and offset 0 from nothing', () => {
+  it('distinguishes the empty key and offset 0 from a free slot', () => {
     const map = new KeyMap(16)
     assert.equal(map.get(Buffer.alloc(0)), -1)
     assert.ok(map.set(Buffer.alloc(0), 0))

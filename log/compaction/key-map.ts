@@ -24,7 +24,7 @@ export class KeyMap {
 
   /** `places` is a power of two. */
   constructor(places: number) {
-    assert(places >= 16 && (places & (places - 1)) === 0, 'a power of two')
+    assert(places >= 16 && (places & (places - 1)) === 0, 'the slot count is a power of two')
     this.#words = new Int32Array(places * WORDS)
     this.#offsets = new Float64Array(places)
     this.#mask = places - 1

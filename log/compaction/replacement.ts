@@ -127,7 +127,7 @@ export async function prepareReplacement(
   replaced: readonly CleanableSegment[],
   cleaned: CleanedSegment,
 ): Promise<boolean> {
-  assert(cleaned instanceof Replacement, 'the replacement is of this log')
+  assert(cleaned instanceof Replacement, 'the replacement was created by this log')
   assert(replaced.length > 0 && replaced[0]!.baseOffset === cleaned.baseOffset)
   const segments: readonly CleanableSegment[] = state.segments
   const from = segments.indexOf(replaced[0]!)
@@ -157,13 +157,13 @@ export async function swapIn(
   cleaned: CleanedSegment,
   remove: (path: string) => void,
 ): Promise<void> {
-  assert(cleaned instanceof Replacement, 'the replacement is of this log')
+  assert(cleaned instanceof Replacement, 'the replacement was created by this log')
   const { retries } = state
   const { disk } = state.deps
   const { segment } = cleaned
   const from = (state.segments as readonly CleanableSegment[]).indexOf(replaced[0]!)
   const old = state.segments.slice(from, from + replaced.length)
-  assert(from >= 0 && old.at(-1) === replaced.at(-1), 'what is replaced is in the log')
+  assert(from >= 0 && old.at(-1) === replaced.at(-1), 'the replaced segments are in the log')
   // Rename the log file last, so that a `.log.swap` implies that its indexes were renamed too.
   for (const suffix of [...INDEX_SUFFIXES, LOG_SUFFIX]) {
     const path = segment.stem + suffix
@@ -182,9 +182,9 @@ export async function swapIn(
       })
     }
     await retries.run(() => state.syncNames())
-    assert(disk.exists(segment.stem + LOG_SUFFIX + SWAP_SUFFIX), 'the replacement is there')
+    assert(disk.exists(segment.stem + LOG_SUFFIX + SWAP_SUFFIX), 'the .swap file exists')
     await retries.run(() => renameSwapped(state, segment.stem))
-    assert(state.segments[from] === old[0], 'the lock keeps the segments where they are')
+    assert(state.segments[from] === old[0], 'segments do not change while the lock is held')
     state.segments.splice(from, old.length, placed(state, segment))
     state.deps.probe.deletedSegments.compaction += old.length - 1
   } finally {
@@ -242,7 +242,7 @@ function renameAway(state: LogState, path: string, remove: (path: string) => voi
 }
 
 export async function discard(state: LogState, cleaned: CleanedSegment): Promise<void> {
-  assert(cleaned instanceof Replacement, 'the replacement is of this log')
+  assert(cleaned instanceof Replacement, 'the replacement was created by this log')
   const { segment } = cleaned
   segment.isGone = true
   segment.file.isDirty = false
@@ -305,7 +305,7 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
   return isChanged
 }
 
-/** An interrupted swap explains a missing `.sums` file, so the segment's gaps are no loss. */
+/** An interrupted swap explains a missing `.sums` file, so the segment's gaps are not data loss. */
 function vouchForGaps(state: LogState): void {
   const { disk } = state.deps
   const names = disk.list(state.directory).map(({ name }) => name)
@@ -315,7 +315,8 @@ function vouchForGaps(state: LogState): void {
     try {
       if (!disk.exists(segment.stem + SUMS_SUFFIX)) forgetSums(segment, disk)
     } catch (error) {
-      if (!isShortage(error)) throw error // The other replicas are asked instead.
+      // Without the file, the gaps are checked against other replicas.
+      if (!isShortage(error)) throw error
     }
   }
 }
@@ -350,7 +351,8 @@ async function finishSwap(
   }
   await state.syncNames()
   await renameSwapped(state, stem)
-  state.deps.logger.info('A replacement of segments was finished after a crash.', {
+  state.deps.logger.info('Completed an interrupted segment swap', {
+    event: 'log.swap_completed',
     ...state.fields(),
     baseOffset,
     endOffset,

@@ -46,7 +46,7 @@ export class Tombstones {
     const stored = readChecked(this.#disk, this.#path)
     if (stored?.isIntact) this.#saved = Number(stored.text)
     this.#from = this.#saved ?? compactedTo
-    assert(Number.isSafeInteger(this.#from) && this.#from >= 0, 'an offset of the log')
+    assert(Number.isSafeInteger(this.#from) && this.#from >= 0, 'the offset is valid')
   }
 
   /** Called before compaction removes tombstones below `offset`, or with 0 if it removes none. */

@@ -36,7 +36,7 @@ describe('log/format/batch-layout', () => {
     )
   })
 
-  it('gives an int64 exactly, or as a number that is not safe and on its side of zero', () => {
+  it('reads an int64 exactly, or as an unsafe number with the same sign', () => {
     const bytes = Buffer.alloc(8)
     fc.assert(
       fc.property(fc.bigInt({ min: -INT64_MAX - 1n, max: INT64_MAX }), (value) => {
@@ -56,7 +56,7 @@ describe('log/format/batch-layout', () => {
     }
   })
 
-  it('writes varints of the size foreseen, which the cursor reads back', () => {
+  it('writes varints of the computed size, which the cursor reads back', () => {
     fc.assert(
       fc.property(timestampDeltas(), fc.integer(), (timestampDelta, offsetDelta) => {
         const bodyBytes = 1 + varintBytes(timestampDelta) + varintBytes(offsetDelta) + 3
@@ -85,7 +85,7 @@ describe('log/format/batch-layout', () => {
       ['feffffffffffffffff01', Number(INT64_MAX)],
       ['ffffffffffffffffff01', -Number(INT64_MAX + 1n)],
       ['00', 0],
-      ['8000', 0], // longer than need be
+      ['8000', 0], // not the shortest encoding
     ] as const) {
       const delta = Buffer.from(hex, 'hex')
       const body = Buffer.concat([Buffer.from([0]), delta, Buffer.from([0, 1, 1, 0])])
@@ -97,7 +97,7 @@ describe('log/format/batch-layout', () => {
     }
   })
 
-  it('walks no further than its end, and ends, whatever the bytes', () => {
+  it('terminates and stays within its range for any input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(20), (bytes, margin) => {
         const end = Math.max(0, bytes.length - margin)

@@ -1,14 +1,14 @@
 /**
- * Record batch format v2: where each field lies, and how to read and write it at (buffer,
- * position). Nothing here allocates, and nothing looks at more than one field.
+ * The layout of a v2 record batch, with accessors that read and write one field in place. None of
+ * them allocates.
  *
- * Invariant: an int64 comes back exact when it is a safe integer, else rounded to a number that
- * `Number.isSafeInteger` refuses, on the right side of zero. So a comparison with a limit is right
- * for every input, and the caller checks that a value it keeps is safe.
+ * Invariant: an int64 is read exactly if it is a safe integer. Otherwise it is rounded to an unsafe
+ * number with the same sign. Comparisons with a limit are therefore correct for every input, but a
+ * caller that stores the value must check it with `Number.isSafeInteger`.
  *
- * All positions in a batch are relative to its first byte. Numbers are big endian. The CRC-32C
- * covers the bytes from the attributes to the end of the batch, so base offset and leader epoch
- * can be given in place.
+ * Field positions are relative to the first byte of the batch, and numbers are big-endian. The
+ * CRC-32C covers the bytes from the attributes to the end of the batch, so the base offset and
+ * leader epoch can be assigned without recomputing it.
  */
 import { crc32c } from '../../base/crc32c.ts'
 
@@ -39,7 +39,7 @@ export const TRANSACTIONAL_BIT = 0x10
 export const CONTROL_BIT = 0x20
 /** KIP-534: the base timestamp field holds the time after which tombstones may be removed. */
 export const DELETE_HORIZON_BIT = 0x40
-/** All bits that mean something. Kafka drops the others whenever it rewrites the attributes. */
+/** The defined attribute bits. Kafka clears the others whenever it rewrites the attributes. */
 export const KNOWN_ATTRIBUTES = 0x7f
 
 export const NO_PRODUCER_ID = -1
@@ -47,7 +47,7 @@ export const NO_PRODUCER_EPOCH = -1
 export const NO_SEQUENCE = -1
 export const NO_TIMESTAMP = -1
 
-/** Types of control records: the second int16 of the key, after a version. */
+/** Control record types. The key of a control record is an int16 version and an int16 type. */
 export const CONTROL_ABORT = 0
 export const CONTROL_COMMIT = 1
 export const CONTROL_LEADER_CHANGE = 2
@@ -75,7 +75,7 @@ export function readInt16(source: Uint8Array, position: number): number {
   return ((source[position]! << 24) >> 16) | source[position + 1]!
 }
 
-/** Exact when safe; else rounded, and `Number.isSafeInteger` is false. */
+/** A value that is not a safe integer is rounded, and the result fails `Number.isSafeInteger`. */
 export function readInt64(source: Uint8Array, position: number): number {
   return readInt32(source, position) * TWO_32 + readUint32(source, position + 4)
 }
@@ -85,7 +85,7 @@ export function writeInt16(target: Uint8Array, position: number, value: number):
   target[position + 1] = value
 }
 
-/** Also for uint32: only the low 32 bits count. */
+/** Writes the low 32 bits of `value`, so it also works for a uint32. */
 export function writeInt32(target: Uint8Array, position: number, value: number): void {
   target[position] = value >>> 24
   target[position + 1] = value >>> 16
@@ -93,7 +93,7 @@ export function writeInt32(target: Uint8Array, position: number, value: number):
   target[position + 3] = value
 }
 
-/** `value` is a safe integer. */
+/** `value` must be a safe integer. */
 export function writeInt64(target: Uint8Array, position: number, value: number): void {
   const high = Math.floor(value / TWO_32)
   writeInt32(target, position, high)
@@ -113,7 +113,7 @@ export function leaderEpochAt(source: Uint8Array, batch: number): number {
   return readInt32(source, batch + LEADER_EPOCH_AT)
 }
 
-/** Signed, as Kafka reads it. */
+/** Reads the magic byte as a signed number, as Kafka does. */
 export function magicAt(source: Uint8Array, batch: number): number {
   return (source[batch + MAGIC_AT]! << 24) >> 24
 }
@@ -176,7 +176,9 @@ export function deleteHorizonAt(source: Uint8Array, batch: number): number | und
   return isSet ? baseTimestampAt(source, batch) : undefined
 }
 
-/** Sets the CRC of the batch in target[batch, end); the last step of writing one. */
+/**
+ * Computes and stores the CRC of the batch in target[batch, end). Call it after all other writes.
+ */
 export function sealBatch(target: Uint8Array, batch: number, end: number): void {
   writeInt32(target, batch + CRC_AT, crc32c(target, batch + ATTRIBUTES_AT, end))
 }

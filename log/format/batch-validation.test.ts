@@ -52,7 +52,7 @@ const ERRORS: Record<string, number> = {
   INVALID_RECORD: 87,
 }
 
-/** Where Kafka stores what it should not: our error, and why. */
+/** Invalid batches that Kafka accepts, each with Odradek's error and the reason. */
 const STRICTER: Record<string, { error: number; because: string }> = {
   'record-offset-delta-one': {
     error: INVALID_RECORD,
@@ -76,7 +76,7 @@ const broken = readFileSync(file, 'utf8')
   .split('\n')
   .map((line) => JSON.parse(line) as Broken)
 
-/** What a Produce request without a transactional id is told. */
+/** The error for a Produce request without a transactional ID. */
 function verdictOf(batch: Buffer, rules: AppendRules) {
   const verdict = new BatchVerdict()
   if (isTransactionalBatch(batch, 0, batch.length)) {
@@ -103,7 +103,7 @@ const records = (count: number, key: Buffer | null = Buffer.from('k')) =>
 
 describe('log/format/batch-validation', () => {
   for (const { name, hex, verdict: expected } of broken) {
-    it(`says of ${name} what Kafka says`, () => {
+    it(`gives the same result as Kafka for ${name}`, () => {
       const batch = Buffer.from(hex, 'hex')
       const requiresKey = name === 'compacted-topic-needs-key'
       const { verdict, error, stage } = verdictOf(batch, { ...RULES, requiresKey })
@@ -126,7 +126,7 @@ describe('log/format/batch-validation', () => {
     })
   }
 
-  it('changes nothing in a batch that it refuses', () => {
+  it('does not modify a batch that it rejects', () => {
     for (const { hex, verdict } of broken) {
       if (verdict.error === 'NONE') continue
       const batch = Buffer.from(hex, 'hex')
@@ -135,7 +135,7 @@ describe('log/format/batch-validation', () => {
     }
   })
 
-  it('looks only at its range', () => {
+  it('reads only its own range', () => {
     const batch = encodeBatch(records(5))
     const padded = Buffer.concat([Buffer.alloc(9, 0xff), batch, Buffer.alloc(7, 0xff)])
     const verdict = new BatchVerdict()
@@ -146,7 +146,7 @@ describe('log/format/batch-validation', () => {
     assert.equal(verdict.error, INVALID_RECORD)
   })
 
-  it('tells what the header says, and where the largest timestamp is', () => {
+  it('reports the header fields and the offset of the max timestamp', () => {
     const list = records(7)
     list[3] = { ...list[3]!, timestampMs: NOW_MS + 50 }
     const batch = encodeBatch(list, {
@@ -168,7 +168,7 @@ describe('log/format/batch-validation', () => {
     assert.equal(verdict.isControl, false)
   })
 
-  it('leaves nothing of one verdict in the next', () => {
+  it('resets the verdict between batches', () => {
     const verdict = new BatchVerdict()
     const keyless = encodeBatch(records(3, null))
     const rules = { ...RULES, requiresKey: true }
@@ -183,7 +183,7 @@ describe('log/format/batch-validation', () => {
     assert.equal(errors.length, 3, 'the list handed out before stays as it was')
   })
 
-  it('refuses a batch above the limit of the topic', () => {
+  it('rejects a batch above max.message.bytes', () => {
     const batch = encodeBatch(records(20))
     assert.equal(check(batch, { maxMessageBytes: batch.length }).error, 0)
     assert.equal(check(batch, { maxMessageBytes: batch.length - 1 }).error, MESSAGE_TOO_LARGE)
@@ -202,14 +202,14 @@ describe('log/format/batch-validation', () => {
     assert.equal(check(encodeBatch(list), { timestampBeforeMaxMs: 10_000 }).error, 0)
   })
 
-  it('takes records without a timestamp', () => {
+  it('accepts records without a timestamp', () => {
     const list = records(2).map((record) => ({ ...record, timestampMs: -1 }))
     const verdict = check(encodeBatch(list), { timestampBeforeMaxMs: 10 })
     assert.equal(verdict.error, 0)
     assert.equal(verdict.maxTimestampMs, -1)
   })
 
-  it('finds an early timestamp behind a record without one', () => {
+  it('finds a timestamp that is too old after a record without one', () => {
     const list = records(3)
     list[0] = { ...list[0]!, timestampMs: -1 }
     list[1] = { ...list[1]!, timestampMs: 5 }
@@ -219,7 +219,7 @@ describe('log/format/batch-validation', () => {
     assert.deepEqual(indexes, [1])
   })
 
-  it('refuses an append time that a producer made up', () => {
+  it('rejects LogAppendTime that a producer has set', () => {
     const batch = encodeBatch(records(2), { logAppendTimeMs: NOW_MS })
     const copy = Buffer.from(batch)
     assert.equal(check(batch).error, 0, 'Kafka takes it as CreateTime, and puts it right')
@@ -229,19 +229,19 @@ describe('log/format/batch-validation', () => {
     assert.equal(verdict.recordErrors.length, 2)
   })
 
-  it('answers with a bounded list of record errors', () => {
+  it('returns a bounded list of record errors', () => {
     const verdict = check(encodeBatch(records(5000, null)), { requiresKey: true })
     assert.equal(verdict.error, INVALID_RECORD)
     assert.equal(verdict.recordErrors.length, 100)
   })
 
-  it('refuses zstd where the request is too old for it', () => {
+  it('rejects zstd in an old Produce version', () => {
     const batch = encodeBatch(records(2), { compression: 'zstd' })
     assert.equal(check(batch, { allowsZstd: false }).error, 76)
     assert.equal(check(batch).error, 0)
   })
 
-  it('takes control batches and given offsets from the node only', () => {
+  it('accepts control batches and preassigned offsets only from the node', () => {
     const marker = [{ timestampMs: NOW_MS, key: Buffer.from([0, 0, 0, 1]), value: Buffer.alloc(6) }]
     const control = { isControl: true, isTransactional: true, producerId: 1, producerEpoch: 0 }
     const batch = encodeBatch(marker, { ...control, baseOffset: 77 })
@@ -252,7 +252,7 @@ describe('log/format/batch-validation', () => {
     assert.equal(verdict.rewritten, undefined, 'control records are not compressed')
   })
 
-  it('refuses a producer id and a base timestamp that are no safe integers', () => {
+  it('rejects a producer ID or base timestamp that is not a safe integer', () => {
     const batch = encodeBatch(records(1), { producerId: 5, producerEpoch: 0, baseSequence: 0 })
     batch.writeBigInt64BE(2n ** 60n, PRODUCER_ID_AT)
     sealBatch(batch, 0, batch.length)
@@ -264,7 +264,7 @@ describe('log/format/batch-validation', () => {
   })
 
   for (const codec of CODECS) {
-    it(`walks into ${codec}, and finds what is wrong inside`, () => {
+    it(`finds invalid records inside a ${codec} batch`, () => {
       assert.equal(check(encodeBatch(records(70), { compression: codec })).error, 0)
       const keyless = check(encodeBatch(records(3, null), { compression: codec }), {
         requiresKey: true,
@@ -288,7 +288,7 @@ describe('log/format/batch-validation', () => {
     })
 
     for (const wanted of ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
-      it(`stores ${codec} as ${wanted} where the topic says so`, () => {
+      it(`recompresses ${codec} to ${wanted} if the topic requires it`, () => {
         const options = { producerId: 3, producerEpoch: 1, baseSequence: 5, compression: codec }
         const batch = encodeBatch(records(40), options)
         const before = decodeBatch(batch)
@@ -311,7 +311,7 @@ describe('log/format/batch-validation', () => {
     }
   }
 
-  it('refuses a batch that outgrows the limit in the codec of the topic', () => {
+  it('rejects a batch that exceeds the limit after recompression', () => {
     const batch = encodeBatch(records(200), { compression: 'gzip' })
     const rules = { compressionType: 'uncompressed', maxMessageBytes: batch.length + 10 } as const
     const verdict = check(batch, rules)
@@ -319,7 +319,7 @@ describe('log/format/batch-validation', () => {
     assert.equal(verdict.rewritten, undefined)
   })
 
-  it('numbers the records of a compressed batch anew, as Kafka does for old clients', () => {
+  it('renumbers the records of a compressed batch, as Kafka does', () => {
     const list = records(3)
     const plain = encodeBatch(list)
     const body = Buffer.from(plain.subarray(RECORDS_AT))
@@ -337,7 +337,7 @@ describe('log/format/batch-validation', () => {
     assert.deepEqual(decodeBatch(verdict.rewritten), decodeBatch(plain))
   })
 
-  it('refuses a max timestamp whose CRC does not know of it', () => {
+  it('rejects a max timestamp that does not match the CRC', () => {
     const batch = encodeBatch(records(2))
     const crc = crcAt(batch, 0)
     batch.writeBigInt64BE(0n, MAX_TIMESTAMP_AT)

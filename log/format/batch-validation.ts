@@ -79,10 +79,10 @@ const INFLATED_BYTES_MAX = 1024 * 1024 * 1024
 export interface AppendRules {
   readonly maxMessageBytes: number
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
-  /** How far a timestamp may lie before and after the leader's clock. */
+  /** How far a record timestamp may be before and after the leader's clock. */
   readonly timestampBeforeMaxMs: number
   readonly timestampAfterMaxMs: number
-  /** The topic is compacted. */
+  /** Records must have a key, because the topic is compacted. */
   readonly requiresKey: boolean
   readonly compressionType: 'producer' | 'uncompressed' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
   /** True for Produce v7 and later, and for the node's own writes. */
@@ -92,7 +92,7 @@ export interface AppendRules {
 }
 
 export interface RecordError {
-  /** Which record of the batch, from 0. */
+  /** The zero-based index of the record in its batch. */
   readonly batchIndex: number
   readonly message: string
 }
@@ -104,11 +104,11 @@ export class BatchVerdict {
   message: string | undefined = undefined
   /** The errors of the first individually rejected records. */
   recordErrors: RecordError[] = []
-  /** Bytes of the batch to append: `rewritten` when it is there, else source from `start` on. */
+  /** Size of the batch to append, which is `rewritten` if that is set, and otherwise the source. */
   sizeBytes = 0
   recordCount = 0
   lastOffsetDelta = 0
-  /** As stored: the append time where the topic has LogAppendTime. */
+  /** The max timestamp to store, which is the append time if the topic uses LogAppendTime. */
   maxTimestampMs = NO_TIMESTAMP
   /** Offset delta of the first record with that timestamp. */
   offsetOfMaxTimestampDelta = 0
@@ -152,35 +152,53 @@ export function checkFrame(
   allowsZstd: boolean,
   verdict: BatchVerdict,
 ): boolean {
-  assert(start >= 0 && start <= end && end <= source.length, 'range lies in the source')
+  assert(start >= 0 && start <= end && end <= source.length, 'the range is within the source')
   reset(verdict)
   const size = nextBatchBytes(source, start, end)
   if (size < 0) return refuse(verdict, -size === 1 ? UNKNOWN_SERVER_ERROR : CORRUPT_MESSAGE, FRAME)
-  if (size === 0) return refuse(verdict, INVALID_RECORD, 'there is no whole record batch')
+  if (size === 0)
+    return refuse(
+      verdict,
+      INVALID_RECORD,
+      'Produce requests must have at least one complete record batch per partition',
+    )
   if (magicAt(source, start) !== MAGIC) {
-    return refuse(verdict, INVALID_RECORD, 'record batches must be of version 2')
+    return refuse(
+      verdict,
+      INVALID_RECORD,
+      'Produce requests are only allowed to contain record batches with magic version 2',
+    )
   }
   if (!allowsZstd && (attributesAt(source, start) & CODEC_MASK) === ZSTD_ID) {
-    return refuse(verdict, UNSUPPORTED_COMPRESSION_TYPE, 'zstd needs Produce 7 or later')
+    return refuse(
+      verdict,
+      UNSUPPORTED_COMPRESSION_TYPE,
+      'Produce requests below version 7 are not allowed to use ZStandard compression',
+    )
   }
   const second = nextBatchBytes(source, start + size, end)
   if (second < 0) return refuse(verdict, CORRUPT_MESSAGE, FRAME)
-  if (second > 0) return refuse(verdict, INVALID_RECORD, 'there is more than one record batch')
+  if (second > 0)
+    return refuse(
+      verdict,
+      INVALID_RECORD,
+      'Produce requests are only allowed to contain exactly one record batch per partition',
+    )
   verdict.sizeBytes = size
   return true
 }
 
-/** True when the first batch of source[start, end) is whole and transactional. */
+/** Whether the first batch in source[start, end) is complete and transactional. */
 export function isTransactionalBatch(source: Buffer, start: number, end: number): boolean {
   const size = nextBatchBytes(source, start, end)
   return size >= BATCH_HEADER_BYTES && isTransactionalAt(source, start)
 }
 
-const FRAME = 'the length or the version of a record batch is damaged'
+const FRAME = 'The record batch has an invalid length or magic byte'
 const OVERFLOW = -1
 const DAMAGED = -2
 
-/** Bytes of the whole batch at `at`; 0 when it is not whole; OVERFLOW or DAMAGED. */
+/** Returns the size of the batch at `at`, 0 if it is incomplete, or OVERFLOW or CORRUPT. */
 function nextBatchBytes(source: Buffer, at: number, end: number): number {
   if (end - at < LOG_OVERHEAD_BYTES) return 0
   const length = batchSizeAt(source, at) - LOG_OVERHEAD_BYTES
@@ -217,7 +235,8 @@ function refuse(verdict: BatchVerdict, error: number, message: string): false {
 }
 
 function refuseSize(verdict: BatchVerdict, sizeBytes: number, rules: AppendRules): false {
-  const message = `the batch has ${sizeBytes} bytes, ${rules.maxMessageBytes} are allowed`
+  const limit = rules.maxMessageBytes
+  const message = `The record batch of ${sizeBytes} bytes exceeds max.message.bytes (${limit})`
   return refuse(verdict, MESSAGE_TOO_LARGE, message)
 }
 
@@ -262,7 +281,7 @@ class BatchChecker {
     this.#nowMs = nowMs
     this.#verdict = verdict
     if (this.#checkFields()) this.#checkRecords()
-    // A checker that waits for the next batch must not keep a whole slab alive.
+    // Drop the references, so that an idle checker does not keep a receive buffer alive.
     this.#source = NOTHING
     this.#cursor.release()
   }
@@ -275,18 +294,22 @@ class BatchChecker {
     const verdict = this.#verdict
     const size = verdict.sizeBytes
     if (rules.isClient && baseOffsetAt(source, start) !== 0) {
-      return refuse(verdict, INVALID_RECORD, 'the base offset must be 0')
+      return refuse(verdict, INVALID_RECORD, 'The base offset of a produced record batch must be 0')
     }
     if (size > rules.maxMessageBytes) return refuseSize(verdict, size, rules)
     if (size < BATCH_HEADER_BYTES) {
-      return refuse(verdict, CORRUPT_MESSAGE, 'the batch is shorter than its header')
+      return refuse(verdict, CORRUPT_MESSAGE, 'The record batch is shorter than its header')
     }
     if (crc32c(source, start + ATTRIBUTES_AT, start + size) !== crcAt(source, start)) {
-      return refuse(verdict, CORRUPT_MESSAGE, 'the checksum does not match')
+      return refuse(verdict, CORRUPT_MESSAGE, 'The record batch is corrupt: its CRC does not match')
     }
     const attributes = attributesAt(source, start)
     if (CODECS[attributes & CODEC_MASK] === undefined) {
-      return refuse(verdict, UNKNOWN_SERVER_ERROR, 'the compression type is not known')
+      return refuse(
+        verdict,
+        UNKNOWN_SERVER_ERROR,
+        'The record batch has an unknown compression type',
+      )
     }
     verdict.recordCount = recordCountAt(source, start)
     verdict.lastOffsetDelta = lastOffsetDeltaAt(source, start)
@@ -296,10 +319,18 @@ class BatchChecker {
     verdict.isTransactional = (attributes & TRANSACTIONAL_BIT) !== 0
     verdict.isControl = (attributes & CONTROL_BIT) !== 0
     if (verdict.lastOffsetDelta < 0 || verdict.recordCount <= 0) {
-      return refuse(verdict, INVALID_RECORD, 'the record count or the last offset is impossible')
+      return refuse(
+        verdict,
+        INVALID_RECORD,
+        'The record batch has an invalid record count or offset range',
+      )
     }
     if (verdict.lastOffsetDelta + 1 !== verdict.recordCount) {
-      return refuse(verdict, INVALID_RECORD, 'record count and last offset do not agree')
+      return refuse(
+        verdict,
+        INVALID_RECORD,
+        'The record count of the batch is inconsistent with its offset range',
+      )
     }
     return this.#checkWriter()
   }
@@ -311,17 +342,21 @@ class BatchChecker {
     const verdict = this.#verdict
     const isClient = this.#rules.isClient
     if (isClient && verdict.isControl) {
-      return refuse(verdict, INVALID_RECORD, 'clients may not write control records')
+      return refuse(verdict, INVALID_RECORD, 'Clients are not allowed to write control records')
     }
     const hasProducer = verdict.producerId > NO_PRODUCER_ID
     if (isClient && hasProducer && verdict.baseSequence < 0) {
-      return refuse(verdict, INVALID_RECORD, 'a batch with a producer id needs a sequence number')
+      return refuse(
+        verdict,
+        INVALID_RECORD,
+        'A record batch with a producer ID must have a sequence number',
+      )
     }
     if (!Number.isSafeInteger(verdict.producerId)) {
-      return refuse(verdict, INVALID_RECORD, 'no producer has such an id')
+      return refuse(verdict, INVALID_RECORD, 'The producer ID of the record batch is out of range')
     }
     if (Math.abs(baseTimestampAt(this.#source, this.#start)) > TIMESTAMP_MAX) {
-      const message = 'the base timestamp is out of range'
+      const message = 'The base timestamp of the record batch is out of range'
       verdict.recordErrors.push({ batchIndex: 0, message })
       return refuse(verdict, INVALID_TIMESTAMP, message)
     }
@@ -337,7 +372,11 @@ class BatchChecker {
     if (codec === 'none') {
       if (!this.#walk(source, recordsAt, end)) return
       if (!this.#isInOrder) {
-        refuse(verdict, INVALID_RECORD, 'the records are not numbered 0, 1, 2, ...')
+        refuse(
+          verdict,
+          INVALID_RECORD,
+          'The offset deltas of the records must be consecutive, starting at 0',
+        )
       } else if (codecOf(this.#rules, codec) === codec || verdict.isControl) {
         this.#correctTimestamps()
       } else {
@@ -366,11 +405,11 @@ class BatchChecker {
       refuse(
         this.#verdict,
         UNKNOWN_SERVER_ERROR,
-        `${codec}: one frame of independent blocks, please`,
+        `${codec}: the records must be a single frame of independent blocks`,
       )
     } catch (error) {
       if (!(error instanceof DecompressionError)) throw error
-      // Kafka's decompressors fail with an I/O error, for which it has no code of its own.
+      // In Kafka a decompression failure is an IOException, which has no specific error code.
       const code = error.fault === 'corrupt' ? UNKNOWN_SERVER_ERROR : INVALID_RECORD
       refuse(this.#verdict, code, error.message)
     }
@@ -400,7 +439,11 @@ class BatchChecker {
       }
     }
     if (!cursor.isAtEnd()) {
-      return refuse(verdict, INVALID_RECORD, 'there are more records than declared')
+      return refuse(
+        verdict,
+        INVALID_RECORD,
+        'The batch contains more records than its header declares',
+      )
     }
     const isCreateTime = this.#rules.timestampType === 'CreateTime'
     const isSuspect =
@@ -430,7 +473,7 @@ class BatchChecker {
   }
 
   #isOutside(timestamp: number): boolean {
-    // Kafka would take what is no safe integer, if its limits are set wide enough.
+    // Unlike Kafka, reject a timestamp that is not a safe integer, however wide the limits are.
     if (Math.abs(timestamp) > TIMESTAMP_MAX) return true
     const aheadMs = timestamp - this.#nowMs
     return -aheadMs > this.#rules.timestampBeforeMaxMs || aheadMs > this.#rules.timestampAfterMaxMs
@@ -444,22 +487,24 @@ class BatchChecker {
     for (let index = 0; cursor.next(); index++) {
       const timestamp = this.#timestampOf(cursor.timestampDelta)
       if (cursor.keyLength < 0 && this.#rules.requiresKey) {
-        this.#addError(index, INVALID_RECORD, 'a compacted topic needs a key')
+        this.#addError(index, INVALID_RECORD, 'Compacted topic cannot accept message without key')
       } else if (this.#refusesTimestamp(timestamp)) {
         const hasAppendTime = isLogAppendTimeAt(this.#source, this.#start)
-        const what = hasAppendTime ? 'an append time that only the leader sets' : 'out of range'
-        this.#addError(index, INVALID_TIMESTAMP, `timestamp ${timestamp}: ${what}`)
+        const what = hasAppendTime
+          ? 'is marked as LogAppendTime, which only the broker may set'
+          : 'is out of range'
+        this.#addError(index, INVALID_TIMESTAMP, `Timestamp ${timestamp} ${what}`)
       }
     }
     if (verdict.error === NONE) return true
     const shown = verdict.recordErrors[0]!
-    return refuse(verdict, verdict.error, `record ${shown.batchIndex}: ${shown.message}`)
+    return refuse(verdict, verdict.error, `Record ${shown.batchIndex}: ${shown.message}`)
   }
 
   #refuseRecord(): false {
     const cursor = this.#cursor
     const error = cursor.isLengthUnending ? UNKNOWN_SERVER_ERROR : INVALID_RECORD
-    return refuse(this.#verdict, error, cursor.fault ?? 'a record is damaged')
+    return refuse(this.#verdict, error, cursor.fault ?? 'a record is corrupt')
   }
 
   #addError(batchIndex: number, error: number, message: string): void {

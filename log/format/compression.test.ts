@@ -16,7 +16,7 @@ import { checkZstdFrames, decompressZstd, storeZstd } from './zstd.ts'
 const testdata = (name: string) =>
   readFileSync(new URL(`../../../log/testdata/compressed/${name}`, import.meta.url))
 
-/** The text of which the files in testdata/compressed were made, by zstd and lz4 themselves. */
+/** The text that the reference zstd and lz4 tools compressed into testdata/compressed. */
 function plainText(): Buffer {
   const words = 'spool thread attic stair rustle lung leaf house father forever'.split(' ')
   let seed = 7
@@ -42,7 +42,7 @@ const INPUTS: [string, Buffer][] = [
   ['noise', Buffer.from(Array.from({ length: 70_000 }, (_, i) => (i * i * 2654435761) >>> 24))],
 ]
 
-/** The fault, or undefined when the call yields something. */
+/** Returns the decompression fault, or undefined if the call succeeds. */
 function faultOf(run: () => Buffer): string | undefined {
   try {
     run()
@@ -56,7 +56,7 @@ function faultOf(run: () => Buffer): string | undefined {
 describe('log/format/compression', () => {
   for (const codec of CODECS) {
     for (const [name, input] of INPUTS) {
-      it(`gives back ${name} from ${codec}, with the exact limit only`, () => {
+      it(`round-trips ${name} through ${codec}, at the exact limit`, () => {
         const packed = compress(codec, input)
         assert.ok(decompress(codec, packed, input.length).equals(input))
         assert.ok(isReadableByAll(codec, packed))
@@ -70,11 +70,11 @@ describe('log/format/compression', () => {
   }
 
   for (const codec of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
-    it(`refuses ${codec} that is cut off anywhere`, () => {
+    it(`rejects ${codec} that is truncated anywhere`, () => {
       const packed = compress(codec, PLAIN.subarray(0, 3000))
       for (let length = 1; length < packed.length; length += 7) {
         const cut = packed.subarray(0, length)
-        // A framed snappy stream may end behind each of its blocks; this one has one.
+        // A framed snappy stream may end after any block. This one has a single block.
         const isEmptyFrame = codec === 'snappy' && length === 16
         if (isEmptyFrame) continue
         assert.equal(
@@ -85,7 +85,7 @@ describe('log/format/compression', () => {
       }
     })
 
-    it(`refuses damaged ${codec} with a DecompressionError, in bounded time`, () => {
+    it(`rejects corrupt ${codec} with a DecompressionError, in bounded time`, () => {
       const packed = compress(codec, PLAIN.subarray(0, 20_000))
       const damage = fc.array(fc.tuple(fc.nat(packed.length - 1), fc.nat(255)), { minLength: 1 })
       fc.assert(
@@ -103,7 +103,7 @@ describe('log/format/compression', () => {
       )
     })
 
-    it(`refuses noise as ${codec}`, () => {
+    it(`rejects random bytes as ${codec}`, () => {
       fc.assert(
         fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), (bytes) => {
           const fault = faultOf(() => decompress(codec, bytes, 1000))
@@ -114,7 +114,7 @@ describe('log/format/compression', () => {
     })
   }
 
-  it('makes a short gzip as small as zlib does with its large tables', () => {
+  it('compresses short gzip input as well as the zlib defaults do', () => {
     for (const length of [0, 1, 100, 3999, 4000, 4001]) {
       const input = PLAIN.subarray(0, length)
       const packed = compress('gzip', input)
@@ -135,7 +135,7 @@ describe('log/format/compression', () => {
     )
   })
 
-  it('reads snappy bare, framed, and framed streams joined', () => {
+  it('reads raw, framed and concatenated snappy', () => {
     const snappy = createRequire(import.meta.url)('snappy') as {
       compressSync(input: Buffer): Buffer
     }
@@ -169,7 +169,7 @@ describe('log/format/compression', () => {
     })
   }
 
-  it('skips the frames of zstd that are to be skipped', () => {
+  it('ignores zstd skippable frames', () => {
     const skippable = Buffer.from('532a4d1803000000616263', 'hex')
     const packed = Buffer.concat([skippable, storeZstd(PLAIN), skippable])
     assert.ok(decompressZstd(packed, PLAIN.length).equals(PLAIN))
@@ -180,7 +180,7 @@ describe('log/format/compression', () => {
     ['linked.lz4', false],
     ['checksums.lz4', true],
   ] as const) {
-    it(`reads ${name}, and knows whether others can`, () => {
+    it(`reads ${name}, and knows whether Java clients can`, () => {
       const packed = testdata(name)
       assert.ok(decompress('lz4', packed, PLAIN.length).equals(PLAIN))
       assert.equal(isReadableByAll('lz4', packed), isPlain)
@@ -196,7 +196,7 @@ describe('log/format/compression', () => {
     })
   }
 
-  describe('a bomb', () => {
+  describe('a decompression bomb', () => {
     const GIGABYTE = 2 ** 30
     const LIMIT = 4 * 1024 * 1024
     const bombs: [string, Codec, Buffer][] = [
@@ -209,7 +209,7 @@ describe('log/format/compression', () => {
       ['zstd that declares a gigabyte', 'zstd', zstdDeclared(GIGABYTE)],
     ]
     for (const [name, codec, bytes] of bombs) {
-      it(`of ${name} is refused, and costs little memory`, () => {
+      it(`of ${name} is rejected, using little memory`, () => {
         assert.ok(bytes.length < 2 ** 23)
         const before = process.memoryUsage()
         const fault = faultOf(() => decompress(codec, bytes, LIMIT))
@@ -221,7 +221,7 @@ describe('log/format/compression', () => {
       })
     }
 
-    it('of work is refused too: a block that asks for far more than a block may hold', () => {
+    it('is rejected if a block requests far more copying than a block can hold', () => {
       const bytes = zstdOfWork()
       assert.equal(
         faultOf(() => decompressZstd(bytes, GIGABYTE)),
@@ -231,7 +231,7 @@ describe('log/format/compression', () => {
   })
 })
 
-/** A few megabytes that come to a gigabyte. */
+/** A few megabytes that expand to a gigabyte. */
 function gzipBomb(): Buffer {
   const member = gzipSync(Buffer.alloc(2 ** 24))
   return Buffer.concat(Array.from({ length: 64 }, () => member))
@@ -253,7 +253,7 @@ function lz4Declared(size: number): Buffer {
   const frame = Buffer.alloc(19)
   frame.write('04224d186840', 'hex')
   frame.writeBigUInt64LE(BigInt(size), 6)
-  // The right checksum of the header is the one with which it is not damaged.
+  // Find the header checksum by trying values until the header is accepted.
   while (faultOf(() => decompress('lz4', frame, 10)) === 'corrupt' && frame[14]! < 255) {
     frame[14]!++
   }

@@ -29,17 +29,17 @@ interface Lz4 {
   uncompressSync(input: Uint8Array, dictionary?: Uint8Array): Buffer
 }
 
-/** From Node 22.15 on; the types are those of Node 20. */
+/** The zstd functions of Node 22.15 and later, which the Node 20 type definitions lack. */
 interface ZlibWithZstd {
   zstdCompressSync?: (bytes: Uint8Array, options?: { params?: Record<number, number> }) => Buffer
   zstdDecompressSync?: (bytes: Uint8Array, options: { maxOutputLength: number }) => Buffer
 }
 
-/** ZSTD_c_compressionLevel. */
+/** The ID of the zstd parameter ZSTD_c_compressionLevel. */
 const ZSTD_LEVEL_PARAMETER = 100
 
 const load = createRequire(import.meta.url)
-// Loaded on first use: a node that sees no such batch saves the memory and the start time.
+// The native codecs are loaded on first use, which saves memory and startup time.
 let snappyModule: Snappy | undefined
 let lz4Module: Lz4 | undefined
 
@@ -75,11 +75,11 @@ export function compress(codec: Codec, bytes: Uint8Array, level?: number): Buffe
 }
 
 /**
- * Throws DecompressionError, never anything else. The result may share memory with `bytes` (with
- * 'none', and with stored blocks).
+ * Decompresses `bytes`, and throws only DecompressionError. The result may share memory with
+ * `bytes` if the codec is 'none' or the blocks are stored uncompressed.
  */
 export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number): Buffer {
-  assert(limitBytes >= 0 && limitBytes < 2 ** 32, 'a limit that a buffer can have')
+  assert(limitBytes >= 0 && limitBytes < 2 ** 32, 'the limit fits in a buffer')
   switch (codec) {
     case 'none':
       if (bytes.length > limitBytes) throw tooLarge(codec, limitBytes)
@@ -96,8 +96,8 @@ export function decompress(codec: Codec, bytes: Uint8Array, limitBytes: number):
 }
 
 /**
- * False for a stream that we can read and Java clients can't: linked or several LZ4 frames. Ask
- * only of what `decompress` has accepted.
+ * Returns false for a stream that Java clients cannot read: LZ4 with linked blocks or several
+ * frames. Call it only for input that `decompress` has accepted.
  */
 export function isReadableByAll(codec: Codec, bytes: Uint8Array): boolean {
   return codec !== 'lz4' || isPlainLz4(asBuffer(bytes))
@@ -108,7 +108,10 @@ function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 function tooLarge(codec: Codec, limitBytes: number): DecompressionError {
-  return new DecompressionError('too-large', `${codec}: more than ${limitBytes} bytes`)
+  return new DecompressionError(
+    'too-large',
+    `${codec}: decompressed size exceeds ${limitBytes} bytes`,
+  )
 }
 
 // gzip
@@ -119,7 +122,7 @@ const CHUNK_BYTES_MAX = 256 * 1024
 /** Deflate expands by at most 1,032 times, so a larger declared size is invalid. */
 const GZIP_EXPANSION_MAX = 1032
 
-/** A shorter input fits into the tables of `SHORT_GZIP` with all that it refers back to. */
+/** An input shorter than this fits entirely into the reduced window of `SHORT_GZIP`. */
 const GZIP_SHORT_BYTES = 4000
 /** Smaller tables for short inputs. Allocating zlib's default 256 KB would dominate the cost. */
 const SHORT_GZIP: zlib.ZlibOptions = { memLevel: 6, windowBits: 13, chunkSize: 5 * 1024 }
@@ -130,15 +133,16 @@ function encodeGzip(bytes: Uint8Array, level: number | undefined): Buffer {
 }
 
 function decodeGzip(bytes: Uint8Array, limitBytes: number): Buffer {
-  if (bytes.length < GZIP_BYTES_MIN) throw new DecompressionError('corrupt', 'gzip: cut off')
-  // The last four bytes hold the size of the last member. As the size of zlib's output chunk a
-  // right one saves a copy, and a wrong one costs at most a chunk.
+  if (bytes.length < GZIP_BYTES_MIN)
+    throw new DecompressionError('corrupt', 'gzip: truncated input')
+  // The last four bytes hold the uncompressed size of the last gzip member. Using it as zlib's
+  // chunk size saves a copy if it is correct, and wastes at most one chunk if it is not.
   const end = bytes.length
   const declared =
     bytes[end - 4]! | (bytes[end - 3]! << 8) | (bytes[end - 2]! << 16) | (bytes[end - 1]! << 24)
   const hint = Math.min(declared >>> 0, bytes.length * GZIP_EXPANSION_MAX)
   const chunkSize = Math.max(CHUNK_BYTES_MIN, Math.min(hint + 1, CHUNK_BYTES_MAX))
-  const maxOutputLength = Math.max(1, limitBytes) // zlib refuses 0
+  const maxOutputLength = Math.max(1, limitBytes) // zlib rejects 0
   let output: Buffer
   try {
     output = zlib.gunzipSync(bytes, { chunkSize, maxOutputLength })
@@ -155,22 +159,22 @@ function zlibError(codec: Codec, limitBytes: number, cause: unknown): Decompress
   return new DecompressionError('corrupt', `${codec}: ${code ?? 'damaged'}`, { cause })
 }
 
-// snappy: bare, or in the framing of xerial's snappy-java, which Java clients write. Both are read,
-// the second is written, as every client reads it.
+// snappy: both raw blocks and the xerial framing that Java clients write can be read. Output always
+// uses the xerial framing, because every client reads it.
 
 const XERIAL_MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const XERIAL_HEADER_BYTES = 16
 const XERIAL_BLOCK_BYTES = 32 * 1024
 /** Three bytes expand to at most 64. A larger declared size is rejected before allocation. */
 const SNAPPY_EXPANSION_MAX = 22
-/** Native memory handed out and freed for each call is slower than a copy. */
+/** Copying the output is faster than allocating and freeing native memory for each call. */
 const COPY_OUT = { copyOutputData: true }
 
 function encodeXerial(bytes: Uint8Array): Buffer {
   const header = Buffer.alloc(XERIAL_HEADER_BYTES)
   XERIAL_MAGIC.copy(header)
   header.writeInt32BE(1, 8) // version
-  header.writeInt32BE(1, 12) // oldest version that can read it
+  header.writeInt32BE(1, 12) // minimum compatible version
   const parts: Uint8Array[] = [header]
   for (let at = 0; at < bytes.length; at += XERIAL_BLOCK_BYTES) {
     const block = snappy().compressSync(bytes.subarray(at, at + XERIAL_BLOCK_BYTES), COPY_OUT)
@@ -199,7 +203,7 @@ function decodeSnappy(bytes: Buffer, limitBytes: number): Buffer {
     const size = at + 4 <= bytes.length ? bytes.readInt32BE(at) : -1
     at += 4
     if (size <= 0 || at + size > bytes.length) {
-      throw new DecompressionError('corrupt', 'snappy: a block is cut off')
+      throw new DecompressionError('corrupt', 'snappy: truncated block')
     }
     const block = bytes.subarray(at, at + size)
     total += snappySize(block, limitBytes - total)
@@ -207,7 +211,7 @@ function decodeSnappy(bytes: Buffer, limitBytes: number): Buffer {
     at += size
   }
   if (blocks.length === 1) return uncompressSnappy(blocks[0]!)
-  // All declared sizes are known to fit before the first block is opened.
+  // The declared sizes were checked against the limit before any block is decompressed.
   return Buffer.concat(blocks.map(uncompressSnappy), total)
 }
 
@@ -226,7 +230,7 @@ function snappySize(block: Buffer, limitBytes: number): number {
     if (size > limitBytes) throw tooLarge('snappy', limitBytes)
     return size
   }
-  throw new DecompressionError('corrupt', 'snappy: the declared size is impossible')
+  throw new DecompressionError('corrupt', 'snappy: invalid declared size')
 }
 
 function uncompressSnappy(block: Buffer): Buffer {
@@ -286,7 +290,7 @@ function decodeZstd(bytes: Uint8Array, limitBytes: number): Buffer {
   }
   if (output.length > limitBytes) throw tooLarge('zstd', limitBytes)
   if (declared !== undefined && declared !== output.length) {
-    throw new DecompressionError('corrupt', 'zstd: the declared size is wrong')
+    throw new DecompressionError('corrupt', 'zstd: content size does not match the frame header')
   }
   return output
 }

@@ -1,6 +1,8 @@
-/** The error of a decompressor that can't read its input, or will not. */
+/** The error for compressed input that is invalid or exceeds the size limit. */
 
-/** 'corrupt': not a stream of this codec. 'too-large': it would yield more than the limit. */
+/**
+ * 'corrupt': the input is invalid for its codec. 'too-large': the output would exceed the limit.
+ */
 export type DecompressionFault = 'corrupt' | 'too-large'
 
 export class DecompressionError extends Error {

@@ -1,16 +1,18 @@
 /**
- * LZ4 frames around blocks that a native codec makes and reads.
+ * The LZ4 frame format. The blocks in a frame are compressed and decompressed by a native codec.
  *
- * Invariant: no block is given more room than the frame's block size, the limit and what its
- * compressed bytes can yield allow. Checksums of blocks and content are skipped: the batch around
- * a frame has its own. The one of the frame header is checked, since other readers insist on it.
+ * Invariant: the output buffer of a block is bounded by the frame's block size, the caller's limit
+ * and the maximum expansion of its input. Block and content checksums are skipped, because the
+ * record batch has its own CRC. The header checksum is verified, because other readers require it.
  */
 import { DecompressionError } from './decompression-error.ts'
 
-/** Native code for one block. */
+/** The native codec for a single block. */
 export interface Lz4Blocks {
   encode(bytes: Uint8Array): Uint8Array
-  /** Yields at most `roomBytes`, or throws; `history` is what linked blocks may refer to. */
+  /**
+   * Returns at most `capacityBytes`, or throws. `history` is the earlier output for linked blocks.
+   */
   decode(block: Uint8Array, roomBytes: number, history: Uint8Array | undefined): Uint8Array
 }
 
@@ -18,10 +20,10 @@ const MAGIC = 0x184d2204
 const BLOCK_BYTES = 64 * 1024
 const WINDOW_BYTES = 64 * 1024
 const STORED_BIT = 0x80000000
-/** A length byte of a match adds at most this many bytes, the token before it a few more. */
+/** Each length byte of a match adds at most this many output bytes, and its token a few more. */
 const EXPANSION_MAX = 255
 const EXPANSION_SLACK_BYTES = 64
-/** Version 1, independent blocks of at most 64 KB, no checksums: what every Kafka client reads. */
+/** Version 1, independent blocks of up to 64 KB, no checksums. Every Kafka client reads this. */
 const HEADER = Buffer.from([0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82])
 const END_MARK = Buffer.alloc(4)
 
@@ -51,14 +53,14 @@ export function encodeLz4(bytes: Uint8Array, blocks: Lz4Blocks): Buffer {
   return Buffer.concat(parts)
 }
 
-/** All frames of `bytes`. Throws DecompressionError. */
+/** Decompresses all frames in `bytes`. Throws DecompressionError. */
 export function decodeLz4(bytes: Buffer, limitBytes: number, blocks: Lz4Blocks): Buffer {
   return new Decoder(bytes, limitBytes, blocks).run()
 }
 
 /**
- * True for one frame of independent blocks: the only form that Java clients read. Of a stream
- * that is no frame at all the answer means nothing.
+ * Whether `bytes` is a single frame of independent blocks, the only form that Java clients read.
+ * The result is meaningless if `bytes` is not valid LZ4.
  */
 export function isPlainLz4(bytes: Buffer): boolean {
   if (bytes.length < 7 || ((bytes[4] ?? 0) & 0x20) === 0) return false
@@ -80,7 +82,7 @@ class Decoder {
   readonly #parts: Uint8Array[] = []
   #total = 0
   #at = 0
-  /** The last bytes of the frame so far, for linked blocks. */
+  /** The most recent output of the frame, which linked blocks may refer to. */
   #history: Uint8Array | undefined
 
   constructor(bytes: Buffer, limitBytes: number, blocks: Lz4Blocks) {
@@ -106,21 +108,21 @@ class Decoder {
     this.#at = frame.blocksAt
     while (this.#block(frame));
     if (frame.hasContentChecksum) this.#at += 4
-    if (this.#at > this.#bytes.length) throw corrupt('a frame is cut off')
+    if (this.#at > this.#bytes.length) throw corrupt('truncated frame')
     if (frame.declaredBytes !== undefined && frame.declaredBytes !== this.#total - start) {
-      throw corrupt('the declared size is wrong')
+      throw corrupt('content size does not match the frame header')
     }
   }
 
-  /** False at the end mark. */
+  /** Reads the next block. Returns false at the frame's end mark. */
   #block(frame: Frame): boolean {
-    if (this.#at + 4 > this.#bytes.length) throw corrupt('a frame is cut off')
+    if (this.#at + 4 > this.#bytes.length) throw corrupt('truncated frame')
     const word = this.#bytes.readUInt32LE(this.#at)
     this.#at += 4
     if (word === 0) return false
     const size = word % STORED_BIT
     const end = this.#at + size
-    if (size > frame.blockBytesMax || end > this.#bytes.length) throw corrupt('a block is cut off')
+    if (size > frame.blockBytesMax || end > this.#bytes.length) throw corrupt('truncated block')
     const block = this.#bytes.subarray(this.#at, end)
     const part = word >= STORED_BIT ? block : this.#decode(block, frame)
     this.#total += part.length
@@ -138,9 +140,9 @@ class Decoder {
     try {
       return this.#blocks.decode(block, room, this.#history)
     } catch (cause) {
-      // The native code gives no reason: with the last room it was the limit.
+      // The native codec reports no cause. If the limit reduced the output buffer, blame the limit.
       if (room === left) throw this.#tooLarge()
-      throw corrupt('a block is damaged', { cause })
+      throw corrupt('invalid block', { cause })
     }
   }
 
@@ -150,24 +152,27 @@ class Decoder {
   }
 
   #tooLarge(): DecompressionError {
-    return new DecompressionError('too-large', `lz4: more than ${this.#limit} bytes`)
+    return new DecompressionError(
+      'too-large',
+      `lz4: decompressed size exceeds ${this.#limit} bytes`,
+    )
   }
 }
 
 function readFrame(bytes: Buffer, at: number): Frame {
-  if (at + 7 > bytes.length) throw corrupt('a frame is cut off')
-  if (bytes.readUInt32LE(at) !== MAGIC) throw corrupt('not a frame')
+  if (at + 7 > bytes.length) throw corrupt('truncated frame')
+  if (bytes.readUInt32LE(at) !== MAGIC) throw corrupt('invalid magic number')
   const flags = bytes[at + 4]!
   const sizeCode = (bytes[at + 5]! >> 4) & 7
   if (flags >> 6 !== 1 || (flags & 2) !== 0 || (bytes[at + 5]! & 0x8f) !== 0 || sizeCode < 4) {
-    throw corrupt('a frame of no known version')
+    throw corrupt('unsupported frame version')
   }
-  if ((flags & 1) !== 0) throw corrupt('a dictionary is wanted')
+  if ((flags & 1) !== 0) throw corrupt('dictionaries are not supported')
   const hasSize = (flags & 8) !== 0
   const checksumAt = at + (hasSize ? 14 : 6)
-  if (checksumAt >= bytes.length) throw corrupt('a frame is cut off')
+  if (checksumAt >= bytes.length) throw corrupt('truncated frame')
   const checksum = (xxHash32Short(bytes, at + 4, checksumAt) >>> 8) & 0xff
-  if (bytes[checksumAt] !== checksum) throw corrupt('the frame header is damaged')
+  if (bytes[checksumAt] !== checksum) throw corrupt('frame header checksum mismatch')
   return {
     isIndependent: (flags & 0x20) !== 0,
     hasBlockChecksum: (flags & 0x10) !== 0,
@@ -184,7 +189,7 @@ const PRIME_3 = 0xc2b2ae3d
 const PRIME_4 = 0x27d4eb2f
 const PRIME_5 = 0x165667b1
 
-/** xxHash32 with seed 0 of fewer than 16 bytes, which is what a frame header has. */
+/** Computes xxHash32 with seed 0. Supports only inputs under 16 bytes, such as a frame header. */
 function xxHash32Short(bytes: Buffer, start: number, end: number): number {
   const rotate = (value: number, by: number) => (value << by) | (value >>> (32 - by))
   let hash = (PRIME_5 + (end - start)) | 0

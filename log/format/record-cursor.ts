@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts'
 
 const VARINT_BYTES_MAX = 5
 const VARLONG_BYTES_MAX = 10
-/** Attributes, timestamp, offset, key length, value length, header count: a byte each at least. */
+/** At least one byte each for attributes, timestamp, offset, key, value and header count. */
 const RECORD_BODY_BYTES_MIN = 6
 const TWO_27 = 2 ** 27
 const TWO_55 = 2 ** 55
@@ -22,7 +22,7 @@ export class RecordCursor {
   /** Start of the current record, including its length prefix. `end` is the position after it. */
   start = 0
   end = 0
-  /** Where its body begins: the attributes byte. */
+  /** Start of the record's body, which begins with the attributes byte. */
   bodyStart = 0
   attributes = 0
   timestampDelta = 0
@@ -30,29 +30,29 @@ export class RecordCursor {
   /** The position after the offset delta. The rest of a record is independent of its batch. */
   restStart = 0
   keyStart = 0
-  /** -1: null. */
+  /** -1 for a null key. */
   keyLength = -1
   valueStart = 0
-  /** -1: null. */
+  /** -1 for a null value. */
   valueLength = -1
-  /** Where the headers begin, after their count. */
+  /** Start of the headers, after their count. */
   headersStart = 0
   headerCount = 0
 
-  /** Set by `nextHeader`. */
+  /** The fields of the current header, set by `nextHeader`. */
   headerKeyStart = 0
   headerKeyLength = 0
   headerValueStart = 0
-  /** -1: null. */
+  /** -1 for a null header value. */
   headerValueLength = -1
 
-  /** What is wrong, when `next` returned false before the last record. */
+  /** Describes the problem if `next` returned false before the last record. */
   fault: string | undefined = undefined
   /** The record length is an unterminated varint, for which Kafka returns a different error. */
   isLengthUnending = false
 
   reset(source: Uint8Array, start: number, end: number): void {
-    assert(start >= 0 && start <= end && end <= source.length, 'range lies in the source')
+    assert(start >= 0 && start <= end && end <= source.length, 'the range is within the source')
     this.#source = source
     this.#at = start
     this.#end = end
@@ -74,7 +74,7 @@ export class RecordCursor {
 
   /** Advances to the next record and validates its lengths. False if it is corrupt or missing. */
   next(): boolean {
-    // One byte is by far the most frequent length of a varint; it is read here, on locals.
+    // Most varints are a single byte, so that case is decoded inline.
     const source = this.#source
     let at = this.#at
     this.start = at
@@ -83,7 +83,7 @@ export class RecordCursor {
     at = this.#at
     const end = at + length
     if (length < RECORD_BODY_BYTES_MIN) return this.#broken('the record length is too small')
-    if (end > this.#end) return this.#broken('a record ends behind its batch')
+    if (end > this.#end) return this.#broken('a record extends past the end of its batch')
     this.bodyStart = at
     this.end = end
     this.attributes = source[at]!
@@ -98,7 +98,7 @@ export class RecordCursor {
     this.offsetDelta = this.#varint(at, end)
     at = this.#at
     this.restStart = at
-    if (at >= end) return this.#broken('a record is cut off')
+    if (at >= end) return this.#broken('a record is truncated')
     byte = source[at]!
     let size: number
     if (byte < 0x80) {
@@ -110,16 +110,16 @@ export class RecordCursor {
     }
     this.keyStart = at
     this.keyLength = size
-    if (!(size >= -1)) return this.#broken('the key length is impossible')
+    if (!(size >= -1)) return this.#broken('invalid key length')
     if (size > 0) at += size
-    if (at >= end) return this.#broken('the key ends behind its record')
+    if (at >= end) return this.#broken('the key extends past the end of its record')
     size = this.#varint(at, end)
     at = this.#at
     this.valueStart = at
     this.valueLength = size
-    if (!(size >= -1)) return this.#broken('the value length is impossible')
+    if (!(size >= -1)) return this.#broken('invalid value length')
     if (size > 0) at += size
-    if (at >= end) return this.#broken('the value ends behind its record')
+    if (at >= end) return this.#broken('the value extends past the end of its record')
     if (source[at] !== 0) return this.#nextHeaders(at, end)
     this.headerCount = 0
     this.headersStart = at + 1
@@ -131,16 +131,16 @@ export class RecordCursor {
     const count = this.#varint(at, end)
     this.headerCount = count
     this.headersStart = this.#at
-    if (!(count >= 0)) return this.#broken('the header count is impossible')
+    if (!(count >= 0)) return this.#broken('invalid header count')
     for (let i = 0; i < count; i++) {
-      if (!this.nextHeader()) return this.#broken('a header ends behind its record')
+      if (!this.nextHeader()) return this.#broken('a header extends past the end of its record')
     }
     return this.#at === end || this.#broken('the record length does not match its content')
   }
 
   /**
-   * Steps to the next header of the record at hand, after `firstHeader`. `next` has checked them:
-   * false only when more are asked for than there are.
+   * Advances to the next header of the current record. Call `firstHeader` first. `next` has
+   * validated the headers, so this returns false only when none is left.
    */
   nextHeader(): boolean {
     const end = this.end
@@ -168,11 +168,11 @@ export class RecordCursor {
   }
 
   #noLength(): false {
-    // The length was cut off by the end, or it goes on for more than five bytes.
+    // The length varint is truncated, or is longer than five bytes.
     this.isLengthUnending = this.#at < this.#end
     return this.#broken(
       this.isLengthUnending
-        ? 'a record length has no end'
+        ? 'the record length is an invalid varint'
         : 'there are fewer records than declared',
     )
   }
@@ -221,7 +221,9 @@ export class RecordCursor {
    * batch-layout.ts.
    */
   #varlong(start: number, end: number): number {
-    let low = 0 // 28 bits each, so that no shift leaves 32 bits; the last two bytes hold 8 bits
+    // Accumulate 28 bits per variable, so that no shift exceeds 32 bits. The last two bytes hold
+    // the remaining 8 bits.
+    let low = 0
     let middle = 0
     let high = 0
     let at = start

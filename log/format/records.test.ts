@@ -154,7 +154,7 @@ describe('log/format/records', () => {
       assert.deepEqual(decodeBatches(source).map(plain), data)
     })
 
-    it(`refuses ${golden.name} cut off or with a flipped bit`, () => {
+    it(`rejects ${golden.name} if truncated or with a flipped bit`, () => {
       const source = Buffer.from(golden.hex, 'hex')
       for (let length = 0; length < golden.batches[0]!.sizeInBytes; length += 5) {
         assert.deepEqual(decodeBatches(source, 0, length), [])
@@ -169,7 +169,7 @@ describe('log/format/records', () => {
   }
 
   for (const codec of CODECS) {
-    it(`gives back what it wrote with ${codec}`, () => {
+    it(`round-trips records with ${codec}`, () => {
       fc.assert(
         fc.property(anyRecords, fc.nat(2 ** 40), (records, baseOffset) => {
           const batch = encodeBatch(records, { compression: codec, baseOffset, leaderEpoch: 4 })
@@ -217,7 +217,7 @@ describe('log/format/records', () => {
     assert.throws(() => decodeBatches(both, 0, both.length, 1900), CorruptionError)
   })
 
-  it('allocates nothing for a count that no record stands behind', () => {
+  it('does not allocate according to the declared record count', () => {
     const batch = encodeBatch([{ timestampMs: 5, key: null, value: null }])
     writeInt32(batch, RECORD_COUNT_AT, 0x7fffffff)
     sealBatch(batch, 0, batch.length)
@@ -226,7 +226,7 @@ describe('log/format/records', () => {
     assert.ok(process.memoryUsage().heapUsed - before < 4_000_000)
   })
 
-  it('refuses offsets that are no safe integers', () => {
+  it('rejects offsets that are not safe integers', () => {
     const batch = encodeBatch([{ timestampMs: 5, key: null, value: null }])
     batch.writeBigInt64BE(2n ** 53n)
     assert.throws(() => decodeBatches(batch), CorruptionError)
@@ -234,13 +234,13 @@ describe('log/format/records', () => {
     assert.throws(() => decodeBatches(batch), CorruptionError)
   })
 
-  it('asserts that a batch to write has records and timestamps that can be told apart', () => {
+  it('asserts that a new batch has records and safe timestamp deltas', () => {
     assert.throws(() => encodeBatch([]), AssertionFailed)
     const record = { key: null, value: null }
     assert.throws(() => encodeBatch([{ ...record, timestampMs: 1.5 }]), AssertionFailed)
   })
 
-  it('survives noise: a verdict or a CorruptionError, nothing else', () => {
+  it('returns a verdict or throws CorruptionError for random bytes', () => {
     const verdict = new BatchVerdict()
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (noise) => {
@@ -251,7 +251,7 @@ describe('log/format/records', () => {
   })
 
   for (const codec of CODECS) {
-    it(`survives mutated ${codec} batches, with and without a right CRC`, () => {
+    it(`handles mutated ${codec} batches, with and without a valid CRC`, () => {
       const verdict = new BatchVerdict()
       const mutation = fc.tuple(fc.nat(400), fc.nat(255))
       fc.assert(
@@ -283,7 +283,7 @@ function mutate(batch: Buffer, mutations: [number, number][], growth: number | n
 
 const KNOWN_ERRORS = new Set([-1, 0, 2, 10, 32, 76, 87])
 
-/** What checkBatch lets pass, decodeBatch must read, with consecutive offsets. */
+/** `decodeBatch` must read any batch that `checkBatch` accepts, with consecutive offsets. */
 function judge(batch: Buffer, verdict: BatchVerdict, isLong: boolean): void {
   let decoded: LogRecord[] | undefined
   try {

@@ -1,8 +1,9 @@
 /**
- * Record batches as objects: for tools, tests, coordinators and clients, not for the hot path.
+ * Encodes and decodes record batches as objects, for tools, tests, coordinators and clients. The
+ * produce and fetch paths do not use it.
  *
- * Invariant: a decoder allocates in proportion to the bytes it has seen (decompressed: to its
- * limit), never to a count or a length that it was told.
+ * Invariant: a decoder allocates in proportion to its input, or up to its limit when it
+ * decompresses. It never allocates according to a declared count or length.
  */
 import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
@@ -58,7 +59,7 @@ import {
 import { CODECS, type Codec, compress, DecompressionError, decompress } from './compression.ts'
 import { RecordCursor } from './record-cursor.ts'
 
-/** What the records of one batch may come to, unless the caller says otherwise. */
+/** The default limit on the decompressed size of one batch's records. */
 export const DECODED_BYTES_MAX = 256 * 1024 * 1024
 
 export interface RecordHeader {
@@ -67,7 +68,7 @@ export interface RecordHeader {
 }
 
 const NO_HEADERS: readonly RecordHeader[] = []
-/** More bytes are copied faster by a call. */
+/** Above this length, a native copy is faster than a loop. */
 const COPIED_BY_HAND_MAX = 24
 
 export interface LogRecord {
@@ -95,11 +96,11 @@ export interface BatchOptions {
   readonly baseSequence?: number
   readonly isTransactional?: boolean
   readonly isControl?: boolean
-  /** The batch has this LogAppendTime; the records keep their own in their deltas. */
+  /** Marks the batch as LogAppendTime with this timestamp. The records keep their own deltas. */
   readonly logAppendTimeMs?: number
 }
 
-/** A batch header, decoded. */
+/** A decoded batch header. */
 export interface BatchHeader {
   readonly baseOffset: number
   readonly lastOffset: number
@@ -110,7 +111,7 @@ export interface BatchHeader {
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
   readonly isTransactional: boolean
   readonly isControl: boolean
-  /** KIP-534; undefined when the cleaner has set none. */
+  /** The delete horizon (KIP-534), or undefined if compaction has not set one. */
   readonly deleteHorizonMs: number | undefined
   readonly baseTimestampMs: number
   readonly maxTimestampMs: number
@@ -120,7 +121,7 @@ export interface BatchHeader {
   readonly recordCount: number
 }
 
-/** One batch of at least one record, with consecutive offsets from `baseOffset`. */
+/** Encodes a batch of at least one record, with consecutive offsets from `baseOffset`. */
 export function encodeBatch(records: readonly NewRecord[], options: BatchOptions = {}): Buffer {
   assert(records.length > 0, 'a batch has records')
   const first = records[0]!
@@ -182,12 +183,15 @@ function encodeRecords(records: readonly NewRecord[], baseTimestamp: number): Bu
       at = writeBytes(target, at, header.value)
     }
   }
-  assert(at === total, 'the size was foreseen')
+  assert(at === total, 'the encoded size matches the computed size')
   return target
 }
 
 function recordBodyBytes(record: NewRecord, index: number, baseTimestamp: number): number {
-  assert(Number.isSafeInteger(record.timestampMs - baseTimestamp), 'timestamps lie close enough')
+  assert(
+    Number.isSafeInteger(record.timestampMs - baseTimestamp),
+    'the timestamp delta is a safe integer',
+  )
   const headers = record.headers ?? NO_HEADERS
   let bytes = 1 + varintBytes(record.timestampMs - baseTimestamp) + varintBytes(index)
   bytes += sizedBytes(record.key) + sizedBytes(record.value) + varintBytes(headers.length)
@@ -210,9 +214,9 @@ function writeBytes(target: Buffer, at: number, value: Uint8Array | null): numbe
   return start + value.length
 }
 
-/** The header of the batch at `position`, of which at least 61 bytes are there. Checks nothing. */
+/** Decodes the batch header at `position` without validating it. 61 bytes must be available. */
 export function readBatchHeader(source: Buffer, position: number): BatchHeader {
-  assert(position >= 0 && position + RECORDS_AT <= source.length, 'a whole header')
+  assert(position >= 0 && position + RECORDS_AT <= source.length, 'the header is complete')
   return {
     baseOffset: baseOffsetAt(source, position),
     lastOffset: lastOffsetAt(source, position),
@@ -237,16 +241,16 @@ const corrupt = (position: number, what: string, options?: { cause?: unknown }) 
   new CorruptionError(`record batch at byte ${position}`, what, options)
 
 /**
- * Bytes of the batch at `position`; 0 when source[position, end) holds no whole one. Throws
- * CorruptionError when frame, CRC or header are damaged.
+ * Returns the size of the batch at `position`, or 0 if source[position, end) holds only part of it.
+ * Throws CorruptionError if its length, CRC or header is invalid.
  */
 export function verifyBatch(source: Buffer, position: number, end: number): number {
-  assert(position >= 0 && position <= end && end <= source.length, 'range lies in the source')
+  assert(position >= 0 && position <= end && end <= source.length, 'the range is within the source')
   if (end - position < LOG_OVERHEAD_BYTES) return 0
   const size = batchSizeAt(source, position)
   if (size < RECORDS_AT) throw corrupt(position, 'the length is too small')
   if (end - position <= MAGIC_AT) return 0
-  if (magicAt(source, position) !== MAGIC) throw corrupt(position, 'the version is not 2')
+  if (magicAt(source, position) !== MAGIC) throw corrupt(position, 'the magic byte is not 2')
   if (position + size > end) return 0
   if (crc32c(source, position + ATTRIBUTES_AT, position + size) !== crcAt(source, position)) {
     throw corrupt(position, 'the checksum does not match')
@@ -259,12 +263,12 @@ export function verifyBatch(source: Buffer, position: number, end: number): numb
 }
 
 /**
- * The record bytes of a verified batch, decompressed. Shares memory with the source when they are
- * not compressed. Throws CorruptionError, also when they come to more than `limitBytes`.
+ * Returns the decompressed record bytes of a verified batch, as a view of the source if the batch
+ * is uncompressed. Throws CorruptionError, also if they exceed `limitBytes`.
  */
 export function recordBytes(source: Buffer, position: number, limitBytes: number): Buffer {
   const codec = CODECS[attributesAt(source, position) & CODEC_MASK]
-  if (codec === undefined) throw corrupt(position, 'the compression type is not known')
+  if (codec === undefined) throw corrupt(position, 'unknown compression type')
   const end = position + batchSizeAt(source, position)
   const bytes = source.subarray(position + RECORDS_AT, end)
   // An empty batch, which compaction leaves behind, has nothing to decompress.
@@ -278,8 +282,8 @@ export function recordBytes(source: Buffer, position: number, limitBytes: number
 }
 
 /**
- * The records of the one batch at `position`, also of a control batch (key: int16 version, int16
- * type). Throws CorruptionError, also when the batch is not whole.
+ * Decodes the records of the batch at `position`, which may be a control batch. Throws
+ * CorruptionError, also if the batch is incomplete.
  */
 export function decodeBatch(
   source: Buffer,
@@ -287,17 +291,16 @@ export function decodeBatch(
   end: number = source.length,
   limitBytes: number = DECODED_BYTES_MAX,
 ): LogRecord[] {
-  if (verifyBatch(source, position, end) === 0) throw corrupt(position, 'the batch is cut off')
+  if (verifyBatch(source, position, end) === 0) throw corrupt(position, 'the batch is truncated')
   const records: LogRecord[] = []
   appendRecords(source, position, limitBytes, records)
   return records
 }
 
 /**
- * The records of all whole batches in source[start, end), but for those of control batches, which
- * no reader of records wants (`decodeBatch` gives them). A batch that is cut off at the end is
- * ignored, as in a fetch answer. `limitBytes` is for all decompressed bytes together. Throws
- * CorruptionError.
+ * Decodes the records of all complete batches in source[start, end), skipping control batches (use
+ * `decodeBatch` for those). A partial last batch is ignored, as in a fetch response. `limitBytes`
+ * applies to the total decompressed size. Throws CorruptionError.
  */
 export function decodeBatches(
   source: Buffer,
@@ -319,7 +322,7 @@ export function decodeBatches(
   return records
 }
 
-/** Returns the bytes that the records came to. */
+/** Returns the decompressed size of the records. */
 function appendRecords(
   source: Buffer,
   position: number,
@@ -334,7 +337,7 @@ function appendRecords(
   const cursor = new RecordCursor()
   cursor.reset(bytes, 0, bytes.length)
   for (let left = recordCountAt(source, position); left > 0; left--) {
-    if (!cursor.next()) throw corrupt(position, cursor.fault ?? 'a record is damaged')
+    if (!cursor.next()) throw corrupt(position, cursor.fault ?? 'a record is corrupt')
     records.push({
       offset: baseOffset + cursor.offsetDelta,
       timestampMs: hasAppendTime ? appendTime : baseTimestamp + cursor.timestampDelta,
@@ -352,7 +355,7 @@ function headersOf(bytes: Buffer, cursor: RecordCursor): RecordHeader[] {
   cursor.firstHeader()
   for (let left = cursor.headerCount; left > 0; left--) {
     const isThere = cursor.nextHeader()
-    assert(isThere, 'the headers were checked')
+    assert(isThere, 'the headers were validated')
     const keyEnd = cursor.headerKeyStart + cursor.headerKeyLength
     headers.push({
       key: bytes.toString('utf8', cursor.headerKeyStart, keyEnd),
@@ -366,16 +369,16 @@ function sliceOf(bytes: Buffer, start: number, length: number): Buffer | null {
   return length < 0 ? null : bytes.subarray(start, start + length)
 }
 
-/** The same `count` records, already checked, with the offset deltas 0, 1, 2, ... */
+/** Rewrites `count` validated records so that their offset deltas are 0, 1, 2 and so on. */
 export function renumberRecords(records: Buffer, count: number): Buffer {
   const cursor = new RecordCursor()
   cursor.reset(records, 0, records.length)
-  // A delta takes five bytes at most, and so does the length of its record.
+  // An offset delta and a record length each take at most five bytes.
   const target = Buffer.allocUnsafe(records.length + count * 10)
   let at = 0
   for (let index = 0; index < count; index++) {
     const isThere = cursor.next()
-    assert(isThere, 'the records were checked')
+    assert(isThere, 'the records were validated')
     const keyFieldAt = cursor.restStart
     const restBytes = cursor.end - keyFieldAt
     const timestampBytes = varintBytes(cursor.timestampDelta)

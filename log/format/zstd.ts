@@ -1,14 +1,13 @@
 /**
- * Zstandard (RFC 8878) for a Node without it: a full decoder, and a writer that only stores. First
- * its entropy coders (section 4): finite state and Huffman tables, and the bit stream that is read
- * from its end; then frames and blocks.
+ * Zstandard (RFC 8878) for Node versions that lack it: a complete decoder, and an encoder that
+ * stores data uncompressed. The file starts with the entropy decoders of section 4 (FSE tables,
+ * Huffman tables and the backward bit stream), followed by frames and blocks.
  *
- * Invariant: work and memory are bounded by the input and by the limit, whatever the input says.
- * Each sequence is checked against the block's 128 KB before a byte is copied, which is why this is
- * not left to a decoder that trusts its input: ten hostile bytes can ask for billions of copies.
- * Every table is complete, so that each state or index that can be formed has an entry; a
- * description that would leave a gap is refused. Checksums of the content are skipped: the batch
- * around it has one of its own.
+ * Invariant: time and memory are bounded by the input size and the limit, whatever the input
+ * declares. Each sequence is checked against the 128 KB block size before any byte is copied,
+ * because ten malicious bytes can request billions of copies. Incomplete tables are rejected, so
+ * every reachable state or index has an entry. Content checksums are skipped, because the record
+ * batch has its own CRC.
  */
 import { DecompressionError } from './decompression-error.ts'
 
@@ -29,14 +28,17 @@ export interface HuffmanTable {
   readonly log: number
   readonly symbols: Uint8Array
   readonly bits: Uint8Array
-  /** Position behind the description. */
+  /** The position after the table description. */
   readonly endsAt: number
 }
 
 const corrupt = (what: string) => new DecompressionError('corrupt', `zstd: ${what}`)
 const highestBit = (value: number) => 31 - Math.clz32(value)
 
-/** `counts` by symbol, -1 for "less than one"; their sizes add up to 2^log. */
+/**
+ * Builds an FSE table. `counts` is indexed by symbol, with -1 for a probability of "less than 1".
+ * Their absolute values add up to 2^log.
+ */
 export function fseTable(counts: readonly number[], log: number): FseTable {
   const size = 1 << log
   const symbols = new Uint8Array(size)
@@ -70,13 +72,13 @@ export function fseTable(counts: readonly number[], log: number): FseTable {
   return { log, symbols, bits, next }
 }
 
-/** One symbol that costs no bits. */
+/** Builds a table with a single symbol, which takes no bits to decode (RLE mode). */
 export function singleSymbolTable(symbol: number): FseTable {
   const symbols = new Uint8Array([symbol])
   return { log: 0, symbols, bits: new Uint8Array(1), next: new Uint16Array(1) }
 }
 
-/** Reads the description of a table in source[at, end), which has padding behind it. */
+/** Reads an FSE table description from source[at, end), which must be followed by padding. */
 export function readFseTable(
   source: Uint8Array,
   start: number,
@@ -96,10 +98,10 @@ export function readFseTable(
   const counts: number[] = []
   let left = 1 << log
   while (left > 0) {
-    if (bit >= endBit || counts.length > symbolMax) throw corrupt('a table is damaged')
+    if (bit >= endBit || counts.length > symbolMax) throw corrupt('invalid table')
     const places = highestBit(left + 1) + 1
     const low = (1 << (places - 1)) - 1
-    const short = (1 << places) - 2 - left // so many values need one bit less
+    const short = (1 << places) - 2 - left // the number of values that take one bit less
     let value = peek(places)
     if ((value & low) < short) {
       value &= low
@@ -112,33 +114,33 @@ export function readFseTable(
     left -= Math.abs(value - 1)
     if (value !== 1) continue
     for (let zeros = 3; zeros === 3; ) {
-      if (bit >= endBit || counts.length > symbolMax) throw corrupt('a table is damaged')
+      if (bit >= endBit || counts.length > symbolMax) throw corrupt('invalid table')
       zeros = peek(2)
       bit += 2
       for (let i = 0; i < zeros; i++) counts.push(0)
     }
   }
-  if (left < 0 || bit > endBit || counts.length > symbolMax + 1) throw corrupt('a table is damaged')
+  if (left < 0 || bit > endBit || counts.length > symbolMax + 1) throw corrupt('invalid table')
   return { table: fseTable(counts, log), at: start + ((bit + 7) >> 3) }
 }
 
 /** Reads the description of a Huffman table in source[at, end). */
 export function readHuffmanTable(source: Uint8Array, at: number, end: number): HuffmanTable {
-  if (at >= end) throw corrupt('a Huffman table is cut off')
+  if (at >= end) throw corrupt('truncated Huffman table')
   const header = source[at]!
   const weights: number[] = []
   let endsAt: number
   if (header >= 128) {
     const count = header - 127
     endsAt = at + 1 + ((count + 1) >> 1)
-    if (endsAt > end) throw corrupt('a Huffman table is cut off')
+    if (endsAt > end) throw corrupt('truncated Huffman table')
     for (let i = 0; i < count; i++) {
       const pair = source[at + 1 + (i >> 1)]!
       weights.push(i % 2 === 0 ? pair >> 4 : pair & 15)
     }
   } else {
     endsAt = at + 1 + header
-    if (endsAt > end) throw corrupt('a Huffman table is cut off')
+    if (endsAt > end) throw corrupt('truncated Huffman table')
     const coded = readFseTable(source, at + 1, endsAt, SYMBOL_MAX, WEIGHT_LOG_MAX)
     new ReverseBits().decodeWeights(source, coded.at, endsAt, coded.table, weights)
   }
@@ -151,12 +153,12 @@ function huffmanTable(weights: number[], endsAt: number): HuffmanTable {
     if (weight > HUFFMAN_BITS_MAX) throw corrupt('a Huffman weight is too large')
     if (weight > 0) sum += 1 << (weight - 1)
   }
-  if (sum === 0) throw corrupt('a Huffman table without symbols')
+  if (sum === 0) throw corrupt('Huffman table has no symbols')
   const log = highestBit(sum) + 1
   const rest = (1 << log) - sum
-  if (log > HUFFMAN_BITS_MAX || (rest & (rest - 1)) !== 0)
-    throw corrupt('Huffman weights do not fit')
-  weights.push(highestBit(rest) + 1) // the last one is not sent: it completes the sum
+  if (log > HUFFMAN_BITS_MAX || (rest & (rest - 1)) !== 0) throw corrupt('invalid Huffman weights')
+  // The last weight is implicit: it completes the sum to a power of two.
+  weights.push(highestBit(rest) + 1)
   if (weights.length > SYMBOL_MAX + 1) throw corrupt('too many Huffman symbols')
   const symbols = new Uint8Array(1 << log)
   const bits = new Uint8Array(1 << log)
@@ -173,29 +175,31 @@ function huffmanTable(weights: number[], endsAt: number): HuffmanTable {
   return { log, symbols, bits, endsAt }
 }
 
-/** A bit stream that begins at its end, below the highest bit set in its last byte. */
+/** A bit stream that is read backwards, starting below the highest set bit of its last byte. */
 export class ReverseBits {
-  /** Bits not yet read; below zero when more were asked for than there are (they read as zeros). */
+  /** The number of unread bits. Negative after reading past the start, which returns zeros. */
   left = 0
   #source = new Uint8Array(0)
   #start = 0
 
-  /** source[start, end) with at least four bytes of padding behind. */
+  /**
+   * Starts reading source[start, end), which must be followed by at least four bytes of padding.
+   */
   open(source: Uint8Array, start: number, end: number): void {
-    if (start >= end || source[end - 1] === 0) throw corrupt('a bit stream without a beginning')
+    if (start >= end || source[end - 1] === 0) throw corrupt('bit stream has no start marker')
     this.#source = source as Uint8Array<ArrayBuffer>
     this.#start = start
     this.left = (end - start - 1) * 8 + highestBit(source[end - 1]!)
   }
 
-  /** Up to 31 bits. */
+  /** Reads up to 31 bits. */
   read(count: number): number {
     if (count > 16) return this.read(count - 16) * 65536 + this.read(16)
     this.left -= count
     return this.#peek(this.left, count)
   }
 
-  /** `count` <= 16 bits from bit `from` on; those below bit 0 are zero. */
+  /** Returns up to 16 bits, starting at bit `from`. Bits below position 0 read as zero. */
   #peek(from: number, count: number): number {
     if (from < 0) {
       const present = count + from
@@ -234,10 +238,12 @@ export class ReverseBits {
       target[at] = symbols[index]!
       left -= bits[index]!
     }
-    if (at !== to || left !== 0) throw corrupt('a literal stream does not fit')
+    if (at !== to || left !== 0) throw corrupt('literal stream has the wrong length')
   }
 
-  /** Huffman weights: two states take turns until the bits are used up. */
+  /**
+   * Decodes FSE-compressed Huffman weights, alternating between two states until the bits run out.
+   */
   decodeWeights(
     source: Uint8Array,
     start: number,
@@ -248,7 +254,7 @@ export class ReverseBits {
     this.open(source, start, end)
     let state = this.read(table.log)
     let other = this.read(table.log)
-    if (this.left < 0) throw corrupt('Huffman weights are cut off')
+    if (this.left < 0) throw corrupt('truncated Huffman weights')
     while (weights.length < SYMBOL_MAX - 1) {
       weights.push(table.symbols[state]!)
       const next = table.next[state]! + this.read(table.bits[state]!)
@@ -266,9 +272,9 @@ export class ReverseBits {
 const FRAME_MAGIC = 0xfd2fb528
 const SKIPPABLE_MAGIC = 0x184d2a50
 const BLOCK_BYTES_MAX = 128 * 1024
-/** What zstd itself accepts unless told otherwise: a window of 2^27 bytes. */
+/** The default window limit of the reference decoder: 2^27 bytes. */
 const WINDOW_BYTES_MAX = 2 ** 27
-/** So that a load of four bytes at the last byte stays inside. */
+/** Padding that keeps a four-byte read at the last input byte within the buffer. */
 const PADDING_BYTES = 8
 
 const RAW = 0
@@ -321,7 +327,7 @@ const LITERAL_LENGTHS: SymbolKind = { fallback: LITERAL_LENGTH_DEFAULT, symbolMa
 const OFFSETS: SymbolKind = { fallback: OFFSET_DEFAULT, symbolMax: 31, logMax: 8 }
 const MATCH_LENGTHS: SymbolKind = { fallback: MATCH_LENGTH_DEFAULT, symbolMax: 52, logMax: 9 }
 
-/** All frames of `bytes`. Throws DecompressionError; allocates at most twice `limitBytes`. */
+/** Decompresses all frames, allocating at most twice `limitBytes`. Throws DecompressionError. */
 export function decompressZstd(bytes: Uint8Array, limitBytes: number): Buffer {
   return new Decoder(bytes, limitBytes).run()
 }
@@ -333,14 +339,14 @@ interface FrameHeader {
   readonly blocksAt: number
 }
 
-/** An unsigned little endian number of up to 8 bytes; a large one is rounded. */
+/** Reads an unsigned little-endian integer of up to 8 bytes. Large values are rounded. */
 function readLittle(source: Uint8Array, at: number, bytes: number): number {
   let value = 0
   for (let i = bytes - 1; i >= 0; i--) value = value * 256 + (source[at + i] ?? 0)
   return value
 }
 
-/** `at` is behind the magic number. */
+/** Reads a frame header. `at` is the position after the magic number. */
 function readFrameHeader(source: Uint8Array, at: number, end: number): FrameHeader {
   const descriptor = readLittle(source, at, 1)
   if ((descriptor & 8) !== 0) throw corrupt('a reserved bit is set')
@@ -348,13 +354,13 @@ function readFrameHeader(source: Uint8Array, at: number, end: number): FrameHead
   const dictionaryAt = at + (isSingleSegment ? 1 : 2)
   const dictionaryBytes = [0, 1, 2, 4][descriptor & 3]!
   if (readLittle(source, dictionaryAt, dictionaryBytes) !== 0)
-    throw corrupt('a dictionary is wanted')
+    throw corrupt('dictionaries are not supported')
   const sizeFlag = descriptor >> 6
   const sizeAt = dictionaryAt + dictionaryBytes
   const sizeBytes = sizeFlag === 0 ? (isSingleSegment ? 1 : 0) : 1 << sizeFlag
   const size = readLittle(source, sizeAt, sizeBytes) + (sizeFlag === 1 ? 256 : 0)
   const blocksAt = sizeAt + sizeBytes
-  if (blocksAt > end) throw corrupt('a header is cut off')
+  if (blocksAt > end) throw corrupt('truncated header')
   const windowByte = source[at + 1]!
   const base = 2 ** (10 + (windowByte >> 3))
   const windowBytes = isSingleSegment ? size : base + (base / 8) * (windowByte & 7)
@@ -364,9 +370,9 @@ function readFrameHeader(source: Uint8Array, at: number, end: number): FrameHead
 }
 
 /**
- * Looks at the frames without opening a block: throws unless they are whole, and declare no more
- * than the limit. Node's own decoder takes what is cut off for the end. Returns the bytes that the
- * frames declare together; undefined when one declares none.
+ * Scans the frames without decompressing them, and throws if one is truncated or they declare more
+ * than the limit. Node's own decoder would treat truncated input as complete. Returns the total
+ * declared size, or undefined if a frame declares none.
  */
 export function checkZstdFrames(bytes: Uint8Array, limitBytes: number): number | undefined {
   let declared = 0
@@ -377,16 +383,16 @@ export function checkZstdFrames(bytes: Uint8Array, limitBytes: number): number |
     if ((magic & 0xfffffff0) >>> 0 === SKIPPABLE_MAGIC) {
       at += 8 + readLittle(bytes, at + 4, 4)
     } else {
-      if (magic !== FRAME_MAGIC) throw corrupt('not a frame')
+      if (magic !== FRAME_MAGIC) throw corrupt('invalid magic number')
       const frame = readFrameHeader(bytes, at + 4, bytes.length)
       declared += frame.declaredBytes ?? 0
       isDeclared &&= frame.declaredBytes !== undefined
       at = endOfBlocks(bytes, frame.blocksAt) + (frame.hasChecksum ? 4 : 0)
     }
-    if (at > bytes.length) throw corrupt('a frame is cut off')
+    if (at > bytes.length) throw corrupt('truncated frame')
   }
   if (declared > limitBytes) {
-    throw new DecompressionError('too-large', `zstd: more than ${limitBytes} bytes`)
+    throw new DecompressionError('too-large', `zstd: decompressed size exceeds ${limitBytes} bytes`)
   }
   return isDeclared ? declared : undefined
 }
@@ -397,7 +403,7 @@ function endOfBlocks(bytes: Uint8Array, start: number): number {
     at += 3 + (((header >> 1) & 3) === RLE ? 1 : header >> 3)
     if ((header & 1) !== 0) return at
   }
-  throw corrupt('a frame is cut off')
+  throw corrupt('truncated frame')
 }
 
 class Decoder {
@@ -418,7 +424,7 @@ class Decoder {
   readonly #recent = new Int32Array(3)
   readonly #bits = new ReverseBits()
 
-  // The literals of the block at hand: source or scratch [start, end).
+  // The literals of the current block, as a range of the source or of the scratch buffer.
   #scratch = new Uint8Array(0)
   #literals: Uint8Array = this.#scratch
   #literalsAt = 0
@@ -434,12 +440,12 @@ class Decoder {
 
   run(): Buffer {
     while (this.#at < this.#end) {
-      if (this.#end - this.#at < 5) throw corrupt('a frame is cut off')
+      if (this.#end - this.#at < 5) throw corrupt('truncated frame')
       const magic = readLittle(this.#source, this.#at, 4)
       this.#at += 4
       if (magic === FRAME_MAGIC) this.#frame()
       else if ((magic & 0xfffffff0) >>> 0 === SKIPPABLE_MAGIC) this.#skip(this.#little(4))
-      else throw corrupt('not a frame')
+      else throw corrupt('invalid magic number')
     }
     return this.#output.subarray(0, this.#written)
   }
@@ -451,7 +457,7 @@ class Decoder {
   }
 
   #skip(bytes: number): void {
-    if (this.#at + bytes > this.#end) throw corrupt('a frame is cut off')
+    if (this.#at + bytes > this.#end) throw corrupt('truncated frame')
     this.#at += bytes
   }
 
@@ -471,12 +477,12 @@ class Decoder {
     this.#recent[2] = 8
     while (!this.#block());
     if (declared !== undefined && this.#written - this.#frameStart !== declared) {
-      throw corrupt('the declared size is wrong')
+      throw corrupt('content size does not match the frame header')
     }
     if (frame.hasChecksum) this.#skip(4)
   }
 
-  /** True after the last block. */
+  /** Decodes one block, and returns true if it was the last of its frame. */
   #block(): boolean {
     const header = this.#little(3)
     const kind = (header >> 1) & 3
@@ -495,15 +501,18 @@ class Decoder {
       const start = this.#at
       this.#skip(size)
       this.#compressedBlock(start, this.#at)
-    } else throw corrupt('a block of no known kind')
+    } else throw corrupt('unknown block type')
     return (header & 1) !== 0
   }
 
   #tooLarge(): DecompressionError {
-    return new DecompressionError('too-large', `zstd: more than ${this.#limit} bytes`)
+    return new DecompressionError(
+      'too-large',
+      `zstd: decompressed size exceeds ${this.#limit} bytes`,
+    )
   }
 
-  /** Makes room for `size` more bytes of one block. */
+  /** Grows the output for `size` more bytes of the current block. */
   #reserve(size: number): void {
     if (size > this.#blockBytesMax) throw corrupt('a block is too large')
     const needed = this.#written + size
@@ -515,10 +524,10 @@ class Decoder {
   }
 
   #compressedBlock(start: number, end: number): void {
-    // RFC 8878, 3.1.1.3: a literals section (3 bytes at least, for nothing) and a sequence count.
-    if (end - start < 2) throw corrupt('a block is cut off')
+    // RFC 8878, 3.1.1.3: a compressed block has at least a literals header and a sequence count.
+    if (end - start < 2) throw corrupt('truncated block')
     let at = this.#readLiterals(start, end)
-    if (at >= end) throw corrupt('a block is cut off')
+    if (at >= end) throw corrupt('truncated block')
     const first = this.#source[at++]!
     let count = first
     if (first === 255) {
@@ -529,7 +538,7 @@ class Decoder {
     }
     const blockStart = this.#written
     if (count > 0) this.#sequences(count, at, end)
-    else if (at !== end) throw corrupt('bytes behind the last literal')
+    else if (at !== end) throw corrupt('trailing bytes after the literals')
     const rest = this.#literalsEnd - this.#literalsAt
     this.#checkBlock(blockStart, rest)
     this.#output.set(this.#literals.subarray(this.#literalsAt, this.#literalsEnd), this.#written)
@@ -542,7 +551,7 @@ class Decoder {
     this.#reserve(more)
   }
 
-  /** Sets the literals of a block; returns the position behind their section. */
+  /** Reads the literals section of a block, and returns the position after it. */
   #readLiterals(start: number, end: number): number {
     const source = this.#source
     const first = source[start]!
@@ -555,7 +564,7 @@ class Decoder {
       headerBytes === 1 ? first >> 3 : headerBytes === 2 ? (header & 0xffff) >> 4 : header >> 4
     const at = start + headerBytes
     const bytes = kind === RAW ? size : 1
-    if (at + bytes > end || size > this.#blockBytesMax) throw corrupt('literals are cut off')
+    if (at + bytes > end || size > this.#blockBytesMax) throw corrupt('truncated literals')
     if (kind === RAW) {
       this.#literals = source
       this.#literalsAt = at
@@ -585,7 +594,7 @@ class Decoder {
     const compressed = Math.floor(header / 2 ** fieldBits)
     let at = start + headerBytes
     const sectionEnd = at + compressed
-    if (sectionEnd > end || size > this.#blockBytesMax) throw corrupt('literals are cut off')
+    if (sectionEnd > end || size > this.#blockBytesMax) throw corrupt('truncated literals')
     if ((source[start]! & 3) === 2) {
       this.#huffman = readHuffmanTable(source, at, sectionEnd)
       at = this.#huffman.endsAt
@@ -596,7 +605,7 @@ class Decoder {
     if (format === 0) {
       this.#bits.decodeHuffman(source, at, sectionEnd, table, target, 0, size)
     } else {
-      if (sectionEnd - at < 6) throw corrupt('literals are cut off')
+      if (sectionEnd - at < 6) throw corrupt('truncated literals')
       const quarter = (size + 3) >> 2
       let streamAt = at + 6
       for (let i = 0; i < 4; i++) {
@@ -604,7 +613,7 @@ class Decoder {
         const streamEnd = i === 3 ? sectionEnd : streamAt + bytes
         const from = i * quarter
         const to = i === 3 ? size : from + quarter
-        if (streamEnd > sectionEnd || to > size || from > to) throw corrupt('literals are cut off')
+        if (streamEnd > sectionEnd || to > size || from > to) throw corrupt('truncated literals')
         this.#bits.decodeHuffman(source, streamAt, streamEnd, table, target, from, to)
         streamAt = streamEnd
       }
@@ -619,7 +628,7 @@ class Decoder {
     if (mode === 0) return { table: kind.fallback, at }
     if (mode === 1) {
       const symbol = this.#source[at]!
-      if (at >= end || symbol > kind.symbolMax) throw corrupt('a symbol of no known meaning')
+      if (at >= end || symbol > kind.symbolMax) throw corrupt('invalid RLE symbol')
       return { table: singleSymbolTable(symbol), at: at + 1 }
     }
     if (mode === 2) return readFseTable(this.#source, at, end, kind.symbolMax, kind.logMax)
@@ -629,7 +638,7 @@ class Decoder {
 
   #sequences(count: number, start: number, end: number): void {
     const modes = this.#source[start]!
-    if (start >= end || (modes & 3) !== 0) throw corrupt('sequence modes are damaged')
+    if (start >= end || (modes & 3) !== 0) throw corrupt('invalid sequence compression modes')
     const first = this.#table(LITERAL_LENGTHS, modes >> 6, start + 1, end, this.#literalLengths)
     const second = this.#table(OFFSETS, (modes >> 4) & 3, first.at, end, this.#offsets)
     const third = this.#table(MATCH_LENGTHS, (modes >> 2) & 3, second.at, end, this.#matchLengths)
@@ -639,7 +648,7 @@ class Decoder {
     const bits = this.#bits
     bits.open(this.#source, third.at, end)
     this.#runSequences(count, first.table, second.table, third.table)
-    if (bits.left !== 0) throw corrupt('bits are left over or missing')
+    if (bits.left !== 0) throw corrupt('sequence bit stream has the wrong length')
   }
 
   #runSequences(count: number, lengths: FseTable, offsets: FseTable, matches: FseTable): void {
@@ -661,19 +670,19 @@ class Decoder {
         matchState = matches.next[matchState]! + bits.read(matches.bits[matchState]!)
         offsetState = offsets.next[offsetState]! + bits.read(offsets.bits[offsetState]!)
       }
-      if (bits.left < 0) throw corrupt('bits are missing')
+      if (bits.left < 0) throw corrupt('truncated sequence bit stream')
       if (literalBytes > this.#literalsEnd - this.#literalsAt) throw corrupt('literals are missing')
       this.#checkBlock(blockStart, literalBytes + matchBytes)
       this.#copyLiterals(literalBytes)
       const distance = this.#distance(offsetValue, literalBytes)
       if (distance <= 0 || distance > this.#written - this.#frameStart) {
-        throw corrupt('a match before the first byte')
+        throw corrupt('match offset is before the start of the output')
       }
       this.#copyMatch(distance, matchBytes)
     }
   }
 
-  /** RFC 8878, 3.1.1.5: values up to 3 stand for the last three offsets. */
+  /** Resolves an offset value. Values up to 3 refer to recent offsets (RFC 8878, 3.1.1.5). */
   #distance(value: number, literalBytes: number): number {
     const recent = this.#recent
     if (value > 3) {
@@ -719,9 +728,9 @@ class Decoder {
 }
 
 /**
- * A correct frame that does not compress: raw blocks, and RLE blocks for runs of one byte. The
- * format allows it and every decoder reads it; Node 20 has nothing better, and it is used only
- * where a topic asks for zstd and the producer sent something else.
+ * Writes a valid but uncompressed frame of raw blocks, with RLE blocks for runs of one byte. Node
+ * 20 has no zstd encoder, so this is used when a topic requires zstd and the producer sent another
+ * codec.
  */
 export function storeZstd(bytes: Uint8Array): Buffer {
   const blocks = Math.max(1, Math.ceil(bytes.length / BLOCK_BYTES_MAX))

@@ -87,7 +87,7 @@ describe('transactions in a log', () => {
 
   afterEach(() => bench.log.close())
 
-  it('hold readers of committed records until the marker is committed', () => {
+  it('hold back the last stable offset until the marker is committed', () => {
     bench.write(1, 0)
     bench.write(2, 0)
     assert.equal(bench.stable, 0)
@@ -99,7 +99,7 @@ describe('transactions in a log', () => {
     assert.deepEqual(bench.log.abortedTransactions(0, 4), [{ producerId: 2, firstOffset: 1 }])
   })
 
-  it('hold nobody before the start of the log when their first records were deleted', () => {
+  it('do not hold the last stable offset below the log start offset', () => {
     for (let i = 0; i < 5; i++) bench.write(1, i)
     bench.log.advanceLogStart(3)
     assert.equal(bench.stable, 3)
@@ -108,7 +108,7 @@ describe('transactions in a log', () => {
     assert.deepEqual(bench.log.abortedTransactions(3, 6), [{ producerId: 1, firstOffset: 0 }])
   })
 
-  it('are open again when their marker is cut off, and after a start', async () => {
+  it('are open again when their marker is truncated, and after a restart', async () => {
     bench.write(1, 0)
     bench.end(1, true)
     await bench.log.truncateTo(1)
@@ -124,7 +124,7 @@ describe('transactions in a log', () => {
     assert.deepEqual(bench.log.abortedTransactions(0, 2), [{ producerId: 1, firstOffset: 0 }])
   })
 
-  it('take nothing of a producer or a coordinator that was fenced', () => {
+  it('reject writes from a fenced producer or coordinator', () => {
     bench.write(1, 0)
     assert.equal(bench.end(1, true, { epoch: 1, coordinator: 5 }), 0, 'the epoch goes up')
     assert.equal(bench.write(1, 1), INVALID_PRODUCER_EPOCH)

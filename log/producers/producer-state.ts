@@ -169,7 +169,7 @@ export class Producers {
   /** Validates a batch and returns a Kafka error code. Sequences are checked only for clients. */
   check(batch: ProducerBatch, isClient: boolean): number {
     const producer = this.#byId.get(batch.producerId)
-    if (producer === undefined) return NONE // its state went with retention
+    if (producer === undefined) return NONE // Retention may have removed its state.
     if (batch.producerEpoch < producer.epoch) return INVALID_PRODUCER_EPOCH
     if (isClient && producer.epoch !== -1) {
       if (batch.producerEpoch !== producer.epoch) {

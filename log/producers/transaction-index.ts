@@ -36,7 +36,7 @@ export function encodeAborted(entries: readonly AbortedEntry[]): Buffer {
   const bytes = Buffer.alloc(entries.length * ABORTED_ENTRY_BYTES)
   let at = 0
   for (const entry of entries) {
-    assert(entry.firstOffset <= entry.lastOffset, 'a transaction has a direction')
+    assert(entry.firstOffset <= entry.lastOffset, 'a transaction starts before it ends')
     writeInt16(bytes, at, VERSION)
     writeInt64(bytes, at + 2, entry.producerId)
     writeInt64(bytes, at + 10, entry.firstOffset)

@@ -37,8 +37,8 @@ export class OffsetIndex {
   /** `relativeOffset` is the last offset of the batch at `position`, minus the base offset. */
   append(relativeOffset: number, position: number): void {
     if (this.#count > 0) {
-      assert(relativeOffset > this.#offsets[this.#count - 1]!, 'index offsets rise')
-      assert(position > this.#positions[this.#count - 1]!, 'index positions rise')
+      assert(relativeOffset > this.#offsets[this.#count - 1]!, 'index offsets increase')
+      assert(position > this.#positions[this.#count - 1]!, 'index positions increase')
     }
     if (this.#count === this.#offsets.length) this.#grow()
     this.#offsets[this.#count] = relativeOffset
@@ -71,7 +71,7 @@ export class OffsetIndex {
   }
 
   truncate(count: number): void {
-    assert(count >= 0 && count <= this.#count, 'an index shrinks')
+    assert(count >= 0 && count <= this.#count, 'a truncation does not grow the index')
     this.#count = count
   }
 

@@ -85,7 +85,7 @@ export async function scanSegment(
     if (at === 0) {
       const size = batchSizeAt(chunk, 0)
       if (size <= chunk.length) return end(true)
-      chunk = Buffer.allocUnsafe(size) // at most what the file has left
+      chunk = Buffer.allocUnsafe(size) // `size` was checked against the rest of the file.
     }
   }
   return end(false)

@@ -34,7 +34,8 @@ export function loadSnapshot(
   if (bytes === undefined) return false
   if (decodeSnapshot(bytes, producers, state.deps.clock.nowMs())) return true
   state.deps.probe.rebuiltSnapshots++
-  state.deps.logger.warn('A producer snapshot is damaged; an older one is used.', {
+  state.deps.logger.warn('Producer snapshot is corrupt; falling back to an older one', {
+    event: 'log.snapshot_corrupt',
     ...state.fields(),
     offset,
   })
@@ -115,8 +116,12 @@ export function isFull(error: unknown): error is StorageError {
 
 /** Logs that the disk is full. Startup continues regardless. */
 export function sayFull(state: LogState, error: StorageError): void {
-  const message = 'A log is opened on a full disk: what stands beside its records is made later.'
-  state.deps.logger.warn(message, { ...state.fields(), error: error.message })
+  const message = 'Disk is full; opening the log without saving its indexes and other metadata'
+  state.deps.logger.warn(message, {
+    event: 'log.opened_on_full_disk',
+    ...state.fields(),
+    error: error.message,
+  })
 }
 
 /**

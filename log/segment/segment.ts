@@ -419,8 +419,8 @@ export class Segment implements IndexedSegment {
 
   /** See `CleanableSegment.isInPlace`. */
   isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean {
-    if (this.isGone) return true // it is not read again
-    this.load() // whether it has gaps
+    if (this.isGone) return true // A removed segment is not read again.
+    this.load() // Loads `hasGaps`.
     const lastOffset = baseOffsetAt(source, at) + lastOffsetDeltaAt(source, at)
     return (
       this.continues(source, at, position, expected) && this.agreesWithIndex(position, lastOffset)

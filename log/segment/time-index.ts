@@ -39,7 +39,7 @@ export class TimeIndex {
     if (timestampMs < 0) return
     if (this.#count > 0) {
       if (timestampMs <= this.#timestamps[this.#count - 1]!) return
-      assert(relativeOffset >= this.#offsets[this.#count - 1]!, 'time index offsets do not fall')
+      assert(relativeOffset >= this.#offsets[this.#count - 1]!, 'time index offsets never decrease')
     }
     if (this.#count === this.#offsets.length) this.#grow()
     this.#timestamps[this.#count] = timestampMs
@@ -60,7 +60,7 @@ export class TimeIndex {
   }
 
   truncate(count: number): void {
-    assert(count >= 0 && count <= this.#count, 'an index shrinks')
+    assert(count >= 0 && count <= this.#count, 'a truncation does not grow the index')
     this.#count = count
   }
 

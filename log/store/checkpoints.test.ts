@@ -12,7 +12,7 @@ function emptyDisk(seed = 1): SimDisk {
 }
 
 describe('log/store/checkpoints', () => {
-  it('writes what was set, in the format of Kafka, and reads it again', async () => {
+  it('round-trips offsets in the Kafka format', async () => {
     const disk = emptyDisk()
     const table = new CheckpointTable(disk, PATH)
     table.set('a-b-0', 7)
@@ -27,7 +27,7 @@ describe('log/store/checkpoints', () => {
     assert.deepEqual([...new CheckpointTable(disk, PATH).names()], ['c-12'])
   })
 
-  it('writes once for all who ask meanwhile, and nothing when nothing changed', async () => {
+  it('shares one write among concurrent saves, and skips unchanged ones', async () => {
     const disk = emptyDisk()
     const table = new CheckpointTable(disk, PATH)
     await table.save()
@@ -69,7 +69,7 @@ describe('log/store/checkpoints', () => {
     }
   })
 
-  it('is empty, and says so, when its file is not what was written', async () => {
+  it('is empty and reports corruption if its file fails the checksum', async () => {
     const disk = emptyDisk()
     const table = new CheckpointTable(disk, PATH)
     table.set('t-0', 1000)

@@ -28,7 +28,7 @@ function setUp() {
 }
 
 describe('log/store/flush-schedule', () => {
-  it('syncs each log at its time, whatever the order in which they came', async () => {
+  it('syncs each log at its deadline, in any order of scheduling', async () => {
     const { scheduler, schedule } = setUp()
     const [late, early, twice] = [0, 0, 0].map(() => new FakeLog(scheduler))
     schedule.add(late!, 900)
@@ -43,7 +43,7 @@ describe('log/store/flush-schedule', () => {
     assert.equal(schedule.size, 0)
   })
 
-  it('begins a few syncs at once, and the others as those end', async () => {
+  it('limits concurrent fsyncs, and starts more as they finish', async () => {
     const { scheduler, schedule } = setUp()
     const logs = Array.from({ length: 100 }, () => new FakeLog(scheduler, 10))
     for (const log of logs) schedule.add(log, 50)
@@ -54,7 +54,7 @@ describe('log/store/flush-schedule', () => {
     assert.ok(logs.every(({ syncedAtMs }) => syncedAtMs.length === 1))
   })
 
-  it('goes on when a log has failed, and forgets those that are taken out', async () => {
+  it('continues after a log fails, and forgets removed logs', async () => {
     const { scheduler, schedule } = setUp()
     const failed = { sync: () => Promise.reject(new StorageError('EIO', '/data/t-0', 'sync')) }
     const [gone, good] = [new FakeLog(scheduler), new FakeLog(scheduler)]

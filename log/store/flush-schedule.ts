@@ -79,12 +79,12 @@ export class FlushSchedule {
 
   #start(log: Flushable): void {
     this.#running++
-    assert(this.#running <= PARALLEL_MAX, 'few syncs at once')
+    assert(this.#running <= PARALLEL_MAX, 'concurrent fsyncs are within the limit')
     log.sync().then(
       () => this.#onEnd(),
       (error: unknown) => {
         this.#onEnd()
-        if (!(error instanceof StorageError)) throw error // a failed log has logged that itself
+        if (!(error instanceof StorageError)) throw error // A failed log reports its own error.
       },
     )
   }

@@ -16,7 +16,7 @@ const B = '/b'
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const CONFIG = DEFAULT_LOG_CONFIG
 
-/** A node's logs, in directories that change between its processes. */
+/** A node's logs, with log directories that change between restarts. */
 class Bench {
   readonly scheduler = new Scheduler()
   readonly random: SimRandom
@@ -87,7 +87,7 @@ async function filled(seed: number, records = 10): Promise<Bench> {
 }
 
 describe('log/store/found-logs: missing logs', () => {
-  it('knows of a log whose directory is gone, at every start until it is made anew', async () => {
+  it('reports a missing log at every startup until it is recreated', async () => {
     const bench = await filled(1)
     await bench.stop()
     bench.disk.rename(`${A}/t-0`, `${A}/elsewhere`)
@@ -108,7 +108,7 @@ describe('log/store/found-logs: missing logs', () => {
     await bench.stop()
   })
 
-  it('does not miss a log that is back', async () => {
+  it('no longer reports a log whose directory is restored', async () => {
     const bench = await filled(2)
     await bench.stop()
     bench.disk.rename(`${A}/t-0`, `${A}/elsewhere`)
@@ -122,7 +122,7 @@ describe('log/store/found-logs: missing logs', () => {
     await bench.stop()
   })
 
-  it('does not miss a log that was deleted, whenever the power is lost', async () => {
+  it('does not report a deleted log, whenever the power is lost', async () => {
     let gone = 0
     for (let seed = 0; seed < 80; seed++) {
       const bench = await filled(seed)
@@ -141,7 +141,7 @@ describe('log/store/found-logs: missing logs', () => {
     assert.ok(gone > 20 && gone < 80, `${gone} deletions were done`)
   })
 
-  it('takes a log for missing when the checkpoints that would name it are lost', async () => {
+  it('treats a log as missing if the checkpoints that list it are lost', async () => {
     const bench = await filled(3)
     await bench.stop()
     await bench.complete(bench.disk.replaceFile(`${A}/${LAST_RUN}`, Buffer.from('x')))
@@ -163,7 +163,7 @@ describe('log/store/found-logs: missing logs', () => {
     await bench.stop()
   })
 
-  it('reads a log from its beginning, and cuts nothing, without recovery points', async () => {
+  it('scans a whole log, and truncates nothing, without recovery points', async () => {
     const bench = await filled(4)
     await bench.stop()
     await bench.complete(bench.disk.replaceFile(`${A}/${LAST_RUN}`, Buffer.from('x')))
@@ -179,7 +179,7 @@ describe('log/store/found-logs: missing logs', () => {
     await bench.stop()
   })
 
-  it('says that a log ends before what was committed', async () => {
+  it('reports a log that ends below its checkpointed high watermark', async () => {
     for (const isClean of [true, false]) {
       const bench = await filled(5)
       await bench.scheduler.runFor(6000)
@@ -197,7 +197,7 @@ describe('log/store/found-logs: missing logs', () => {
 })
 
 describe('log/store/found-logs: copies', () => {
-  /** The log is in both directories: `records` more of `epoch` in the second. */
+  /** Creates the log in both directories. The second copy has `records` more records of `epoch`. */
   async function twice(seed: number, records: number, epoch: number): Promise<Bench> {
     const bench = await filled(seed)
     await bench.stop()
@@ -208,7 +208,7 @@ describe('log/store/found-logs: copies', () => {
     return bench
   }
 
-  it('makes no second log in another directory while the first can not be opened', async () => {
+  it('creates no second log while the first one fails to open', async () => {
     const bench = new Bench(1)
     await bench.start()
     await bench.create()
@@ -228,7 +228,7 @@ describe('log/store/found-logs: copies', () => {
     await bench.stop()
   })
 
-  it('takes the newer of two copies, and sets the older one aside', async () => {
+  it('uses the newer of two copies, and quarantines the older one', async () => {
     for (const [records, epoch, end] of [
       [5, 0, 15],
       [-5, 1, 5],
@@ -252,7 +252,7 @@ describe('log/store/found-logs: copies', () => {
     }
   })
 
-  it('believes its owner before it compares', async () => {
+  it('prefers the rank from its owner to comparing log ends', async () => {
     const bench = await twice(7, 5, 1)
     await bench.start([A, B], ({ parent }) => [parent === A ? 1 : 0])
     assert.equal(bench.store.get('t', 0)?.logEndOffset, 10)

@@ -35,7 +35,7 @@ export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: Cop
   const older: ListedLog[] = []
   for (const copies of byName.values()) {
     const [first] = copies
-    assert(first !== undefined, 'a name is of a log')
+    assert(first !== undefined, 'each name has at least one copy')
     const best = copies.length === 1 ? first : newestOf(disk, copies, rank)
     newest.push(best)
     for (const one of copies) if (one !== best) older.push(one)
@@ -50,7 +50,7 @@ function newestOf(disk: Disk, copies: readonly ListedLog[], rank: CopyRank): Lis
 }
 
 function isAbove(one: readonly number[], other: readonly number[]): boolean {
-  assert(one.length === other.length, 'copies are ranked alike')
+  assert(one.length === other.length, 'ranks have the same length')
   const at = one.findIndex((value, i) => value !== other[i])
   return at >= 0 && one[at]! > other[at]!
 }

@@ -104,9 +104,7 @@ export class LogDirectory {
     await makeDurably(disk, path)
     const lock = disk.lock(`${path}/${LOCK}`)
     if (lock === undefined) {
-      throw new UserError(
-        `${path} is in use by another node: stop that one, or set log.dirs to another directory`,
-      )
+      throw new UserError(`${path} is in use by another node: stop that node, or change log.dirs`)
     }
     try {
       const mark = `${path}/${CLEAN_SHUTDOWN}`

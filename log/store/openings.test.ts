@@ -16,7 +16,7 @@ const CONFIG = { ...DEFAULT_LOG_CONFIG, segmentBytes: 600, indexIntervalBytes: 1
 const RECORDS = 40
 const EVERYTHING = Number.MAX_SAFE_INTEGER
 
-/** A node's logs after kill -9, on a disk that fails as the test says. */
+/** A node's logs after kill -9, on a disk with injected faults. */
 class Bench {
   readonly scheduler = new Scheduler()
   readonly random: SimRandom
@@ -101,7 +101,7 @@ class Bench {
 const ALL = Array.from({ length: RECORDS }, (_, i) => `v${i}`)
 
 describe('log/store/openings', () => {
-  it('opens a log on a full disk: its indexes are made when there is room', async () => {
+  it('opens a log on a full disk, and saves its indexes when there is space', async () => {
     for (let seed = 0; seed < 10; seed++) {
       const bench = new Bench(seed)
       await bench.fill()
@@ -124,7 +124,7 @@ describe('log/store/openings', () => {
     }
   })
 
-  it('tries again what failed for want of a descriptor, and tells the owner', async () => {
+  it('retries after running out of descriptors, and notifies the owner', async () => {
     const bench = new Bench(1)
     await bench.fill()
     bench.disk.killProcess()
@@ -144,7 +144,7 @@ describe('log/store/openings', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('waits longer after each try, up to a minute', async () => {
+  it('backs off between attempts, up to a minute', async () => {
     const bench = new Bench(2)
     await bench.fill()
     bench.disk.killProcess()
@@ -155,7 +155,7 @@ describe('log/store/openings', () => {
     })
     await bench.start()
     await bench.scheduler.runFor(600_000)
-    // It looks every five seconds whether one is due.
+    // The store checks for due retries every five seconds.
     for (const [i, seconds] of [5, 10, 20, 40, 60, 60, 60].entries()) {
       const waitedMs = Math.round(tries[i + 1]! - tries[i]!)
       assert.ok(waitedMs >= seconds * 1000 && waitedMs < seconds * 1000 + 6000, `${waitedMs} ms`)
@@ -164,12 +164,12 @@ describe('log/store/openings', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('does not believe a sync after one that failed with the device full', async () => {
+  it('does not trust an fsync after one that failed with ENOSPC', async () => {
     const bench = new Bench(3)
     await bench.fill()
     bench.append('unsynced', RECORDS)
     bench.disk.killProcess()
-    // That a sync failed can't be noted either.
+    // The marker for the failed fsync cannot be written either.
     const isNote = (path: string) => path.endsWith('sync-failed')
     const last = bench.disk.list(DIRECTORY).findLast(({ name }) => name.endsWith('.log'))!.name
     bench.failing('ENOSPC', (operation, path) => {
@@ -187,7 +187,7 @@ describe('log/store/openings', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('leaves what the device has broken to the next start', async () => {
+  it('does not retry a device error until the next startup', async () => {
     const bench = new Bench(4)
     await bench.fill()
     bench.disk.killProcess()
@@ -200,7 +200,7 @@ describe('log/store/openings', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('gives up a log that is deleted, also in the middle of a try', async () => {
+  it('stops retrying a deleted log, even during an attempt', async () => {
     for (let seed = 0; seed < 30; seed++) {
       const bench = new Bench(seed)
       await bench.fill()

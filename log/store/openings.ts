@@ -61,7 +61,7 @@ export class Openings {
   /** Attempts in flight, keyed by log name. */
   readonly #tries = new Map<string, Promise<void>>()
   #configOf: (topic: string) => LogConfig = () => {
-    throw new Error('logs are opened before they are opened again')
+    throw new Error('logs must be opened before an open is retried')
   }
 
   constructor(deps: OpeningDeps) {
@@ -80,7 +80,7 @@ export class Openings {
       return config
     }
     await this.#each([...listed], (next) => this.#try(next, undefined))
-    this.#configOf = configOf // it may change until the next try
+    this.#configOf = configOf // The configuration may change before the next attempt.
   }
 
   /** Retries the failed logs whose backoff has elapsed. */
@@ -103,7 +103,7 @@ export class Openings {
 
   async #try(listed: ListedLog, before: Failure | undefined): Promise<void> {
     const name = nameOf(listed)
-    if (this.#failures.get(name) !== before) return // it was given up
+    if (this.#failures.get(name) !== before) return // `giveUp` was called meanwhile.
     const attempt = this.#open(listed, before)
     this.#tries.set(name, attempt)
     try {
@@ -122,7 +122,8 @@ export class Openings {
       const log = await this.#deps.open(listed, this.#configOf(topic), before !== undefined)
       if (!isWanted()) return log.abandon()
       this.#failures.delete(name)
-      if (before !== undefined) logger.info('A log was opened that could not be before.', { name })
+      if (before !== undefined)
+        logger.info('Opened a log after an earlier failure', { event: 'log.open_recovered', name })
       this.#deps.adopt(log)
     } catch (error) {
       if (!isWanted()) return
@@ -134,7 +135,8 @@ export class Openings {
       const directory = `${parent}/${name}`
       this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs })
       const fields = { name, error: String(error), isTriedAgain }
-      if (before === undefined || !isTriedAgain) logger.error('A log can not be opened.', fields)
+      if (before === undefined || !isTriedAgain)
+        logger.error('Failed to open a log', { event: 'log.open_failed', ...fields })
     }
   }
 

@@ -135,7 +135,8 @@ export class Removals {
       await parent.saveForgotten()
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#deps.logger.warn('Checkpoints of logs can not be written yet.', {
+      this.#deps.logger.warn('Failed to remove a log from the checkpoints', {
+        event: 'log.checkpoint_cleanup_failed',
         path: parent.path,
         error: error.message,
       })
@@ -155,7 +156,10 @@ export class Removals {
       )
       .catch((error: unknown) => {
         const fields = { path, error: String(error) }
-        logger.warn('A deleted log can not be removed yet.', fields)
+        logger.warn('Failed to remove the files of a deleted log', {
+          event: 'log.removal_failed',
+          ...fields,
+        })
       })
       .finally(() => this.#removals.delete(path))
     this.#removals.set(path, removal)
@@ -174,7 +178,8 @@ export class Removals {
         if (!isForeignEntry(entry)) await disk.remove(`${path}/${entry.name}`, { isGradual: true })
       }
     } catch (error) {
-      if (!(error instanceof StorageError)) throw error // what is left goes with the directory
+      // Any remaining files are removed with the directory.
+      if (!(error instanceof StorageError)) throw error
     }
     const evidence = entries.find(isForeignEntry)?.name
     if (evidence === undefined) return disk.removeDirectory(path)

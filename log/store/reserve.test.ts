@@ -34,7 +34,7 @@ class Bench {
 }
 
 describe('log/store/reserve', () => {
-  it('gives up a piece at a time, at once, without room of its own', async () => {
+  it('releases one piece at a time, synchronously and without needing space', async () => {
     const bench = new Bench()
     assert.equal(bench.reserve.giveUp(), false, 'nothing is there yet')
     await bench.scheduler.runFor(5000)
@@ -48,7 +48,7 @@ describe('log/store/reserve', () => {
     await bench.scheduler.complete(bench.reserve.close())
   })
 
-  it('is made again when there is room, and not of the last of it', async () => {
+  it('is refilled when there is space, but never takes the last bytes', async () => {
     const bench = new Bench()
     await bench.scheduler.runFor(5000)
     bench.fillDisk()
@@ -63,7 +63,7 @@ describe('log/store/reserve', () => {
     await bench.scheduler.complete(bench.reserve.close())
   })
 
-  it('is there after a restart, whatever was given up before', async () => {
+  it('survives a restart, whichever pieces were released', async () => {
     for (let given = 0; given <= RESERVE_PIECES; given++) {
       const bench = new Bench()
       await bench.scheduler.runFor(5000)
@@ -77,7 +77,7 @@ describe('log/store/reserve', () => {
     }
   })
 
-  it('empties its file again, when a crash has taken back the name of a piece', async () => {
+  it('empties its file again if a crash undid the rename of a piece', async () => {
     const bench = new Bench()
     await bench.scheduler.runFor(5000)
     const file = bench.disk.open('/data/reserve/empty', 'write')
@@ -94,7 +94,7 @@ describe('log/store/reserve', () => {
     await bench.scheduler.complete(bench.reserve.close())
   })
 
-  it('does without on a disk that fails', async () => {
+  it('tolerates a failing disk', async () => {
     const bench = new Bench()
     bench.disk.fault = (operation) => (operation === 'write' ? 'EIO' : undefined)
     await bench.scheduler.runFor(30_000)

@@ -52,7 +52,7 @@ export class Reserve {
     this.#prefix = options.prefix ?? ''
     this.#most = options.pieces ?? RESERVE_PIECES
     const { disk, directory } = options
-    this.#attempt('looked at', () => {
+    this.#attempt('scan', () => {
       if (!disk.exists(directory)) return
       for (const { name, isDirectory } of disk.list(directory)) {
         if (isDirectory || !name.startsWith(this.#prefix)) continue
@@ -75,12 +75,13 @@ export class Reserve {
     const empty = this.#empty
     const piece = this.#pieces.at(-1)
     if (empty === undefined || piece === undefined) return false
-    return this.#attempt('given up', () => {
+    return this.#attempt('release', () => {
       this.#options.disk.rename(empty, piece)
       this.#pieces.pop()
       this.#empty = piece
       const left = this.#pieces.length
-      this.#options.logger.warn('A full disk: room that was kept is used.', {
+      this.#options.logger.warn('Disk is full; releasing reserved space', {
+        event: 'storage.reserve_released',
         directory: this.#options.directory,
         left,
       })
@@ -106,7 +107,7 @@ export class Reserve {
       if (this.#isClosed || this.#empty !== undefined) return
       await this.#makeEmpty(start + EMPTY)
     } catch (error) {
-      this.#say('filled', error)
+      this.#say('refill', error)
     }
   }
 
@@ -119,7 +120,7 @@ export class Reserve {
       file.write(noise(RESERVE_PIECE_BYTES), 0, RESERVE_PIECE_BYTES, 0)
       await file.sync()
       if (file.size() === RESERVE_PIECE_BYTES) this.#pieces.push(path)
-      assert(this.#pieces.length <= this.#most, 'a piece is made once')
+      assert(this.#pieces.length <= this.#most, 'each reserve file is created once')
     } catch (error) {
       await file.truncate(0)
       throw error
@@ -139,20 +140,22 @@ export class Reserve {
     }
   }
 
-  #attempt(what: string, run: () => void): boolean {
+  #attempt(action: string, run: () => void): boolean {
     try {
       run()
       return true
     } catch (error) {
-      this.#say(what, error)
+      this.#say(action, error)
       return false
     }
   }
 
-  #say(what: string, error: unknown): void {
+  #say(action: string, error: unknown): void {
     if (!(error instanceof StorageError)) throw error
     const { logger, directory } = this.#options
-    logger.warn(`The reserve for a full disk can not be ${what}.`, {
+    logger.warn('Failed to maintain the reserved disk space', {
+      event: 'storage.reserve_failed',
+      action,
       directory,
       error: error.message,
     })

@@ -20,18 +20,18 @@ describe('log/store/shared-resources', () => {
   const openOf = (files: readonly LogFile[]) =>
     files.filter(({ open }) => open !== undefined).map(({ path }) => path.slice(3))
 
-  it('closes the first when all were used, and then those that were not used again', () => {
+  it('evicts the first file if all are recent, and then the unused ones', () => {
     const { cache, probe } = cacheOf(3)
     const files = opened(cache, 'a', 'b', 'c', 'd')
     assert.deepEqual(openOf(files), ['b', 'c', 'd'])
     files[1]!.use()
-    // The hand is at d, which took the place of a.
+    // The clock hand is at d, which replaced a.
     const more = opened(cache, 'e')
     assert.deepEqual(openOf([...files, ...more]), ['b', 'd', 'e'])
     assert.equal(probe.openFiles, 3)
   })
 
-  it('keeps open what has unsynced bytes or an operation under way, and opens more instead', () => {
+  it('exceeds its limit rather than evict a dirty or pinned file', () => {
     const { cache, probe } = cacheOf(2)
     const files = opened(cache, 'a', 'b')
     files[0]!.isDirty = true

@@ -52,7 +52,7 @@ export class LogFile {
   }
 
   unpin(): void {
-    assert(this.pins > 0, 'a pin is taken out once')
+    assert(this.pins > 0, 'the file is pinned')
     this.pins--
     if (this.pins === 0 && this.isClosing) this.close()
   }
@@ -116,7 +116,7 @@ export class FileCache {
 
   closeFile(file: LogFile): void {
     const at = this.#open.indexOf(file)
-    assert(at >= 0 && file.open !== undefined, 'an open file is in the row')
+    assert(at >= 0 && file.open !== undefined, 'an open file is in the cache')
     this.#closeAt(at)
   }
 
@@ -165,7 +165,7 @@ export class BufferPool {
 
   take(bytes: number): Buffer {
     const size = POOL_CLASSES.findIndex((classBytes) => classBytes >= bytes)
-    assert(size >= 0, 'a gather buffer has a limit')
+    assert(size >= 0, 'the size fits a gather buffer')
     const buffer = this.#free[size]!.pop()
     if (buffer === undefined) return Buffer.allocUnsafeSlow(POOL_CLASSES[size]!)
     this.#freeBytes -= buffer.length
@@ -174,7 +174,7 @@ export class BufferPool {
 
   give(buffer: Buffer): void {
     const size = POOL_CLASSES.indexOf(buffer.length)
-    assert(size >= 0, 'the buffer is of this pool')
+    assert(size >= 0, 'the buffer belongs to this pool')
     if (this.#freeBytes + buffer.length > POOL_BYTES_MAX) return
     this.#free[size]!.push(buffer)
     this.#freeBytes += buffer.length

@@ -2,7 +2,7 @@ import { StoreModel } from '../testing/store-model.ts'
 
 const SEEDS = 10
 const LIVES = 12
-/** Each of these found a fault once, in the store or in the model. */
+/** Each of these seeds once found a bug in the store or in the model. */
 const ONCE_FAILED = [5154, 13, 112, 117, 204]
 
 describe('log/store/store-model', () => {

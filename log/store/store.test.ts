@@ -49,7 +49,7 @@ class Bench {
     this.store.startMaintenance((log) => Math.min(log.logEndOffset, watermark))
   }
 
-  /** A start that ends before it opens a log: a port is busy, say. */
+  /** A startup that fails before it opens any log, for example because a port is in use. */
   async failToStart(): Promise<void> {
     const { disk, logger } = this
     const clock = new SimClock(this.scheduler, { run: (act) => act() })
@@ -164,7 +164,7 @@ describe('log/store/store', () => {
     assert.equal(String(saved), '0\n1\nt 0 7\n')
   })
 
-  it('compacts a log by itself, and remembers how far over a restart', async () => {
+  it('compacts a log in the background, and keeps its progress on a restart', async () => {
     const bench = await filled(1)
     assert.equal(bench.records().length, 100)
     const before = bench.log.sizeBytes()
@@ -190,7 +190,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('takes deletions for lost where an earlier release has compacted', async () => {
+  it('assumes that tombstones are gone where an older release compacted', async () => {
     const bench = await filled(1)
     await bench.scheduler.runFor(30_000)
     assert.equal(bench.log.tombstonesFrom, 0)
@@ -211,7 +211,7 @@ describe('log/store/store', () => {
     }
   })
 
-  it('ends with no removal to come, also where a name was used twice', async () => {
+  it('leaves no deletion pending on close, even if a name was reused', async () => {
     const bench = await filled(6)
     await bench.scheduler.runFor(20_000)
     for (let i = 0; i < 100; i++) bench.append(`k${i % 5}`, `w${i}`)
@@ -247,7 +247,7 @@ describe('log/store/store', () => {
     assert.ok(cut > 20, `${cut} compactions were cut`)
   })
 
-  it('stops compacting on a full disk, and goes on when there is space', async () => {
+  it('stops compacting on a full disk, and resumes when there is space', async () => {
     const bench = await filled(5)
     await bench.scheduler.runFor(10_000) // checkpoints
     bench.disk.quotaBytes = await bench.complete(bench.usedBytes())
@@ -264,7 +264,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('gets back the room of deleted records at once on a full disk', async () => {
+  it('frees the space of deleted records immediately on a full disk', async () => {
     const bench = new Bench(6, { ...DEFAULT_LOG_CONFIG, segmentBytes: 1000 })
     await bench.open()
     await bench.create()
@@ -284,7 +284,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('leaves a log that it can not compact alone, and compacts the others', async () => {
+  it('skips an uncleanable log, and compacts the others', async () => {
     const bench = await filled(2)
     await bench.create('u')
     bench.disk.flip(`${ROOT}/t-0/00000000000000000000.log`, 200)
@@ -296,7 +296,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('compacts a log again from which the damaged segment was cut off', async () => {
+  it('compacts a log again once its corrupt segment is truncated', async () => {
     const bench = await filled(2)
     const { log, store, scheduler } = bench
     bench.disk.flip(`${ROOT}/t-0/00000000000000000000.log`, 200)
@@ -308,7 +308,7 @@ describe('log/store/store', () => {
     await bench.complete(store.close())
   })
 
-  it('syncs a log with flush=interval in its time, and others after a minute', async () => {
+  it('syncs after flush.ms with flush=interval, and otherwise after a minute', async () => {
     for (const [flush, waitMs] of [
       ['interval', 700],
       ['none', 60_000],
@@ -328,7 +328,7 @@ describe('log/store/store', () => {
     }
   })
 
-  it('makes a log anew under the name of one that was deleted', async () => {
+  it('creates a new log with the name of a deleted one', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const bench = await filled(seed)
       await bench.scheduler.runFor(10_000) // checkpoints
@@ -350,7 +350,7 @@ describe('log/store/store', () => {
     await bench.open()
     const orders = await bench.create('Orders')
     bench.append('k', 'kept', orders)
-    const reason = /orders-0: this disk ignores letter case, and has a log Orders-0/
+    const reason = /orders-0: .*Orders-0/
     await assert.rejects(bench.create('orders'), reason)
     await bench.complete(bench.store.delete('orders', 0))
     await bench.restart('stop')
@@ -360,7 +360,7 @@ describe('log/store/store', () => {
     await bench.create('orders')
   })
 
-  it('deletes a log of the longest name, sets one aside, and makes them again', async () => {
+  it('deletes, quarantines and recreates logs with the longest name', async () => {
     const bench = new Bench(5, DEFAULT_LOG_CONFIG)
     await bench.open()
     const topic = 'n'.repeat(249)
@@ -375,7 +375,7 @@ describe('log/store/store', () => {
     assert.deepEqual(names.sort(), ['n-0', 'n-0.id-stray'])
   })
 
-  it('rolls a segment whose time is over, without an append', async () => {
+  it('rolls an expired segment without an append', async () => {
     const bench = new Bench(4, { ...DEFAULT_LOG_CONFIG, segmentMs: 60_000 })
     await bench.open()
     await bench.create()
@@ -387,7 +387,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('checks logs after a crash also when the first start after it ended early', async () => {
+  it('recovers logs after a crash even if the next startup ended early', async () => {
     const bench = new Bench(5, DEFAULT_LOG_CONFIG)
     await bench.open()
     await bench.create()
@@ -407,7 +407,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('closes its other logs when one has failed, and does not call that a clean stop', async () => {
+  it('closes the other logs when one has failed, as an unclean shutdown', async () => {
     const bench = new Bench(7, DEFAULT_LOG_CONFIG)
     await bench.open()
     await bench.create()
@@ -425,7 +425,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('makes logs anew that no sync had reached: they may be of another topic', async () => {
+  it('recreates never-synced logs, which may belong to another topic', async () => {
     const bench = new Bench(6, DEFAULT_LOG_CONFIG)
     await bench.open()
     const lasting = await bench.create('lasting')
@@ -451,12 +451,12 @@ describe('log/store/store', () => {
       ['damaged', 'lasting'],
     )
     const said = bench.logger.lines
-      .filter(({ message }) => /durable record|id is damaged/.test(message))
+      .filter(({ fields }) => /unsynced_recreated|topic_id_corrupt/.test(String(fields['event'])))
       .map(({ level, fields }) => [level, fields])
     assert.deepEqual(said, [
-      ['error', { path: `${ROOT}/damaged-0/partition.metadata` }],
-      ['error', { path: `${ROOT}/lasting-0/partition.metadata` }],
-      ['info', { partitions: 2 }],
+      ['error', { event: 'log.topic_id_corrupt', path: `${ROOT}/damaged-0/partition.metadata` }],
+      ['error', { event: 'log.topic_id_corrupt', path: `${ROOT}/lasting-0/partition.metadata` }],
+      ['info', { event: 'log.unsynced_recreated', partitions: 2 }],
     ])
     assert.equal(bench.store.probe.damagedCheckpoints, 2)
     assert.deepEqual(bench.records(bench.store.get('lasting', 0)), [['k', 'synced']])
@@ -465,7 +465,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('tells of a cut end after each start, until somebody has heard', async () => {
+  it('reports a recovery truncation at each startup until it is handled', async () => {
     const bench = new Bench(8, DEFAULT_LOG_CONFIG)
     await bench.open()
     await bench.create()
@@ -490,7 +490,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('keeps a synced log whose id is damaged, also without a recovery point', async () => {
+  it('keeps a synced log with a corrupt topic ID and no recovery point', async () => {
     const bench = new Bench(7, DEFAULT_LOG_CONFIG)
     await bench.open()
     const log = await bench.create('deleted')
@@ -506,7 +506,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('knows a first segment that is gone from one that retention has deleted', async () => {
+  it('distinguishes a lost first segment from one deleted by retention', async () => {
     const config = { ...DEFAULT_LOG_CONFIG, segmentBytes: 1000 }
     const bench = new Bench(21, config)
     await bench.open()
@@ -536,7 +536,7 @@ describe('log/store/store', () => {
     }
   })
 
-  it('misses no segment whose records were deleted just before it went', async () => {
+  it('does not report a segment as lost just after DeleteRecords', async () => {
     const bench = new Bench(23, { ...DEFAULT_LOG_CONFIG, segmentBytes: 1000 })
     await bench.open()
     await bench.create()
@@ -552,7 +552,7 @@ describe('log/store/store', () => {
     assert.deepEqual([bench.log.isFrontLost, bench.store.isShort('t', 0)], [false, false])
   })
 
-  it('knows that the first segment of a compacted log is gone', async () => {
+  it('detects that the first segment of a compacted log is lost', async () => {
     const bench = await filled(22)
     await bench.scheduler.runFor(400_000)
     assert.ok(bench.store.probe.cleanings > 0, 'it was compacted')
@@ -566,7 +566,7 @@ describe('log/store/store', () => {
     assert.equal(bench.log.damage[0]?.fromOffset, 0)
   })
 
-  it('keeps the watermark of the last run when a start ends before a newer one', async () => {
+  it('keeps the previous high watermark if a startup ends early', async () => {
     const bench = await filled(8)
     await bench.restart('stop')
     assert.equal(bench.store.checkpointedWatermark('t', 0), 100)
@@ -578,7 +578,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('claims no committed record behind a cut, nor one that a power loss may take', async () => {
+  it('checkpoints no high watermark past a truncation or the synced offset', async () => {
     const bench = await filled(9)
     await bench.scheduler.runFor(6000) // a checkpoint
     await bench.complete(bench.log.truncateTo(30))
@@ -594,7 +594,7 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('syncs a compacted segment as it grows: writers wait behind no large sync', async () => {
+  it('syncs a compacted segment in steps, so that producers do not stall', async () => {
     const bench = new Bench(8, { ...COMPACTED, segmentBytes: 14_000_000 })
     await bench.open()
     await bench.create()
@@ -629,7 +629,7 @@ describe('log/store/store', () => {
       for (const log of logs) bench.append('k', 'v', log)
     })
 
-    it('a log in use finds few of them before it', async () => {
+    it('an active log waits for only a few of them', async () => {
       const before = bench.disk.syncCount
       const syncs = logs.map((log) => log.sync())
       bench.append('k', 'w')
@@ -663,7 +663,7 @@ describe('log/store/store', () => {
     })
   })
 
-  it('removes the files of deleted logs one after another: syncs find a free thread', async () => {
+  it('removes the files of deleted logs serially, leaving threads for fsyncs', async () => {
     const bench = new Bench(7, { ...DEFAULT_LOG_CONFIG, segmentBytes: 100 })
     await bench.open()
     for (const topic of ['a', 'b', 'c']) {
@@ -676,7 +676,7 @@ describe('log/store/store', () => {
     let most = 0
     const counted = (remove: (path: string) => Promise<void>) => async (path: string) => {
       most = Math.max(most, ++underWay)
-      // Else it would take all at once.
+      // Otherwise it would remove all files at once.
       const files = disk.exists(path) && disk.list(path).filter(({ isDirectory }) => !isDirectory)
       most = Math.max(most, files === false ? 0 : files.length)
       await remove(path)

@@ -199,7 +199,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #sayDamage(): void {
     for (const { path } of this.#directories.flatMap((one) => one.damagedTables())) {
       this.probe.damagedCheckpoints++
-      this.#deps.logger.error('A checkpoint of a log directory is damaged: it is left out.', {
+      this.#deps.logger.error('Ignoring a corrupt or missing checkpoint file', {
+        event: 'log.checkpoint_corrupt',
         path,
       })
     }
@@ -265,13 +266,17 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         await this.#out.takeOut(name, undefined, { keeps: true, parent: this.#directoryAt(path) })
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
-        logger.error('An older copy of a log can not be set aside.', { name, error: error.message })
+        logger.error('Failed to quarantine an older copy of a log', {
+          event: 'log.quarantine_failed',
+          name,
+          error: error.message,
+        })
       }
     }
     await Promise.all(copies.map(setAside))
     for (const [directory, count] of counts) {
-      const message = 'Logs lie in two directories: older copies are set aside, as *-stray.'
-      logger.warn(message, { directory, count })
+      const message = 'Found logs in two directories; quarantining the older copies as *-stray'
+      logger.warn(message, { event: 'log.duplicates_quarantined', directory, count })
     }
   }
 
@@ -288,7 +293,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         this.#neverSynced.set(name, bytes)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
-        logger.error('A log without its topic can not be removed.', { name, error: error.message })
+        logger.error('Failed to remove a log that has no topic ID', {
+          event: 'log.unsynced_removal_failed',
+          name,
+          error: error.message,
+        })
       }
     }
     const drops: Promise<void>[] = []
@@ -299,15 +308,15 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     }
     await Promise.all(drops)
     if (this.#neverSynced.size > 0) {
-      const message = 'New logs that a power loss had left without a durable record are made again.'
-      logger.info(message, { partitions: this.#neverSynced.size })
+      const message = 'Recreating new logs that had no durable records before a power loss'
+      logger.info(message, { event: 'log.unsynced_recreated', partitions: this.#neverSynced.size })
     }
     return kept
   }
 
   #directoryAt(path: string): LogDirectory {
     const directory = this.#directories.find((one) => one.path === path)
-    assert(directory !== undefined, 'a listed log lies in a directory of ours')
+    assert(directory !== undefined, 'a listed log is in one of the log directories')
     return directory
   }
 
@@ -347,8 +356,13 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   #sayFrontLost({ topic, partition, logStartOffset }: PartitionLog): void {
-    const message = 'The first records of a log are missing: a file of it is gone.'
-    this.#deps.logger.error(message, { topic, partition, logStartOffset })
+    const message = 'The first records of a log are lost because a segment file is missing'
+    this.#deps.logger.error(message, {
+      event: 'log.first_segment_missing',
+      topic,
+      partition,
+      logStartOffset,
+    })
   }
 
   /**
@@ -438,7 +452,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     if (isNeverSynced(disk, this.#directoryAt(place.parent), place)) return undefined
     this.#damagedIds.add(path)
     this.probe.damagedCheckpoints++
-    logger.error('The topic of a log is not known: its id is damaged.', { path })
+    logger.error('The topic ID file of a log is corrupt', { event: 'log.topic_id_corrupt', path })
     return undefined
   }
 
@@ -472,7 +486,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }): Promise<PartitionLog> {
     const { topic, partition, topicId, config } = options
     const name = `${topic}-${partition}`
-    assert(!this.#logs.has(name), 'a log is made once')
+    assert(!this.#logs.has(name), 'the log does not exist yet')
     await this.#out.settled(name)
     const failedAt = this.#openings.failedAt(name)
     if (failedAt !== undefined) throw occupied(this.#deps.disk, failedAt)
@@ -484,7 +498,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       await parent.admit(name)
       const directory = `${parent.path}/${name}`
       await this.#makeDirectory(directory, topicId)
-      assert(!this.#logs.has(name), 'a log is made by one owner')
+      assert(!this.#logs.has(name), 'the log was not created concurrently')
       const log = PartitionLog.create({
         directory,
         topic,
@@ -547,7 +561,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   retire(topic: string, partition: number): void {
     const name = `${topic}-${partition}`
     const log = this.#logs.get(name)
-    assert(log !== undefined && !this.#retired.has(name), 'a log in service retires')
+    assert(log !== undefined && !this.#retired.has(name), 'only an active log is retired')
     this.#logs.delete(name)
     this.#retired.set(name, log)
   }
@@ -561,7 +575,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   reinstate(topic: string, partition: number): void {
     const name = `${topic}-${partition}`
     const log = this.#retired.get(name)
-    assert(log !== undefined && !this.#logs.has(name), 'a log comes back to its own place')
+    assert(log !== undefined && !this.#logs.has(name), 'only a retired log is restored')
     this.#retired.delete(name)
     this.#logs.set(name, log)
   }
@@ -654,7 +668,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       await this.#saveExpiryTime(SAVE_TIME_MS)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      logger.error('Checkpoints of logs can not be written; it is tried again.', {
+      logger.error('Failed to write the log checkpoints; retrying', {
+        event: 'log.checkpoint_failed',
         error: error.message,
       })
     }
@@ -680,7 +695,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         const { topic, partition } = log
-        logger.error('The upkeep of a log failed.', { topic, partition, error: error.message })
+        logger.error('Log maintenance failed', {
+          event: 'log.maintenance_failed',
+          topic,
+          partition,
+          error: error.message,
+        })
       }
       if (slices.isOver()) await slices.rest()
     })
@@ -814,7 +834,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   #placeOf(directory: string): { parent: LogDirectory; name: string } {
     const parent = this.#directories.find((one) => one.holds(directory))
-    assert(parent !== undefined, 'a log lies in a directory of ours')
+    assert(parent !== undefined, 'the log is in one of the log directories')
     return { parent, name: directory.slice(parent.path.length + 1) }
   }
 
@@ -886,6 +906,6 @@ function occupied(disk: Disk, directory: string): StorageError {
   const names = disk.list(parentOf(directory)).map((entry) => entry.name)
   const twin = names.find((one) => one !== name && one.toLowerCase() === name.toLowerCase())
   const isTwin = twin !== undefined && !names.includes(name)
-  const reason = `this disk ignores letter case, and has a log ${twin}`
-  return new StorageError('EEXIST', directory, 'make a log in', isTwin ? { reason } : {})
+  const reason = `the file system is case-insensitive and already has a log named ${twin}`
+  return new StorageError('EEXIST', directory, 'create a log in', isTwin ? { reason } : {})
 }

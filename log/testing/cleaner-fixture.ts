@@ -1,6 +1,6 @@
 /**
- * A log in memory for the tests of the cleaner: segments are lists of bytes, and what it holds can
- * be read back as a consumer would.
+ * An in-memory log for the cleaner's tests. Its segments are byte arrays, and its contents can be
+ * read back as a consumer would see them.
  */
 import { assert } from '../../base/assert.ts'
 import type { AbortedRange, LastOfProducer } from '../compaction/batch-cleaner.ts'
@@ -46,7 +46,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
     return this.bytes.length
   }
 
-  /** Memory has nothing to wait for. */
+  /** An in-memory segment needs no fsync. */
   async sync(): Promise<void> {}
 
   get firstTimestampMs(): number {
@@ -76,7 +76,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
       this.#log.segments.splice(this.#log.segments.indexOf(this), 1)
       return 0
     }
-    // Short reads happen: the reader must go on.
+    // Return short reads, which the cleaner has to continue.
     const end = Math.min(position + Math.min(length, 1000), this.bytes.length)
     return this.bytes.copy(target, targetStart, position, end)
   }
@@ -105,7 +105,7 @@ export class MemoryLog implements CleanableLog {
   compression: Codec = 'none'
   readonly producers = new Map<number, LastOfProducer>()
   readonly segments: MemorySegment[] = [new MemorySegment(this, 0)]
-  /** Replacements that were begun, and neither used nor discarded. */
+  /** Replacements that were started, but neither installed nor discarded. */
   readonly unfinished: CleanedSegment[] = []
   limit: number | undefined = undefined
   refusesReplace = false
@@ -113,7 +113,7 @@ export class MemoryLog implements CleanableLog {
   losesSegment = false
   readonly #openTransactions = new Map<number, number>()
 
-  // What is written
+  // Writing
 
   append(...records: KeyValue[]): void {
     this.appendWith({}, ...records)
@@ -176,7 +176,7 @@ export class MemoryLog implements CleanableLog {
     bytes[at]! ^= 1
   }
 
-  // What is read
+  // Reading
 
   timestampOf(offset: number): number {
     return FIRST_TIMESTAMP_MS + offset * 10
@@ -190,7 +190,7 @@ export class MemoryLog implements CleanableLog {
     return this.batches().map((batch) => readBatchHeader(batch, 0))
   }
 
-  /** All data records, aborted ones too. */
+  /** All data records, including aborted ones. */
   records(): LogRecord[] {
     return this.batches().flatMap((batch) => (isControlAt(batch, 0) ? [] : decodeBatch(batch)))
   }
@@ -201,7 +201,7 @@ export class MemoryLog implements CleanableLog {
     return batches.flatMap((batch) => decodeBatch(batch).map(({ offset }) => offset))
   }
 
-  /** Newest value of each key below the offset, as a reader of committed records sees it. */
+  /** The latest value of each key below the offset, as a read_committed consumer sees it. */
   committed(upTo: number): Map<string, string> {
     const values = new Map<string, string>()
     const ranges = this.abortedRanges(0, this.logEndOffset)
@@ -236,7 +236,7 @@ export class MemoryLog implements CleanableLog {
     }
   }
 
-  // What the cleaner sees
+  // The CleanableLog interface
 
   cleanableLimit(): number {
     const active = this.segments.at(-1)!.baseOffset
@@ -280,7 +280,7 @@ export class MemoryLog implements CleanableLog {
     return true
   }
 
-  /** This log has nothing that could repair it. */
+  /** This log has no replicas to repair it from. */
   reportCorrupt(): void {}
 
   async discardCleaned(cleaned: CleanedSegment): Promise<void> {

@@ -1,7 +1,7 @@
 /**
- * All kinds of appends to a log, and what the model makes of each: plain batches, idempotent and
- * transactional producers, markers, repetitions, a leader's batches. Refusals too: what a full disk
- * refused may be in the file all the same, until the log has mended it.
+ * Applies each kind of append to both the log and the model: plain batches, idempotent and
+ * transactional producers, markers, retries and fetched batches. Rejected appends are tracked too,
+ * because a batch that failed on a full disk may stay in the file until the log cleans it up.
  */
 import assert from 'node:assert/strict'
 import { CONTROL_ABORT, CONTROL_COMMIT } from '../format/batch-layout.ts'
@@ -25,8 +25,8 @@ export class ModelAppends {
   readonly #comparisons: ModelComparisons
   readonly #senders: Sender[] = []
   /**
-   * What was refused each time the disk was full: one of them may be in the file until it is
-   * mended.
+   * The batches that were rejected each time the disk was full. One such group may stay in the file
+   * until the log cleans it up.
    */
   #ghosts: (readonly ModelBatch[])[] = []
   #values = 0
@@ -37,7 +37,7 @@ export class ModelAppends {
     this.#comparisons = comparisons
   }
 
-  /** The log is open again: what is not in it by now will not be. */
+  /** Called after reopening the log, when rejected batches can no longer appear. */
   forgetGhosts(): void {
     this.#ghosts = []
   }
@@ -90,7 +90,7 @@ export class ModelAppends {
     const before = this.#bench.log.logEndOffset
     this.#bench.log.append(source, start, source.length, context, this.#bench.outcome)
     assert.ok(this.#bench.outcome.error !== 56 || this.#bench.log.logEndOffset <= before)
-    // A large batch is in the page cache at once, with all before it.
+    // A large batch is written immediately, together with everything before it.
     this.#bench.model.writtenOffset = Math.max(
       this.#bench.model.writtenOffset,
       this.#bench.log.writtenOffset,
@@ -98,7 +98,7 @@ export class ModelAppends {
   }
 
   /**
-   * A write that failed took what was gathered with it, and what was to be appended. All of it may
+   * A failed write drops the gathered batches and the one being appended. All of them may still
    * have reached the file.
    */
   #shrink(refused: readonly ModelBatch[] = []): void {
@@ -210,7 +210,7 @@ export class ModelAppends {
     )
   }
 
-  /** One of the last five again: answered with the offsets of then. */
+  /** Retries one of the last five batches, which must return its original offsets. */
   repeat(): void {
     const sender = this.#sender(false)
     const cached = this.#bench.model.cached(sender.producerId)
@@ -243,7 +243,9 @@ export class ModelAppends {
     assert.ok(this.#bench.outcome.error === 45 || this.#bench.outcome.error === 56)
   }
 
-  /** Batches of a leader: offsets and epochs are given, and there may be gaps after compaction. */
+  /**
+   * Appends as a follower: offsets and epochs are preassigned, and compaction may have left gaps.
+   */
   follow(): void {
     const parts: Buffer[] = []
     const batches: ModelBatch[] = []

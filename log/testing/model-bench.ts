@@ -1,6 +1,6 @@
 /**
- * The one log of a model test, on its simulated disk, with what its owner would keep for it: the
- * settings, the checkpoints, the clock. Everything follows from the seed.
+ * The log of a model test on its simulated disk, with the state that its owner would keep: the
+ * configuration, the checkpoints and the clock. The seed determines everything.
  */
 import type { Clock } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
@@ -19,7 +19,7 @@ export const DIRECTORY = 'data/t-0'
 export const EVERYTHING = Number.MAX_SAFE_INTEGER
 const FIRST_MS = 1_700_000_000_000
 
-/** The process or the machine ends at this operation on the disk, and does nothing more. */
+/** Thrown when the process crashes or the power fails at a disk operation. */
 export class Ended extends StorageError {
   constructor() {
     super('EIO', DIRECTORY, 'the end at')
@@ -43,7 +43,7 @@ export class ModelBench {
   log!: PartitionLog
   epoch = 0
   nowMs = FIRST_MS
-  /** What the store would keep in its checkpoints. */
+  /** The offsets that the store would keep in its checkpoints. */
   recoveryPoint = 0
   savedStart = 0
   firstDirty = 0
@@ -86,7 +86,7 @@ export class ModelBench {
     if (this.#trace.length > 400) this.#trace = this.#trace.slice(-200)
   }
 
-  /** For the trace. */
+  /** Lists the files of the log, for the trace. */
   #files(): string {
     if (!this.disk.exists(DIRECTORY)) return 'nothing'
     const names = this.disk.list(DIRECTORY).map(({ name }) => name)

@@ -1,4 +1,4 @@
-/** What a log answers, compared with what the model says. */
+/** Compares the results of a log's queries with the model. */
 import assert from 'node:assert/strict'
 import { decodeBatches } from '../format/records.ts'
 import { ReadPlan } from '../partition-log.ts'
@@ -68,7 +68,7 @@ export class ModelComparisons {
 
   async compareTimes(): Promise<void> {
     if (this.#bench.model.compactedTo > 0) return
-    // Markers have times too.
+    // Markers have timestamps too.
     if (this.#bench.model.batches.some(({ marker }) => marker !== undefined)) return
     const to = this.#bench.log.writtenOffset
     const records = this.#bench.model.records(this.#bench.model.startOffset, to)
@@ -107,7 +107,7 @@ export class ModelComparisons {
       this.#bench.model.startOffset === this.#bench.model.endOffset
     )
       return
-    // Of which epoch a gap is that a leader's compaction left, nobody can say.
+    // The epoch of an offset in a gap that the leader's compaction left is unknown.
     if (this.#bench.model.epochAt(this.#bench.model.startOffset) < 0) return
     const requested = this.#bench.random.below(this.#bench.epoch + 2)
     assert.deepEqual(

@@ -1,9 +1,9 @@
 /**
- * Drives one log on the simulated disk through a random history, and compares it with the model:
- * appends of all kinds, syncs, rolls, truncations, retention, compaction, full disks, failed syncs,
- * ends of the process and power losses between any two operations on the disk.
+ * Drives one log on a simulated disk through a random history, and compares it with the model. A
+ * history has appends of all kinds, fsyncs, rolls, truncations, retention, compaction, full disks
+ * and failed fsyncs, with crashes and power losses between any two disk operations.
  *
- * Everything follows from the seed.
+ * The seed determines everything.
  */
 import assert from 'node:assert/strict'
 import { StorageError } from '../../base/errors.ts'
@@ -20,14 +20,14 @@ export class ModelDriver {
   readonly #comparisons: ModelComparisons
   readonly #appends: ModelAppends
   readonly #steps: readonly Step[]
-  /** Operations on the disk until the end; undefined: none is due. */
+  /** Disk operations left until the crash, or undefined if none is planned. */
   #countdown: number | undefined = undefined
   #isPowerLoss = false
   #hasEnded = false
-  /** A truncation under way may or may not have happened. */
+  /** The target of a truncation in progress, which a crash may or may not have completed. */
   #truncatingTo: number | undefined = undefined
 
-  /** `snapshotBytes`: as SharedOptions; by default no segment is large enough for a checkpoint. */
+  /** See `SharedOptions.snapshotBytes`. By default, no segment is large enough for a snapshot. */
   constructor(seed: number, snapshotBytes = Number.MAX_SAFE_INTEGER) {
     const bench = new ModelBench(seed, snapshotBytes)
     bench.disk.fault = () => this.#atOperation()
@@ -110,12 +110,12 @@ export class ModelDriver {
     throw new Ended()
   }
 
-  /** Runs what the end of the process may interrupt, as often as it does. */
+  /** Runs an operation, and recovers the log each time a crash interrupts it. */
   async #survive(run: () => Promise<void> | void): Promise<void> {
     try {
       await run()
     } catch (error) {
-      // What a process finds wrong after its end is nobody's concern.
+      // Errors in a process that has already crashed do not matter.
       if (!this.#hasEnded) throw error
     }
     if (!this.#hasEnded) return
@@ -139,7 +139,8 @@ export class ModelDriver {
   }
 
   /**
-   * After an end the log is a prefix of what was appended, and nothing that had to last is missing.
+   * Checks that after a crash the log is a prefix of what was appended, and that no durable record
+   * is missing.
    */
   #reconcile(): void {
     const { model } = this.#bench
@@ -156,10 +157,10 @@ export class ModelDriver {
     for (const batch of this.#appends.ghostsInLog()) model.add(batch)
     this.#appends.forgetGhosts()
     const least = cut === undefined ? model.writtenOffset : Math.min(model.writtenOffset, cut)
-    // A log that was cut within a gap ends, for a start, behind its last batch.
+    // A log that was truncated inside a gap ends after its last batch when it is reopened.
     const floor = Math.max(model.endOfBatches(least), Math.min(least, this.#bench.savedStart))
     const isLost = log.logEndOffset < Math.max(floor, 0)
-    // The last batches before a cut may have gone before, by compaction.
+    // Compaction may already have removed the last batches before a truncation.
     const isCompactedCut = cut !== undefined && cut < model.outdatedBelow
     assert.ok(!isLost || isCompactedCut, `ends at ${log.logEndOffset}, ${floor} had to last`)
     assert.ok(log.logEndOffset <= model.endOffset, 'no record comes from nowhere')
@@ -170,7 +171,7 @@ export class ModelDriver {
       'the start does not go back behind its checkpoint',
     )
     if (isCompactedCut) this.#keepBeginning()
-    this.#truncatingTo = undefined // not before: the process may end while it reads
+    this.#truncatingTo = undefined // Reset only now, because the process may crash while reading.
     model.truncate(log.logEndOffset)
     model.startOffset = log.logStartOffset
     model.writtenOffset = model.durableOffset = log.syncedOffset
@@ -179,7 +180,9 @@ export class ModelDriver {
     this.#appends.restoreSenders()
   }
 
-  /** Compaction took what later records made needless, and those went when the log was emptied. */
+  /**
+   * Compaction removed superseded records, and their successors were lost when the log was emptied.
+   */
   #keepBeginning(): void {
     const { model } = this.#bench
     const { logStartOffset: from, logEndOffset: to, tombstonesFrom } = this.#bench.log
@@ -226,7 +229,7 @@ export class ModelDriver {
   async #truncateTo(offset: number): Promise<void> {
     const expected = this.#bench.model.endOfBatches(this.#bench.model.baseOf(offset))
     this.#bench.note(`truncate to ${offset} -> ${expected}`)
-    // What compaction left before the start could not be compared if a crash brought it back.
+    // Compacted records below the log start offset cannot be compared if a crash brings them back.
     if (this.#bench.config.isCompacted) await this.#bench.log.saveLogStart()
     this.#truncatingTo = expected
     await this.#bench.log.truncateTo(offset)
@@ -274,7 +277,7 @@ export class ModelDriver {
     this.#appends.write()
     if (this.#bench.log.isFailed) return
     const highWatermark = this.#bench.model.durableOffset
-    // The start may move while the process ends.
+    // The log start offset may advance during the crash.
     const before = this.#bench.model.startOffset
     try {
       await this.#bench.log.maintain(this.#bench.nowMs, highWatermark)
@@ -298,8 +301,8 @@ export class ModelDriver {
   }
 
   /**
-   * As a follower does whose leader has another history; and what it fetches fills the segments
-   * anew.
+   * Truncates as a follower does when its log diverges, and then refills the segments with fetched
+   * batches.
    */
   async #cutWhileCleaning(): Promise<void> {
     const { random, log } = this.#bench
@@ -317,7 +320,7 @@ export class ModelDriver {
     this.#comparisons.compare()
   }
 
-  /** Resolves when a pass has begun, with its end. */
+  /** Resolves once a compaction pass has begun, with a promise for its completion. */
   async #startCleaning(): Promise<{ readonly end: Promise<unknown> }> {
     await this.#sync()
     await this.#maintain()
@@ -338,7 +341,7 @@ export class ModelDriver {
     model.compactedTo = Math.max(model.compactedTo, need.endOffset)
     model.outdatedBelow = Math.max(model.outdatedBelow, model.durableOffset)
     const end = cleaner.clean(this.#bench.log, this.#bench.nowMs)
-    end.catch(() => {}) // the process may end before somebody waits for it
+    end.catch(() => {}) // The process may crash before this is awaited.
     return { end }
   }
 
@@ -360,7 +363,7 @@ export class ModelDriver {
     await this.#afterEnd(isPowerLoss)
   }
 
-  /** The disk is full for a while: nothing is lost, and appends go on by themselves afterwards. */
+  /** Fills the disk for a while. Nothing may be lost, and appends must resume afterwards. */
   async #fillDisk(): Promise<void> {
     this.#bench.note('disk full')
     const { fault } = this.#bench.disk
@@ -405,13 +408,13 @@ export class ModelDriver {
       assert.equal(this.#bench.outcome.error, 56, 'a failed log takes nothing')
     }
     this.#bench.note('sync failed')
-    // The dirty pages are not known to be durable now: only what was synced before has to be there.
+    // The dirty pages may be lost, so only the records that were synced earlier must survive.
     this.#bench.model.writtenOffset = this.#bench.model.durableOffset
     await this.#afterEnd(true)
   }
 }
 
-/** Lets promises that wait for the disk go on. */
+/** Lets pending disk operations complete. */
 function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

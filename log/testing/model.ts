@@ -1,5 +1,5 @@
 /**
- * What a log should hold, as an array: the oracle of the model test. It knows nothing of files.
+ * The oracle of the model test: an array of the records that a log should hold, without any files.
  */
 import { assert } from '../../base/assert.ts'
 
@@ -19,7 +19,7 @@ export interface ModelBatch {
   readonly producerEpoch: number
   readonly baseSequence: number
   readonly isTransactional: boolean
-  /** Undefined: data. */
+  /** Undefined for a data record. */
   readonly marker: 'commit' | 'abort' | undefined
 }
 
@@ -31,11 +31,11 @@ export class Model {
   endOffset = 0
   /** Everything below survives a power loss. */
   durableOffset = 0
-  /** Everything below survives the end of the process. */
+  /** Everything below survives a process crash. */
   writtenOffset = 0
-  /** Below it, older records of a key may be missing. */
+  /** Below this offset, compaction may have removed superseded records. */
   compactedTo = 0
-  /** What compaction took there, it took on account of records and markers below this one. */
+  /** The records and markers that justified those removals are below this offset. */
   outdatedBelow = 0
 
   add(batch: ModelBatch): void {
@@ -44,7 +44,7 @@ export class Model {
     this.endOffset = batch.lastOffset + 1
   }
 
-  /** Ends before the batch that holds `offset`. */
+  /** Truncates before the batch that contains `offset`. */
   truncate(offset: number): void {
     while (this.batches.length > 0 && this.batches.at(-1)!.lastOffset >= offset) {
       const batch = this.batches.pop()!
@@ -57,7 +57,7 @@ export class Model {
     this.outdatedBelow = Math.min(this.outdatedBelow, this.endOffset)
   }
 
-  /** Only what was read is left of the records in [from, to). */
+  /** Keeps only the records of [from, to) that were actually read from the log. */
   keep(read: readonly ModelRecord[], from: number, to: number): void {
     const kept = new Set(read.map(({ offset }) => offset))
     const isLeft = (offset: number) => offset < from || offset >= to || kept.has(offset)
@@ -77,7 +77,7 @@ export class Model {
     return !this.batches.some((batch) => batch.baseOffset < offset && offset <= batch.lastOffset)
   }
 
-  /** For messages. */
+  /** Describes the model for failure messages. */
   tail(): string {
     const last = this.batches.slice(-8)
     return last
@@ -86,7 +86,8 @@ export class Model {
   }
 
   /**
-   * Behind the last batch that ends below an offset; the offset itself when a batch goes on there.
+   * Returns the end of the last batch that ends below an offset, or the offset itself if it is
+   * inside a batch.
    */
   endOfBatches(offset: number): number {
     let end = 0
@@ -115,8 +116,8 @@ export class Model {
   }
 
   /**
-   * What `read` may be: all records, but for those that compaction may take, among them tombstones
-   * below `tombstonesFrom`. Says what is wrong.
+   * Checks that `read` has all records except those that compaction may remove, which include
+   * tombstones below `tombstonesFrom`. Describes the first difference.
    */
   mismatch(
     read: readonly ModelRecord[],
@@ -147,7 +148,7 @@ export class Model {
     return at === read.length ? undefined : `${show(read[at])} is too much`
   }
 
-  /** Of data records whose transaction was aborted: compaction takes them. */
+  /** The offsets of aborted data records, which compaction removes. */
   #abortedOffsets(): Set<number> {
     const offsets = new Set<number>()
     const open = new Map<number, number[]>()
@@ -214,7 +215,7 @@ export class Model {
     return -1
   }
 
-  /** The answer for a leader epoch: the largest at or below, and where it ends. */
+  /** Returns the largest leader epoch at or below the requested one, and its end offset. */
   endOfEpoch(requested: number): { epoch: number; endOffset: number } | undefined {
     const live = this.batches.filter(({ lastOffset }) => lastOffset >= this.startOffset)
     const latest = live.at(-1)?.epoch ?? -1

@@ -1,9 +1,9 @@
 /**
- * Drives a whole store on a simulated disk whose calls take time: several logs at once, with
- * checkpoints, retention, compaction, deletions and truncations going on beside appends, and the
- * power or the process ending at any moment. Each log is compared with an array.
+ * Drives a whole store with several logs on a simulated disk with latency. Checkpoints, retention,
+ * compaction, deletions and truncations run concurrently with appends, and a crash or power loss
+ * can happen at any moment. Each log is compared with an array.
  *
- * Everything follows from the seed.
+ * The seed determines everything.
  */
 import assert from 'node:assert/strict'
 import { StorageError } from '../../base/errors.ts'
@@ -36,20 +36,23 @@ interface Entry {
   readonly value: string
 }
 
-/** What a log should hold. */
+/** The expected contents of a log. */
 class Expected {
   readonly topicId: string
-  /** By offset; `undefined` below the beginning of the array that an emptied log has. */
+  /** Indexed by offset. Entries below the new start of an emptied log are undefined. */
   readonly entries: Entry[] = []
   startOffset = 0
-  /** Survives the end of the process. */
+  /** Records below this offset survive a process crash. */
   writtenOffset = 0
-  /** Survives a power loss. */
+  /** Records below this offset survive a power loss. */
   durableOffset = 0
-  /** The end of the log is being changed: what has to last is not above this. */
+  /** During a truncation, only the records below this offset have to survive. */
   floor: number | undefined = undefined
   isEmptying = false
-  /** The process ended while the log was emptied: a start takes its first records for lost. */
+  /**
+   * The process crashed while the log was being emptied, so startup reports its first records as
+   * lost.
+   */
   isStartUnsure = false
   epoch = 0
 
@@ -75,7 +78,7 @@ export class StoreModel {
   readonly #scheduler = new Scheduler()
   readonly #disk: SimDisk
   readonly #logs = new Map<Topic, Expected>()
-  /** Operations under way, of which the next life hears nothing. */
+  /** Operations in flight, which are forgotten when the process crashes. */
   readonly #busy = new Set<Topic>()
   #store!: LogStore
   #life = 0
@@ -115,7 +118,7 @@ export class StoreModel {
     else if (choice < 0.92) this.#start(topic, () => this.#recreate(topic))
   }
 
-  /** One change of a log at a time; other logs go on. */
+  /** Runs one change per log at a time, while other logs continue. */
   #start(topic: Topic, run: () => Promise<void>): void {
     if (this.#busy.has(topic)) return
     this.#busy.add(topic)
@@ -191,11 +194,11 @@ export class StoreModel {
   async #truncate(topic: Topic): Promise<void> {
     const log = this.#store.get(topic, 0)
     const expected = this.#logs.get(topic)
-    // What compaction has seen is committed, so no leader changes it.
+    // Compacted records are committed, so they are never truncated.
     if (log === undefined || expected === undefined || topic === 'compacted') return
     const offset = this.#random.between(log.logStartOffset, expected.endOffset)
-    expected.floor = Math.max(0, offset - 4) // the base of the batch that holds it
-    // Retention may go past the offset meanwhile: then the log is emptied.
+    expected.floor = Math.max(0, offset - 4) // the base offset of the batch that contains it
+    // If retention passes the offset meanwhile, the log is emptied.
     expected.isEmptying = topic === 'short'
     const life = this.#life
     this.#note(`truncate ${topic} to ${offset}`)
@@ -284,7 +287,7 @@ export class StoreModel {
     this.#store.startMaintenance((log) => log.syncedOffset)
   }
 
-  /** As a node does: logs of topics that do not exist any more. */
+  /** Removes the logs of topics that no longer exist, as a node does. */
   async #removeStrays(): Promise<void> {
     for (const { topic, topicId } of this.#store.listed()) {
       const expected = this.#logs.get(topic as Topic)
@@ -308,7 +311,7 @@ export class StoreModel {
     const isShort = this.#store.isShort(topic, 0)
     expected.isStartUnsure = isShort && (expected.isEmptying || expected.isStartUnsure)
     assert.ok(!isShort || expected.isStartUnsure, `${topic} has what was committed`)
-    if (log.isFrontLost) log.acceptStart() // as a replica that leads, or has fetched all again
+    if (log.isFrontLost) log.acceptStart() // as a replica does once it leads or has refetched
     if (expected.isEmptying && log.logStartOffset === log.logEndOffset) {
       this.#emptied(expected, log.logEndOffset)
     } else this.#compareRecords(topic, log, expected)
@@ -333,7 +336,7 @@ export class StoreModel {
       if (topic !== 'compacted') assert.ok(found.has(at), `${topic} ${at} is there`)
       newest.set(expected.entries[at]!.key, at)
     }
-    // A compacted log that was being emptied may have lost what later records stood for.
+    // A compacted log that was being emptied may have lost the records that superseded others.
     const isPart = expected.isEmptying && log.logEndOffset < expected.endOffset
     if (!isPart)
       for (const at of newest.values()) assert.ok(found.has(at), `${topic} ${at} is there`)

@@ -517,8 +517,8 @@ function certificateTests(): void {
   it('rejects certificates of another cluster', async () => {
     const foreign = (id: number) => authority.certificates(id === 2 ? 'another' : CLUSTER, id)
     scene = new Scene(realStage(foreign))
-    await rejects(/certificate is of cluster \S+, that of node \d of cluster/)
-    assert.ok(scene.node(2).logged(/certificate is of cluster/))
+    await rejects(/is for cluster \S+, but node \d is in cluster/)
+    assert.ok(scene.node(2).logged(/is for cluster/))
   })
 
   it('rejects certificates that do not match the stored cluster ID', async () => {

@@ -6,7 +6,7 @@ import { readAll, type Sent, send } from '../testing/records.ts'
 
 const LONG_MS = 60_000
 
-/** What one leader wrote: an epoch and its batches, those of one record by that alone. */
+/** An epoch and the batches that its leader wrote. A single record stands for a batch of one. */
 type Chapter = readonly [epoch: number, batches: readonly (string | readonly string[])[]]
 
 async function acked(cluster: TestCluster, sent: Sent): Promise<number> {
@@ -14,7 +14,7 @@ async function acked(cluster: TestCluster, sent: Sent): Promise<number> {
   return sent.ack!
 }
 
-/** A log as earlier leaders have left it. */
+/** Writes a log with the given history of leaders. */
 async function write(cluster: TestCluster, node: TestNode, chapters: readonly Chapter[]) {
   const log = await cluster.world.complete(
     node.store.create({ topic: TOPIC, partition: 0, topicId: TOPIC_ID, config: cluster.config }),
@@ -63,8 +63,8 @@ function checkSame(cluster: TestCluster, leader: readonly Chapter[]): void {
 
 const some = (name: string, count: number) => Array.from({ length: count }, (_, i) => `${name}${i}`)
 
-describe('replication, where logs part', () => {
-  it('has the whole of a batch again of which a device left something else', async () => {
+describe('replication of divergent logs', () => {
+  it('refetches a whole batch that a misdirected write has replaced', async () => {
     const leader: Chapter[] = [[3, ['a', ['b', 'c', 'd'], 'e']]]
     for (const [i, batches] of [
       ['a', 'x'],
@@ -81,7 +81,7 @@ describe('replication, where logs part', () => {
     const cluster = await TestCluster.start({ seed: 1, nodes: 2 })
     const sent = send(cluster.leaderOf()!, ['m1'])
     assert.equal(await acked(cluster, sent), 0)
-    // It has not heard of the watermark yet when the leader is killed, and starts again itself.
+    // The follower has not received the high watermark when the leader is killed, and restarts too.
     assert.equal(cluster.node(1).partition().highWatermark, 0)
     cluster.node(0).kill()
     cluster.controller.fence(0)
@@ -95,7 +95,7 @@ describe('replication, where logs part', () => {
     assert.deepEqual([...readAll(cluster.node(0).partition()).values()], ['m1'])
   })
 
-  it('cuts what only a dead leader had, although offsets are equal (KIP-101, 2)', async () => {
+  it('truncates records that only a dead leader had (KIP-101, 2)', async () => {
     const cluster = await TestCluster.start({ seed: 2, nodes: 2 })
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['m1'])), 0)
     cluster.world.links.cut('n0', 'n1')
@@ -109,7 +109,7 @@ describe('replication, where logs part', () => {
     cluster.world.links.healAll()
     await cluster.boot(1)
     await cluster.world.runUntil(() => cluster.leaderOf() !== undefined, 1000)
-    await cluster.run(6000) // it waits no longer for the other
+    await cluster.run(6000) // until the leader stops waiting for the other replica
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['m3'])), 0)
     await cluster.boot(0)
     await cluster.settled()
@@ -140,7 +140,7 @@ describe('replication, where logs part', () => {
     assert.equal(follower.checkReader(-1, true), 0)
   })
 
-  it('keeps what it has shown when it joins a leader without a watermark yet', async () => {
+  it('keeps its high watermark when it joins a leader that has none yet', async () => {
     const cluster = await TestCluster.start({ seed: 5, minInsyncReplicas: 2 })
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, some('a', 6))), 0)
     await cluster.settled()
@@ -244,7 +244,7 @@ describe('replication, where logs part', () => {
       ['logs that have nothing in common', 3, [[2, some('b', 3)]], [[1, some('a', 7)]]],
     ]
   for (const [name, epoch, leader, follower] of stories) {
-    it(`makes equal ${name}`, async () => {
+    it(`reconciles ${name}`, async () => {
       const cluster = await meet(name, epoch, leader, follower)
       checkSame(cluster, leader)
       assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['next'])), 0)
@@ -276,7 +276,7 @@ describe('replication, where logs part', () => {
     assert.deepEqual([...cluster.leaderOf()!.isr].sort(), [0, 1, 2])
   })
 
-  it('makes equal whatever earlier leaders have left', async () => {
+  it('reconciles logs with random leader histories', async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const [leader, follower] = history(new SimRandom(seed))
       const cluster = await meet(`histories ${seed}`, 20, leader, follower)
@@ -291,8 +291,9 @@ describe('replication, where logs part', () => {
 })
 
 /**
- * Two logs that leaders of rising epochs have written to one or both, each cut before it goes on:
- * one leader an epoch, so that what both have of an epoch is the same.
+ * Generates two logs that a series of leaders has written, to one or both. A log is truncated
+ * before it is continued, and each epoch has one leader, so the logs agree wherever both have the
+ * same epoch.
  */
 function history(random: SimRandom): [Chapter[], Chapter[]] {
   const logs: [epoch: number, value: string][][] = [[], []]
@@ -301,7 +302,7 @@ function history(random: SimRandom): [Chapter[], Chapter[]] {
     const leader = random.below(2)
     const other = 1 - leader
     const own = logs[leader]!
-    // A follower that is reached is cut to the leader's log, and gets a part of it.
+    // A reachable follower truncates to match the leader's log, and receives part of it.
     if (random.below(3) === 0) logs[other] = own.slice(0, random.below(own.length + 1))
     for (let i = random.below(4); i > 0; i--) own.push([epoch, `${epoch}-${count++}`])
     if (random.below(3) === 0) logs[other] = own.slice(0, random.below(own.length + 1))

@@ -13,7 +13,7 @@ export class Fetchers {
     this.#deps = deps
   }
 
-  /** Follows the present leader of the partition, if that is another node. */
+  /** Follows the current leader of the partition, if that is another node. */
   update(partition: Partition): void {
     const { leaderId, state } = partition
     const isFollower =

@@ -84,7 +84,7 @@ export class Fetcher implements LeaderSink, Flushable {
   #isClosed = false
 
   constructor(leaderId: number, deps: FetcherDeps) {
-    assert(leaderId >= 0 && leaderId !== deps.nodeId, 'a node follows others')
+    assert(leaderId >= 0 && leaderId !== deps.nodeId, 'the leader is another node')
     this.leaderId = leaderId
     this.#deps = deps
   }
@@ -183,7 +183,7 @@ export class Fetcher implements LeaderSink, Flushable {
       this.#connectLater()
       return
     }
-    assert(this.#byHandle.size === 0, 'handles are of one stream')
+    assert(this.#byHandle.size === 0, 'no handle is left from the previous stream')
     this.#stream = handler
     this.#streamCount++
     this.#sayHello()
@@ -224,9 +224,10 @@ export class Fetcher implements LeaderSink, Flushable {
   }
 
   onStreamClose(stream: FetchStream, error: RpcError | undefined): void {
-    if (this.#stream !== stream) return // this end has ended it
+    if (this.#stream !== stream) return // This node closed the stream itself.
     this.#stream = undefined
-    this.#deps.logger.debug('The stream to a leader has ended.', {
+    this.#deps.logger.debug('Replication stream to the leader closed', {
+      event: 'replica.stream_closed',
       leader: this.leaderId,
       error: error?.message,
     })
@@ -244,7 +245,8 @@ export class Fetcher implements LeaderSink, Flushable {
       readLeaderMessage(message, this)
     } catch (error) {
       if (!(error instanceof RangeError)) throw error
-      logger.warn('A leader sent bytes that are no message of ours.', {
+      logger.warn('Received a malformed replication message from the leader', {
+        event: 'replica.invalid_leader_message',
         leader: this.leaderId,
         error: error.message,
       })
@@ -266,11 +268,11 @@ export class Fetcher implements LeaderSink, Flushable {
     const followed = this.#byHandle.get(handle)
     if (followed === undefined) return
     const { partition } = followed
-    assert(start <= end && end <= source.length, 'records are in their message')
+    assert(start <= end && end <= source.length, 'the records are within the message')
     assert(partition.leaderEpoch === followed.epoch, 'a subscription ends with its epoch')
     try {
       if (partition.isToBeMended) {
-        // The leader has what is to be dropped here.
+        // The leader found no divergence, so the replica can now leave the ISR and refetch.
         followed.heardHandle = handle
         this.unsubscribe(followed, true)
         this.list(followed)
@@ -291,8 +293,9 @@ export class Fetcher implements LeaderSink, Flushable {
     if (!(error instanceof CorruptionError) && !(error instanceof StorageError)) throw error
     const { topic, index, state } = followed.partition
     this.#deps.probe.fetchErrors++
-    if (state === 'failed') return // reported, and removed from here
-    this.#deps.logger.warn('Records of a leader were not taken; they are fetched again.', {
+    if (state === 'failed') return // The replica has reported its failure and left this fetcher.
+    this.#deps.logger.warn('Failed to append fetched records; fetching them again', {
+      event: 'replica.append_failed',
       topic,
       partition: index,
       leader: this.leaderId,
@@ -367,7 +370,7 @@ export class Fetcher implements LeaderSink, Flushable {
     if (this.#listed.length > 0) this.#deps.clock.soon(() => this.#wake())
     const isDue = this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES
     if (this.#writer.isEmpty && !isDue) return
-    assert(this.#dealtWithBytes >= this.#toldBytes, 'no more is told than was dealt with')
+    assert(this.#dealtWithBytes >= this.#toldBytes, 'credit covers only processed bytes')
     if (this.#dealtWithBytes > this.#toldBytes) {
       this.#toldBytes = this.#dealtWithBytes
       this.#writer.credit(this.#toldBytes)

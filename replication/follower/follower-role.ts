@@ -19,7 +19,7 @@ export class FollowerRole {
   }
 
   begin(link: FollowLink, position: number, logStartOffset: number): void {
-    assert(position >= 0 && logStartOffset >= 0, 'a log has a beginning')
+    assert(position >= 0 && logStartOffset >= 0, 'offsets are not negative')
     this.#link = link
     this.#toldPosition = position
     this.#toldLogStart = logStartOffset

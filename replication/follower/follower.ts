@@ -25,7 +25,7 @@ export class Followed implements FollowLink {
   /** The last handle for which the leader has sent something. */
   heardHandle = 0
   /**
-   * The handle belongs to a request to leave the ISR, which the leader answers once that is done.
+   * The handle belongs to a request to leave the ISR. The leader responds once the replica is out.
    */
   isLeaving = false
   /** Queued to send something at the end of the turn. */
@@ -35,7 +35,7 @@ export class Followed implements FollowLink {
   readonly #stream: FollowerStream
 
   constructor(partition: Partition, stream: FollowerStream) {
-    assert(!partition.isLeader, 'a leader follows nobody')
+    assert(!partition.isLeader, 'a leader does not follow')
     this.partition = partition
     this.epoch = partition.leaderEpoch
     this.#stream = stream
@@ -165,7 +165,7 @@ export class Followed implements FollowLink {
 
   /** Runs a truncation. `change` resolves with false if it has to be retried later. */
   #cut(change: () => Promise<boolean>): void {
-    assert(this.handle === 0, 'no subscription while the log is cut')
+    assert(this.handle === 0, 'there is no subscription during a truncation')
     this.#retryUnless(change())
   }
 

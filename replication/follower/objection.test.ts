@@ -21,7 +21,7 @@ async function write(cluster: TestCluster, from: number, end: number): Promise<v
   await cluster.run(500) // a checkpoint
 }
 
-/** All nodes end, the last of them in the ISR being `last`. */
+/** Stops all nodes, with `last` as the last member of the ISR. */
 function stopAll(cluster: TestCluster, last = 2): void {
   const order = cluster.nodes.filter(({ nodeId }) => nodeId !== last)
   for (const node of [...order, cluster.node(last)]) {
@@ -37,7 +37,7 @@ function checkSame(cluster: TestCluster, expected: readonly string[]): void {
   }
 }
 
-/** What copies of cut ends hold, and from which offset on. */
+/** The start offsets and contents of the quarantine copies on a node. */
 function copiesOn(node: TestNode): [offset: number, string][] {
   const { disk } = node.host
   const folders = disk.list('data').filter(({ name }) => name.endsWith('-stray'))
@@ -57,7 +57,7 @@ interface Old {
   readonly log: DirectoryCopy
 }
 
-/** Three replicas with the records 0 to 19, and copies of when node 2 had five of them. */
+/** Three replicas with records 0 to 19, and disk copies from when node 2 had five of them. */
 async function start(seed: number, options: Partial<ClusterOptions> = {}) {
   const cluster = await TestCluster.start({ seed, minInsyncReplicas: 2, ...options })
   await write(cluster, 0, 5)
@@ -122,7 +122,7 @@ describe('a leader that lacks committed records', () => {
     assert.ok(controller.objections <= 2, `${controller.objections} objections`)
   })
 
-  it('leads on after an unclean election, and what others cut is set aside', async () => {
+  it('stays after an unclean election, and followers quarantine their extra', async () => {
     const { cluster } = await start(21)
     for (const other of ['n0', 'n1']) cluster.world.links.cut('n2', other)
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(20, 23))), 0)
@@ -150,7 +150,7 @@ describe('a leader that lacks committed records', () => {
     assert.equal(cluster.node(0).probe.objections, 0, 'what was cut is not missed any more')
   })
 
-  it('is not followed while there is no room for a copy', async () => {
+  it('is not followed while there is no space for a quarantine copy', async () => {
     const { cluster } = await start(22)
     for (const other of ['n0', 'n1']) cluster.world.links.cut('n2', other)
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, values(20, 23))), 0)
@@ -171,7 +171,7 @@ describe('a leader that lacks committed records', () => {
     checkSame(cluster, values(0, 20))
   })
 
-  it('and ends before the log of its follower begins is followed from its start', async () => {
+  it('is followed from its start if it ends before the follower starts', async () => {
     const { cluster, old } = await start(23)
     cluster.leaderOf()!.deleteRecordsBefore(10)
     assert.equal(await cluster.world.complete(cluster.leaderOf()!.deleted(10, 1000)), 0)
@@ -179,7 +179,7 @@ describe('a leader that lacks committed records', () => {
     await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old.disk))
     await cluster.boot(2)
     cluster.controller.moveUnclean(0, 2)
-    await cluster.run(6000) // it waits no longer for the others
+    await cluster.run(6000) // until the leader stops waiting for the others
     send(cluster.leaderOf()!, ['new'], Number.POSITIVE_INFINITY, 1)
     for (const nodeId of [0, 1]) await cluster.boot(nodeId)
     await cluster.settled()
@@ -188,7 +188,7 @@ describe('a leader that lacks committed records', () => {
     for (const nodeId of [0, 1]) assert.deepEqual(copiesOn(cluster.node(nodeId)), kept)
   })
 
-  it('is found out also by a follower that has to mend its own end first', async () => {
+  it('is also detected by a follower that must refetch its own tail first', async () => {
     const { cluster, old } = await start(24)
     stopAll(cluster)
     await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old.disk))
@@ -205,12 +205,12 @@ describe('a leader that lacks committed records', () => {
   })
 })
 
-describe('a leader that has followed nobody since all nodes were down', () => {
+describe('the first leader after a full cluster outage', () => {
   for (const minInsyncReplicas of [1, 2]) {
     for (const [i, [name, harm]] of HARMS.entries()) {
       const title = `gives way to one that has more: ${name}, min ISR ${minInsyncReplicas}`
       it(title, async () => {
-        // No checkpoint: no follower knows what was committed.
+        // Without a checkpoint, no follower knows the high watermark.
         const options = { minInsyncReplicas, checkpointMs: 1_000_000 }
         const { cluster, old } = await start(30 + i, options)
         stopAll(cluster)
@@ -218,7 +218,7 @@ describe('a leader that has followed nobody since all nodes were down', () => {
         for (const nodeId of [2, 0, 1]) {
           await cluster.boot(nodeId)
           await cluster.run(1000)
-          // A reader that has read more is not told that there never was.
+          // A consumer that has read further must not be told that its offset is out of range.
           if (nodeId === 2) assert.equal(cluster.leaderOf()!.isSureOfEnd, false)
         }
         await cluster.settled()
@@ -231,7 +231,7 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     }
   }
 
-  it('acknowledges nothing alone before the others have shown what they have', async () => {
+  it('acknowledges nothing until the others have reported their log ends', async () => {
     const { cluster, old } = await start(39, { minInsyncReplicas: 1, checkpointMs: 1_000_000 })
     stopAll(cluster)
     await cluster.world.complete(putBack(cluster.node(2).host.disk, 'data', old.disk))
@@ -244,7 +244,7 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     checkSame(cluster, values(0, 21))
   })
 
-  it('takes nothing with a follower that was behind while an eligible one may come', async () => {
+  it('accepts no writes with a lagging follower while an eligible one is due', async () => {
     const cluster = await TestCluster.start({ seed: 38, minInsyncReplicas: 2, checkpointMs: 1e6 })
     await write(cluster, 0, 5)
     const old = copyOf(cluster.node(2).host.disk, 'data')
@@ -262,7 +262,7 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     checkSame(cluster, values(0, 11))
   })
 
-  it('leads on when the other has more, but not all that it has itself', async () => {
+  it('stays the leader if the other log is longer but lacks some records', async () => {
     const { cluster } = await start(40, { minInsyncReplicas: 1 })
     for (const other of ['n1', 'n2']) cluster.world.links.cut('n0', other)
     const lost = Array.from({ length: 5 }, () => send(cluster.leaderOf()!, ['lost'], Infinity, 1))
@@ -270,7 +270,7 @@ describe('a leader that has followed nobody since all nodes were down', () => {
     stopAll(cluster)
     cluster.world.links.healAll()
     await cluster.boot(2)
-    await cluster.run(6000) // it waits no longer for the others
+    await cluster.run(6000) // until the leader stops waiting for the others
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['a'])), 0)
     for (const nodeId of [0, 1]) await cluster.boot(nodeId)
     await cluster.settled()

@@ -53,7 +53,7 @@ export class LogEnd {
    * records.
    */
   async cut(offset: number): Promise<boolean> {
-    assert(offset >= 0, 'an offset of the log')
+    assert(offset >= 0, 'the offset is not negative')
     const { log, watermark } = this.#owner
     const isCommitted = offset < watermark.sure
     // Compaction may have removed records that the truncated ones superseded, so refetch all.
@@ -64,7 +64,7 @@ export class LogEnd {
     if (isCommitted && !(await this.#objection.allowsCut(from))) return false
     if (isAllOutdated) return this.restartAt(from)
     if (offset < log.logEndOffset) {
-      this.#say('The end of a log is cut: its leader has another history.', offset)
+      this.#say('Truncating the log where it diverges from the leader', 'replica.truncated', offset)
     }
     await this.#cutAt(offset)
     return true
@@ -72,7 +72,7 @@ export class LogEnd {
 
   /** Empties the log because the leader's log ends before this one starts. Returns like `cut`. */
   async startOver(leaderStartOffset: number, leaderEndOffset: number): Promise<boolean> {
-    assert(leaderEndOffset < this.#owner.log.logStartOffset, 'the logs have nothing in common')
+    assert(leaderEndOffset < this.#owner.log.logStartOffset, 'the logs do not overlap')
     // Only committed records are deleted, so everything below the log start offset was committed.
     if (!(await this.#objection.allowsCut(leaderEndOffset))) return false
     return this.restartAt(leaderStartOffset)
@@ -82,7 +82,7 @@ export class LogEnd {
    * Truncates at `offset` to refetch records of which the leader has a different, intact version.
    */
   async dropFrom(offset: number): Promise<boolean> {
-    assert(offset >= 0, 'an offset of the log')
+    assert(offset >= 0, 'the offset is not negative')
     await this.#cutAt(offset)
     return true
   }
@@ -90,18 +90,25 @@ export class LogEnd {
   /** Empties the log, because the replica may have missed tombstones while it was offline. */
   beginAnew(): Promise<boolean> {
     const { topic, index: partition, log } = this.#owner
-    const message =
-      'A replica begins anew: it was away for longer than deletions are kept, and may have ' +
-      'records that are deleted.'
-    this.#deps.logger.info(message, { topic, partition, endOffset: log.logEndOffset })
+    const message = 'Refetching the whole log, because the replica missed tombstones while offline'
+    this.#deps.logger.info(message, {
+      event: 'replica.tombstones_missed',
+      topic,
+      partition,
+      endOffset: log.logEndOffset,
+    })
     return this.restartAt(log.logStartOffset)
   }
 
   /** Empties the log and restarts it at `offset`. */
   async restartAt(offset: number): Promise<boolean> {
-    assert(offset >= 0, 'an offset of the leader')
+    assert(offset >= 0, 'the offset is not negative')
     this.#deps.probe.truncations++
-    this.#say('A log begins anew where that of its leader starts.', offset)
+    this.#say(
+      'Truncating the log fully to fetch it from the leader',
+      'replica.truncated_fully',
+      offset,
+    )
     this.#owner.watermark.cut(offset)
     await this.#change(() => this.#owner.log.truncateFullyAndStartAt(offset))
     return true
@@ -114,15 +121,15 @@ export class LogEnd {
     return this.#change(() => log.truncateTo(Math.max(offset, log.logStartOffset)))
   }
 
-  #say(message: string, offset: number): void {
+  #say(message: string, event: string, offset: number): void {
     const { topic, index: partition, leaderEpoch, log } = this.#owner
     const { logEndOffset: endOffset } = log
-    this.#deps.logger.info(message, { topic, partition, endOffset, offset, leaderEpoch })
+    this.#deps.logger.info(message, { event, topic, partition, endOffset, offset, leaderEpoch })
   }
 
   async #change(change: () => Promise<void>): Promise<void> {
     const owner = this.#owner
-    assert(owner.state !== 'leading', 'a leader does not cut its log')
+    assert(owner.state !== 'leading', 'a leader does not truncate its log')
     this.#changes++
     try {
       await change()
@@ -153,12 +160,13 @@ export class LogEnd {
   }
 
   /**
-   * Truncates the part of the log that is doubtful and cannot be repaired in place, in order to
-   * fetch it again. The leader has taken this replica out of the ISR. It must also have verified
-   * its own copy, and the controller must know not to elect this replica. False: not yet.
+   * Truncates the part of the log that is suspect and cannot be repaired in place, in order to
+   * fetch it again. The leader has removed this replica from the ISR. It must also have verified
+   * its own copy, and the controller must know not to elect this replica. Returns false if the
+   * caller has to retry later.
    */
   async mend(epoch: number): Promise<boolean> {
-    assert(epoch >= 0, 'a follower knows an epoch')
+    assert(epoch >= 0, 'the leader epoch is known')
     const owner = this.#owner
     const impairment = this.#impairment
     const isStill = () => {
@@ -169,7 +177,7 @@ export class LogEnd {
     const leaderCopy = await owner.checkLeader(Math.max(keptTo, owner.log.logStartOffset))
     if (leaderCopy === 'unknown' || !isStill()) return false
     if (leaderCopy === 'corrupt') {
-      // A doubtful end is better than none, and the leader may need it for its own repair.
+      // A suspect tail is better than none, and the leader may need it for its own repair.
       if (impairment.corruptFrom !== undefined || impairment.isFrontLost) return false
       impairment.isEndUncertain = false
       await owner.log.forgetCut()

@@ -44,7 +44,7 @@ export function admit(asked: Admitting, followerId: number, subscribe: Subscribe
   if (!asked.canServe) return refused(KAFKA_STORAGE_ERROR)
   const remote = leader.remote(followerId)
   if (remote === undefined) return { kind: 'later' }
-  assert(leader.epoch === leaderEpoch, 'a leader of the present epoch')
+  assert(leader.epoch === leaderEpoch, 'the leader is in the current epoch')
   const { fetchOffset, lastEpoch } = subscribe
   if (isBeforeAll(log, fetchOffset)) return refused(OFFSET_OUT_OF_RANGE)
   if (lastEpoch >= 0) {
@@ -87,10 +87,10 @@ export function checkEpochs(
 ): void {
   for (let at = start; at + RECORDS_AT <= end; ) {
     if (leaderEpochAt(source, at) > leaderEpoch) {
-      throw new CorruptionError(path, 'a fetched batch is of an epoch that has not been')
+      throw new CorruptionError(path, 'a fetched batch has a leader epoch from the future')
     }
     const size = batchSizeAt(source, at)
-    if (size < RECORDS_AT) return // the log refuses it
+    if (size < RECORDS_AT) return // The log will reject this batch.
     at += size
   }
 }

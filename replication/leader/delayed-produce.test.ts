@@ -8,7 +8,7 @@ function recorder(): AckWaiter & { answers: [number, number][] } {
 }
 
 describe('replication/leader/delayed-produce', () => {
-  it('answers in order up to the watermark', () => {
+  it('completes waiters in order up to the high watermark', () => {
     const waiters = new AckWaiters()
     const seen = recorder()
     for (let i = 0; i < 40; i++) waiters.add(i, 1000, seen, i)
@@ -36,7 +36,7 @@ describe('replication/leader/delayed-produce', () => {
     ])
   })
 
-  it('fails what lies at or above an offset', () => {
+  it('fails the waiters at or above an offset', () => {
     const waiters = new AckWaiters()
     const seen = recorder()
     for (let i = 0; i < 4; i++) waiters.add(i, 50, seen, i)
@@ -48,7 +48,7 @@ describe('replication/leader/delayed-produce', () => {
     assert.equal(waiters.size, 2)
   })
 
-  it('answers each waiter exactly once whatever the order of events', () => {
+  it('completes each waiter exactly once, in any order of events', () => {
     fc.assert(
       fc.property(
         fc.array(

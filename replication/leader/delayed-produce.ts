@@ -42,7 +42,7 @@ export class AckWaiters {
 
   /** Fails all waiters with `error`. */
   failAll(error: number): void {
-    assert(error !== 0, 'a failure has a code')
+    assert(error !== 0, 'a failure has an error code')
     for (let left = this.#size; left > 0; left--) this.#answerFirst(error)
   }
 
@@ -58,7 +58,7 @@ export class AckWaiters {
 
   /** Fails all waiters that have a deadline with `error`. */
   failTimed(error: number): void {
-    assert(error !== 0, 'a failure has a code')
+    assert(error !== 0, 'a failure has an error code')
     this.#filter((at) => (this.#deadlines[at] === Number.POSITIVE_INFINITY ? 0 : error))
   }
 

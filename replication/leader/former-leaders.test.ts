@@ -5,7 +5,7 @@ import { FormerLeaders, Hold, UNKNOWN_LEADER } from './former-leaders.ts'
 describe('replication/leader/former-leaders', () => {
   const everybody = () => true
 
-  it('may answer until the latest of their leases is over', () => {
+  it('may serve until the last of their leases expires', () => {
     const predecessors = new FormerLeaders()
     predecessors.add(1, 100)
     predecessors.add(2, 200)
@@ -14,7 +14,7 @@ describe('replication/leader/former-leaders', () => {
     assert.equal(predecessors.mayAnswer(200, everybody), false)
   })
 
-  it('may not once all know of the new epoch, or are fenced; fenced once is enough', () => {
+  it('stop serving once each knows the new epoch or was fenced', () => {
     const predecessors = new FormerLeaders()
     predecessors.add(1, 100)
     predecessors.add(2, 100)
@@ -27,7 +27,7 @@ describe('replication/leader/former-leaders', () => {
     assert.equal(predecessors.mayAnswer(52, everybody), false)
   })
 
-  it('waits out one that is not known: nobody can tell that it is fenced', () => {
+  it('waits for the lease of an unknown leader, which may not be fenced', () => {
     const predecessors = new FormerLeaders()
     predecessors.add(UNKNOWN_LEADER, 100)
     assert.equal(
@@ -37,7 +37,7 @@ describe('replication/leader/former-leaders', () => {
     assert.equal(predecessors.mayAnswer(100, everybody), false)
   })
 
-  it('is not one that is not known when it is told who was to lead in the epochs between', () => {
+  it('adds no unknown leader if the leaders of skipped epochs are known', () => {
     const { clock } = new SimWorld(1).host('n1').world
     const holdAfter = (...passedOver: number[]) => {
       const hold = new Hold(1, { clock, leaseMs: () => 1200, isServing: everybody })
@@ -52,7 +52,7 @@ describe('replication/leader/former-leaders', () => {
     assert.equal(holdAfter(5, 6), false)
   })
 
-  it('is waited for when its epoch has gone by unseen, until it follows', () => {
+  it('waits for the leader of a skipped epoch until it follows', () => {
     const { clock } = new SimWorld(1).host('n1').world
     const hold = new Hold(1, { clock, leaseMs: () => 1200, isServing: everybody })
     hold.passOver(3, 5, 4)

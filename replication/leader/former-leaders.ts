@@ -5,7 +5,7 @@
  * acks=all and reads.
  *
  * The wait is long enough because it starts when the successor learns of the election, whereas a
- * lease starts from a heartbeat that the controller answered before the election.
+ * lease starts from a heartbeat that the controller acknowledged before the election.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -28,7 +28,7 @@ export class FormerLeaders {
 
   /** `nodeId` no longer leads. */
   add(nodeId: number, untilMs: number): void {
-    assert(nodeId >= UNKNOWN_LEADER, 'a node, or one that is not known')
+    assert(nodeId >= UNKNOWN_LEADER, 'the node ID is valid or UNKNOWN_LEADER')
     this.#untilMs.set(nodeId, Math.max(untilMs, this.#untilMs.get(nodeId) ?? untilMs))
   }
 
@@ -86,7 +86,7 @@ export class Hold {
    * ended or was meant for an earlier process of this node.
    */
   passOver(leaderId: number, epoch: number, knownEpoch: number): void {
-    assert(epoch >= 0, 'an epoch of the image')
+    assert(epoch >= 0, 'the leader epoch is not negative')
     if (epoch <= knownEpoch) return
     if (leaderId >= 0 && leaderId !== this.#nodeId) this.#add(leaderId)
     if (epoch === Math.max(knownEpoch, this.#passedOver) + 1) this.#passedOver = epoch
@@ -94,7 +94,7 @@ export class Hold {
 
   /** Records the outgoing leader when `newEpoch` begins. Epochs in between may have been missed. */
   note(leaderId: number, leaderEpoch: number, newEpoch: number): void {
-    assert(newEpoch > leaderEpoch, 'epochs rise')
+    assert(newEpoch > leaderEpoch, 'leader epochs increase')
     const wasOther = leaderId >= 0 && leaderId !== this.#nodeId
     const isSkipped = newEpoch > Math.max(leaderEpoch, this.#passedOver) + 1
     if (wasOther) this.#add(leaderId)

@@ -105,10 +105,11 @@ export class Yielding {
 
   /** Returns true if the follower has to wait because it may become the leader. */
   mustWait(followerId: number, { leaderEpoch, position, fetchOffset }: Subscribe): boolean {
-    assert(leaderEpoch === this.#owner.leaderEpoch, 'a follower of this leader')
+    assert(leaderEpoch === this.#owner.leaderEpoch, 'the follower is in the current leader epoch')
     if (this.isUnderWay) return true
     const { log } = this.#owner
-    // A follower whose start truncated its log reports position 0, but may still have the most.
+    // A follower that truncated its log at startup reports position 0, but may have the longest
+    // log.
     const endOffset = position === 0 ? fetchOffset : position
     if (this.#hasFollowed || endOffset <= log.logEndOffset) return false
     // This leader has already written in its epoch, and no other replica has those records.

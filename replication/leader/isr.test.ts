@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Isr } from './isr.ts'
 
 describe('replication/leader/isr', () => {
-  it('counts what is decided and what is proposed, until the answer is known (KIP-497)', () => {
+  it('uses the maximal ISR while a proposal is pending (KIP-497)', () => {
     const isr = new Isr([1, 2], 5)
     isr.propose([1, 3])
     for (const nodeId of [1, 2, 3]) assert.equal(isr.counts(nodeId), true)
@@ -13,7 +13,7 @@ describe('replication/leader/isr', () => {
     assert.equal(isr.canPropose, true)
   })
 
-  it('ignores news that is older than what it knows', () => {
+  it('ignores a stale ISR', () => {
     const isr = new Isr([1, 2], 5)
     isr.propose([1])
     assert.equal(isr.decided([1, 2, 3], 5), false)
@@ -21,7 +21,7 @@ describe('replication/leader/isr', () => {
     assert.deepEqual(isr.committed, [1, 2])
   })
 
-  it('keeps a proposal that may have been made, and drops a refused one', () => {
+  it('keeps a proposal that may have been applied, and drops a rejected one', () => {
     for (const [error, next, isKept] of [
       [7, 'again', true],
       [41, 'again', true],
@@ -37,7 +37,7 @@ describe('replication/leader/isr', () => {
     }
   })
 
-  it('has nothing to drop when the image came before the answer', () => {
+  it('has no proposal to drop if the image arrives before the response', () => {
     const isr = new Isr([1], 0)
     isr.propose([1, 2])
     isr.decided([1, 2], 1)

@@ -64,7 +64,11 @@ export function sayLeaving(
   const followers = [...new Set(shrunk.flatMap(({ leaving = [] }) => leaving))].sort(
     (a, b) => a - b,
   )
-  logger.info('Followers are no longer in sync.', { followers, partitions: shrunk.length })
+  logger.info('Removed followers from the ISR', {
+    event: 'isr.shrunk',
+    followers,
+    partitions: shrunk.length,
+  })
 }
 
 export class Isr {
@@ -124,7 +128,7 @@ export class Isr {
 
   /** Handles a rejected proposal: retry it, wait for the metadata image, or drop it. */
   refused(error: number): 'again' | 'image' | 'dropped' {
-    assert(error !== 0, 'a refusal has a code')
+    assert(error !== 0, 'a rejection has an error code')
     if (this.#proposed === undefined) return 'dropped'
     switch (error) {
       case NOT_CONTROLLER:

@@ -86,7 +86,7 @@ export class Leader {
   constructor(term: LeaderTerm, led: Led, deps: LeaderDeps) {
     assert(term.isr.includes(term.nodeId), 'a leader is in its ISR')
     assert(term.replicas.includes(term.nodeId), 'a leader is a replica')
-    assert(term.epoch >= 0 && term.startOffset >= 0, 'a term has an epoch and a start')
+    assert(term.epoch >= 0 && term.startOffset >= 0, 'the epoch and start offset are valid')
     this.epoch = term.epoch
     this.startOffset = term.startOffset
     this.isUnfit = term.isUnfit
@@ -119,7 +119,7 @@ export class Leader {
     partitionEpoch: number,
     endError: number,
   ): void {
-    assert(!this.#isOver, 'a term that is over hears no more')
+    assert(!this.#isOver, 'the term has not ended')
     const before = this.#remotes
     this.#remotes = this.#remotesOf(replicas, before)
     for (const remote of before) {
@@ -146,7 +146,7 @@ export class Leader {
 
   /** Computes the high watermark. `ownPosition` is the leader's own position. */
   watermark(ownPosition: number, minIsr: number, current: number): number {
-    assert(minIsr >= 1, 'a leader counts itself')
+    assert(minIsr >= 1, 'min.insync.replicas is at least 1')
     // Mutation test: ignore-min-isr
     if (this.isr.committed.length < minIsr) return current
     let lowest = ownPosition
@@ -218,7 +218,7 @@ export class Leader {
   }
 
   onPosition(remote: RemoteReplica, position: number, logStartOffset: number): void {
-    assert(this.#remotes.includes(remote), 'a replica of now')
+    assert(this.#remotes.includes(remote), 'the follower is a current replica')
     const nowMs = this.#deps.clock.monotonicMs()
     remote.onPosition(position, logStartOffset, this.#led.logEndOffset, nowMs)
     this.#led.onIsrOrPosition()
@@ -325,7 +325,8 @@ export class Leader {
     if (kept.length < committed.length) probe.isrShrinks++
     if (joining.length > 0) probe.isrExpansions++
     const wanted = [...kept, ...joining]
-    logger.debug('A leader asks for another ISR.', {
+    logger.debug('Proposing an ISR change', {
+      event: 'isr.change_proposed',
       topic: this.#led.topic,
       partition: this.#led.index,
       leaderEpoch: this.epoch,
@@ -348,8 +349,8 @@ export class Leader {
   }
 
   #ask(isr: readonly number[]): void {
-    assert(!this.#isAsking, 'one question at a time')
-    assert(isr.includes(this.#nodeId), 'a leader asks for an ISR with itself')
+    assert(!this.#isAsking, 'one AlterPartition request at a time')
+    assert(isr.includes(this.#nodeId), 'a proposed ISR includes the leader')
     this.#isAsking = true
     const { partitionEpoch, committed } = this.isr
     const asked = this.#deps.isr.alterPartition({
@@ -374,7 +375,10 @@ export class Leader {
   #onVerdict(verdict: IsrVerdict, askedAt: number): void {
     const { error } = verdict
     if (error === 0) {
-      assert(verdict.leaderEpoch <= this.epoch || verdict.partitionEpoch > askedAt, 'epochs rise')
+      assert(
+        verdict.leaderEpoch <= this.epoch || verdict.partitionEpoch > askedAt,
+        'epochs increase',
+      )
       // Ignore a result for a later leader epoch; the metadata image will deliver it.
       if (verdict.leaderEpoch === this.epoch) {
         this.isr.decided(verdict.isr, verdict.partitionEpoch)

@@ -56,7 +56,7 @@ export class RemoteReplica {
   }
 
   attach(feed: Feed, brokerEpoch: number): void {
-    assert(this.feed === undefined, 'the feed before has ended')
+    assert(this.feed === undefined, 'the previous subscription has ended')
     this.feed = feed
     this.brokerEpoch = brokerEpoch
     this.isFailed = false
@@ -73,9 +73,9 @@ export class RemoteReplica {
   }
 
   onPosition(position: number, logStartOffset: number, endOffset: number, nowMs: number): void {
-    assert(this.feed !== undefined, 'a replica that is heard has subscribed')
+    assert(this.feed !== undefined, 'the follower is subscribed')
     assert(position <= endOffset, 'a replica is not ahead of its leader')
-    assert(position >= 0 && logStartOffset >= 0, 'offsets of a log')
+    assert(position >= 0 && logStartOffset >= 0, 'offsets are not negative')
     this.#position = position
     this.#logStartOffset = logStartOffset
     if (position === endOffset) {
@@ -93,7 +93,7 @@ export class RemoteReplica {
 
   /** Called when the log grows past a follower that was caught up. */
   fallBehind(endOffset: number, nowMs: number): void {
-    assert(this.#isAtEnd, 'only who was there falls behind')
+    assert(this.#isAtEnd, 'the follower was caught up')
     this.#isAtEnd = false
     this.#caughtUpMs = nowMs
     this.#targetOffset = endOffset

@@ -97,7 +97,7 @@ export class ReplicaService implements SessionHost {
    */
   introduce(session: FollowerSession): void {
     const { followerId } = session
-    assert(followerId >= 0, 'a session has the id of its follower')
+    assert(followerId >= 0, 'the follower has identified itself')
     const known = this.#latest.get(followerId)
     if (known === session) return
     if (known !== undefined && session.isBefore(known)) {

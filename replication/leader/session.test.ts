@@ -12,7 +12,10 @@ import { ReplicaService } from './service.ts'
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const FETCH_OFFSET = 5
 
-/** A node that knows no partition yet: it keeps the subscription for later. True: it cancelled. */
+/**
+ * Subscribes at a node that has no partitions yet, and so parks the subscription. Returns true if
+ * the node cancelled the stream.
+ */
 function refuses(position: number): boolean {
   const clock = new SimClock(new Scheduler())
   const service = new ReplicaService({
@@ -44,7 +47,7 @@ function refuses(position: number): boolean {
   return isCancelled
 }
 
-/** What a leader with 12 MB sends to a follower that has none of it, before that answers. */
+/** The bytes that a leader with 12 MB sends to an empty follower before the first credit. */
 async function sentUnasked(isInSync: boolean): Promise<number> {
   const cluster = await TestCluster.start({ seed: 31, config: { flush: 'none' } })
   if (!isInSync) {
@@ -75,17 +78,17 @@ async function sentUnasked(isInSync: boolean): Promise<number> {
 }
 
 describe('replication/leader/session', () => {
-  it('has more under way to a follower for which nobody waits', async () => {
+  it('uses a larger window for a follower that no producer waits for', async () => {
     const bytes = await sentUnasked(false)
     assert.ok(bytes > 5_000_000 && bytes < 8_000_000, `${bytes} bytes`)
   })
 
-  it('has little under way where somebody waits', async () => {
+  it('uses a small window while a producer is waiting', async () => {
     const bytes = await sentUnasked(true)
     assert.ok(bytes > 1_000_000 && bytes < 3_500_000, `${bytes} bytes`)
   })
 
-  it('believes no follower that is further than its log, also before it has a leader', () => {
+  it('rejects a position past the log end of a follower, even when parked', () => {
     assert.equal(refuses(FETCH_OFFSET), false)
     assert.equal(refuses(FETCH_OFFSET + 1), true)
   })

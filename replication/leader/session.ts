@@ -58,7 +58,7 @@ export interface ReplicaServiceDeps {
   readonly turn: Turn
   readonly logger: Logger
   readonly probe: ReplicationProbe
-  /** The replica of this node; undefined when it has none (yet). */
+  /** Returns this node's replica, or undefined if it has none yet. */
   find(topicId: string, index: number): Partition | undefined
   /** Bytes per second for catching up on throttled replicas. Undefined means unlimited. */
   throttleRate?(): number | undefined
@@ -143,7 +143,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       readFollowerMessage(message, this)
     } catch (error) {
       if (!(error instanceof RangeError)) throw error
-      this.#deps.logger.warn('A follower sent bytes that are no message of ours.', {
+      this.#deps.logger.warn('Received a malformed replication message from a follower', {
+        event: 'replica.invalid_follower_message',
         follower: this.#followerId,
         remote: this.#stream.remote,
         error: error.message,
@@ -175,10 +176,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   onHello(nodeId: number, brokerEpoch: number, sequence: number): void {
     if (this.#provenId !== undefined && nodeId !== this.#provenId) {
-      throw new RangeError(`node ${this.#provenId} says that it is node ${nodeId}`)
+      throw new RangeError(`node ${this.#provenId} claims to be node ${nodeId}`)
     }
     if (this.#followerId >= 0 && nodeId !== this.#followerId) {
-      throw new RangeError(`node ${this.#followerId} says that it is node ${nodeId} now`)
+      throw new RangeError(`node ${this.#followerId} changed its ID to ${nodeId}`)
     }
     this.#followerId = nodeId
     this.#brokerEpoch = brokerEpoch
@@ -195,7 +196,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   onCredit(receivedBytes: number): void {
     if (receivedBytes < this.#dealtWithBytes || receivedBytes > this.#sentBytes) {
-      throw new RangeError(`${receivedBytes} bytes dealt with of ${this.#sentBytes}`)
+      throw new RangeError(`credit for ${receivedBytes} bytes, but ${this.#sentBytes} were sent`)
     }
     this.#dealtWithBytes = receivedBytes
     this.#service.recent.clear()
@@ -204,8 +205,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   onSubscribe(subscribe: Subscribe): void {
-    if (this.#isClosed) return // it was overtaken by a later stream
-    if (this.#followerId < 0) throw new RangeError('a follower first says who it is')
+    if (this.#isClosed) return // A later stream has superseded this one.
+    if (this.#followerId < 0) throw new RangeError('the first entry must be a hello')
     const isKnown = this.#subscriptions.has(subscribe.handle) || this.#parked.has(subscribe.handle)
     if (isKnown) throw new RangeError(`handle ${subscribe.handle} is used twice`)
     this.subscribe(subscribe)
@@ -263,7 +264,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       return
     }
     const subscription = this.#subscriptions.get(handle)
-    if (subscription === undefined) return // it has ended here meanwhile
+    if (subscription === undefined) return // The leader has already ended the subscription.
     checkPosition(position, subscription.nextOffset)
     subscription.partition.onReplicaPosition(subscription.remote, position, logStartOffset)
   }
@@ -279,7 +280,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   onLeave(handle: number, topicId: string, index: number, leaderEpoch: number): void {
-    if (this.#followerId < 0) throw new RangeError('a follower first says who it is')
+    if (this.#followerId < 0) throw new RangeError('the first entry must be a hello')
     const answer = (error: number) => {
       if (this.#isClosed) return
       this.#writer.ended(handle, error, 0, 0)
@@ -292,7 +293,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   queue(subscription: Subscription): void {
-    assert(!subscription.isQueued, 'it stands in one row')
+    assert(!subscription.isQueued, 'a subscription is in at most one queue')
     subscription.isQueued = true
     if (subscription.isLive) {
       this.#live.push(subscription)
@@ -302,7 +303,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   queueWatermark(subscription: Subscription): void {
-    assert(!subscription.isWatermarkQueued, 'it stands there once')
+    assert(!subscription.isWatermarkQueued, 'a watermark update is queued once')
     subscription.isWatermarkQueued = true
     this.#watermarks.push(subscription)
     if (this.#watermarkTimer !== undefined) return
@@ -343,7 +344,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (this.#hasSentBehind && this.#behind.size > 0) this.#deps.clock.soon(() => this.#wake())
   }
 
-  /** No producer waits for what this follower is sent. */
+  /** Whether no producer is waiting for this follower. */
   get #isQuiet(): boolean {
     return this.#deps.clock.monotonicMs() - this.#liveMs > QUIET_MS
   }
@@ -378,7 +379,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   /** Chooses the queued subscriptions that fit. Returns the total record bytes chosen so far. */
   #choose(row: Row, room: number, before: number): number {
-    assert(room > before, 'there is room for something')
+    assert(room > before, 'the message has space left')
     let recordBytes = before
     for (let left = row.size; left > 0 && recordBytes < room; left--) {
       const subscription = row.shift()!
@@ -423,7 +424,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   #putBack(subscription: Subscription, row: Row): void {
-    assert(!subscription.isQueued && !subscription.isOver, 'it was taken from its row')
+    assert(!subscription.isQueued && !subscription.isOver, 'the subscription is live and dequeued')
     subscription.isQueued = true
     row.push(subscription)
   }
@@ -435,7 +436,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return tail.bytesFrom(nextOffset, log.writtenOffset, limitBytes)
   }
 
-  /** False when there is nothing to send, or nothing that can be read. */
+  /** Returns false if there is nothing to send, or the records cannot be read. */
   #locate(subscription: Subscription): boolean {
     const { partition, plan, nextOffset } = subscription
     const upTo = partition.log.writtenOffset
@@ -453,7 +454,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     } else {
       this.#onUnreadable(
         subscription,
-        new CorruptionError(partition.log.directory, `offset ${nextOffset} can't be read`),
+        new CorruptionError(partition.log.directory, `cannot read offset ${nextOffset}`),
       )
     }
     return false
@@ -473,8 +474,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   #sendRecords(recordBytes: number): void {
     const chosen = this.#chosen.length
-    assert(chosen > 0 && chosen === this.#wanted.length, 'each has its share')
-    assert(recordBytes > 0, 'a share is not empty')
+    assert(chosen > 0 && chosen === this.#wanted.length, 'each subscription has a byte count')
+    assert(recordBytes > 0, 'the message has records')
     const smallBytes = this.#writer.isEmpty ? 0 : this.#writer.sizeBytes - HEADER_BYTES
     const message = this.#buffers.take(
       HEADER_BYTES + smallBytes + recordBytes + chosen * DATA_HEADER_BYTES,
@@ -485,9 +486,9 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     for (let i = 0; i < chosen; i++) {
       const subscription = this.#chosen[i]!
       at += this.#copy(subscription, this.#wanted[i]!, message, at)
-      subscription.onWritten() // to the end of its row when there is more
+      subscription.onWritten() // Requeues it if there is more to send.
     }
-    assert(at <= message.length, 'a message has room for what was chosen')
+    assert(at <= message.length, 'the chosen records fit in the message')
     this.#chosen.length = 0
     this.#wanted.length = 0
     if (at > HEADER_BYTES) this.#sendBuffer(message, at)
@@ -509,8 +510,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       this.#endWith(subscription, NOT_LEADER_OR_FOLLOWER)
       return 0
     }
-    assert(plan.nextOffset > subscription.nextOffset, 'what is sent leads on')
-    assert(copied <= wantedBytes, 'nobody takes more than its share')
+    assert(plan.nextOffset > subscription.nextOffset, 'sending records advances the offset')
+    assert(copied <= wantedBytes, 'the copy stays within its byte limit')
     if (!subscription.isInTail && partition.replicas.length > 2) {
       const { nextOffset: offset } = subscription
       const { nextOffset } = plan
@@ -572,7 +573,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
       this.#putBack(subscription, row)
       return
     }
-    assert(!subscription.isReading, 'one read of a partition at a time')
+    assert(!subscription.isReading, 'one read per partition at a time')
     this.#isReading = true
     subscription.isReading = true
     const { partition, plan } = subscription
@@ -604,7 +605,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   #onRead(subscription: Subscription, message: Buffer, copied: number): void {
-    assert(this.#isReading && subscription.isReading, 'a read that ends has begun')
+    assert(this.#isReading && subscription.isReading, 'a read is in flight')
     this.#isReading = false
     subscription.isReading = false
     this.#wake()
@@ -636,8 +637,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   #send(message: Buffer): void {
-    assert(this.#followerId >= 0, 'nothing is said to a stranger')
-    assert(message.length > HEADER_BYTES, 'a message says something')
+    assert(this.#followerId >= 0, 'the follower has identified itself')
+    assert(message.length > HEADER_BYTES, 'the message is not empty')
     this.#deps.probe.sent(this.#followerId, message.length)
     this.#sentBytes += message.length
     if (this.#isQuiet) this.#quietBytes = this.#sentBytes
@@ -652,6 +653,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 /** Throws RangeError if a follower reports a position past what it had or was sent. */
 function checkPosition(position: number, nextOffset: number): void {
   if (position > nextOffset) {
-    throw new RangeError(`a follower is at ${position}, and has records up to ${nextOffset}`)
+    throw new RangeError(
+      `follower position ${position} is past the next offset to send, ${nextOffset}`,
+    )
   }
 }

@@ -44,8 +44,8 @@ export class Subscription implements Feed {
     nextOffset: number
     stream: FeedStream
   }) {
-    assert(options.handle > 0, 'a follower counts its handles from 1')
-    assert(options.nextOffset >= 0, 'an offset of the log')
+    assert(options.handle > 0, 'handles start at 1')
+    assert(options.nextOffset >= 0, 'the offset is not negative')
     this.handle = options.handle
     this.partition = options.partition
     this.remote = options.remote
@@ -99,7 +99,7 @@ export class Row {
   shift(): Subscription | undefined {
     if (this.size === 0) return undefined
     const item = this.#items[this.#head++]
-    assert(item !== undefined, 'an item that waits is there')
+    assert(item !== undefined, 'a queued item exists')
     if (this.#head === this.#items.length) {
       this.#items.length = 0
       this.#head = 0

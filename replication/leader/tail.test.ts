@@ -25,7 +25,7 @@ function copied(
   return target.subarray(0, from.copy(plan, upTo, target, 0, limit))
 }
 
-/** Of a replica, as consumers read it, or of its log. */
+/** Reads from a replica as consumers do, or directly from its log. */
 function read(
   from: Partition | PartitionLog,
   offset: number,
@@ -38,7 +38,7 @@ function read(
 }
 
 describe('LogTail', () => {
-  it('gives batches back with their offsets and epoch, as many as fit and are written', () => {
+  it('returns the written batches that fit, with their offsets and epoch', () => {
     const tail = new LogTail(new TailMemory())
     const batches = ['a', 'b', 'c'].map((name) => large(name))
     batches.forEach((batch, i) => {
@@ -65,7 +65,7 @@ describe('LogTail', () => {
     assert.equal(baseOffsetAt(target, 10 + size), 102)
   })
 
-  it('begins anew where a batch is missing, small, or the log went back', () => {
+  it('resets after a gap, a small batch or a rollback of the log', () => {
     const tail = new LogTail(new TailMemory())
     const batch = large('a')
     put(tail, 0, batch)
@@ -82,7 +82,7 @@ describe('LogTail', () => {
     assert.equal(tail.bytesFrom(7, 10, 1 << 20), 0)
   })
 
-  it('forgets what others have written over, at every size', () => {
+  it('forgets batches that other logs have overwritten, at every size', () => {
     const memory = new TailMemory()
     const tails = [new LogTail(memory), new LogTail(memory)]
     const sizes = [9, 70, 333, 900].map((kilobytes) => kilobytes * KB)
@@ -173,7 +173,7 @@ describe('the tail of a leader', () => {
     assert.ok(reads > 0)
   })
 
-  it('is kept for nobody, and for a consumer that waits', async () => {
+  it('is kept only if a consumer is waiting', async () => {
     const cluster = await TestCluster.start({ seed: 48, nodes: 1 })
     const leader = cluster.leaderOf()!
     send(leader, ['a'.padEnd(20 * KB, 'a')])
@@ -191,7 +191,7 @@ describe('the tail of a leader', () => {
     assert.equal(plan.error, OFFSET_OUT_OF_RANGE)
   })
 
-  it('has nothing of a write that failed, nor of an epoch that is over', async () => {
+  it('drops batches after a failed write or a leader change', async () => {
     const cluster = await TestCluster.start({ seed: 42 })
     const leader = cluster.leaderOf()!
     const { disk } = cluster.node(leader.leaderId).host
@@ -214,7 +214,7 @@ describe('the tail of a leader', () => {
     }
   })
 
-  it('is not what was cut meanwhile, when a node leads again', async () => {
+  it('does not serve truncated batches when a node leads again', async () => {
     const cluster = await TestCluster.start({ seed: 46, hasSmallTail: true })
     const { controller, world } = cluster
     const leader = cluster.node(0).partition()
@@ -241,7 +241,7 @@ describe('the tail of a leader', () => {
     }
   })
 
-  it('goes back with the log of a leader that stays', async () => {
+  it('is rolled back together with the log of the leader', async () => {
     const cluster = await TestCluster.start({ seed: 45 })
     const leader = cluster.leaderOf()!
     for (const id of [1, 2]) {

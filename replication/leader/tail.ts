@@ -34,14 +34,14 @@ export class TailMemory {
     this.smallestBytes = sizes.smallestBytes ?? SMALLEST_BYTES
     this.#capacityBytes = sizes.capacityBytes ?? CAPACITY_BYTES
     this.largestBytes = Math.floor(this.#capacityBytes / LARGEST_SHARE)
-    assert(this.smallestBytes <= this.largestBytes, 'something fits')
+    assert(this.smallestBytes <= this.largestBytes, 'the size limits are consistent')
   }
 
   /** Copies a batch into the ring and returns its position, for `isHeld` and `indexOf`. */
   put(source: Buffer, start: number, end: number): number {
     const size = end - start
     const capacity = this.#capacityBytes
-    assert(size > 0 && size <= this.largestBytes, 'a batch fits')
+    assert(size > 0 && size <= this.largestBytes, 'the batch fits in the ring buffer')
     this.#ring ??= Buffer.allocUnsafeSlow(capacity)
     const left = capacity - (this.#head % capacity)
     const position = left >= size ? this.#head : this.#head + left
@@ -52,12 +52,12 @@ export class TailMemory {
 
   /** Whether the batch at `position` has not been overwritten. */
   isHeld(position: number): boolean {
-    assert(position < this.#head, 'it was put')
+    assert(position < this.#head, 'the position has been written')
     return this.#head - position <= this.#capacityBytes
   }
 
   get ring(): Buffer {
-    assert(this.#ring !== undefined, 'something was put')
+    assert(this.#ring !== undefined, 'the ring buffer is allocated')
     return this.#ring
   }
 
@@ -149,9 +149,12 @@ export class LogTail {
     let copied = 0
     for (let i = this.#find(offset); copied < sizeBytes; i++) {
       const batch = this.#batches[i]
-      assert(batch !== undefined && this.#memory.isHeld(batch.position), 'it was counted')
+      assert(
+        batch !== undefined && this.#memory.isHeld(batch.position),
+        'the batch is still cached',
+      )
       const start = this.#memory.indexOf(batch.position)
-      assert(baseOffsetAt(ring, start) === nextOffset, 'batches follow each other')
+      assert(baseOffsetAt(ring, start) === nextOffset, 'cached batches are contiguous')
       ring.copy(target, at + copied, start, start + batch.sizeBytes)
       copied += batch.sizeBytes
       nextOffset = batch.nextOffset

@@ -32,7 +32,7 @@ export class Throttle {
   }
 
   spend(bytes: number): void {
-    assert(bytes >= 0, 'what is sent has a size')
+    assert(bytes >= 0, 'the byte count is not negative')
     this.#fill()
     this.#balance -= bytes
   }
@@ -47,11 +47,11 @@ export class Throttle {
 
   #fill(): void {
     const nowMs = this.#clock.monotonicMs()
-    assert(nowMs >= this.#filledMs, 'monotonic time goes on')
+    assert(nowMs >= this.#filledMs, 'monotonic time never decreases')
     const rate = this.#bytesPerSecond()
     const most = (rate * BURST_MS) / 1000
     const more = (rate * (nowMs - this.#filledMs)) / 1000
-    // A rate of 0 sends nothing more at all.
+    // A rate of 0 stops all throttled traffic.
     this.#balance = rate <= 0 ? Math.min(this.#balance, -1) : Math.min(most, this.#balance + more)
     this.#filledMs = nowMs
   }

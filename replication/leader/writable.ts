@@ -115,7 +115,7 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
   #keepTail(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
     const isAwaited = this.replicas.length > 1 || this.waitingReaders > 0
     if (!isAwaited || outcome.isRewritten) return
-    assert(end - start === outcome.sizeBytes, 'what was handed in is in the log')
+    assert(end - start === outcome.sizeBytes, 'the batch was appended unchanged')
     const { firstOffset, lastOffset } = outcome
     const { leaderEpoch } = this
     const isLone = this.#context.origin === 'coordinator'

@@ -4,7 +4,7 @@ import { MessageBuffers } from './message-buffers.ts'
 const KB = 1024
 
 describe('replication/stream/message-buffers', () => {
-  it('use a buffer again only after the follower has dealt with its message', () => {
+  it('reuses a buffer only after the follower has processed its message', () => {
     const buffers = new MessageBuffers()
     const first = buffers.take(66 * KB)
     buffers.sent(first, 1000)
@@ -15,7 +15,7 @@ describe('replication/stream/message-buffers', () => {
     assert.equal(buffers.take(66 * KB), first)
   })
 
-  it('take a larger one that is there before they make a new one', () => {
+  it('prefers a larger free buffer to a new one', () => {
     const buffers = new MessageBuffers()
     const large = buffers.take(200 * KB)
     buffers.sent(large, 1)
@@ -23,7 +23,7 @@ describe('replication/stream/message-buffers', () => {
     assert.equal(buffers.take(66 * KB), large)
   })
 
-  it('keep as much as may be under way, and no more', () => {
+  it('pools no more than can be in flight', () => {
     const buffers = new MessageBuffers()
     const taken = Array.from({ length: 20 }, () => buffers.take(500 * KB))
     for (const [at, buffer] of taken.entries()) buffers.sent(buffer, at + 1)
@@ -33,7 +33,7 @@ describe('replication/stream/message-buffers', () => {
     assert.equal(kept, Math.floor((6 * 1024) / 544))
   })
 
-  it('keep no small and no huge ones', () => {
+  it('does not pool small or huge buffers', () => {
     const buffers = new MessageBuffers()
     for (const sizeBytes of [100, 5_000_000]) {
       const buffer = buffers.take(sizeBytes)

@@ -44,7 +44,7 @@ export class MessageBuffers {
 
   /** Records that `buffer` was sent in a message ending at stream position `endBytes`. */
   sent(buffer: Buffer, endBytes: number): void {
-    assert(endBytes >= (this.#underWay.at(-1)?.endBytes ?? 0), 'messages leave in order')
+    assert(endBytes >= (this.#underWay.at(-1)?.endBytes ?? 0), 'messages are sent in order')
     if (CLASSES.includes(buffer.length)) this.#underWay.push({ buffer, endBytes })
   }
 
@@ -60,7 +60,7 @@ export class MessageBuffers {
 
   #keep(buffer: Buffer): void {
     const found = CLASSES.indexOf(buffer.length)
-    assert(found >= 0, 'a buffer of the pool has a size of the pool')
+    assert(found >= 0, 'a pooled buffer has a size class')
     if (this.#freeBytes + buffer.length > KEPT_BYTES_MAX) return
     this.#free[found]!.push(buffer)
     this.#freeBytes += buffer.length
@@ -83,8 +83,8 @@ export class RecentReads {
   readonly #byLog = new Map<PartitionLog, RecentRecords>()
 
   note(log: PartitionLog, records: RecentRecords): void {
-    assert(records.nextOffset > records.offset, 'there are records')
-    assert(records.end <= records.buffer.length, 'records are in their message')
+    assert(records.nextOffset > records.offset, 'the range has records')
+    assert(records.end <= records.buffer.length, 'the records are within the message')
     if (records.end - records.start >= SMALLEST_READ_BYTES) this.#byLog.set(log, records)
   }
 

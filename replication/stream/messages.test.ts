@@ -56,7 +56,7 @@ describe('replication/stream/messages', () => {
     return writer.take()
   }
 
-  it('brings what a follower says', () => {
+  it('round-trips follower messages', () => {
     const said: unknown[][] = []
     readFollowerMessage(followerMessage(), follower(said))
     assert.deepEqual(said, [
@@ -78,7 +78,7 @@ describe('replication/stream/messages', () => {
     return writer.take()
   }
 
-  it('brings what a leader says', () => {
+  it('round-trips leader messages', () => {
     const said: unknown[][] = []
     readLeaderMessage(leaderMessage(), leader(said))
     assert.deepEqual(said, [
@@ -89,7 +89,7 @@ describe('replication/stream/messages', () => {
     ])
   })
 
-  it('refuses messages that are cut, of another format, or of the other side', () => {
+  it('rejects truncated messages, unknown formats and the wrong direction', () => {
     for (const [message, read] of [
       [followerMessage(), (bytes: Buffer) => readFollowerMessage(bytes, follower([]))],
       [leaderMessage(), (bytes: Buffer) => readLeaderMessage(bytes, leader([]))],
@@ -101,13 +101,13 @@ describe('replication/stream/messages', () => {
       assert.throws(() => read(other), RangeError)
     }
     const nameless = followerMessage()
-    nameless.fill(0, 19, 23) // behind the format, the hello, and the type
+    nameless.fill(0, 19, 23) // after the format byte, the hello and the entry type
     assert.throws(() => readFollowerMessage(nameless, follower([])), /handle 0/)
     assert.throws(() => readLeaderMessage(followerMessage(), leader([])), RangeError)
     assert.throws(() => readFollowerMessage(leaderMessage(), follower([])), RangeError)
   })
 
-  it('reads or refuses any bytes, and nothing else', () => {
+  it('decodes or rejects arbitrary bytes', () => {
     const random = new SimRandom('messages')
     const whole = [followerMessage(), leaderMessage()]
     for (let i = 0; i < 5000; i++) {

@@ -66,7 +66,7 @@ export interface FollowerSink {
   onCredit(receivedBytes: number): void
   onSubscribe(subscribe: Subscribe): void
   onPosition(handle: number, position: number, logStartOffset: number): void
-  /** `isFailed`: the follower can't hold this partition for now. */
+  /** `isFailed` means that the follower cannot replicate this partition for now. */
   onUnsubscribe(handle: number, isFailed: boolean): void
   /**
    * The follower is about to drop records. The leader responds with `onEnded` and no error once the
@@ -114,7 +114,7 @@ export class MessageWriter {
   }
 
   hello(nodeId: number, brokerEpoch: number, sequence: number): void {
-    assert(nodeId >= 0 && sequence > 0, 'a follower and its stream have a number')
+    assert(nodeId >= 0 && sequence > 0, 'the node ID and stream sequence are valid')
     const at = this.#entry(HELLO, HELLO_BYTES)
     this.#buffer.writeInt32BE(nodeId, at)
     writeInt64(this.#buffer, brokerEpoch, at + 4)
@@ -122,14 +122,17 @@ export class MessageWriter {
   }
 
   credit(receivedBytes: number): void {
-    assert(receivedBytes >= 0, 'bytes are counted up')
+    assert(receivedBytes >= 0, 'the byte count is not negative')
     const at = this.#entry(CREDIT, CREDIT_BYTES)
     writeInt64(this.#buffer, receivedBytes, at)
   }
 
   subscribe(subscribe: Subscribe): void {
-    assert(subscribe.handle > 0 && subscribe.leaderEpoch >= 0, 'it follows a leader')
-    assert(subscribe.fetchOffset >= subscribe.position, 'what is safe is there')
+    assert(
+      subscribe.handle > 0 && subscribe.leaderEpoch >= 0,
+      'the handle and leader epoch are valid',
+    )
+    assert(subscribe.fetchOffset >= subscribe.position, 'the position is within the log')
     const at = this.#entry(SUBSCRIBE, SUBSCRIBE_BYTES)
     const buffer = this.#buffer
     buffer.writeUInt32BE(subscribe.handle, at)
@@ -143,7 +146,7 @@ export class MessageWriter {
   }
 
   position(handle: number, position: number, logStartOffset: number): void {
-    assert(handle > 0 && position >= 0, 'a position is of a subscription')
+    assert(handle > 0 && position >= 0, 'the handle and position are valid')
     const at = this.#entry(POSITION, POSITION_BYTES)
     this.#buffer.writeUInt32BE(handle, at)
     writeInt64(this.#buffer, position, at + 4)
@@ -151,7 +154,7 @@ export class MessageWriter {
   }
 
   unsubscribe(handle: number, isFailed: boolean): void {
-    assert(handle > 0, 'there is something to end')
+    assert(handle > 0, 'the handle is valid')
     const at = this.#entry(UNSUBSCRIBE, UNSUBSCRIBE_BYTES)
     this.#buffer.writeUInt32BE(handle, at)
     this.#buffer[at + 4] = isFailed ? 1 : 0
@@ -174,7 +177,7 @@ export class MessageWriter {
   }
 
   diverged(handle: number, epoch: number, endOffset: number): void {
-    assert(endOffset >= 0, 'a place to cut at')
+    assert(endOffset >= 0, 'the end offset is not negative')
     const at = this.#entry(DIVERGED, DIVERGED_BYTES)
     this.#buffer.writeUInt32BE(handle, at)
     this.#buffer.writeInt32BE(epoch, at + 4)
@@ -182,7 +185,7 @@ export class MessageWriter {
   }
 
   tombstones(handle: number, from: number): void {
-    assert(from > 0, 'a log that has them all says nothing')
+    assert(from > 0, 'offset 0 is never sent')
     const at = this.#entry(TOMBSTONES, TOMBSTONES_BYTES)
     this.#buffer.writeUInt32BE(handle, at)
     writeInt64(this.#buffer, from, at + 4)
@@ -194,7 +197,7 @@ export class MessageWriter {
     writeDataHeader(this.#buffer, at, { handle, highWatermark, logStartOffset, recordBytes: 0 })
   }
 
-  /** Drops what was gathered. */
+  /** Discards the entries written so far. */
   clear(): void {
     this.#at = HEADER_BYTES
   }
@@ -211,7 +214,7 @@ export class MessageWriter {
 
   /** Copies the entries, without the format byte, into `target` and resets the writer. */
   takeInto(target: Buffer, at: number): number {
-    assert(at + this.#at - HEADER_BYTES <= target.length, 'the message has room')
+    assert(at + this.#at - HEADER_BYTES <= target.length, 'the entries fit in the message')
     this.#buffer.copy(target, at, HEADER_BYTES, this.#at)
     const length = this.#at - HEADER_BYTES
     this.#at = HEADER_BYTES
@@ -242,8 +245,11 @@ export function writeDataHeader(
     readonly recordBytes: number
   },
 ): void {
-  assert(entry.highWatermark >= 0 && entry.logStartOffset >= 0, 'offsets of a log')
-  assert(at + DATA_HEADER_BYTES + entry.recordBytes <= target.length, 'the records are there')
+  assert(entry.highWatermark >= 0 && entry.logStartOffset >= 0, 'offsets are not negative')
+  assert(
+    at + DATA_HEADER_BYTES + entry.recordBytes <= target.length,
+    'the records fit in the message',
+  )
   target[at] = DATA
   target.writeUInt32BE(entry.handle, at + 1)
   writeInt64(target, entry.highWatermark, at + 5)
@@ -257,7 +263,7 @@ export function readFollowerMessage(message: Buffer, sink: FollowerSink): void {
     const type = message[at]!
     const from = at + 1
     at += sizeOfFollowerEntry(type)
-    if (at > message.length) throw new RangeError('an entry is cut')
+    if (at > message.length) throw new RangeError('truncated entry')
     switch (type) {
       case HELLO:
         sink.onHello(
@@ -300,12 +306,12 @@ export function readLeaderMessage(message: Buffer, sink: LeaderSink): void {
     const type = message[at]!
     const from = at + 1
     at += sizeOfLeaderEntry(type)
-    if (at > message.length) throw new RangeError('an entry is cut')
+    if (at > message.length) throw new RangeError('truncated entry')
     const handle = message.readUInt32BE(from)
     if (type === DATA) {
       const start = at
       at += message.readUInt32BE(from + 20)
-      if (at > message.length) throw new RangeError('records are cut')
+      if (at > message.length) throw new RangeError('truncated records')
       const highWatermark = readOffset(message, from + 4)
       sink.onData(handle, highWatermark, readOffset(message, from + 12), message, start, at)
     } else if (type === ENDED) {
@@ -320,8 +326,8 @@ export function readLeaderMessage(message: Buffer, sink: LeaderSink): void {
 }
 
 function checkFormat(message: Buffer): number {
-  if (message.length < HEADER_BYTES) throw new RangeError('an empty message')
-  if (message[0] !== FORMAT) throw new RangeError(`a message of format ${message[0]}`)
+  if (message.length < HEADER_BYTES) throw new RangeError('empty message')
+  if (message[0] !== FORMAT) throw new RangeError(`unknown message format ${message[0]}`)
   return HEADER_BYTES
 }
 
@@ -340,7 +346,7 @@ function sizeOfFollowerEntry(type: number): number {
     case LEAVE:
       return LEAVE_BYTES
     default:
-      throw new RangeError(`an entry of type ${type} from a follower`)
+      throw new RangeError(`unknown entry type ${type} from a follower`)
   }
 }
 
@@ -355,7 +361,7 @@ function sizeOfLeaderEntry(type: number): number {
     case TOMBSTONES:
       return TOMBSTONES_BYTES
     default:
-      throw new RangeError(`an entry of type ${type} from a leader`)
+      throw new RangeError(`unknown entry type ${type} from a leader`)
   }
 }
 
@@ -376,12 +382,12 @@ function readSubscribe(message: Buffer, at: number): Subscribe {
 
 function readIndex(source: Buffer, at: number): number {
   const index = source.readInt32BE(at)
-  if (index < 0) throw new RangeError(`partition ${index}`)
+  if (index < 0) throw new RangeError(`invalid partition index ${index}`)
   return index
 }
 
 function readOffset(source: Buffer, at: number): number {
   const offset = readInt64(source, at)
-  if (offset < 0) throw new RangeError(`offset ${offset}`)
+  if (offset < 0) throw new RangeError(`invalid offset ${offset}`)
   return offset
 }

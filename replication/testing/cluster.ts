@@ -38,7 +38,7 @@ export interface ClusterOptions {
   readonly minInsyncReplicas?: number
   readonly lagMaxMs?: number
   readonly checkpointMs?: number
-  /** Also small batches are sent from memory, of which there is little. */
+  /** Serves even small batches from the tail cache, and makes that cache small. */
   readonly hasSmallTail?: boolean
 }
 
@@ -83,7 +83,7 @@ export class TestNode {
     return partition
   }
 
-  /** A new process. Resolves when it has opened its logs and is registered. */
+  /** Starts a new process. Resolves when it has opened its logs and is registered. */
   async boot(): Promise<void> {
     const { controller, options } = this.#cluster
     this.boots++
@@ -174,9 +174,9 @@ export class TestNode {
     })
   }
 
-  /** What the image says of one partition. */
+  /** Applies the metadata of one partition. */
   apply(index: number, leadership: Leadership): void {
-    if (this.brokerEpoch < 0) return // it is told all when it is registered
+    if (this.brokerEpoch < 0) return // It gets the full metadata once it is registered.
     if (!leadership.replicas.includes(this.nodeId)) {
       void this.#drop(index)
       return
@@ -243,7 +243,7 @@ export class TestNode {
     partition.lead(leadership)
   }
 
-  /** On a full disk again and again. */
+  /** Retries for as long as the disk is full. */
   async #make(index: number): Promise<PartitionLog> {
     const { config } = this.#cluster
     for (;;) {
@@ -279,7 +279,7 @@ export class TestNode {
     this.host.powerLoss()
   }
 
-  /** Ends the process in good order. */
+  /** Shuts the process down cleanly. */
   async stop(): Promise<void> {
     this.fetchers.close()
     this.service.close()
@@ -295,26 +295,26 @@ export class TestCluster {
   readonly options: ClusterOptions
   readonly controller: TestController
   readonly nodes: TestNode[] = []
-  /** By node id. */
+  /** Indexed by node ID. */
   racks: readonly string[] = []
-  /** Bytes a second for those who catch up. */
+  /** The replication throttle in bytes per second. */
   throttleRate: number | undefined
   followerRate: number | undefined
   /** The nodes respond to range reads as a release without them does. */
   isRepairUnsupported = false
-  /** Of all nodes; monotonic. */
+  /** The end of every node's lease, in monotonic time. */
   leaseUntilMs = Number.POSITIVE_INFINITY
-  /** How long one leads on that has not heard of another. */
+  /** How long a former leader keeps serving if it has not learned of its successor. */
   leaseMs = 0
   readonly config: LogConfig
-  /** How often a leader looked whether a follower has all of its log. */
+  /** How often a leader checked whether a follower has all of its log. */
   yieldsAsked = 0
 
   constructor(options: ClusterOptions) {
     this.options = options
     this.world = new SimWorld(options.seed)
     this.controller = new TestController(this.world, options.minInsyncReplicas)
-    // A full disk calls for maintenance, and records of a test may be old.
+    // A full disk triggers retention, and the records of a test may have old timestamps.
     const kept = { ...DEFAULT_LOG_CONFIG, retentionMs: -1 }
     this.config = { ...kept, fileDeleteDelayMs: 10, ...options.config }
     for (let nodeId = 0; nodeId < (options.nodes ?? 3); nodeId++) {
@@ -324,7 +324,7 @@ export class TestCluster {
     }
   }
 
-  /** All nodes run, and `partitions` partitions have their leaders and whole in-sync sets. */
+  /** Starts all nodes, and waits until `partitions` partitions have a leader and a full ISR. */
   static async start(options: ClusterOptions, partitions = 1): Promise<TestCluster> {
     const cluster = new TestCluster(options)
     for (const node of cluster.nodes) await cluster.world.complete(node.boot())
@@ -345,7 +345,7 @@ export class TestCluster {
     await this.world.complete(this.node(nodeId).boot())
   }
 
-  /** The node that leads by the controller's word; undefined when it does not know yet. */
+  /** The leader that the controller has elected, or undefined if that node does not know it yet. */
   leaderOf(index = 0): Partition | undefined {
     const { leaderId, leaderEpoch } = this.controller.partitions[index]!
     const node = this.nodes[leaderId]
@@ -356,7 +356,7 @@ export class TestCluster {
       : undefined
   }
 
-  /** As the nodes do it: see node/replicas/leader-handover.ts. */
+  /** Mirrors node/replicas/leader-handover.ts. */
   async yieldTo({ index, leaderEpoch, log }: Partition, nodeId: number): Promise<boolean> {
     this.yieldsAsked++
     const other = this.node(nodeId).partitions[index]?.log
@@ -378,7 +378,7 @@ export class TestCluster {
     }
   }
 
-  /** Until all living replicas are in sync and have all that the leader has. */
+  /** Waits until all live replicas are in sync and have all of the leader's records. */
   async settled(index = 0, limitMs = 20_000): Promise<Partition> {
     await this.world.runUntil(() => this.#isSettled(index), limitMs)
     return this.leaderOf(index)!
@@ -409,7 +409,7 @@ export class TestCluster {
   }
 }
 
-/** Leader epochs agree at the end of the other log, so they and the records do before it. */
+/** If the leader epochs agree at the end of the other log, the records before it agree too. */
 function holdsAll(log: PartitionLog, other: PartitionLog): boolean {
   if (other.latestEpoch < 0) return log.logEndOffset >= other.logEndOffset
   const { epoch, endOffset } = log.endOffsetForEpoch(other.latestEpoch)

@@ -1,7 +1,7 @@
 /**
- * A controller for tests of replication: decides leaders and in-sync sets by Kafka's rules for one
- * topic, and tells the nodes in order, each after a while of its own. Who leaves an ISR that is too
- * small to acknowledge stays eligible (KIP-966).
+ * A fake controller for replication tests. It chooses the leaders and ISRs of one topic by Kafka's
+ * rules, and notifies each node in order after a random delay. A replica that leaves an ISR below
+ * the minimum stays eligible for election (KIP-966).
  */
 import { assert } from '../../base/assert.ts'
 import type { SimWorld } from '../../base/sim/world.ts'
@@ -15,12 +15,12 @@ import type { IsrChange, IsrVerdict } from '../leader/isr.ts'
 import type { Leadership } from '../role.ts'
 
 const ASK_AGAIN_MS = 200
-/** As a node does. */
+/** The same timeout that a real node uses. */
 const YIELD_WITHIN_MS = 10_000
 
 export interface ControllerNode {
   readonly nodeId: number
-  /** Counts the processes of this node. */
+  /** Incremented for each process of this node. */
   readonly boots: number
   readonly isRunning: boolean
   apply(index: number, leadership: Leadership): void
@@ -34,26 +34,28 @@ interface Broker {
 export class TestController {
   readonly partitions: Leadership[] = []
   readonly brokers = new Map<number, Broker>()
-  /** Largest delay of an image, and of an answer. */
+  /** The maximum delay of a metadata update or a response. */
   delayMs = 2
   isReachable = true
-  /** Requests that were made, but whose answer is lost. */
+  /** Requests that are applied, but whose response is lost. */
   losesAnswers = false
-  /** Nodes that hear nothing. */
+  /** Nodes that receive no updates. */
   readonly deaf = new Set<number>()
   proposals: IsrChange[] = []
-  /** How often a follower was heard to say that its leader lacks committed records. */
+  /** How often a follower reported that its leader lacks committed records. */
   objections = 0
-  /** No leader gives way to a follower that has more. */
+  /** Prevents leaders from yielding to a follower with a longer log. */
   refusesYields = false
-  /** How often a leader gave way to a follower that has more. */
+  /** How often a leader yielded to a follower with a longer log. */
   yields = 0
   readonly #world: SimWorld
   readonly #minInsyncReplicas: number
-  /** By partition: in sync with all that was acknowledged, though not in the ISR. */
+  /**
+   * The eligible leader replicas of each partition: outside the ISR, with all acknowledged records.
+   */
   readonly #eligible: number[][] = []
   readonly #nodes = new Map<number, ControllerNode>()
-  /** Virtual time at which the last news reaches a node. */
+  /** The virtual time at which the last update reaches a node. */
   readonly #toldUs = new Map<number, number>()
   #epochs = 0
 
@@ -74,7 +76,7 @@ export class TestController {
     this.#tell(this.partitions.length - 1)
   }
 
-  /** A process has started: what the one before it led is led anew. Returns its broker epoch. */
+  /** Registers a new process and re-elects the partitions of its predecessor. Returns its epoch. */
   register(nodeId: number): number {
     this.fence(nodeId)
     const epoch = ++this.#epochs
@@ -93,7 +95,8 @@ export class TestController {
   }
 
   /**
-   * It is silent: its leaderships go to others in sync, and it leaves every ISR but as the last.
+   * Fences a node: its leaderships move to other in-sync replicas, and it leaves every ISR of which
+   * it is not the last member.
    */
   fence(nodeId: number): void {
     const broker = this.brokers.get(nodeId)
@@ -115,18 +118,21 @@ export class TestController {
     this.#change(index, { leaderId })
   }
 
-  /** An unclean election: what the new leader lacks is lost. */
+  /** Runs an unclean election, which loses the records that the new leader lacks. */
   moveUnclean(index: number, leaderId: number): void {
     this.#change(index, { leaderId, isr: [leaderId] })
     this.#eligible[index] = []
   }
 
-  /** Whatever the rules say. */
+  /** Sets the state regardless of the election rules. */
   decree(index: number, state: Partial<Leadership>): void {
     this.#change(index, state)
   }
 
-  /** A replica says that it is damaged, or has no room: others in sync go on without it. */
+  /**
+   * Handles a replica that reports corruption or a full disk: the rest of the ISR continues without
+   * it.
+   */
   impaired(index: number, nodeId: number, leaderEpoch: number): Promise<boolean> {
     return new Promise((resolve) => {
       this.#later(() => {
@@ -149,8 +155,8 @@ export class TestController {
   }
 
   /**
-   * A leader says that this follower has more than itself. False: it can't lead, or somebody who
-   * has all that was committed is waited for.
+   * Handles a leader's report that this follower has a longer log. Returns false if the follower
+   * cannot lead, or if a replica with all committed records is awaited.
    */
   yielded(
     index: number,
@@ -176,7 +182,8 @@ export class TestController {
   }
 
   /**
-   * Of a replica that was not in sync with all that was acknowledged: are there others who were?
+   * For a replica that may lack acknowledged records: whether other replicas are known to have
+   * them.
    */
   #isAwaited(index: number, nodeId: number): boolean {
     const { isr, replicas } = this.partitions[index]!
@@ -186,14 +193,14 @@ export class TestController {
     return !isMember && !isEnough && eligible.length > 0
   }
 
-  /** It may lack what was acknowledged. */
+  /** Records that the replica may lack acknowledged records. */
   #disown(index: number, nodeId: number): void {
     this.#eligible[index] = this.#eligible[index]!.filter((id) => id !== nodeId)
   }
 
   /**
-   * A follower says that its leader lacks committed records: another leads, if the follower had all
-   * of them when it was last in sync. True: the leader stays.
+   * Handles a follower's report that its leader lacks committed records. Another leader is elected
+   * if the follower had all of them when it was last in sync. Returns true if the leader stays.
    */
   objected(index: number, nodeId: number, leaderEpoch: number): Promise<boolean> {
     const node = this.#nodes.get(nodeId)!
@@ -209,7 +216,7 @@ export class TestController {
     })
   }
 
-  /** Undefined: somebody who has them surely is waited for. */
+  /** Returns undefined while a replica that is certain to have the records is awaited. */
   #judge(index: number, nodeId: number, leaderEpoch: number): boolean | undefined {
     const { isr, leaderId, leaderEpoch: epoch } = this.partitions[index]!
     if (epoch !== leaderEpoch || leaderId < 0) return false
@@ -229,7 +236,7 @@ export class TestController {
     this.#change(index, { replicas, isr: isr.filter((id) => replicas.includes(id)) })
   }
 
-  /** The end of a reassignment to one node: it leads, and nobody else is a replica. */
+  /** Completes a reassignment to a single node, which becomes the leader and only replica. */
   finishMove(index: number, nodeId: number): void {
     assert(this.partitions[index]!.isr.includes(nodeId), 'who takes over has all')
     this.#change(index, { leaderId: nodeId, replicas: [nodeId], isr: [nodeId] })
@@ -281,7 +288,7 @@ export class TestController {
     return next
   }
 
-  /** A node that heard nothing learns how things are now. */
+  /** Sends the current state to a node that has missed updates. */
   hear(nodeId: number): void {
     this.deaf.delete(nodeId)
     this.partitions.forEach((_, index) => {
@@ -293,7 +300,7 @@ export class TestController {
     for (const nodeId of this.#nodes.keys()) this.#tellOne(nodeId, index)
   }
 
-  /** In order for each node. */
+  /** Delivers updates to each node in order. */
   #tellOne(nodeId: number, index: number): void {
     if (this.deaf.has(nodeId)) return
     const node = this.#nodes.get(nodeId)!

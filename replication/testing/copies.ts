@@ -1,7 +1,7 @@
 /** Copies of a directory on a simulated disk, for tests that put an older one back. */
 import type { SimDisk } from '../../base/sim/disk.ts'
 
-/** By path below the directory. */
+/** File contents, keyed by their path relative to the directory. */
 export type DirectoryCopy = ReadonlyMap<string, Buffer>
 
 export function copyOf(disk: SimDisk, directory: string): DirectoryCopy {
@@ -18,8 +18,8 @@ export function copyOf(disk: SimDisk, directory: string): DirectoryCopy {
 }
 
 /**
- * While no process runs there; resolves when it is durable. What was there lies beside it: a
- * process that does not run can't remove it.
+ * Restores a copy while no process is running, and resolves when it is durable. The old directory
+ * is renamed instead of removed, because removal needs a running process.
  */
 export async function putBack(
   disk: SimDisk,
@@ -43,7 +43,7 @@ export async function putBack(
   }
 }
 
-/** As `putBack`, and nothing in its place. */
+/** Like `putBack`, but leaves nothing in the directory's place. */
 export function takeOut(disk: SimDisk, directory: string): void {
   let count = 1
   while (disk.exists(`${directory}.taken-out-${count}`)) count++

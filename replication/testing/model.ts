@@ -1,13 +1,12 @@
 /**
- * A random history of a cluster of replicas: producers with acks=all, ends of processes, power
- * losses of one or all machines, cut links, leaderships that move, a controller that answers late
- * or loses its answer, one disk that has lost records while all nodes were down. Everything follows
- * from the seed.
+ * Runs a cluster of replicas through a random history: acks=all producers, crashes, power losses of
+ * one or all machines, network partitions, leader changes, late or lost controller responses, and
+ * one disk that loses records while all nodes are down. The seed determines everything.
  *
- * Checked after each step: watermarks never go back within a process; the watermark of the leader
- * by the controller's word is never beyond what an in-sync replica has durably; there is one leader
- * an epoch. Checked at the end, when all is well again: what was acknowledged is where it was said
- * to be, and the replicas are equal, byte for byte.
+ * Checked after each step: high watermarks never decrease within a process, the elected leader's
+ * high watermark never passes what an in-sync replica has durably, and each epoch has one leader.
+ * Checked after healing: acknowledged records are at their acknowledged offsets, and the replicas
+ * are identical byte for byte.
  */
 import { assert } from '../../base/assert.ts'
 import { CorruptionError } from '../../base/errors.ts'
@@ -39,13 +38,13 @@ export class ReplicationModel {
   readonly #random: SimRandom
   cluster!: TestCluster
   readonly #writes: Write[] = []
-  /** By partition object. */
+  /** Keyed by partition object. */
   readonly #watermarks = new Map<Partition, number>()
   readonly #leaders = new Map<string, number>()
   #nextValue = 0
   /** A disk has lost records, and its replicas may not have fetched them yet. */
   #isHarmed = false
-  /** Of the folders of a node, as they were some time ago. */
+  /** Earlier copies of a node's directories. */
   readonly #copies = new Map<number, DirectoryCopy>()
 
   constructor(options: ModelOptions) {
@@ -77,7 +76,7 @@ export class ReplicationModel {
     this.#checkEnd()
   }
 
-  /** Mostly so short that the next step meets what the last one has begun. */
+  /** The wait is usually so short that the next step overlaps with the previous one. */
   #pauseMs(): number {
     switch (this.#random.below(4)) {
       case 0:
@@ -116,7 +115,7 @@ export class ReplicationModel {
   #produce(): void {
     for (let burst = 1 + this.#random.below(4); burst > 0; burst--) {
       const index = this.#random.below(PARTITIONS)
-      // Now and then to one that has not heard that it leads no longer.
+      // Sometimes produce to a former leader that does not know that it was replaced.
       const stale = this.cluster.node(this.#random.below(3)).partitions[index]
       const isStale = this.#random.below(4) === 0 && stale?.isLeader === true
       const leader = isStale ? stale : this.cluster.leaderOf(index)
@@ -149,7 +148,7 @@ export class ReplicationModel {
     this.#fenceLater(node)
   }
 
-  /** As a controller would: after a silence, or at once. */
+  /** Fences as a controller would: after a session timeout, or immediately. */
   #fenceLater(node: TestNode): void {
     const { boots, nodeId } = node
     const delayMs = this.#random.below(3) === 0 ? 0 : this.#random.below(300)
@@ -191,8 +190,8 @@ export class ReplicationModel {
   }
 
   /**
-   * One node's records may be damaged at a time, and not while others are away or behind: a record
-   * of which the only copy is damaged is lost, whatever anybody does.
+   * Corrupts only one node at a time, and only while the others are online and in sync, because a
+   * record whose only copy is corrupt cannot be saved.
    */
   #damage(): void {
     const { nodes, controller } = this.cluster
@@ -216,7 +215,7 @@ export class ReplicationModel {
     this.#scrub(victim.partition(index))
   }
 
-  /** Reads all, and tells the partition of damage. A process that ends forgets what it was told. */
+  /** Reads all records and reports any corruption to the partition, which forgets it on a crash. */
   #scrub(partition: Partition): void {
     try {
       readAll(partition)
@@ -239,8 +238,8 @@ export class ReplicationModel {
   }
 
   /**
-   * All nodes end while records are on their way, and one comes back with an older disk, or without
-   * some of its logs. With one replica that may acknowledge alone nobody else has to have them.
+   * Stops all nodes while records are in flight, and restarts one with an older disk or with some
+   * logs missing. If a single replica may acknowledge alone, no other has to have those records.
    */
   async #loseRecords(): Promise<void> {
     const { cluster } = this
@@ -273,7 +272,7 @@ export class ReplicationModel {
   }
 
   #fillDisk(): void {
-    if (this.#isHarmed) return // a log that is missing could not be made
+    if (this.#isHarmed) return // A missing log could not be recreated.
     const { disk } = this.cluster.node(this.#random.below(3)).host
     disk.fault = (operation) => (operation === 'write' ? 'ENOSPC' : undefined)
   }
@@ -288,7 +287,7 @@ export class ReplicationModel {
     controller.losesAnswers = this.#random.below(4) === 0
   }
 
-  /** What the history had in it. */
+  /** Counts of what happened in the history. */
   stats() {
     const { nodes, controller } = this.cluster
     const acks = new Map<string, number>()
@@ -343,14 +342,14 @@ export class ReplicationModel {
     controller.isReachable = true
     controller.losesAnswers = false
     for (const node of nodes) {
-      // A disk that was full while a log was cut: the log is out of service until a restart.
+      // If the disk was full during a truncation, the log may be offline until a restart.
       if (node.isRunning && node.partitions.some((one) => one?.state === 'failed')) {
         node.kill()
         controller.fence(node.nodeId)
       }
       if (!node.isRunning) await this.cluster.boot(node.nodeId)
     }
-    // Whoever was cut off, and fenced by nobody, is in sync again after this.
+    // After this, a partitioned replica that was never fenced is in sync again.
     for (let index = 0; index < PARTITIONS; index++) await this.cluster.settled(index)
     this.#isHarmed = false
     this.#scrubAll()

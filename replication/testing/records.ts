@@ -8,7 +8,7 @@ import type { Partition } from '../partition.ts'
 
 export interface Sent {
   readonly offset: number
-  /** Undefined until it is answered; then Kafka's error code. */
+  /** The Kafka error code, or undefined until the request completes. */
   ack: number | undefined
 }
 
@@ -22,7 +22,7 @@ export function batchOf(values: readonly string[]): Buffer {
   )
 }
 
-/** acks=all, or 1. `ack` is the error at once when the append is refused. */
+/** Produces with acks=all or acks=1. If the append is rejected, `ack` is set immediately. */
 export function send(
   partition: Partition,
   values: readonly string[],
@@ -45,7 +45,7 @@ export function send(
   return sent
 }
 
-/** Values by offset, of [start, upTo). */
+/** The values in [start, upTo), keyed by offset. */
 export function readAll(
   partition: Partition,
   upTo = partition.log.writtenOffset,

@@ -110,7 +110,9 @@ describe('chaos-tests/sim: bad requests', () => {
     await day.runFor(2000)
     const { nodes } = day.cluster
     assert.deepEqual(
-      nodes.flatMap((one) => day.lines(one).filter((line) => /no message of ours/.test(line))),
+      nodes.flatMap((one) =>
+        day.lines(one).filter((line) => /replica\.invalid_\w+_message/.test(line)),
+      ),
       [],
     )
   })
@@ -329,7 +331,7 @@ describe('chaos-tests/sim: disk and log faults', () => {
     await day.until('another leads', () => day.partition.leader > 0 && day.leader !== node)
     await day.runFor(2000)
     day.cluster.sim.links.healAll()
-    await day.says(node, /^info The end of a log is cut: its leader has another history/)
+    await day.says(node, /^info .*"replica\.truncated"/)
   })
 
   day('a follower with a full disk leaves the ISR, and rejoins when it has space', async (day) => {
@@ -359,7 +361,7 @@ describe('chaos-tests/sim: disk and log faults', () => {
       node.host.disk.fault = (operation, path) => {
         return operation.startsWith('sync') && path.includes(`/${TOPIC}-0/`) ? 'EIO' : undefined
       }
-      const sentence = /^error A replica is out of service: its storage failed.*EIO/
+      const sentence = /^error .*"replica\.offline".*EIO/
       await day.says(node, sentence)
       day.cluster.restoreDisk(node)
       await day.runFor(5000)
