@@ -3,9 +3,11 @@
  * controller decides. A replica does not truncate before that decision, however long the controller
  * is unavailable.
  */
+
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { type LeaderObjection, objectToLeader } from '../../metadata/partitions/replica-apis.ts'
@@ -103,17 +105,13 @@ export class Objections {
 
   async #askAll(): Promise<void> {
     if (this.#deps.brokerEpoch() < 0) return
-    const due = [...this.#waiting].reverse()
-    const worker = async () => {
-      for (let next = due.pop(); next !== undefined && !this.#isClosed; next = due.pop()) {
-        const [key, waiting] = next
-        const isKept = await this.#askOne(waiting)
-        if (isKept === undefined) continue
-        if (this.#waiting.get(key) === waiting) this.#waiting.delete(key)
-        waiting.resolve(isKept)
-      }
-    }
-    await Promise.all(Array.from({ length: AT_ONCE }, worker))
+    await forEachConcurrently([...this.#waiting], AT_ONCE, async ([key, waiting]) => {
+      if (this.#isClosed) return
+      const isKept = await this.#askOne(waiting)
+      if (isKept === undefined) return
+      if (this.#waiting.get(key) === waiting) this.#waiting.delete(key)
+      waiting.resolve(isKept)
+    })
   }
 
   /** Returns undefined if the controller has not decided yet. */

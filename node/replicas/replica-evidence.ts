@@ -5,7 +5,9 @@
  * Invariant: a missing log is not recreated while the metadata relies on its records. Either
  * another replica has them, or the partition waits until an operator forces it to start empty.
  */
+
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -209,16 +211,13 @@ export class ReplicaEvidence {
   /** Fallback for a controller of an earlier release. */
   async #tellOneByOne(findings: readonly Finding[]): Promise<string | undefined> {
     const waiting = findings.filter(({ state }) => state !== 'whole')
-    const worker = async () => {
-      for (let one = waiting.pop(); one !== undefined; one = waiting.pop()) {
+    try {
+      await forEachConcurrently(waiting.reverse(), AT_ONCE, async (one) => {
         await this.#tellOne(one, one.state === 'cut' ? 'damaged' : 'dropping')
         // No other replica has all the records, so none may lead.
         if (one.state === 'missing' && this.#isStillCounted(one))
           await this.#tellOne(one, 'storage')
-      }
-    }
-    try {
-      await Promise.all(Array.from({ length: AT_ONCE }, worker))
+      })
       return undefined
     } catch (error) {
       if (error instanceof Error) return error.message

@@ -3,9 +3,11 @@
  * removes them from the ISR and moves their leadership. A leader that cannot write must not wait
  * for its followers to notice.
  */
+
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { forEachConcurrently } from '../../base/concurrency.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { type FailedReplica, reportFailedReplica } from '../../metadata/partitions/replica-apis.ts'
@@ -92,20 +94,16 @@ export class ReplicaFailures {
 
   async #tell(): Promise<boolean> {
     let isAllHeard = true
-    const due = [...this.#waiting].reverse()
-    const worker = async () => {
-      for (let next = due.pop(); next !== undefined && !this.#isClosed; next = due.pop()) {
-        const [key, waiting] = next
-        const error = await this.#tellOne(waiting.failure)
-        if (!HEARD.has(error)) {
-          isAllHeard = false
-          continue
-        }
-        if (this.#waiting.get(key) === waiting) this.#waiting.delete(key)
-        waiting.resolve(error === NONE)
+    await forEachConcurrently([...this.#waiting], AT_ONCE, async ([key, waiting]) => {
+      if (this.#isClosed) return
+      const error = await this.#tellOne(waiting.failure)
+      if (!HEARD.has(error)) {
+        isAllHeard = false
+        return
       }
-    }
-    await Promise.all(Array.from({ length: AT_ONCE }, worker))
+      if (this.#waiting.get(key) === waiting) this.#waiting.delete(key)
+      waiting.resolve(error === NONE)
+    })
     return isAllHeard
   }
 
