@@ -18,7 +18,7 @@ const READY_MS = 60_000
 const PORT = 18_000 + (process.pid % 90) * 5
 const CLIENT_FILE = 'client.properties'
 /** Not every client passes on the words of the node. */
-const NO_LOGIN = /user or password is wrong|SASL authentication failed/i
+const NO_LOGIN = /invalid credentials|SASL authentication failed/i
 const NO_RIGHT = /AuthorizationFailed/
 
 /** `clients` are those to try, named as for `--only`. */

@@ -36,7 +36,7 @@ describe('config/alter', () => {
     )
     assert.deepEqual(alter({}, change('retention.ms', '5', OPERATION.append)), {
       error: 40,
-      message: 'retention.ms is no list: APPEND is for lists',
+      message: 'Cannot apply APPEND to config retention.ms, because it is not a list',
     })
   })
 
@@ -54,29 +54,29 @@ describe('config/alter', () => {
   it('refuses what Kafka refuses, with the same codes', () => {
     assert.deepEqual(alter({}, change('retention', '5')), {
       error: 40,
-      message: 'Topics have no setting retention',
+      message: 'Unknown topic config name: retention',
     })
     assert.deepEqual(alter({}, change('retention.ms', 'x')), {
       error: 40,
-      message: 'retention.ms can not be x: it is no number of type LONG',
+      message: 'Invalid value x for configuration retention.ms: Not a number of type LONG',
     })
     assert.deepEqual(alter({}, change('a', null), change('b', null)), {
       error: 42,
-      message: 'These settings need a value: a,b',
+      message: 'Null value not supported for: a,b',
     })
     assert.deepEqual(alter({}, change('a', '1'), change('a', '2')), {
       error: 42,
-      message: 'A setting is named more than once',
+      message: 'Error due to duplicate config keys',
     })
     assert.deepEqual(alter({}, change('retention.ms', '1', 9)), {
       error: 42,
-      message: 'There is no operation 9 on settings',
+      message: 'Unknown config operation 9',
     })
     assert.deepEqual(
       alter({}, change('min.compaction.lag.ms', '10'), change('max.compaction.lag.ms', '5')),
       {
         error: 40,
-        message: 'min.compaction.lag.ms is 10, which is above max.compaction.lag.ms, 5',
+        message: 'min.compaction.lag.ms (10) must not exceed max.compaction.lag.ms (5)',
       },
     )
     const tiered = alter({}, change('remote.storage.enable', 'true'))
@@ -110,11 +110,11 @@ describe('config/alter', () => {
     assert.ok(one('brokerDefault', 'log.retention.ms', '5') instanceof Map)
     assert.deepEqual(one('broker', 'num.partitions', '5'), {
       error: 42,
-      message: 'This setting is read at a start only: num.partitions',
+      message: 'Cannot update this config dynamically: num.partitions',
     })
     assert.deepEqual(one('brokerDefault', 'listeners', 'A://:1'), {
       error: 42,
-      message: 'This setting is of one broker, not of all: listeners',
+      message: 'Cannot set this config as a cluster default; specify a broker ID: listeners',
     })
     const bad = one('broker', 'log.retention.ms', 'x')
     assert.ok('error' in bad && bad.error === 42)
@@ -156,7 +156,7 @@ describe('config/alter', () => {
     )
     assert.deepEqual(checkNewTopicConfigs([{ name: 'a', value: null }], settings), {
       error: 40,
-      message: 'These settings of a topic need a value: a',
+      message: 'Null value not supported for topic configs: a',
     })
   })
 

@@ -42,11 +42,11 @@ const tables: Readonly<Record<'topic' | 'group' | 'clientMetrics', ReadonlyMap<s
   }
 
 const UNKNOWN: Readonly<Record<ResourceKind, string>> = {
-  topic: 'Topics have no setting ',
-  group: 'Groups have no setting ',
-  clientMetrics: 'Client metrics have no setting ',
-  broker: 'Brokers have no setting ',
-  brokerDefault: 'Brokers have no setting ',
+  topic: 'Unknown topic config name: ',
+  group: 'Unknown group config name: ',
+  clientMetrics: 'Unknown client metrics configuration: ',
+  broker: 'Unknown broker config name: ',
+  brokerDefault: 'Unknown broker config name: ',
 }
 
 export function settingOf(kind: ResourceKind, name: string): Setting | undefined {
@@ -67,12 +67,12 @@ export function alterIncrementally(
   settings: Settings,
 ): Changes | Refused {
   if (new Set(changes.map(({ name }) => name)).size !== changes.length) {
-    return { error: INVALID_REQUEST, message: 'A setting is named more than once' }
+    return { error: INVALID_REQUEST, message: 'Error due to duplicate config keys' }
   }
   const nulls = changes.filter((one) => one.operation !== OPERATION.delete && one.value === null)
   if (nulls.length > 0) {
     const names = nulls.map(({ name }) => name).join(',')
-    return { error: INVALID_REQUEST, message: `These settings need a value: ${names}` }
+    return { error: INVALID_REQUEST, message: `Null value not supported for: ${names}` }
   }
   const next = new Map(current)
   for (const change of changes) {
@@ -92,12 +92,12 @@ export function alterWhole(
   settings: Settings,
 ): Changes | Refused {
   if (new Set(values.map(({ name }) => name)).size !== values.length) {
-    return { error: INVALID_REQUEST, message: 'A setting is named more than once' }
+    return { error: INVALID_REQUEST, message: 'Error due to duplicate config keys' }
   }
   const nulls = values.filter(({ value }) => value === null)
   if (nulls.length > 0) {
     const names = nulls.map(({ name }) => name).join(',')
-    return { error: INVALID_REQUEST, message: `These settings need a value: ${names}` }
+    return { error: INVALID_REQUEST, message: `Null value not supported for: ${names}` }
   }
   const next = new Map(values.map(({ name, value }) => [name, value ?? '']))
   return checked(kind, current, next, settings)
@@ -110,7 +110,7 @@ export function checkNewTopicConfigs(
 ): Overrides | Refused {
   const nulls = configs.filter(({ value }) => value === null).map(({ name }) => name)
   if (nulls.length > 0) {
-    const message = `These settings of a topic need a value: ${nulls.join(',')}`
+    const message = `Null value not supported for topic configs: ${nulls.join(',')}`
     return { error: INVALID_CONFIG, message }
   }
   const values = new Map(configs.map(({ name, value }) => [name, value ?? '']))
@@ -139,7 +139,7 @@ function changedValue(
       if (setting === undefined) return { error: errorFor(kind), message: UNKNOWN[kind] + name }
       if (setting.type !== 'LIST') {
         const what = OPERATION_NAMES[operation]
-        const message = `${name} is no list: ${what} is for lists`
+        const message = `Cannot apply ${what} to config ${name}, because it is not a list`
         return { error: INVALID_CONFIG, message }
       }
       const before = elements(current.get(name) ?? inheritedList(kind, setting, settings))
@@ -149,7 +149,7 @@ function changedValue(
       return [...before, ...asked].join(',')
     }
     default:
-      return { error: INVALID_REQUEST, message: `There is no operation ${operation} on settings` }
+      return { error: INVALID_REQUEST, message: `Unknown config operation ${operation}` }
   }
 }
 
@@ -197,10 +197,10 @@ function checkOne(kind: ResourceKind, name: string, value: string | null): Refus
   if (setting === undefined) return { error: errorFor(kind), message: UNKNOWN[kind] + name }
   if (kind === 'broker' || kind === 'brokerDefault') {
     if (setting.mode === 'read-only' || (value !== null && protectsFromStart(name))) {
-      return { error: INVALID_REQUEST, message: `This setting is read at a start only: ${name}` }
+      return { error: INVALID_REQUEST, message: `Cannot update this config dynamically: ${name}` }
     }
     if (kind === 'brokerDefault' && setting.mode === 'per-broker') {
-      const message = `This setting is of one broker, not of all: ${name}`
+      const message = `Cannot set this config as a cluster default; specify a broker ID: ${name}`
       return { error: INVALID_REQUEST, message }
     }
   }
@@ -216,10 +216,10 @@ function checkTopic(overrides: Overrides, settings: Settings): string | undefine
   const min = number('min.compaction.lag.ms')
   const max = number('max.compaction.lag.ms')
   if (min > max) {
-    return `min.compaction.lag.ms is ${min}, which is above max.compaction.lag.ms, ${max}`
+    return `min.compaction.lag.ms (${min}) must not exceed max.compaction.lag.ms (${max})`
   }
   if (overrides.get('remote.storage.enable')?.trim().toLowerCase() === 'true') {
-    return 'There is no tiered storage in this release: a topic can not have remote.storage.enable'
+    return 'Tiered storage is not supported, so remote.storage.enable must be false'
   }
   return undefined
 }
@@ -236,10 +236,10 @@ function checkGroup(overrides: Overrides, settings: Settings): string | undefine
       if (brokerSetting(limitName) === undefined) continue
       const limit = settings.number(limitName)
       if (bound === 'min' && value < limit) {
-        return `${name} can not be below ${limitName}`
+        return `${name} must be greater than or equal to ${limitName}`
       }
       if (bound === 'max' && value > limit) {
-        return `${name} can not be above ${limitName}`
+        return `${name} must be less than or equal to ${limitName}`
       }
     }
   }

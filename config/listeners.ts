@@ -16,21 +16,21 @@ export interface VoterAddress {
 }
 
 const PORT_MAX = 65_535
-const EXAMPLE = 'write for example PLAINTEXT://127.0.0.1:9092'
+const EXAMPLE = 'use the form PLAINTEXT://127.0.0.1:9092'
 
 /** Parses a list of listeners. Throws a UserError that names `setting`. */
 export function parseListeners(setting: string, elements: readonly string[]): ListenerAddress[] {
   const listeners = elements.map((element) => {
     const match = /^([\w.-]+):\/\/(\[[0-9a-fA-F:.%]+\]|[^:/\s]*):(\d{1,5})$/.exec(element)
     if (match === null || Number(match[3]) > PORT_MAX) {
-      throw new UserError(`${setting}: '${element}' is not a listener; ${EXAMPLE}`)
+      throw new UserError(`${setting}: invalid listener '${element}'; ${EXAMPLE}`)
     }
     const host = match[2]!.replace(/^\[|\]$/g, '')
     return { name: match[1]!.toUpperCase(), host, port: Number(match[3]) }
   })
   const names = new Set(listeners.map((listener) => listener.name))
   if (names.size !== listeners.length) {
-    throw new UserError(`${setting}: each listener needs a name of its own`)
+    throw new UserError(`${setting}: each listener must have a different name`)
   }
   return listeners
 }
@@ -43,7 +43,7 @@ export function parseProtocolMap(setting: string, text: string): Map<string, str
     const match = /^([\w.-]+):(PLAINTEXT|SSL|SASL_PLAINTEXT|SASL_SSL)$/i.exec(pair)
     if (match === null) {
       throw new UserError(
-        `${setting}: '${pair}' is not NAME:PROTOCOL; write for example CONTROLLER:PLAINTEXT`,
+        `${setting}: invalid entry '${pair}'; use NAME:PROTOCOL, such as CONTROLLER:PLAINTEXT`,
       )
     }
     protocols.set(match[1]!.toUpperCase(), match[2]!.toUpperCase())
@@ -57,7 +57,7 @@ export function parseVoters(setting: string, elements: readonly string[]): Voter
     const match = /^(\d{1,10})@(\[[0-9a-fA-F:.%]+\]|[^:/@\s]+):(\d{1,5})$/.exec(element)
     if (match === null || Number(match[3]) > PORT_MAX) {
       throw new UserError(
-        `${setting}: '${element}' is not a voter; write for example 1@127.0.0.1:9093`,
+        `${setting}: invalid voter '${element}'; use ID@HOST:PORT, such as 1@127.0.0.1:9093`,
       )
     }
     return {
@@ -67,12 +67,12 @@ export function parseVoters(setting: string, elements: readonly string[]): Voter
     }
   })
   if (new Set(voters.map((voter) => voter.id)).size !== voters.length) {
-    throw new UserError(`${setting}: each voter has an id of its own`)
+    throw new UserError(`${setting}: each voter must have a different ID`)
   }
   const places = voters.map(({ host, port }) => `${host}:${port}`)
   const shared = places.find((place, at) => places.indexOf(place) !== at)
   if (shared !== undefined) {
-    throw new UserError(`${setting}: two voters are at ${shared}: each has an address of its own`)
+    throw new UserError(`${setting}: two voters have the same address ${shared}`)
   }
   return voters
 }

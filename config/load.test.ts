@@ -18,7 +18,7 @@ function refusal(text: string, more: SettingsSources = {}): string {
     assert.ok(error instanceof UserError, String(error))
     return error.message
   }
-  throw new Error('nothing was refused')
+  throw new Error('nothing was rejected')
 }
 
 const WITH_CONTROLLER = 'listeners=PLAINTEXT://:9092,CONTROLLER://:9093'
@@ -84,64 +84,55 @@ describe('config/load', () => {
     assert.ok(settings.notes.some((note) => note.includes('KAFKA_HEAP_OPTS')))
     assert.match(
       refusal('', { environment: { ODRADEK_NUM_PARTITION: '1' } }),
-      /variable ODRADEK_NUM_PARTITION: there is no setting num.partition; did you mean num.partitions\?/,
+      /ODRADEK_NUM_PARTITION: .* num.partition; did you mean num.partitions\?/,
     )
   })
 
   it('says where an unknown name stands, and which one may be meant', () => {
     assert.equal(
       refusal('log.retention.hour=1'),
-      'line 2 of a.properties: there is no setting log.retention.hour; ' +
+      'line 2 of a.properties: unknown setting log.retention.hour; ' +
         'did you mean log.retention.hours?',
     )
     assert.equal(
       refusal('zzzzzzzzzzzz.zzzzzzzzzzz=1'),
-      'line 2 of a.properties: there is no setting zzzzzzzzzzzz.zzzzzzzzzzz',
+      'line 2 of a.properties: unknown setting zzzzzzzzzzzz.zzzzzzzzzzz',
     )
-    assert.match(
-      refusal('', { flags: { 'node.ids': '1' } }),
-      /^--set node.ids: there is no setting/,
-    )
+    assert.match(refusal('', { flags: { 'node.ids': '1' } }), /^--set node.ids: unknown setting/)
   })
 
   it('says what to write instead of a bad value', () => {
     assert.equal(
       refusal('num.partitions=0'),
-      'line 2 of a.properties: num.partitions can not be 0: ' +
-        '1 is the least; num.partitions takes [1,...]',
+      'line 2 of a.properties: Invalid value 0 for configuration num.partitions: ' +
+        'Value must be at least 1; expected [1,...]',
     )
-    assert.match(refusal('log.retention.ms=soon'), /it is no number of type LONG/)
-    assert.match(refusal('flush.policy=never'), /takes \[group, interval, none\]/)
-    assert.match(
-      refusal('process.roles=broker'),
-      /controller\.quorum\.voters is missing: a node that is no controller has to know them/,
-    )
+    assert.match(refusal('log.retention.ms=soon'), /type LONG/)
+    assert.match(refusal('flush.policy=never'), /\[group, interval, none\]/)
+    assert.match(refusal('process.roles=broker'), /controller\.quorum\.voters is missing/)
     for (const role of ['process.roles=broker', 'process.roles=broker,controller']) {
       const text = `${role}\ncontroller.quorum.voters=1@a:9093,2@b:9093\nlisteners=PLAINTEXT://:9092`
-      assert.match(refusal(text), /listeners has none for other nodes: add CONTROLLER:\/\/:9093/)
+      assert.match(refusal(text), /listeners .* add CONTROLLER:\/\/:9093/)
     }
-    assert.match(
-      refusal('process.roles=broker,zookeeper'),
-      /write one of these: broker, controller/,
-    )
-    assert.match(refusal('follower.replication.throttled.rate=1'), /only be changed while/)
+    assert.match(refusal('process.roles=broker,zookeeper'), /one of: broker, controller/)
+    assert.match(refusal('follower.replication.throttled.rate=1'), /rate .*dynamically/)
   })
 
   it('checks listeners against each other', () => {
     const cases: [text: string, message: RegExp][] = [
-      ['listeners=PLAINTEXT:9092', /'PLAINTEXT:9092' is not a listener; write for example/],
-      ['listeners=PLAINTEXT://:70000', /is not a listener/],
+      ['listeners=PLAINTEXT:9092', /invalid listener 'PLAINTEXT:9092'/],
+      ['listeners=PLAINTEXT://:70000', /invalid listener .*70000/],
       ['listeners=A://:1', /add A:PLAINTEXT to listener.security.protocol.map/],
-      ['listeners=PLAINTEXT://:1,CONTROLLER://:1', /both want port 1/],
-      ['listeners=PLAINTEXT://:1,PLAINTEXT://:2', /a name of its own/],
-      ['listeners=CONTROLLER://:1', /has none for clients/],
-      ['advertised.listeners=PLAINTEXT://0.0.0.0:1', /tells clients to connect to 0.0.0.0/],
-      ['advertised.listeners=OTHER://a:1', /names OTHER, which is not in listeners/],
-      ['controller.quorum.voters=1@a', /'1@a' is not a voter/],
-      ['controller.quorum.voters=2@a:1', /does not name node 1/],
-      ['controller.quorum.voters=1@a:1,1@b:1', /an id of its own/],
-      ['controller.quorum.voters=1@a:1,2@a:1', /two voters are at a:1/],
-      ['broker.id=2\nnode.id=1', /leave broker.id out/],
+      ['listeners=PLAINTEXT://:1,CONTROLLER://:1', /both use port 1/],
+      ['listeners=PLAINTEXT://:1,PLAINTEXT://:2', /different name/],
+      ['listeners=CONTROLLER://:1', /no client listener/],
+      ['advertised.listeners=PLAINTEXT://0.0.0.0:1', /address 0.0.0.0/],
+      ['advertised.listeners=OTHER://a:1', /OTHER, which is not in listeners/],
+      ['controller.quorum.voters=1@a', /invalid voter '1@a'/],
+      ['controller.quorum.voters=2@a:1', /does not include node 1/],
+      ['controller.quorum.voters=1@a:1,1@b:1', /different ID/],
+      ['controller.quorum.voters=1@a:1,2@a:1', /same address a:1/],
+      ['broker.id=2\nnode.id=1', /remove broker.id/],
       ['broker.heartbeat.interval.ms=5000', /less than broker.session.timeout.ms/],
     ]
     for (const [text, message] of cases) assert.match(refusal(text), message, text)
@@ -151,24 +142,21 @@ describe('config/load', () => {
     const login = 'listeners=SASL_SSL://:1\nsasl.enabled.mechanisms=SCRAM-SHA-512'
     const tokens = `${login},OAUTHBEARER\nsasl.oauthbearer.expected.issuer=http://a.example`
     const cases: [text: string, message: RegExp][] = [
-      ['listeners=SASL_SSL://:1', /is GSSAPI.* write sasl.enabled.mechanisms=SCRAM-SHA-512/],
+      ['listeners=SASL_SSL://:1', /is GSSAPI.* sasl.enabled.mechanisms=SCRAM-SHA-512/],
       ['listeners=SASL_PLAINTEXT://:1\nsasl.enabled.mechanisms=', /mechanisms is empty/],
-      [`${login},GSSAPI`, /is GSSAPI, and clients can log in by/],
+      [`${login},GSSAPI`, /is GSSAPI, .*SCRAM-SHA-256/],
       [`${login},OAUTHBEARER`, /expected.issuer is missing/],
       [`${tokens}`, /expected.audience is missing/],
-      [
-        `${tokens}\nsasl.oauthbearer.expected.audience=a`,
-        /expected.issuer has to begin with https/,
-      ],
-      [`${login}\nssl.client.auth=required`, /asks nobody: who logs in by SASL_SSL/],
-      ['listeners=SSL://:1\nssl.principal.mapping.rules=RULE:x', /'RULE:x' is no rule/],
-      [`${login}\nssl.cipher.suites=TLS_AES_128_GCM_SHA256`, /would not be kept to/],
-      [`${login}\nssl.enabled.protocols=TLSv1.1`, /has to be TLSv1.3, TLSv1.2/],
-      [`${login}\nlistener.name.sasl_ssl.ssl.client.auth=required`, /write ssl.client.auth$/],
+      [`${tokens}\nsasl.oauthbearer.expected.audience=a`, /expected.issuer must begin with https/],
+      [`${login}\nssl.client.auth=required`, /ssl.client.auth=required .*SASL_SSL/],
+      ['listeners=SSL://:1\nssl.principal.mapping.rules=RULE:x', /invalid rule 'RULE:x'/],
+      [`${login}\nssl.cipher.suites=TLS_AES_128_GCM_SHA256`, /ssl.cipher.suites is not supported/],
+      [`${login}\nssl.enabled.protocols=TLSv1.1`, /must be TLSv1.3, TLSv1.2/],
+      [`${login}\nlistener.name.sasl_ssl.ssl.client.auth=required`, /use ssl.client.auth$/],
       [
         'listeners=PLAINTEXT://:1,CONTROLLER://:2\n' +
           'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL',
-        /nodes know each other by their certificates: write CONTROLLER:SSL/,
+        /certificates; use CONTROLLER:SSL/,
       ],
     ]
     for (const [text, message] of cases) assert.match(refusal(text), message, text)
@@ -198,7 +186,7 @@ describe('config/load', () => {
 
   it('passes settings of plugins and of single listeners', () => {
     const settings = load('rsm.config.bucket=x\nlistener.name.plaintext.ssl.key.password=secret')
-    assert.ok(settings.notes.some((note) => note.startsWith('rsm.config.bucket is for a plugin')))
+    assert.ok(settings.notes.some((note) => note.startsWith('rsm.config.bucket is a plugin')))
   })
 
   it('puts dynamic values above static ones', () => {
@@ -228,54 +216,48 @@ describe('config/load', () => {
   it('refuses what would protect in Kafka and protects nothing here', () => {
     const servers = 'controller.quorum.bootstrap.servers'
     const three = `${WITH_CONTROLLER}\n${servers}=a:9093,b:9093,c:9093`
-    assert.match(refusal(three), /write controller\.quorum\.voters=1@a:9093,2@b:9093,3@c:9093/)
-    assert.match(
-      refusal(`${WITH_CONTROLLER}\n${servers}=a:9093`),
-      /does not say which node is which/,
-    )
+    assert.match(refusal(three), /controller\.quorum\.voters=1@a:9093,2@b:9093,3@c:9093/)
+    assert.match(refusal(`${WITH_CONTROLLER}\n${servers}=a:9093`), /has no node IDs/)
     load(`${WITH_CONTROLLER}\n${servers}=localhost:9093`)
     load(`listeners=PLAINTEXT://a:9092,CONTROLLER://a:9093\n${servers}=a:9093`)
     load(`${three}\ncontroller.quorum.voters=1@a:9093`)
-    assert.match(
-      refusal('authorizer.class.name=com.example.Own'),
-      /write org.apache.kafka.metadata/,
-    )
-    assert.match(refusal('create.topic.policy.class.name=a.B'), /everything is allowed/)
+    assert.match(refusal('authorizer.class.name=com.example.Own'), /use org.apache.kafka.metadata/)
+    assert.match(refusal('create.topic.policy.class.name=a.B'), /would not be enforced/)
     load('authorizer.class.name=')
   })
 
   it('says what a path or a value was taken for', () => {
     const path = (text: string) => refusal(`log.dirs=${text}`)
-    assert.match(path('"/data"'), /no quotes: leave them out/)
-    assert.match(path('~/data'), /Write the home directory in full/)
-    assert.match(path('/a,$' + '{HOME}/data'), /Variables are not replaced/)
-    assert.match(path('/data # fast disk'), /A comment needs a line of its own/)
-    assert.match(path('C:\\data'), /write C:\/data or C:\\\\data/)
-    assert.match(refusal('num.partitions="3"'), /leave the quotes out$/)
-    assert.match(refusal('num.partitions=3 # three'), /a comment needs a line of its own$/)
+    assert.match(path('"/data"'), /Remove the quotes/)
+    assert.match(path('~/data'), /full path of the home directory/)
+    assert.match(path('/a,$' + '{HOME}/data'), /Variables are not expanded/)
+    assert.match(path('/data # fast disk'), /A comment must be on its own line/)
+    assert.match(path('C:\\data'), /use C:\/data or C:\\\\data/)
+    assert.match(refusal('num.partitions="3"'), /remove the quotes$/)
+    assert.match(refusal('num.partitions=3 # three'), /a comment must be on its own line$/)
     assert.match(refusal('log.dirs=C:\\data\\\nnum.partitions=3'), /line 2 ends in a backslash/)
     assert.deepEqual(load('log.dirs=./~/data,/a b').logDirectories, ['./~/data', '/a b'])
     assert.deepEqual(load('log.dirs=C:\\\\data').logDirectories, ['C:\\data'])
   })
 
   it('says what is wrong with a line that is of another kind of file', () => {
-    const nameValue = /: a line is NAME=VALUE, such as node\.id=1$/
+    const nameValue = / NAME=VALUE, such as node\.id=1$/
     for (const text of ['[server]', '{', 'export node.id=1', 'kafka:']) {
       assert.match(refusal(text), nameValue, text)
     }
     assert.match(refusal('NODE_ID=1'), /did you mean node\.id\?/)
     assert.match(refusal('LOG.DIRS=/data'), /did you mean log\.dirs\?/)
     assert.match(refusal('log.segment.bytes=1GB'), /without a unit$/)
-    assert.match(refusal('num.partitions='), /num\.partitions has no value; it takes/)
-    assert.match(refusal('log.dirs=file:///data'), /Write the path alone/)
+    assert.match(refusal('num.partitions='), /num\.partitions has no value; expected/)
+    assert.match(refusal('log.dirs=file:///data'), /Remove the file: prefix/)
     load('ssl.key.password="a # b"')
   })
 
   it('takes a text as it is, and says what may be meant otherwise', () => {
     const remarks: [text: string, remark: RegExp][] = [
-      ['"eu-1"', /^line 2 of .* broker\.rack="eu-1": the quotes are a part of it: leave them out/],
-      ['eu-1 # rack', /a comment needs a line of its own/],
-      ['$' + '{env:RACK}', /variables are not replaced/],
+      ['"eu-1"', /^line 2 of .* broker\.rack="eu-1": the quotes are part of the value/],
+      ['eu-1 # rack', /a comment must be on its own line/],
+      ['$' + '{env:RACK}', /variables are not expanded/],
     ]
     for (const [text, remark] of remarks) {
       const settings = load(`broker.rack=${text}`)
@@ -287,7 +269,7 @@ describe('config/load', () => {
   it('says that a name stands twice in a file, and takes one directory for one', () => {
     const settings = load('log.dirs=/data/,/data\nmetadata.log.dir=/data/\nnode.id=2')
     assert.equal(settings.nodeId, 2)
-    assert.ok(settings.notes.some((note) => note.startsWith('node.id is in lines 1, 4 of')))
+    assert.ok(settings.notes.some((note) => note.startsWith('node.id is set on lines 1, 4 of')))
     assert.deepEqual(settings.logDirectories, ['/data'])
     assert.equal(settings.metadataDirectory, '/data')
     assert.deepEqual(load('log.dirs=/').logDirectories, ['/'])
@@ -310,10 +292,10 @@ describe('config/load', () => {
     const missed = (name: string, value = 'x') => refusal('', { environment: { [name]: value } })
     assert.match(
       missed('KAFKA_ZOOKEEPER_CONNECT', 'zookeeper:2181'),
-      /variable KAFKA_ZOOKEEPER_CONNECT: .*no ZooKeeper here.*: remove it/,
+      /variable KAFKA_ZOOKEEPER_CONNECT: .*ZooKeeper; remove/,
     )
-    assert.match(missed('KAFKA_CFG_SUPER_USERS'), /protects nothing while/)
-    assert.match(missed('KAFKA_ADVERTISED_HOST_NAME'), /write listeners=/)
+    assert.match(missed('KAFKA_CFG_SUPER_USERS'), /super.users .*authorizer.class.name=/)
+    assert.match(missed('KAFKA_ADVERTISED_HOST_NAME'), /use listeners=/)
     load('', { environment: { KAFKA_ZOOKEEPER_CONNECT: '' } })
   })
 
@@ -321,21 +303,21 @@ describe('config/load', () => {
     const confluent = load('confluent.license.topic.replication.factor=1')
     assert.ok(confluent.notes.some((note) => note.startsWith('confluent.license.topic')))
     const provider = 'config.providers.env.class=org.apache.kafka.common.config.provider.EnvVar'
-    assert.match(refusal(provider), /values are read as they are written/)
+    assert.match(refusal(provider), /config providers are not supported/)
     const bitnami = load('', { environment: { KAFKA_KRAFT_CLUSTER_ID: 'MkU3OEVBNTcwNTJENDM2Qk' } })
-    assert.ok(bitnami.notes.some((note) => note.startsWith('KAFKA_KRAFT_CLUSTER_ID is not used')))
+    assert.ok(bitnami.notes.some((note) => note.startsWith('KAFKA_KRAFT_CLUSTER_ID is ignored')))
   })
 
   it('names the cause where a name is of somewhere else', () => {
-    assert.match(refusal('zookeeper.connect=a:2181'), /no ZooKeeper here.*: remove it/)
-    assert.match(refusal('KAFKA_NODE_ID=1'), /a name for the environment; in a file write node\.id/)
-    assert.match(refusal('super.users=User:a'), /protects nothing while rights are not checked/)
+    assert.match(refusal('zookeeper.connect=a:2181'), /ZooKeeper; remove/)
+    assert.match(refusal('KAFKA_NODE_ID=1'), /in a file, use node\.id/)
+    assert.match(refusal('super.users=User:a'), /super.users .*authorizer.class.name=/)
     const standard = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer'
-    assert.match(refusal(`${standard}\nsuper.users=User:a;bob`), /write for example User:bob/)
+    assert.match(refusal(`${standard}\nsuper.users=User:a;bob`), /such as User:bob/)
     load(`${standard}\nsuper.users=User:CN=a,O=b; User:c`)
     const environment = { KAFKA_CFG_NUM_PARTITIONS: '5', CLUSTER_ID: 'MkU3OEVBNTcwNTJENDM2Qk' }
     const settings = load('', { environment })
     assert.equal(settings.number('num.partitions'), 5)
-    assert.ok(settings.notes.some((note) => note.startsWith('CLUSTER_ID is not used')))
+    assert.ok(settings.notes.some((note) => note.startsWith('CLUSTER_ID is ignored')))
   })
 })

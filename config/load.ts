@@ -115,7 +115,7 @@ function repeatedIn(file: SettingsSources['file']): string[] {
   return [...lines]
     .filter(([, places]) => places.length > 1)
     .map(([name, places]) => {
-      return `${name} is in lines ${places.join(', ')} of ${file.path}: the last one counts.`
+      return `${name} is set on lines ${places.join(', ')} of ${file.path}; the last value applies.`
     })
 }
 
@@ -140,7 +140,7 @@ function fromEnvironment(
       // Unknown KAFKA_ variables are not errors: other programs use them (KAFKA_HEAP_OPTS).
       const isOurs = prefix === 'ODRADEK_' || isMissed(name, value)
       if (!isOurs && brokerSetting(name) === undefined) {
-        notes.push(`The environment variable ${variable} names no setting and is not used.`)
+        notes.push(`The environment variable ${variable} matches no setting and is ignored.`)
         continue
       }
       found.push({ name, value, place: `the environment variable ${variable}` })
@@ -151,7 +151,7 @@ function fromEnvironment(
   const clusterId = environment[name]
   const isCluster = /^[A-Za-z0-9_-]{22}$/.test(clusterId ?? '')
   if (isCluster && !found.some(({ name }) => name === 'cluster.id')) {
-    notes.push(`${name} is not used: ODRADEK_CLUSTER_ID gives a new cluster its id.`)
+    notes.push(`${name} is ignored; use ODRADEK_CLUSTER_ID to set the ID of a new cluster.`)
   }
   return found
 }
@@ -160,22 +160,22 @@ function fromEnvironment(
 function check(name: string, value: string, place: string): string | undefined {
   const setting = brokerSetting(name)
   if (setting === undefined) {
-    if (isPluginSetting(name)) return `${name} is for a plugin and has no effect.`
+    if (isPluginSetting(name)) return `${name} is a plugin setting and has no effect.`
     const reason = unknownNameReason(name)
     const more = reason === undefined ? suggestion(name) : `: ${reason}`
-    throw new UserError(`${place}: there is no setting ${name}${more}`)
+    throw new UserError(`${place}: unknown setting ${name}${more}`)
   }
   if (setting.isDynamicOnly) {
-    throw new UserError(`${place}: ${name} can only be changed while nodes run, not at its start`)
+    throw new UserError(`${place}: ${name} can only be set dynamically, not at startup`)
   }
   const complaint = complaintOf(setting, value)
   if (complaint !== undefined) {
     const rule = setting.validator?.describe() ?? setting.type.toLowerCase()
     if (value.trim() === '') {
-      throw new UserError(`${place}: ${name} has no value; it takes ${rule}`)
+      throw new UserError(`${place}: ${name} has no value; expected ${rule}`)
     }
     throw new UserError(
-      `${place}: ${complaint.replace(/\.$/, '')}; ${name} takes ${rule}${hintFor(value)}`,
+      `${place}: ${complaint.replace(/\.$/, '')}; expected ${rule}${hintFor(value)}`,
     )
   }
   const mistake = mistakeIn(setting.name, value)
@@ -183,7 +183,7 @@ function check(name: string, value: string, place: string): string | undefined {
   const remark = remarkOn(setting, value)
   if (remark !== undefined) return `${place}: ${name}=${value.trim()}: ${remark}.`
   if (setting.noEffect === undefined) return undefined
-  return `${name} is accepted and has no effect: ${setting.noEffect}`
+  return `${name} is accepted but has no effect: ${setting.noEffect}`
 }
 
 function suggestion(name: string): string {

@@ -4,33 +4,34 @@
  */
 import type { Setting } from './definition.ts'
 
+const ZOOKEEPER_ONLY = 'it was removed along with ZooKeeper in Kafka 4; remove this setting'
+
 /** Kafka settings that were removed with ZooKeeper or before Kafka 4.0, matched by prefix. */
 const GONE: readonly (readonly [pattern: RegExp, why: string])[] = [
-  [/^zookeeper\./, 'there is no ZooKeeper here, nor in Kafka 4: remove it'],
+  [/^zookeeper\./, 'like Kafka 4, Odradek does not use ZooKeeper; remove this setting'],
   [
     /^(inter\.broker\.protocol|log\.message\.format)\.version$/,
-    'versions are agreed on by the nodes themselves, as in Kafka 4: remove it',
+    'nodes negotiate versions automatically, as in Kafka 4; remove this setting',
   ],
   [
     /^(host\.name|port|advertised\.(host\.name|port))$/,
-    'write listeners=PLAINTEXT://HOST:PORT, and advertised.listeners for what clients connect to',
+    'use listeners=PLAINTEXT://HOST:PORT, and advertised.listeners for the address clients use',
   ],
-  [
-    /^(password\.encoder\..*|reserved\.broker\.max\.id|broker\.id\.generation\.enable|control\.plane\.listener\.name)$/,
-    'it ended with ZooKeeper, in Kafka 4 too: remove it',
-  ],
+  [/^(password\.encoder\..*|control\.plane\.listener\.name)$/, ZOOKEEPER_ONLY],
+  [/^(reserved\.broker\.max\.id|broker\.id\.generation\.enable)$/, ZOOKEEPER_ONLY],
   [
     /^log\.message\.timestamp\.difference\.max\.ms$/,
-    'as in Kafka 4 there are log.message.timestamp.before.max.ms and ...after.max.ms in its place',
+    'as in Kafka 4, use log.message.timestamp.before.max.ms and ' +
+      'log.message.timestamp.after.max.ms',
   ],
   [
     /^listener\.name\.[^.]+\.[^.]+\.sasl\./,
-    'all listeners log in the users that the cluster keeps: remove it, and write sasl.enabled.mechanisms ' +
-      'and sasl.first.users',
+    'all listeners authenticate against the users stored in the cluster; remove this ' +
+      'setting, and use sasl.enabled.mechanisms and sasl.first.users',
   ],
   [
     /^config\.providers\./,
-    'values are read as they are written: remove it, and write the values out',
+    'config providers are not supported; remove this setting and use literal values',
   ],
 ]
 
@@ -43,7 +44,7 @@ const MISSED = /^(zookeeper\.connect|advertised\.(host\.name|port))$/
 /** Matches the variables that Kubernetes injects for a service named `odradek` or `kafka`. */
 const OF_SERVICE = /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)(_|$)/
 
-const CLASS_OF_JVM = 'classes of the JVM can not be loaded, and without it everything is allowed'
+const CLASS_OF_JVM = 'Java classes cannot be loaded, so this restriction would not be enforced'
 
 /** Protective settings that are not implemented, with the reason for rejecting each. */
 const PROTECTIONS: Readonly<Record<string, string>> = {
@@ -51,7 +52,7 @@ const PROTECTIONS: Readonly<Record<string, string>> = {
   'alter.config.policy.class.name': CLASS_OF_JVM,
   'client.quota.callback.class': CLASS_OF_JVM,
   'cordoned.log.dirs':
-    'new replicas would go there all the same: take the directory out of log.dirs',
+    'new replicas would still be placed there; remove the directory from log.dirs instead',
 }
 
 const PATHS: ReadonlySet<string> = new Set(['log.dir', 'log.dirs', 'metadata.log.dir'])
@@ -60,10 +61,11 @@ const PATHS: ReadonlySet<string> = new Set(['log.dir', 'log.dirs', 'metadata.log
 export function unknownNameReason(name: string): string | undefined {
   const gone = GONE.find(([pattern]) => pattern.test(name))
   if (gone !== undefined) return gone[1]
-  if (!/^[\w-]+([._][\w-]+)+$/.test(name)) return 'a line is NAME=VALUE, such as node.id=1'
+  if (!/^[\w-]+([._][\w-]+)+$/.test(name))
+    return 'each line must have the form NAME=VALUE, such as node.id=1'
   const variable = /^(?:export\s+)?(?:KAFKA_CFG_|KAFKA_|ODRADEK_)([A-Z0-9_]+)$/.exec(name)
   if (variable === null) return undefined
-  return `that is a name for the environment; in a file write ${settingName(variable[1]!)}`
+  return `this is an environment variable name; in a file, use ${settingName(variable[1]!)}`
 }
 
 /** Whether an unknown setting is too important to be ignored. */
@@ -80,12 +82,12 @@ export const settingName = (variable: string) => variable.toLowerCase().replaceA
 export function mistakeIn(name: string, value: string): string | undefined {
   const protection = PROTECTIONS[name]
   if (protection !== undefined && value.trim() !== '') {
-    return `${protection}. Remove it if that is all right`
+    return `${protection}. Remove this setting to start without it`
   }
   if (name === 'security.inter.broker.protocol' && value.trim().toUpperCase() !== 'PLAINTEXT') {
     return (
-      'nodes talk over the controller listener: remove it, and write CONTROLLER:SSL in ' +
-      'listener.security.protocol.map'
+      'traffic between nodes uses the controller listener; remove this setting, and add ' +
+      'CONTROLLER:SSL to listener.security.protocol.map'
     )
   }
   if (!PATHS.has(name)) return undefined
@@ -100,32 +102,31 @@ export function mistakeIn(name: string, value: string): string | undefined {
 export function remarkOn({ name, type }: Setting, value: string): string | undefined {
   if (type === 'PASSWORD' || PATHS.has(name)) return undefined
   const text = value.trim()
-  if (/^\$\{[^}]+\}$/.test(text)) return 'variables are not replaced: write the value out'
-  if (/^(["']).*\1$/.test(text)) return 'the quotes are a part of it: leave them out'
-  return /\s#/.test(text) ? 'a comment needs a line of its own' : undefined
+  if (/^\$\{[^}]+\}$/.test(text)) return 'variables are not expanded; use a literal value'
+  if (/^(["']).*\1$/.test(text)) return 'the quotes are part of the value; remove them'
+  return /\s#/.test(text) ? 'a comment must be on its own line' : undefined
 }
 
 function mistakeInPath(path: string): string | undefined {
-  const literally = `it would be taken literally, for a folder below the working directory. `
-  if (/^["'“”‘’]|["'“”‘’]$/.test(path))
-    return `${literally}A file of settings has no quotes: leave them out`
-  if (/\s#/.test(path)) return `${literally}A comment needs a line of its own`
+  const literally = 'this would be used literally, as a path relative to the working directory. '
+  if (/^["'“”‘’]|["'“”‘’]$/.test(path)) return `${literally}Remove the quotes`
+  if (/\s#/.test(path)) return `${literally}A comment must be on its own line`
   if (/^~/.test(path))
-    return `${literally}Write the home directory in full, or ./~ for such a folder`
-  if (/^file:/i.test(path)) return `${literally}Write the path alone`
+    return `${literally}Use the full path of the home directory, or ./~ for a directory named ~`
+  if (/^file:/i.test(path)) return `${literally}Remove the file: prefix`
   if (/\$[{(]?\w|%\w+%|`/.test(path))
-    return `${literally}Variables are not replaced: write the path in full`
+    return `${literally}Variables are not expanded; use the full path`
   if (/^[A-Za-z]:(?![\\/])/.test(path)) {
-    return `a backslash means something else in such a file: write C:/data or C:\\\\data`
+    return 'a backslash is an escape character in a properties file; use C:/data or C:\\\\data'
   }
   return undefined
 }
 
 /** Suggests what may be wrong with a value that failed validation. */
 export function hintFor(value: string): string {
-  if (/^(["']).*\1$/.test(value.trim())) return '; leave the quotes out'
-  if (/\s#/.test(value)) return '; a comment needs a line of its own'
-  if (/\$\{/.test(value)) return '; variables are not replaced'
-  if (/^[\d_.]*\d ?[a-z]{1,3}$/i.test(value.trim())) return '; write the number without a unit'
+  if (/^(["']).*\1$/.test(value.trim())) return '; remove the quotes'
+  if (/\s#/.test(value)) return '; a comment must be on its own line'
+  if (/\$\{/.test(value)) return '; variables are not expanded'
+  if (/^[\d_.]*\d ?[a-z]{1,3}$/i.test(value.trim())) return '; use a number without a unit'
   return ''
 }

@@ -27,7 +27,8 @@ A node takes each setting from the first of these sources that has it:
 5. The default.
 
 An unknown name or an invalid value stops the node from starting, with an error that says where the
-setting came from. Unknown \`KAFKA_\` variables, such as \`KAFKA_HEAP_OPTS\`, are logged and ignored.
+setting came from. Unknown \`KAFKA_\` variables, such as \`KAFKA_HEAP_OPTS\`, are logged and
+ignored.
 Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect), and a few are
 [rejected](#broker-settings-that-are-rejected).
 
@@ -35,12 +36,14 @@ This page is generated from the tables in \`config/\`. After you change them, ru
 \`npm run build && node dist/config/docs.js > docs/configuration.md\`.
 `
 
-const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for one *broker*, or
-for the whole *cluster* as well as for one broker. A *runtime only* setting is rejected at startup.
+const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for
+one *broker*, or for the whole *cluster* as well as for one broker. A *runtime only* setting is
+rejected at startup.
 `
 
-const REJECTED_INTRODUCTION = `Odradek does not implement these settings. A node does not start if one of them is set as described
-below, mostly because ignoring it would be unsafe. Otherwise, they have no effect.
+const REJECTED_INTRODUCTION = `Odradek does not implement these settings. A node does not start if
+one of them is set as described below, mostly because ignoring it would be unsafe. Otherwise, they
+have no effect.
 `
 
 /** Unimplemented settings that can stop a node from starting; page.test.ts checks the list. */
@@ -149,7 +152,7 @@ export function configurationPage(): string {
     'the broker setting in the "Broker default" column.\n',
     table(PLAIN_HEAD, TOPIC_SETTINGS.filter((setting) => !setting.isInternal).map(plainRow)),
     '\n## Group settings\n',
-    'Group settings can be changed at runtime, but apply to group types that Odradek does not have.\n',
+    'Group settings can be changed at runtime, but apply only to unsupported group types.\n',
     table(PLAIN_HEAD, GROUP_SETTINGS.map(plainRow)),
     '\n## Client metrics settings\n',
     table(PLAIN_HEAD, CLIENT_METRICS_SETTINGS.map(plainRow)),

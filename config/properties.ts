@@ -50,7 +50,8 @@ function logicalLines(text: string): LogicalLine[] {
     if (open === undefined && (part === '' || part.startsWith('#') || part.startsWith('!'))) return
     if (open !== undefined && brokerSetting(SETTING.exec(part)?.[1] ?? '') !== undefined) {
       throw new UserError(
-        `line ${index} ends in a backslash, which makes the next line (${part}) a part of it: leave it out`,
+        `line ${index} ends in a backslash, which joins it with the next line (${part}); ` +
+          'remove the backslash',
       )
     }
     const joined: LogicalLine = { text: (open?.text ?? '') + part, line: open?.line ?? index + 1 }
@@ -80,7 +81,8 @@ function parseEntry({ text, line }: LogicalLine): Property {
 
 function unescapeText(text: string, line: number): string {
   return text.replace(/\\(u[0-9a-fA-F]{4}|u|.|$)/gs, (_all, code: string) => {
-    if (code === 'u') throw new UserError(`line ${line}: \\u needs four hexadecimal digits`)
+    if (code === 'u')
+      throw new UserError(`line ${line}: \\u must be followed by four hexadecimal digits`)
     if (code.length > 1) return String.fromCharCode(Number.parseInt(code.slice(1), 16))
     return ESCAPES[code] ?? code
   })

@@ -47,20 +47,20 @@ export function authorizerOptionsOf(
     )
     if (idle === undefined) return undefined
     throw new UserError(
-      `${idle} protects nothing while rights are not checked: write authorizer.class.name=${AUTHORIZER}, ` +
-        'or remove it',
+      `${idle} has no effect while authorization is disabled; set ` +
+        `authorizer.class.name=${AUTHORIZER}, or remove it`,
     )
   }
   if (name !== AUTHORIZER) {
-    throw new UserError(
-      `authorizer.class.name: classes of the JVM can not be loaded: write ${AUTHORIZER}`,
-    )
+    throw new UserError(`authorizer.class.name: Java classes cannot be loaded; use ${AUTHORIZER}`)
   }
   const users = settings.text('super.users').split(';')
   const superUsers = new Set(users.map((user) => user.trim()).filter((user) => user !== ''))
   const odd = [...superUsers].find((user) => !/^[^:]+:./.test(user))
   if (odd !== undefined) {
-    throw new UserError(`super.users: '${odd}' is no principal: write for example User:${odd}`)
+    throw new UserError(
+      `super.users: invalid principal '${odd}'; use TYPE:NAME, such as User:${odd}`,
+    )
   }
   return { superUsers, allowsWithoutAcl: settings.boolean('allow.everyone.if.no.acl.found') }
 }
@@ -75,7 +75,7 @@ export function checkSecurity(
   const ofOne = [...settings.statics.keys()].find((name) => OF_ONE_LISTENER.test(name))
   if (ofOne !== undefined) {
     const name = ofOne.replace(OF_ONE_LISTENER, '')
-    throw new UserError(`${ofOne}: all listeners have one: write ${name}`)
+    throw new UserError(`${ofOne}: this setting cannot differ between listeners; use ${name}`)
   }
   if (used.some((protocol) => protocol.endsWith('SSL'))) checkTls(settings, used)
   if (used.some((protocol) => protocol.startsWith('SASL_'))) checkLogin(settings)
@@ -86,20 +86,23 @@ function checkTls(settings: Pick<SettingValues, 'text' | 'list'>, used: readonly
   const asks = settings.text('ssl.client.auth')
   if (asks !== 'none' && !used.includes('SSL')) {
     throw new UserError(
-      `ssl.client.auth is ${asks}, and asks nobody: who logs in by SASL_SSL shows no certificate. ` +
-        'Write ssl.client.auth=none, or SSL for a listener in listener.security.protocol.map',
+      `ssl.client.auth=${asks} has no effect, because it applies only to SSL listeners and ` +
+        'not to SASL_SSL. Set ssl.client.auth=none, or use SSL for a listener in ' +
+        'listener.security.protocol.map',
     )
   }
   if (settings.list('ssl.cipher.suites').length > 0) {
     throw new UserError(
-      'ssl.cipher.suites would not be kept to by this release: remove it, or write ' +
-        'ssl.enabled.protocols=TLSv1.3, whose suites are all strong',
+      'ssl.cipher.suites is not supported; remove it. To allow only strong cipher suites, ' +
+        'set ssl.enabled.protocols=TLSv1.3',
     )
   }
   const versions = settings.list('ssl.enabled.protocols')
   const odd = versions.find((version) => version !== 'TLSv1.2' && version !== 'TLSv1.3')
   if (odd === undefined && versions.length > 0) return
-  throw new UserError('ssl.enabled.protocols has to be TLSv1.3, TLSv1.2, or both with a comma')
+  throw new UserError(
+    'ssl.enabled.protocols must be TLSv1.3, TLSv1.2, or both separated by a comma',
+  )
 }
 
 function checkLogin(settings: Pick<SettingValues, 'list' | 'optionalText'>): void {
@@ -107,8 +110,8 @@ function checkLogin(settings: Pick<SettingValues, 'list' | 'optionalText'>): voi
   const odd = names.find((name) => !isMechanism(name))
   if (odd !== undefined || names.length === 0) {
     throw new UserError(
-      `sasl.enabled.mechanisms is ${odd ?? 'empty'}, and clients can log in by ` +
-        `${MECHANISMS.join(', ')}: write sasl.enabled.mechanisms=SCRAM-SHA-512`,
+      `sasl.enabled.mechanisms is ${odd ?? 'empty'}, but the supported mechanisms are ` +
+        `${MECHANISMS.join(', ')}; for example, set sasl.enabled.mechanisms=SCRAM-SHA-512`,
     )
   }
   if (names.includes('OAUTHBEARER')) checkTokens(settings)
@@ -120,8 +123,8 @@ function checkTokens(settings: Pick<SettingValues, 'list' | 'optionalText'>): vo
   if (issuer === null || settings.list('sasl.oauthbearer.expected.audience').length === 0) {
     const name = issuer === null ? 'issuer' : 'audience'
     throw new UserError(
-      `sasl.oauthbearer.expected.${name} is missing: whose tokens are taken, and for whom they are ` +
-        'made, has to be said where clients log in by OAUTHBEARER',
+      `sasl.oauthbearer.expected.${name} is missing; OAUTHBEARER requires both the expected ` +
+        'issuer and the expected audience of tokens',
     )
   }
   const setting = 'sasl.oauthbearer.jwks.endpoint.url'
@@ -129,5 +132,5 @@ function checkTokens(settings: Pick<SettingValues, 'list' | 'optionalText'>): vo
   const fault = faultOfUrl(url ?? issuer)
   if (fault === undefined) return
   const which = url === null ? 'sasl.oauthbearer.expected.issuer' : setting
-  throw new UserError(`${which} ${fault}: the keys that tokens are checked with come from there`)
+  throw new UserError(`${which} ${fault}; the keys that verify tokens are fetched from this URL`)
 }

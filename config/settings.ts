@@ -200,7 +200,10 @@ export class Settings {
   } {
     const protocol = this.#protocols().get(listener) ?? 'PLAINTEXT'
     const mechanisms = this.list('sasl.enabled.mechanisms').filter(isMechanism)
-    assert(!protocol.startsWith('SASL_') || mechanisms.length > 0, 'a login has a mechanism')
+    assert(
+      !protocol.startsWith('SASL_') || mechanisms.length > 0,
+      'a SASL listener has a mechanism',
+    )
     return {
       isEncrypted: protocol.endsWith('SSL'),
       mechanisms: protocol.startsWith('SASL_') ? mechanisms : [],
@@ -240,7 +243,7 @@ export class Settings {
   /** Checks the constraints between settings. Throws a UserError that explains the fix. */
   checkTogether(): void {
     if (this.optionalText('node.id') === null) {
-      throw new UserError('node.id is missing: write for example node.id=1')
+      throw new UserError('node.id is missing; set it, for example node.id=1')
     }
     const controllers = this.#controllerNames()
     const protocols = this.#protocols()
@@ -253,18 +256,20 @@ export class Settings {
     for (const { name, host } of this.advertisedListeners) {
       if (!names.has(name)) {
         throw new UserError(
-          `advertised.listeners names ${name}, which is not in listeners: add it there too`,
+          `advertised.listeners contains ${name}, which is not in listeners; add it to listeners`,
         )
       }
       if (host === '0.0.0.0' || host === '::') {
         throw new UserError(
-          `advertised.listeners tells clients to connect to ${host}: ` +
-            `write an address of this machine, for example ${name}://127.0.0.1:9092`,
+          `advertised.listeners cannot use the nonroutable address ${host}; use an address ` +
+            `of this machine, for example ${name}://127.0.0.1:9092`,
         )
       }
     }
     if (this.isBroker && this.clientListeners.length === 0) {
-      throw new UserError('listeners has none for clients: add for example PLAINTEXT://:9092')
+      throw new UserError(
+        'listeners has no client listener; add one, for example PLAINTEXT://:9092',
+      )
     }
     this.#checkNumbers()
     this.#checkCompany()
@@ -280,8 +285,9 @@ export class Settings {
     if (this.isController && servers.length === 1 && this.#isItself(servers[0]!)) return
     const example = servers.map((server, at) => `${at + 1}@${server}`).join(',')
     throw new UserError(
-      'controller.quorum.bootstrap.servers names other controllers, and does not say which node is ' +
-        `which: write controller.quorum.voters=${example} instead, with each one's node.id, the same on all nodes`,
+      'controller.quorum.bootstrap.servers is not supported, because it has no node IDs; set ' +
+        `controller.quorum.voters=${example} on all nodes instead, using the node.id of each ` +
+        'controller',
     )
   }
 
@@ -302,15 +308,16 @@ export class Settings {
     this.#checkBootstrap()
     if (!this.isController && this.voters.length === 0) {
       throw new UserError(
-        'controller.quorum.voters is missing: a node that is no controller has to know them; ' +
-          'write for example controller.quorum.voters=1@10.0.0.1:9093',
+        'controller.quorum.voters is missing, and is required on a node that is not a ' +
+          'controller; set it, for example controller.quorum.voters=1@10.0.0.1:9093',
       )
     }
     const hasOthers = this.voters.some((voter) => voter.id !== this.nodeId)
     if (hasOthers && this.controllerListener === undefined) {
       const [name = 'CONTROLLER'] = this.list('controller.listener.names')
       throw new UserError(
-        `listeners has none for other nodes: add ${name}://:9093, which controller.listener.names names`,
+        `listeners has no controller listener; add ${name}://:9093 to match ` +
+          'controller.listener.names',
       )
     }
   }
@@ -318,29 +325,31 @@ export class Settings {
   #checkNumbers(): void {
     const old = this.number('broker.id')
     if (old !== -1 && old !== this.nodeId) {
-      throw new UserError(`broker.id is ${old} and node.id is ${this.nodeId}: leave broker.id out`)
+      throw new UserError(
+        `broker.id (${old}) differs from node.id (${this.nodeId}); remove broker.id`,
+      )
     }
     if (this.isController) {
       const { voters } = this
       if (voters.length > 0 && !voters.some((voter) => voter.id === this.nodeId)) {
         throw new UserError(
-          `controller.quorum.voters does not name node ${this.nodeId}, which is a controller: ` +
-            'add it, or leave controller out of process.roles',
+          `controller.quorum.voters does not include node ${this.nodeId}, which is a ` +
+            'controller; add it, or remove controller from process.roles',
         )
       }
     }
     if (this.number('broker.heartbeat.interval.ms') >= this.number('broker.session.timeout.ms')) {
       throw new UserError(
-        'broker.heartbeat.interval.ms has to be less than broker.session.timeout.ms',
+        'broker.heartbeat.interval.ms must be less than broker.session.timeout.ms',
       )
     }
     if (this.number('group.min.session.timeout.ms') > this.number('group.max.session.timeout.ms')) {
       throw new UserError(
-        'group.min.session.timeout.ms has to be at most group.max.session.timeout.ms',
+        'group.min.session.timeout.ms must not exceed group.max.session.timeout.ms',
       )
     }
     if (this.boolean('unstable.api.versions.enable')) {
-      throw new UserError('unstable.api.versions.enable has to be false: leave it out')
+      throw new UserError('unstable.api.versions.enable must be false; remove this setting')
     }
   }
 
@@ -381,13 +390,14 @@ function checkProtocol(
   const protocol = protocols.get(name) ?? (controllers.has(name) ? 'PLAINTEXT' : undefined)
   if (protocol === undefined) {
     throw new UserError(
-      `listener ${name} has no protocol: add ${name}:PLAINTEXT to listener.security.protocol.map`,
+      `listener ${name} has no security protocol; add ${name}:PLAINTEXT to ` +
+        'listener.security.protocol.map',
     )
   }
   if (controllers.has(name) && protocol.startsWith('SASL_')) {
     throw new UserError(
-      `listener ${name} asks for ${protocol}, and nodes know each other by their certificates: ` +
-        `write ${name}:SSL in listener.security.protocol.map`,
+      `controller listener ${name} cannot use ${protocol}, because nodes authenticate with ` +
+        `certificates; use ${name}:SSL in listener.security.protocol.map`,
     )
   }
 }
@@ -397,7 +407,7 @@ function checkPorts(listeners: readonly ListenerAddress[]): void {
   for (const { name, port } of listeners) {
     const other = taken.get(port)
     if (port !== 0 && other !== undefined) {
-      throw new UserError(`listeners ${other} and ${name} both want port ${port}: change one`)
+      throw new UserError(`listeners ${other} and ${name} both use port ${port}; change one`)
     }
     taken.set(port, name)
   }

@@ -22,11 +22,11 @@ const parsedOf = (type: Parameters<typeof parseValue>[1], text: string) => {
 describe('config/validators', () => {
   it('parses each type, or says what is wrong', () => {
     assert.equal(parsedOf('BOOLEAN', ' True '), true)
-    assert.equal(parsedOf('BOOLEAN', 'yes'), 'x can not be yes: write true or false')
+    assert.match(String(parsedOf('BOOLEAN', 'yes')), /yes .* x: .*true or false/)
     assert.equal(parsedOf('INT', '2147483647'), 2147483647)
     assert.equal(
       parsedOf('INT', '2147483648'),
-      'x can not be 2147483648: it is no number of type INT',
+      'Invalid value 2147483648 for configuration x: Not a number of type INT',
     )
     assert.equal(parsedOf('SHORT', '-32768'), -32768)
     assert.match(String(parsedOf('SHORT', '40000')), /type SHORT/)
@@ -44,34 +44,34 @@ describe('config/validators', () => {
     assert.equal(one.describe(), '[1,...,9] or -1')
     assert.equal(one.check('x', -1), undefined)
     assert.equal(one.check('x', 9), undefined)
-    assert.match(one.check('x', 0)!, /from 1 to 9, or -1/)
-    assert.match(atLeast(1).check('x', 0)!, /1 is the least/)
-    assert.match(between(0, 1).check('x', 1.5)!, /1 is the most/)
+    assert.match(one.check('x', 0)!, /between 1 and 9, or -1/)
+    assert.match(atLeast(1).check('x', 0)!, /at least 1/)
+    assert.match(between(0, 1).check('x', 1.5)!, /no more than 1/)
     assert.equal(atLeast(0).check('x', 2n ** 63n - 1n), undefined)
-    assert.match(atLeast(0).check('x', null)!, /needs a value/)
+    assert.match(atLeast(0).check('x', null)!, /non-null/)
   })
 
   it('takes only the words it knows', () => {
-    assert.match(oneOf('a', 'b').check('x', 'A')!, /write one of these: a, b/)
+    assert.match(oneOf('a', 'b').check('x', 'A')!, /one of: a, b/)
     assert.equal(oneOfAnyCase('A').check('x', 'a'), undefined)
-    assert.match(oneOfAnyCase('A').check('x', 'b')!, /in any case: A/)
+    assert.match(oneOfAnyCase('A').check('x', 'b')!, /insensitive\): A/)
   })
 
   it('refuses lists that are null, empty, doubled or foreign', () => {
     const policy = listOf(['compact', 'delete'], 'null', 'duplicates')
     assert.equal(policy.check('x', ['compact', 'delete']), undefined)
-    assert.match(policy.check('x', ['other'])!, /write one of these: compact, delete/)
-    assert.equal(policy.check('x', null), 'x needs a value.')
-    assert.match(policy.check('x', ['delete', 'delete'])!, /has a value twice/)
+    assert.match(policy.check('x', ['other'])!, /one of: compact, delete/)
+    assert.equal(policy.check('x', null), 'Configuration x must not be null.')
+    assert.match(policy.check('x', ['delete', 'delete'])!, /duplicate/)
     assert.equal(policy.check('x', []), undefined)
-    assert.match(anyList('empty').check('x', [])!, /at least one value/)
-    assert.match(anyList('null').check('x', ['a', ''])!, /an empty value among others/)
+    assert.match(anyList('empty').check('x', [])!, /must not be empty/)
+    assert.match(anyList('null').check('x', ['a', ''])!, /empty values/)
   })
 
   it('knows the forms of single settings', () => {
     assert.equal(throttledReplicas.check('x', ['*']), undefined)
     assert.equal(throttledReplicas.check('x', ['0:1', '1:2']), undefined)
-    assert.match(throttledReplicas.check('x', ['0:1:2'])!, /a list of partition and broker/)
+    assert.match(throttledReplicas.check('x', ['0:1:2'])!, /partition:broker/)
     for (const good of ['earliest', 'latest', 'by_duration:P1D', 'by_duration:PT1H30M']) {
       assert.equal(shareOffsetReset.check('x', good), undefined)
     }

@@ -7,7 +7,7 @@ import { normalAddress } from '../security/quotas.ts'
 import type { ParsedValue, SettingType, Validator } from './definition.ts'
 
 const invalid = (name: string, value: unknown, reason: string) =>
-  `${name} can not be ${String(value)}: ${reason}`
+  `Invalid value ${String(value)} for configuration ${name}: ${reason}`
 
 const oneLine = (values: readonly string[]) => values.join(', ')
 
@@ -19,16 +19,16 @@ export function between(low: number, high?: number, alsoAllowed?: number): Valid
       return alsoAllowed === undefined ? range : `${range} or ${alsoAllowed}`
     },
     check(name, value) {
-      if (value === null) return invalid(name, null, 'it needs a value')
+      if (value === null) return invalid(name, null, 'Value must be non-null')
       if (typeof value !== 'number' && typeof value !== 'bigint') return undefined
       if (alsoAllowed !== undefined) {
         if (Number(value) === alsoAllowed) return undefined
         if (value >= low && (high === undefined || value <= high)) return undefined
-        return invalid(name, value, `write a value from ${low} to ${high}, or ${alsoAllowed}`)
+        return invalid(name, value, `Value must be between ${low} and ${high}, or ${alsoAllowed}`)
       }
-      if (value < low) return invalid(name, value, `${low} is the least`)
+      if (value < low) return invalid(name, value, `Value must be at least ${low}`)
       if (high !== undefined && value > high) {
-        return invalid(name, value, `${high} is the most`)
+        return invalid(name, value, `Value must be no more than ${high}`)
       }
       return undefined
     },
@@ -43,7 +43,7 @@ export function oneOf(...words: string[]): Validator {
     describe: () => `[${oneLine(words)}]`,
     check(name, value) {
       if (typeof value === 'string' && words.includes(value)) return undefined
-      return invalid(name, value, `write one of these: ${oneLine(words)}`)
+      return invalid(name, value, `String must be one of: ${oneLine(words)}`)
     },
   }
 }
@@ -54,7 +54,7 @@ export function oneOfAnyCase(...words: string[]): Validator {
     describe: () => `(case insensitive) [${oneLine(words)}]`,
     check(name, value) {
       if (typeof value === 'string' && words.includes(value.toUpperCase())) return undefined
-      const reason = `write one of these, in any case: ${oneLine(words)}`
+      const reason = `String must be one of (case insensitive): ${oneLine(words)}`
       return invalid(name, value, reason)
     },
   }
@@ -72,7 +72,7 @@ export function listOf(words: readonly string[], ...refuses: Refusal[]): Validat
     check(name, value) {
       if (value === null) {
         if (!refuses.includes('null')) return undefined
-        return `${name} needs a value.`
+        return `Configuration ${name} must not be null.`
       }
       if (!Array.isArray(value)) return undefined
       return checkElements(name, value, words, refuses)
@@ -87,18 +87,18 @@ function checkElements(
   refuses: readonly Refusal[],
 ): string | undefined {
   if (elements.length === 0 && refuses.includes('empty')) {
-    const valid = words.length > 0 ? `[${oneLine(words)}]` : 'whatever is not empty'
-    return `${name} needs at least one value: ${valid}`
+    const valid = words.length > 0 ? `[${oneLine(words)}]` : 'any non-empty value'
+    return `Configuration ${name} must not be empty. Valid values include: ${valid}`
   }
   if (refuses.includes('duplicates') && new Set(elements).size !== elements.length) {
-    return `${name} has a value twice.`
+    return `Configuration ${name} must not contain duplicate values.`
   }
   if (elements.length > 1 && elements.some((element) => element === '')) {
-    return `${name} has an empty value among others.`
+    return `Configuration ${name} must not contain empty values.`
   }
   const wrong = words.length > 0 ? elements.find((element) => !words.includes(element)) : undefined
   if (wrong === undefined) return undefined
-  return invalid(name, wrong, `write one of these: ${oneLine(words)}`)
+  return invalid(name, wrong, `String must be one of: ${oneLine(words)}`)
 }
 
 export const anyList = (...refuses: Refusal[]): Validator => listOf([], ...refuses)
@@ -107,14 +107,14 @@ export const nonEmptyText: Validator = {
   describe: () => 'non-empty string',
   check(name, value) {
     if (value !== '') return undefined
-    return invalid(name, value, 'it can not be empty')
+    return invalid(name, value, 'String must be non-empty')
   },
 }
 
 export const nonNullText: Validator = {
   describe: () => 'non-null string',
   check(name, value) {
-    return value === null ? invalid(name, null, 'it needs a value') : undefined
+    return value === null ? invalid(name, null, 'Value must be non-null') : undefined
   },
 }
 
@@ -122,13 +122,15 @@ export const nonNullText: Validator = {
 export const throttledReplicas: Validator = {
   describe: () => '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
   check(name, value) {
-    if (value === null) return `${name} needs a value.`
+    if (value === null) return `Configuration ${name} must not be null.`
     if (!Array.isArray(value) || value.length === 0) return undefined
     if (value.length === 1 && value[0] === '*') return undefined
     if (value.every((element: string) => /^\d+:\d+$/.test(element))) {
-      return new Set(value).size === value.length ? undefined : `${name} has a value twice.`
+      return new Set(value).size === value.length
+        ? undefined
+        : `Configuration ${name} must not contain duplicate values.`
     }
-    const reason = `${name} is '*', or a list of partition and broker such as 0:1,0:2,1:3`
+    const reason = "Value must be '*' or a list of partition:broker pairs, such as 0:1,0:2,1:3"
     return invalid(name, `[${oneLine(value)}]`, reason)
   },
 }
@@ -154,7 +156,7 @@ export const addressCounts: Validator = {
   check(name, value) {
     const parts = String(value ?? '').split(',')
     if (parts.every((part) => part.trim() === '' || HOST_AND_COUNT.test(part))) return undefined
-    return invalid(name, value, 'write it as 10.0.0.1:5,10.0.0.2:10')
+    return invalid(name, value, 'Value must be a list such as 10.0.0.1:5,10.0.0.2:10')
   },
 }
 
@@ -166,7 +168,7 @@ export const shareOffsetReset: Validator = {
       return undefined
     }
     const reason =
-      'the value should be `earliest`, `latest` or of the format `by_duration:<PnDTnHnMn.nS>`'
+      'Value must be `earliest`, `latest` or of the format `by_duration:<PnDTnHnMn.nS>`'
     return invalid(name, value, reason)
   },
 }
@@ -176,7 +178,7 @@ export const hostAndPort: Validator = {
   describe: () => 'host:port, or empty',
   check(name, value) {
     if (value === '' || (typeof value === 'string' && isHostAndPort(value))) return undefined
-    return invalid(name, value, 'write it as host:port, for example 127.0.0.1:9644')
+    return invalid(name, value, 'Value must be host:port, such as 127.0.0.1:9644')
   },
 }
 
@@ -218,14 +220,14 @@ export function parseValue(name: string, type: SettingType, raw: string | null):
 function parseBoolean(name: string, text: string): Parsed {
   const lower = text.toLowerCase()
   if (lower === 'true' || lower === 'false') return { value: lower === 'true' }
-  return { complaint: invalid(name, text, 'write true or false') }
+  return { complaint: invalid(name, text, 'Expected value to be either true or false') }
 }
 
 function parseInteger(name: string, type: SettingType, text: string): Parsed {
   const [low, high] = INTEGER_LIMITS[type]!
   const value = /^[+-]?\d{1,30}$/.test(text) ? BigInt(text.replace('+', '')) : undefined
   if (value === undefined || value < low || value > high) {
-    return { complaint: invalid(name, text, `it is no number of type ${type}`) }
+    return { complaint: invalid(name, text, `Not a number of type ${type}`) }
   }
   const number = Number(value)
   return { value: Number.isSafeInteger(number) ? number : value }
@@ -233,7 +235,6 @@ function parseInteger(name: string, type: SettingType, text: string): Parsed {
 
 function parseDouble(name: string, text: string): Parsed {
   const value = /^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/.test(text) ? Number(text) : Number.NaN
-  if (Number.isNaN(value))
-    return { complaint: invalid(name, text, 'it is no number of type DOUBLE') }
+  if (Number.isNaN(value)) return { complaint: invalid(name, text, 'Not a number of type DOUBLE') }
   return { value }
 }

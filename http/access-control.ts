@@ -75,7 +75,8 @@ export class HttpAccessControl {
     const found = await this.#identify(scheme.toLowerCase(), given)
     if (typeof found === 'string') return found
     const { reason } = found
-    this.#deps.logger.warn('Somebody could not log in to the HTTP pages.', {
+    this.#deps.logger.warn('HTTP authentication failed', {
+      event: 'http.authentication_failed',
       audit: 'login',
       remote,
       reason,
@@ -93,7 +94,7 @@ export class HttpAccessControl {
         throw error
       }
     }
-    if (scheme !== 'basic') return { reason: 'it shows neither a password nor a token' }
+    if (scheme !== 'basic') return { reason: 'unsupported scheme in the Authorization header' }
     const text = Buffer.from(given, 'base64').toString('utf8')
     const colon = text.indexOf(':')
     const { secret } = users

@@ -273,11 +273,11 @@ describe('http/admin', () => {
     assert.equal((await ask('GET /api/v1/cluster')).status, 200)
   })
 
-  it('says which port is taken', async () => {
+  it('says which port is already in use', async () => {
     const other = new AdminServer(SILENT, [])
     await assert.rejects(other.listen('127.0.0.1', port), (error: unknown) => {
       assert.ok(error instanceof UserError)
-      assert.match(error.message, new RegExp(`http.address 127.0.0.1:${port} is taken`))
+      assert.match(error.message, new RegExp(`http.address 127.0.0.1:${port} is already in use`))
       return true
     })
     await other.close()

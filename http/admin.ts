@@ -83,11 +83,11 @@ const refusal = (
 })
 
 const REFUSED: Readonly<Record<HttpDenial, Answer>> = {
-  unknown: refusal(401, 'log in as a user of the brokers, or with a token', {
+  unknown: refusal(401, 'authentication required: send the password of a SASL user, or a token', {
     'www-authenticate': 'Basic realm="odradek", charset="UTF-8"',
   }),
-  forbidden: refusal(403, 'this user has no right to describe the cluster'),
-  'cross-site': refusal(403, 'pages of another site may not ask for this'),
+  forbidden: refusal(403, 'access denied: this user needs the Describe permission on the cluster'),
+  'cross-site': refusal(403, 'cross-site requests are not allowed'),
 }
 
 const STARTING: Readiness = { isReady: false, state: 'starting', reasons: ['starting'] }
@@ -157,8 +157,12 @@ export class AdminServer {
     try {
       answer = await this.#answer(request)
     } catch (error) {
-      this.#logger.error('An HTTP request failed.', { path: request.url, error: String(error) })
-      answer = refusal(500, 'internal error; the log of the node says more')
+      this.#logger.error('HTTP request failed', {
+        event: 'http.request_failed',
+        path: request.url,
+        error: String(error),
+      })
+      answer = refusal(500, 'internal error; see the log of this node for details')
     }
     request.resume()
     this.#send(response, answer, request.method === 'HEAD')
@@ -185,21 +189,24 @@ export class AdminServer {
 
   #answer(request: IncomingMessage): Answer | Promise<Answer> {
     if (!this.#isKnownHost(request.headers.host)) {
-      return refusal(421, 'unknown Host header: open this page by address or by localhost')
+      return refusal(
+        421,
+        'unknown Host header: use an IP address, localhost or a name in http.hosts',
+      )
     }
     const url = request.url ?? '/'
     if (url.length > PATH_LENGTH_MAX) return refusal(414, 'the path is too long')
     if (request.method === 'POST' && url === DRAIN_PATH) return this.#drain(request)
     if (request.method !== 'GET' && request.method !== 'HEAD') {
-      const message = `${request.method} is not allowed here: these pages are read only`
+      const message = `method ${request.method} is not allowed: this endpoint is read-only`
       return refusal(405, message, { allow: 'GET, HEAD', connection: 'close' })
     }
     const { 'content-length': length, 'transfer-encoding': encoding } = request.headers
     if ((length !== undefined && length !== '0') || encoding !== undefined) {
-      return refusal(413, 'these pages take no body', { connection: 'close' })
+      return refusal(413, 'this endpoint does not accept a request body', { connection: 'close' })
     }
     if (this.#unsentBytes > UNSENT_BYTES_MAX) {
-      return refusal(503, 'too many answers are waiting to be read')
+      return refusal(503, 'too many responses are waiting to be read; try again later')
     }
     const path = url.split('?', 1)[0]!
     return this.#health(path) ?? this.#knownPage(path, request)
@@ -212,7 +219,9 @@ export class AdminServer {
   async #drain(request: IncomingMessage): Promise<Answer> {
     const limit = Number(request.headers[DRAIN_HEADER])
     if (!isLoopback(request.socket.remoteAddress) || !(limit > 0 && limit <= DRAIN_MAX_MS)) {
-      const message = `a drain is asked for on the node's own machine, with ${DRAIN_HEADER}: MS`
+      const message =
+        `a drain request must come from localhost and have the header ${DRAIN_HEADER}: ` +
+        'TIMEOUT_MS'
       return refusal(403, message, { connection: 'close' })
     }
     if (this.#source === undefined) return refusal(503, 'the node is starting')
@@ -274,10 +283,13 @@ function page(source: AdminSource, path: string, accept: string): Answer | Promi
 async function named(source: AdminSource, path: string): Promise<Answer> {
   const match = /^\/api\/v1\/(topics|groups)\/([^/]+)$/.exec(path)
   const name = match === null ? undefined : decode(match[2]!)
-  if (match === null || name === undefined) return refusal(404, 'there is no such page')
+  if (match === null || name === undefined) return refusal(404, 'no such endpoint')
   const found = match[1] === 'topics' ? source.topic(name) : await source.group(name)
   if (found !== undefined) return json(200, found)
-  return refusal(404, `there is no ${match[1] === 'topics' ? 'topic' : 'group'} of that name here`)
+  return refusal(
+    404,
+    `${match[1] === 'topics' ? 'topic' : 'group'} ${name} was not found on this node`,
+  )
 }
 
 async function metrics(
@@ -297,8 +309,8 @@ export function isReachable(host: string, port: number, isAllowed: boolean): boo
   if (host === 'localhost' || isLoopback(host)) return false
   if (isAllowed) return true
   throw new UserError(
-    `http.address ${host}:${port} can be reached from other machines, and its pages are not ` +
-      `encrypted: write http.address=127.0.0.1:${port}, or http.insecure=true if that is meant`,
+    `http.address ${host}:${port} is reachable from other machines, but HTTP is not ` +
+      `encrypted; set http.address=127.0.0.1:${port}, or set http.insecure=true to allow it`,
   )
 }
 
@@ -319,7 +331,7 @@ function explain(error: NodeJS.ErrnoException, host: string, port: number): User
   const place = `http.address ${host}:${port}`
   const cause = { cause: error }
   if (error.code === 'EADDRINUSE') {
-    const text = `${place} is taken: another program listens there; choose another port`
+    const text = `${place} is already in use by another program; choose another port`
     return new TakenPortError(text, port, cause)
   }
   return new UserError(`http.address: ${listenError(error, { host, port }).message}`, 1, cause)

@@ -26,7 +26,7 @@ describe('http/readiness', () => {
     assert.deepEqual(lacksOf(2, image({}, true), true), ['fenced by the controller'])
     assert.deepEqual(lacksOf(9, image({}), false), [
       'not registered with the controller',
-      'nobody leads the metadata quorum',
+      'the metadata quorum has no leader',
     ])
   })
 })

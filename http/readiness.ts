@@ -15,7 +15,7 @@ export function lacksOf(
   const self = image.brokers.get(nodeId)
   if (self === undefined) reasons.push('not registered with the controller')
   else if (self.isFenced) reasons.push('fenced by the controller')
-  if (!hasController) reasons.push('nobody leads the metadata quorum')
+  if (!hasController) reasons.push('the metadata quorum has no leader')
   const count = outOfSync(nodeId, image)
   if (count > 0) reasons.push(`${count} replicas are not in sync yet`)
   return reasons

@@ -21,6 +21,7 @@ describe('kafka/audit', () => {
     for (let i = 0; i < 5; i++) audit.refused(BOB, orders)
     assert.equal(logger.lines.length, 1)
     assert.deepEqual(logger.lines[0]!.fields, {
+      event: 'audit.access_denied',
       audit: 'refusal',
       principal: 'User:bob',
       host: '10.0.0.1',

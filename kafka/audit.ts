@@ -87,7 +87,8 @@ export class Audit {
     this.#said.delete(key)
     this.#said.set(key, { dueMs: nowMs + AGAIN_AFTER_MS, repeats: 0 })
     if (this.#said.size > SAID_MAX) this.#said.delete(this.#said.keys().next().value!)
-    this.#logger.warn('A client lacks a right.', {
+    this.#logger.warn('Authorization denied', {
+      event: 'audit.access_denied',
       audit: 'refusal',
       principal: shorten(principal),
       host,
@@ -102,7 +103,8 @@ export class Audit {
   changed({ principal, host }: Subject, { request, names, errors }: AdminChange): void {
     const leftOut = this.#changes.take(this.#clock.monotonicMs())
     if (leftOut === undefined) return
-    this.#logger.info('An administrator asked for a change.', {
+    this.#logger.info('Administrative change requested', {
+      event: 'audit.change_requested',
       audit: 'change',
       principal: shorten(principal),
       host,

@@ -104,14 +104,14 @@ describe('forwarded messages', () => {
     bytes.writeInt16BE(3, 2)
     assert.throws(
       () => decodeRequest(bytes),
-      refuses('unsupported', /BrokerHeartbeat 3 is not known here, only 0 to 2/),
+      refuses('unsupported', /BrokerHeartbeat v3 .*v0 to v2/),
     )
-    assert.throws(() => decodeResponse(brokerHeartbeat, bytes), refuses('unsupported', /only 0/))
+    assert.throws(() => decodeResponse(brokerHeartbeat, bytes), refuses('unsupported', /only v0/))
     bytes.writeInt16BE(1_000, 0)
     assert.throws(() => decodeRequest(bytes), refuses('unknown', /unknown API 1000/))
     assert.throws(
       () => decodeResponse(brokerHeartbeat, bytes),
-      refuses('malformed', /an answer of API 1000 to a request BrokerHeartbeat/),
+      refuses('malformed', /1000 .*BrokerHeartbeat/),
     )
   })
 
@@ -139,10 +139,13 @@ describe('forwarded messages', () => {
     const isr = { brokerId: 1, topics }
     assert.throws(
       () => encodeRequest(alterPartition, isr),
-      refuses('too-large', /a request AlterPartition of \d+ bytes is over the limit/),
+      refuses('too-large', /AlterPartition request of \d+ bytes/),
     )
     const large = Buffer.alloc(FORWARD_BYTES_MAX + 1)
-    assert.throws(() => decodeRequest(large), refuses('too-large', /over the limit/))
-    assert.throws(() => decodeResponse(alterPartition, large), refuses('too-large', /over/))
+    assert.throws(() => decodeRequest(large), refuses('too-large', /exceeds the limit/))
+    assert.throws(
+      () => decodeResponse(alterPartition, large),
+      refuses('too-large', /exceeds the limit/),
+    )
   })
 })

@@ -46,7 +46,7 @@ export function encodeRequest<Q extends Struct, S extends Struct>(
   const version = api.versions[1]
   const writer = begin(api.key, version)
   api.requestCodec(version).write(writer, request)
-  return finish(writer, `a request ${api.name}`)
+  return finish(writer, `${api.name} request`)
 }
 
 /** `own` looks up Odradek's own APIs. Throws ForwardError. */
@@ -56,9 +56,9 @@ export function decodeRequest(
 ): ForwardedRequest {
   const { key, version } = prefixOf(bytes)
   const api = definitionOf(key) ?? own(key)
-  if (api === undefined) throw new ForwardError('unknown', `a request of the unknown API ${key}`)
+  if (api === undefined) throw new ForwardError('unknown', `request for unknown API key ${key}`)
   requireVersion(api, version)
-  const request = decoded(`a request ${api.name} ${version}`, () =>
+  const request = decoded(`${api.name} v${version} request`, () =>
     api.requestCodec(version).decode(bytes, PREFIX_BYTES),
   )
   return { api, version, request }
@@ -73,7 +73,7 @@ export function encodeResponse<Q extends Struct, S extends Struct>(
   requireVersion(api, version)
   const writer = begin(api.key, version)
   api.responseCodec(version).write(writer, response)
-  return finish(writer, `an answer to ${api.name}`)
+  return finish(writer, `${api.name} response`)
 }
 
 /** Decodes the response to a request of `api`. Throws ForwardError. */
@@ -83,10 +83,13 @@ export function decodeResponse<Q extends Struct, S extends Struct>(
 ): Infer<S> {
   const { key, version } = prefixOf(bytes)
   if (key !== api.key) {
-    throw new ForwardError('malformed', `an answer of API ${key} to a request ${api.name}`)
+    throw new ForwardError(
+      'malformed',
+      `received a response with API key ${key} for a ${api.name} request`,
+    )
   }
   requireVersion(api, version)
-  return decoded(`an answer to ${api.name} ${version}`, () =>
+  return decoded(`${api.name} v${version} response`, () =>
     api.responseCodec(version).decode(bytes, PREFIX_BYTES),
   )
 }
@@ -104,9 +107,9 @@ function finish(writer: Writer, what: string): Buffer {
 }
 
 function prefixOf(bytes: Buffer): { key: number; version: number } {
-  if (bytes.length > FORWARD_BYTES_MAX) throw tooLarge('a message', bytes.length)
+  if (bytes.length > FORWARD_BYTES_MAX) throw tooLarge('forwarded message', bytes.length)
   if (bytes.length < PREFIX_BYTES) {
-    throw new ForwardError('malformed', `a message of ${bytes.length} bytes`)
+    throw new ForwardError('malformed', `forwarded message of ${bytes.length} bytes is too short`)
   }
   return { key: bytes.readInt16BE(0), version: bytes.readInt16BE(2) }
 }
@@ -116,7 +119,8 @@ function requireVersion(api: Pick<Api, 'name' | 'versions' | 'serves'>, version:
   const [first, last] = api.versions
   throw new ForwardError(
     'unsupported',
-    `${api.name} ${version} is not known here, only ${first} to ${last}: upgrade this node first`,
+    `${api.name} v${version} is not supported, only v${first} to v${last}; upgrade this node ` +
+      'first',
   )
 }
 
@@ -132,6 +136,6 @@ function decoded<T>(what: string, decode: () => T): T {
 function tooLarge(what: string, bytes: number): ForwardError {
   return new ForwardError(
     'too-large',
-    `${what} of ${bytes} bytes is over the limit of ${FORWARD_BYTES_MAX}`,
+    `${what} of ${bytes} bytes exceeds the limit of ${FORWARD_BYTES_MAX}`,
   )
 }

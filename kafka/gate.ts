@@ -43,7 +43,7 @@ export function pass(
 ): unknown {
   const { requiredAcls: declared } = api
   if (declared === 'anybody' || asking.permissions === ALLOW_ALL) return handle(request)
-  assert(declared !== 'nodes', `${api.name} is for nodes alone`)
+  assert(declared !== 'nodes', `${api.name} is not an inter-broker API`)
   const { whole = [], parts = [] } = declared
   const { topicOf, hasTopic } = asking.permissions
   const naming = { apiVersion: asking.apiVersion, topicOf, hasTopic }
@@ -106,13 +106,13 @@ function hasQuietly(
 }
 
 function nameOf({ name }: Need<never>, asked: unknown, naming: Naming): string | undefined {
-  assert(name !== 'any', 'any resource is only ever another way')
+  assert(name !== 'any', "'any' is used only in an alternative permission")
   return name === undefined ? CLUSTER_NAME : name(asked as never, naming)
 }
 
 function refusal(api: Api, asking: Asking, request: unknown, errorCode: number): Message {
-  assert(api.refuse !== undefined, `${api.name} can say that it refuses`)
-  const message = 'The right for it is missing: see the ACLs.'
+  assert(api.refuse !== undefined, `${api.name} can build an error response`)
+  const message = 'Authorization failed; check the ACLs.'
   return api.refuse(asking, request, { errorCode, message }) as Message
 }
 

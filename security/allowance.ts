@@ -18,7 +18,7 @@ export class Allowance {
   #paidAtMs = 0
 
   constructor(perSecond: number, burstMs: number) {
-    assert(perSecond > 0, 'something may be used')
+    assert(perSecond > 0, 'the rate is positive')
     this.perSecond = perSecond
     this.#burstMs = burstMs
   }

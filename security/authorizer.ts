@@ -98,7 +98,7 @@ export class Authorizer {
     const place = acl.patternType === PATTERNS.prefixed ? 'prefixed' : 'literal'
     const list = own?.[place].get(acl.resourceName) ?? []
     const at = list.indexOf(acl)
-    assert(kind !== undefined && own !== undefined && at >= 0, 'what goes was there')
+    assert(kind !== undefined && own !== undefined && at >= 0, 'a removed ACL was added before')
     list.splice(at, 1)
     if (list.length === 0) own[place].delete(acl.resourceName)
     if (own.literal.size + own.prefixed.size === 0) kind.principals.delete(acl.principal)

@@ -23,10 +23,10 @@ export function itemsOf(bytes: Buffer): DerItem[] {
     const lengthBytes = first !== undefined && first > 0x80 ? first - 0x80 : 0
     const start = at + 2 + lengthBytes
     if (first === undefined || lengthBytes > LENGTH_BYTES_MAX || start > bytes.length) {
-      throw new DerError('a length is malformed')
+      throw new DerError('invalid DER length')
     }
     const length = lengthBytes === 0 ? first : bytes.readUIntBE(at + 2, lengthBytes)
-    if (first === 0x80 || length > bytes.length - start) throw new DerError('a value is cut off')
+    if (first === 0x80 || length > bytes.length - start) throw new DerError('truncated DER value')
     const end = start + length
     items.push({ tag, whole: bytes.subarray(at, end), content: bytes.subarray(start, end) })
     at = end

@@ -37,7 +37,7 @@ interface Entries {
 
 const JKS_MAGIC = 0xfeedfeed
 const DER_SEQUENCE = 0x30
-const WRONG = 'its password is wrong, or the file is damaged'
+const WRONG = 'the password is wrong, or the file is corrupt'
 
 /** Reads a store in any supported format. Throws `KeyStoreError`. */
 export function readKeyStore(bytes: Buffer, passwords: StorePasswords): KeyStore {
@@ -58,7 +58,9 @@ export function readKeyStore(bytes: Buffer, passwords: StorePasswords): KeyStore
 function asPem({ keys, others }: Entries): KeyStore {
   if (keys.length > 1) {
     const names = keys.map(({ name }) => name).join(', ')
-    throw new KeyStoreError(`it has several keys (${names}): leave the one of this node`)
+    throw new KeyStoreError(
+      `it contains several private keys (${names}); keep only the key of this node`,
+    )
   }
   const authorities = others.map(pemOf).join('')
   const [own] = keys
@@ -134,7 +136,7 @@ function readJks(bytes: Buffer, { store, key: keyPassword = store }: StorePasswo
       for (let count = take(4).readUInt32BE(); count > 0; count--) chain.push(certificate())
       keys.push({ name, key, chain })
     } else if (kind === JKS_CERTIFICATE) others.push(certificate())
-    else throw new KeyStoreError(`it has an entry of an unknown kind (${name})`)
+    else throw new KeyStoreError(`its entry ${name} has an unsupported type`)
   }
   return { keys, others }
 }
@@ -145,7 +147,8 @@ function readJks(bytes: Buffer, { store, key: keyPassword = store }: StorePasswo
 function recoverKey(encrypted: Buffer, password: string): string {
   const [whole] = itemsOf(encrypted)
   const hidden = whole === undefined ? undefined : itemsOf(whole.content)[1]?.content
-  if (hidden === undefined || hidden.length < 2 * SHA1_BYTES) throw new DerError('no key')
+  if (hidden === undefined || hidden.length < 2 * SHA1_BYTES)
+    throw new DerError('the JKS entry contains no key')
   const secret = asUtf16(password)
   const key = Buffer.from(hidden.subarray(SHA1_BYTES, -SHA1_BYTES))
   let digest = hidden.subarray(0, SHA1_BYTES)
@@ -154,7 +157,7 @@ function recoverKey(encrypted: Buffer, password: string): string {
     key[at] = key[at]! ^ digest[at % SHA1_BYTES]!
   }
   if (!timingSafeEqual(sha1(secret, key), hidden.subarray(-SHA1_BYTES))) {
-    throw new KeyStoreError('the password of its key is wrong: set ssl.key.password')
+    throw new KeyStoreError('the private key password is wrong; set ssl.key.password')
   }
   return asText('PRIVATE KEY', key)
 }
@@ -216,7 +219,7 @@ function readPkcs12(bytes: Buffer, { store = '' }: StorePasswords): Entries {
     .map(({ key, asn1: other, attributes }) => {
       const der = derOf(key ? pki.wrapRsaPrivateKey(pki.privateKeyToAsn1(key)) : other!)
       const own = ownerOf(der, certificates)
-      const name = attributes.friendlyName?.[0] ?? 'without a name'
+      const name = attributes.friendlyName?.[0] ?? 'no alias'
       return { name, key: asText('PRIVATE KEY', der), chain: own === undefined ? [] : [own] }
     })
   const owned = new Set(keys.flatMap(({ chain }) => chain))

@@ -71,7 +71,7 @@ describe('security/plain', () => {
     const others = Array.from({ length: 1002 }, () => own.run(async () => true))
     const exchange = new PlainExchange({ checks: own, find, secret: undefined, randomBytes })
     const step = await exchange.step(Buffer.from('\0alice\0of alice'))
-    assert.deepEqual(step, { kind: 'refused', reason: 'too many others log in' })
+    assert.deepEqual(step, { kind: 'refused', reason: 'too many password checks are pending' })
     assert.ok((await Promise.all(others)).every((wasChecked) => wasChecked))
   })
 

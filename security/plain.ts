@@ -19,7 +19,7 @@ import {
 const CHECKS_AT_ONCE = 2
 const SECRET_BYTES = 32
 const CHECKS_WAITING_MAX = 1000
-const WRONG: Step = { kind: 'refused', reason: 'there is no such user, or the password is wrong' }
+const WRONG: Step = { kind: 'refused', reason: 'unknown user or wrong password' }
 /** The SCRAM credentials to verify against, strongest first. */
 const KEPT: readonly ScramMechanism[] = ['SCRAM-SHA-512', 'SCRAM-SHA-256']
 
@@ -45,7 +45,7 @@ export class PasswordChecks {
   }
 
   #digestOf(password: string): Buffer {
-    assert(this.#secret !== undefined, 'there is a secret before a digest')
+    assert(this.#secret !== undefined, 'the secret is set before a digest is computed')
     return createHmac('sha512', this.#secret).update(password).digest()
   }
 
@@ -61,7 +61,7 @@ export class PasswordChecks {
       const next = this.#waiting.shift()
       if (next === undefined) this.#running--
       else next()
-      assert(this.#running >= 0, 'who ends has begun')
+      assert(this.#running >= 0, 'the number of running checks is not negative')
     }
   }
 }
@@ -81,10 +81,10 @@ export class PlainExchange implements Exchange {
   async step(message: Buffer): Promise<Step> {
     const [actsAs, user, password, ...rest] = message.toString('utf8').split('\0')
     if (!user || !password || rest.length > 0) {
-      return { kind: 'refused', reason: 'its PLAIN message is malformed' }
+      return { kind: 'refused', reason: 'malformed PLAIN message' }
     }
     if (actsAs !== '' && actsAs !== user) {
-      return { kind: 'refused', reason: 'it asks to act as another user' }
+      return { kind: 'refused', reason: 'the authorization ID does not match the username' }
     }
     const { checks, find } = this.#deps
     const known = KEPT.map((one) => find(one, user)).find((kept) => kept !== undefined)
@@ -92,7 +92,8 @@ export class PlainExchange implements Exchange {
       return { kind: 'done', answer: Buffer.alloc(0), user }
     }
     const isRight = await checks.run(() => this.#check(user, password))
-    if (isRight === undefined) return { kind: 'refused', reason: 'too many others log in' }
+    if (isRight === undefined)
+      return { kind: 'refused', reason: 'too many password checks are pending' }
     return isRight ? { kind: 'done', answer: Buffer.alloc(0), user } : WRONG
   }
 

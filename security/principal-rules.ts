@@ -73,7 +73,7 @@ function ruleOf(pattern: string, name: string, letters: string): NameOf {
 
 const malformed = (rule: string, cause?: unknown) =>
   new UserError(
-    `${SETTING}: '${rule}' is no rule: write for example RULE:^CN=(.*?),.*$/$1/,DEFAULT`,
+    `${SETTING}: invalid rule '${rule}'; a valid example is RULE:^CN=(.*?),.*$/$1/,DEFAULT`,
     2,
     { cause },
   )

@@ -72,7 +72,7 @@ export class ScramClient {
     const isOurs = match !== null && match[1]!.length > this.#nonce.length
     const isGood = iterations >= ITERATIONS_MIN && iterations <= ITERATIONS_TAKEN_MAX
     if (!isOurs || !isGood || !match[1]!.startsWith(this.#nonce)) {
-      throw new Error('the answer to the first SCRAM message is malformed')
+      throw new Error('the broker sent a malformed SCRAM server-first message')
     }
     const { mechanism } = this.#login
     const salt = Buffer.from(match[2]!, 'base64')

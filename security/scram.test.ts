@@ -6,7 +6,7 @@ import { ScramClient, ScramKeys } from './scram-client.ts'
 
 const MECHANISMS: readonly ScramMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 const SECRET = Buffer.alloc(32, 7)
-const WRONG = 'there is no such user, or the password is wrong'
+const WRONG = 'unknown user or wrong password'
 
 async function partsWith(mechanism: ScramMechanism, users: Readonly<Record<string, string>>) {
   const known = new Map<string, ReturnType<typeof credentialOf>>()

@@ -110,12 +110,12 @@ export class ScramExchange implements Exchange {
 
   #begin(text: string): Step | Promise<Step> {
     const match = FIRST.exec(text)
-    if (match === null) return refused('its first SCRAM message is malformed')
+    if (match === null) return refused('malformed SCRAM client-first message')
     const [, flag, actsAs, bare, name, clientNonce, isToken] = match
     const user = unescapeName(name!)
-    if (user === undefined) return refused('the name of the user is malformed')
+    if (user === undefined) return refused('malformed username')
     if (actsAs !== undefined && actsAs !== '' && unescapeName(actsAs) !== user) {
-      return refused('it asks to act as another user')
+      return refused('the authorization ID does not match the username')
     }
     const offer = { flag, actsAs, bare: bare!, user, clientNonce: clientNonce! }
     if (isToken === undefined) return this.#offerTo(offer, this.#deps.find(user))
@@ -147,13 +147,13 @@ export class ScramExchange implements Exchange {
 
   #finish(text: string, offer: Offer): Step {
     const match = LAST.exec(text)
-    if (match === null) return refused('its last SCRAM message is malformed')
+    if (match === null) return refused('malformed SCRAM client-final message')
     const [, withoutProof, binding, nonce, proofText] = match
     // librdkafka before 2.6.1 prepends its own nonce a second time.
     if (nonce !== offer.nonce && nonce !== offer.clientNonce + offer.nonce) {
-      return refused('its last SCRAM message belongs to another login')
+      return refused('the nonce in the SCRAM client-final message does not match')
     }
-    if (binding !== offer.binding) return refused('its SCRAM messages contradict each other')
+    if (binding !== offer.binding) return refused('the SCRAM channel binding does not match')
     const { hash, keyBytes } = SCRAM[this.#deps.mechanism]
     const { storedKey, serverKey } = offer.credential
     const signed = `${offer.signed},${withoutProof}`
@@ -161,8 +161,7 @@ export class ScramExchange implements Exchange {
     const proof = Buffer.from(proofText!, 'base64')
     for (let at = 0; at < keyBytes; at++) proof[at] = proof[at]! ^ signature[at]!
     const isRight = timingSafeEqual(createHash(hash).update(proof).digest(), storedKey)
-    if (!isRight || !offer.isKnown)
-      return refused('there is no such user, or the password is wrong')
+    if (!isRight || !offer.isKnown) return refused('unknown user or wrong password')
     const answer = Buffer.from(`v=${hmac(hash, serverKey, signed).toString('base64')}`)
     const { user, token } = offer
     if (token === undefined) return { kind: 'done', answer, user }

@@ -51,7 +51,7 @@ describe('security/principal-rules', () => {
 
   it('refuses what is no rule', () => {
     for (const rules of ['RULE:x', 'RULE:a/b', 'default', 'DEFAULT;DEFAULT', 'RULE:(/x/']) {
-      assert.throws(() => principalRules(rules), /is no rule: write for example/, rules)
+      assert.throws(() => principalRules(rules), /invalid rule/, rules)
     }
   })
 })

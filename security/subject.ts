@@ -36,7 +36,8 @@ export function subjectOf(certificate: Buffer): string {
 
 function partOf({ content }: DerItem): string {
   const [type, value] = itemsOf(content)
-  if (type === undefined || value === undefined) throw new DerError('a name is incomplete')
+  if (type === undefined || value === undefined)
+    throw new DerError('incomplete attribute in the certificate subject')
   const identifier = identifierOf(type.content)
   const keyword = KEYWORDS[identifier]
   if (keyword !== undefined && TEXTS.has(value.tag)) {

@@ -29,7 +29,7 @@ export class TokenExchange implements Exchange {
     const isWhole = pairs.length > 2 && pairs.splice(-2).join('') === ''
     const token = pairs.map((pair) => BEARER.exec(pair)?.[1]).find((one) => one !== undefined)
     if (names === null || !isWhole || token === undefined) {
-      return { kind: 'refused', reason: 'its OAUTHBEARER message is malformed' }
+      return { kind: 'refused', reason: 'malformed OAUTHBEARER message' }
     }
     const actsAs = names[1] ?? ''
     try {
@@ -38,7 +38,7 @@ export class TokenExchange implements Exchange {
       if (actsAs === '' || actsAs === user || unescapeName(actsAs) === user) {
         return { kind: 'done', answer: Buffer.alloc(0), user, endsAtMs }
       }
-      this.#refusal = 'it asks to act as another user'
+      this.#refusal = 'the authorization ID does not match the subject of the token'
     } catch (error) {
       if (!(error instanceof TokenRefused)) throw error
       this.#refusal = error.message

@@ -85,7 +85,7 @@ describe('security/tokens', () => {
     const past = nowSeconds() - 31
     await refuses(await sign({ exp: past }), /"exp" claim timestamp check failed/)
     await refuses(await sign({ nbf: nowSeconds() + 60 }), /"nbf" claim/)
-    await refuses(await sign({ iat: nowSeconds() + 60 }), /of tomorrow/)
+    await refuses(await sign({ iat: nowSeconds() + 60 }), /iat claim/)
     await refuses(await sign({ iss: 'https://other.example.com' }), /"iss" claim/)
     await refuses(await sign({ aud: 'shop' }), /"aud" claim/)
     await refuses(await sign({}, stranger), /signature verification failed/)
@@ -97,8 +97,8 @@ describe('security/tokens', () => {
     for (const missing of ['exp', 'iat', 'sub', 'aud', 'iss']) {
       await refuses(await sign({ [missing]: undefined }), new RegExp(missing))
     }
-    await refuses(await sign({ sub: '' }), /no name in sub/)
-    await refuses('a.b.c', /not accepted/)
+    await refuses(await sign({ sub: '' }), /sub claim/)
+    await refuses('a.b.c', /invalid token/)
     const [head, , signature] = (await sign()).split('.')
     const body = Buffer.from(JSON.stringify(claims({ sub: 'admin' }))).toString('base64url')
     await refuses(`${head}.${body}.${signature}`, /signature verification failed/)
@@ -150,11 +150,11 @@ describe('security/tokens', () => {
     const discovering = verifier({ keysUrl: undefined })
     const find = (jwks_uri: string, issuer = ISSUER) =>
       provider.answers.set(page, { issuer, jwks_uri })
-    await refuses(await sign(), /answers 404/, discovering)
+    await refuses(await sign(), /404/, discovering)
     find(KEYS, 'https://other.example.com')
-    await refuses(await sign(), /is of another issuer/, discovering)
+    await refuses(await sign(), /expected issuer/, discovering)
     find('http://id.example.com/keys')
-    await refuses(await sign(), /has to begin with https/, discovering)
+    await refuses(await sign(), /https:/, discovering)
     find(KEYS)
     assert.equal((await discovering.verify(await sign())).user, 'alice')
   })
@@ -165,7 +165,7 @@ describe('security/tokens', () => {
     assert.match(faultOfUrl('http://a.example/keys')!, /https/)
     assert.match(faultOfUrl('http://localhost.a.example/keys')!, /https/)
     assert.match(faultOfUrl('file:///keys')!, /https/)
-    assert.match(faultOfUrl('keys')!, /no URL/)
+    assert.match(faultOfUrl('keys')!, /not a valid URL/)
   })
 
   it('takes no second token after it has refused one', async () => {

@@ -58,10 +58,10 @@ const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/
  */
 export function faultOfUrl(text: string): string | undefined {
   const url = URL.canParse(text) ? new URL(text) : undefined
-  if (url === undefined) return 'is no URL'
+  if (url === undefined) return 'is not a valid URL'
   const { protocol, hostname } = url
   if (protocol === 'https:' || (protocol === 'http:' && LOOPBACK.test(hostname))) return undefined
-  return 'has to begin with https://'
+  return 'must begin with https://'
 }
 
 export class TokenVerifier {
@@ -93,12 +93,13 @@ export class TokenVerifier {
       claims = verified.payload
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error)
-      throw new TokenRefused(`its token is not accepted: ${reason}`, { cause: error })
+      throw new TokenRefused(`invalid token: ${reason}`, { cause: error })
     }
     const { exp = 0, iat = Number.POSITIVE_INFINITY, [userClaim]: user } = claims
-    if (iat * 1000 > nowMs + skewSeconds * 1000) throw new TokenRefused('its token is of tomorrow')
+    if (iat * 1000 > nowMs + skewSeconds * 1000)
+      throw new TokenRefused('the iat claim of the token is in the future')
     if (typeof user !== 'string' || user === '') {
-      throw new TokenRefused(`its token has no name in ${userClaim}`)
+      throw new TokenRefused(`the ${userClaim} claim of the token contains no username`)
     }
     return { user, endsAtMs: exp * 1000 }
   }
@@ -140,9 +141,10 @@ export class TokenVerifier {
     const url = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`
     const signal = AbortSignal.timeout(FETCH_MS)
     const response = await this.#deps.fetch(url, { redirect: 'error', signal })
-    if (response.status !== 200) throw new Error(`${url} answers ${response.status}`)
+    if (response.status !== 200) throw new Error(`${url} returned HTTP status ${response.status}`)
     const found = (await response.json()) as { issuer?: unknown; jwks_uri?: unknown }
-    if (found.issuer !== issuer) throw new Error(`${url} is of another issuer`)
+    if (found.issuer !== issuer)
+      throw new Error(`${url} does not name the expected issuer ${issuer}`)
     const keysUrl = String(found.jwks_uri)
     const fault = faultOfUrl(keysUrl)
     if (fault !== undefined) throw new Error(`jwks_uri of ${url} ${fault}`)

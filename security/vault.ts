@@ -33,12 +33,13 @@ export class Vault {
       .map((line) => {
         const bytes = Buffer.from(line, 'base64')
         if (bytes.length !== KEY_BYTES) {
-          const how = 'a line has 32 bytes in base64, as `openssl rand -base64 32` writes them'
-          throw new UserError(`secrets.key.file has a line that is no key: ${how}`)
+          const how =
+            'each line must be 32 bytes in base64, as printed by `openssl rand -base64 32`'
+          throw new UserError(`secrets.key.file contains an invalid key: ${how}`)
         }
         return { id: createHash('sha256').update(bytes).digest().subarray(0, ID_BYTES), bytes }
       })
-    if (this.#keys.length === 0) throw new UserError('secrets.key.file has no key')
+    if (this.#keys.length === 0) throw new UserError('secrets.key.file contains no key')
   }
 
   seal(secret: Buffer, purpose: string): Buffer {

@@ -61,14 +61,14 @@ describe('hardship/clients', () => {
 
   it('closes a connection that speaks another protocol, and logs the reason', async () => {
     const hellos: readonly [Buffer, RegExp][] = [
-      [Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), /This is an HTTP request/],
-      [Buffer.from('POST /topics HTTP/1.1\r\n\r\n'), /This is an HTTP request/],
-      [Buffer.from('1603010200010001fc0303', 'hex'), /This is a TLS/],
-      [Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'), /size of a request is out of range|This is/],
-      [Buffer.from([0x80, 0, 0, 0, 1, 2, 3]), /size of a request is out of range/],
-      [Buffer.from([0, 0, 0, 0]), /size of a request is out of range/],
-      [Buffer.from([0, 0, 0, 8, 0x7f, 0xff, 0, 0, 0, 0, 0, 1]), /A request is malformed/],
-      [Buffer.from([0, 0, 0, 10, 0x7f, 0xff, 0, 0, 0, 0, 0, 1, 0xff, 0xff]), /not served/],
+      [Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), /an HTTP request/],
+      [Buffer.from('POST /topics HTTP/1.1\r\n\r\n'), /an HTTP request/],
+      [Buffer.from('1603010200010001fc0303', 'hex'), /a TLS handshake/],
+      [Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'), /invalid request size|received/],
+      [Buffer.from([0x80, 0, 0, 0, 1, 2, 3]), /invalid request size/],
+      [Buffer.from([0, 0, 0, 0]), /invalid request size/],
+      [Buffer.from([0, 0, 0, 8, 0x7f, 0xff, 0, 0, 0, 0, 0, 1]), /malformed request/],
+      [Buffer.from([0, 0, 0, 10, 0x7f, 0xff, 0, 0, 0, 0, 0, 1, 0xff, 0xff]), /unsupported API/],
     ]
     for (const [bytes, line] of hellos) {
       const before = server.logTail(10_000).length

@@ -31,7 +31,7 @@ describe('hardship/majority', () => {
     await until('ready', async () => (await readyz()).status === 200)
     await Promise.all(others.map((node) => node.kill()))
     await until('not ready', async () => (await readyz()).status === 503)
-    assert.match((await readyz()).text, /nobody leads the metadata quorum/)
+    assert.match((await readyz()).text, /metadata quorum has no leader/)
     const alone = health()
     assert.equal(alone.status, UNHEALTHY, alone.stderr)
     assert.match(alone.stdout, /nobody leads the metadata quorum/)

@@ -42,7 +42,7 @@ describe('hardship/starts', () => {
     const cases: readonly [Record<string, string>, RegExp][] = [
       [
         { 'log.retension.ms': '5' },
-        /line 7 of \S+: there is no setting log\.retension\.ms; did you mean log\.retention\.ms\?/,
+        /line 7 of \S+: unknown setting log\.retension\.ms; did you mean log\.retention\.ms\?/,
       ],
       [{ 'log.segment.bytes': 'many' }, /line 7 .*log\.segment\.bytes/],
       [{ 'log.segment.bytes': '-5' }, /log\.segment\.bytes/],
@@ -80,7 +80,7 @@ describe('hardship/starts', () => {
     const allowed = { ...properties, 'http.insecure': 'true' }
     const { stderr } = await failedStart(allowed, { logLevel: 'warn' })
     assert.match(stderr, /passwords can be read on the way/)
-    assert.match(await messageOf(properties), /are not encrypted.*http\.insecure=true/)
+    assert.match(await messageOf(properties), /not encrypted.*http\.insecure=true/)
   })
 
   it('settings: a file that is missing, a directory, or not text', async () => {
@@ -104,7 +104,7 @@ describe('hardship/starts', () => {
     const atHttp = await listen(http!)
     const address = `127.0.0.1:${http}`
     const message = await messageOf({ ...properties, 'http.address': address })
-    assert.match(message, new RegExp(`http\\.address ${address} is taken`))
+    assert.match(message, new RegExp(`http\\.address ${address} is already in use`))
     atHttp.close()
   })
 

@@ -126,7 +126,7 @@ describe('cli/dev --secure', () => {
     const wrong = join(data, 'wrong.properties')
     writeFileSync(wrong, readFileSync(file, 'utf8').replace(/ password="[^"]+"/, ' password="x"'))
     const denied = run(produce.replace(file, wrong))
-    assert.match(denied.stderr, /user or password is wrong/)
+    assert.match(denied.stderr, /invalid credentials/)
     assert.equal(denied.status, 6)
     const without = run(`topic list -b 127.0.0.1:${port} --timeout 2000`)
     assert.match(without.stderr, /where it asks for TLS or a login, pass --command-config FILE/)
@@ -188,7 +188,7 @@ describe('cli/dev --secure', () => {
     ]) {
       await assert.rejects(topicsBy(said, change), (error: Error) => {
         refused.push(error.message)
-        return /user or password is wrong/.test(error.message)
+        return /invalid credentials/.test(error.message)
       })
     }
     assert.equal(refused[0], refused[1])

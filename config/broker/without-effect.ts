@@ -1,6 +1,7 @@
 /**
  * Kafka broker settings that are accepted but have no effect, grouped by reason. Each row gives the
- * name, type, default (`-` for none), importance, update mode and valid values.
+ * name, type, default (`-` for none), importance, update mode and valid values. A backslash
+ * continues a row on the next line.
  */
 import { assert } from '../../base/assert.ts'
 import type { Validator } from '../definition.ts'
@@ -197,7 +198,9 @@ tiered storage is not supported.
   remote.log.manager.task.interval.ms long 30000 low fixed >=1
   remote.log.manager.thread.pool.size int 2 medium fixed >=1
   remote.log.metadata.custom.metadata.max.bytes int 128 low fixed >=0
-  remote.log.metadata.manager.class.name string org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager medium fixed not-empty
+  remote.log.metadata.manager.class.name string \
+org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager \
+medium fixed not-empty
   remote.log.metadata.manager.class.path string - medium fixed
   remote.log.metadata.manager.impl.prefix string rlmm.config. medium fixed not-empty
   remote.log.metadata.manager.listener.name string - medium fixed not-empty
@@ -235,7 +238,8 @@ the operating system sizes socket buffers.
 
 Java classes cannot be loaded.
   client.quota.callback.class class - low fixed
-  principal.builder.class class org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder medium broker
+  principal.builder.class class \
+org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder medium broker
   security.providers string - low fixed
   alter.config.policy.class.name class - low fixed
   create.topic.policy.class.name class - low fixed
@@ -284,8 +288,10 @@ a node only validates OAuth tokens and never requests them.
   sasl.oauthbearer.client.credentials.client.secret password - medium fixed
   sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms long 10000 low fixed
   sasl.oauthbearer.jwks.endpoint.retry.backoff.ms long 100 low fixed
-  sasl.oauthbearer.jwt.retriever.class class org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever medium fixed
-  sasl.oauthbearer.jwt.validator.class class org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator medium fixed
+  sasl.oauthbearer.jwt.retriever.class class \
+org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever medium fixed
+  sasl.oauthbearer.jwt.validator.class class \
+org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator medium fixed
   sasl.oauthbearer.scope string - medium fixed
   sasl.oauthbearer.scope.claim.name string scope low fixed
   sasl.oauthbearer.token.endpoint.url string - medium fixed
@@ -373,7 +379,7 @@ function checkOf(name: string, words: string | undefined): Validator | null {
   if (words === 'not-empty') return nonEmptyText
   if (words.startsWith('>=')) return atLeast(Number(words.slice(2)))
   const [least, most] = words.split('..').map(Number)
-  assert(least !== undefined && most !== undefined, 'a range has two ends')
+  assert(least !== undefined && most !== undefined, 'a range has a lower and an upper bound')
   return between(least, most)
 }
 

@@ -14,7 +14,9 @@ export const HEALTH_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_health_finding_seconds',
     type: 'gauge',
-    help: `Duration of each health finding, by kind and resource, for up to ${LISTED_PER_KIND_MAX} findings of a kind. The label offsets lists corrupt ranges.`,
+    help:
+      `Duration of each health finding, by kind and resource, for up to ${LISTED_PER_KIND_MAX} ` +
+      'findings of a kind. The label offsets lists corrupt ranges.',
     collect({ node }, emit) {
       for (const { kind, resource, offsets, durationMs } of node.health.report().findings) {
         emit({ kind, resource, ...(offsets !== '' && { offsets }) }, durationMs / 1000)

@@ -42,19 +42,22 @@ export const TRANSACTION_FAMILIES: readonly Family[] = [
   single(
     'odradek_transaction_late_requests_total',
     'counter',
-    'Transactional requests rejected because they arrived on a connection that their producer may have abandoned.',
+    'Transactional requests rejected because they arrived on a connection that their ' +
+      'producer may have abandoned.',
     ({ node }) => node.transactions.lateRequests.rejected + node.groups.lateRequests.rejected,
   ),
   single(
     'odradek_transaction_stalled_markers',
     'gauge',
-    'Transaction markers that this coordinator has been failing to write for more than 30 seconds.',
+    'Transaction markers that this coordinator has been failing to write for more than 30 ' +
+      'seconds.',
     ({ node }) => node.transactions.markers.stalled,
   ),
   single(
     'odradek_transaction_markers_failed_total',
     'counter',
-    'Transaction markers that stalled, or that were skipped because their topic cannot hold transactions.',
+    'Transaction markers that stalled, or that were skipped because their topic cannot hold ' +
+      'transactions.',
     ({ node }) => node.transactions.markers.failed,
   ),
 ]

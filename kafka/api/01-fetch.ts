@@ -1,7 +1,8 @@
 // Fetch, v4-18
-// v4 record batches v2, isolation level; v5 log start offset; v7 sessions (KIP-227); v9 leader epoch;
-// v10 zstd; v11 closest replica (KIP-392); v12 flexible, diverging epochs; v13 topic ids (KIP-516);
-// v15 replica state; v16 leader hints (KIP-951); v17 directory id; v18 high watermark (KIP-1166)
+// v4 record batches v2, isolation level; v5 log start offset; v7 sessions (KIP-227); v9 leader
+// epoch; v10 zstd; v11 closest replica (KIP-392); v12 flexible, diverging epochs; v13 topic IDs
+// (KIP-516); v15 replica state; v16 leader hints (KIP-951); v17 directory ID; v18 high watermark
+// (KIP-1166)
 import {
   array,
   INT64_MAX,

@@ -1,6 +1,6 @@
 // OffsetFetch, v1-10
-// v2 null for all partitions, top-level error; v5 leader epoch; v6 flexible; v7 require stable (KIP-447);
-// v8 many groups; v9 member epochs (KIP-848); v10 topic ids
+// v2 null for all partitions, top-level error; v5 leader epoch; v6 flexible; v7 require stable
+// (KIP-447); v8 multiple groups; v9 member epochs (KIP-848); v10 topic IDs
 import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'

@@ -80,7 +80,7 @@ async function find(
   const allowed = keys.filter((key) => permissions.check('describe', kind.resource, key))
   const coordinators = keys
     .filter((key) => !allowed.includes(key))
-    .map((key) => ({ key, ...nowhere(kind.denial, 'The right for it is missing: see the ACLs.') }))
+    .map((key) => ({ key, ...nowhere(kind.denial, 'Authorization failed; check the ACLs.') }))
   if (allowed.length === 0) return { coordinators }
   const answer = await broker[kind.port].findCoordinator(context, {
     ...request,
@@ -90,7 +90,7 @@ async function find(
 }
 
 function refusal(key: string, keyType: number) {
-  return { key, ...nowhere(INVALID_REQUEST, `Coordinators of type ${keyType} are unknown.`) }
+  return { key, ...nowhere(INVALID_REQUEST, `Unknown coordinator type ${keyType}.`) }
 }
 
 function nowhere(errorCode: number, errorMessage: string) {

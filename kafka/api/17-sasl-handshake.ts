@@ -8,8 +8,8 @@ const request = struct({ mechanism: string() })
 const response = struct({ errorCode: int16(), mechanisms: array(string()) })
 
 /**
- * The connection handles the initial authentication itself (`kafka/server/auth/sasl-handshake.ts`). This handler
- * serves only re-authentication, which requires v1.
+ * The connection handles the initial authentication itself (`kafka/server/auth/sasl-handshake.ts`).
+ * This handler serves only re-authentication, which requires v1.
  */
 export const saslHandshake = defineApi({
   key: 17,

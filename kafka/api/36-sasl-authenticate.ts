@@ -24,7 +24,7 @@ export const saslAuthenticate = defineApi({
   handle: ({ reauthentication }, { authBytes }) =>
     reauthentication?.step(Buffer.from(authBytes)) ?? {
       errorCode: ILLEGAL_SASL_STATE,
-      errorMessage: 'This connection is logged in already.',
+      errorMessage: 'SaslAuthenticate request received after successful authentication.',
       authBytes: Buffer.alloc(0),
     },
 })

@@ -20,7 +20,7 @@ function hidden({ users }: DescribeUsersRequest): DescribeUsersResponse {
   const results = [...(users ?? [])].map(({ name: user }) => ({
     user,
     errorCode: RESOURCE_NOT_FOUND,
-    errorMessage: 'Users are shown only where clients log in.',
+    errorMessage: 'Users are listed only on listeners that require authentication.',
     credentialInfos: [],
   }))
   return { errorCode: NONE, errorMessage: null, results }

@@ -101,7 +101,7 @@ function unknown({ topics }: DescribeQuorumRequest): DescribeQuorumResponse {
       partitions: partitions.map(({ partitionIndex }) => ({
         partitionIndex,
         errorCode: UNKNOWN_TOPIC_OR_PARTITION,
-        errorMessage: `Only ${TOPIC}-${PARTITION} has a quorum, and it is asked for alone.`,
+        errorMessage: `The request must name exactly one partition, ${TOPIC}-${PARTITION}.`,
         leaderId: 0,
         leaderEpoch: 0,
         highWatermark: 0,

@@ -64,7 +64,7 @@ export const updateFeatures: Api<typeof request, typeof response> = defineApi({
     const strange = featureUpdates.find(({ upgradeType }) => !UPGRADE_TYPES.has(upgradeType))
     if (strange !== undefined) {
       const { feature, upgradeType } = strange
-      const errorMessage = `Unknown kind of upgrade ${upgradeType} for ${feature}.`
+      const errorMessage = `Unknown upgrade type ${upgradeType} for feature ${feature}.`
       return { errorCode: INVALID_REQUEST, errorMessage, results: [] }
     }
     const answer = await context.broker.controller.ask(

@@ -88,8 +88,8 @@ export const describeCluster = defineApi({
       return {
         errorCode: isKnown ? MISMATCHED_ENDPOINT_TYPE : UNSUPPORTED_ENDPOINT_TYPE,
         errorMessage: isKnown
-          ? 'This listener is for brokers; controllers have no listener for clients.'
-          : `There are no endpoints of type ${endpointType}`,
+          ? 'The request was sent to a broker endpoint. Controllers have no client listener.'
+          : `Unsupported endpoint type ${endpointType}`,
         clusterId: '',
         brokers: [],
       }

@@ -210,7 +210,7 @@ describe('UpdateFeatures', () => {
     for (const version of [1, 2]) {
       const answer = await ask(updateFeatures, version, fakeBroker({}), request)
       assert.equal(answer.errorCode, 42)
-      assert.match(answer.errorMessage!, /kind of upgrade 0 for metadata.version/)
+      assert.match(answer.errorMessage!, /type 0 .* metadata.version/)
     }
   })
 

@@ -46,7 +46,7 @@ interface Checked<Q, S> {
   /** Permissions for the whole request, checked in this order. */
   readonly whole?: readonly Need<Q>[]
   readonly parts?: readonly PartsOf<Q, S>[]
-  /** Permissions that the handler checks with `context.permissions`, since they shape the response. */
+  /** ACLs that the handler checks with `context.permissions`, since they shape the response. */
   readonly within?: readonly Pick<Need<Q>, 'to' | 'on'>[]
 }
 

@@ -36,8 +36,8 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
     failure: Failure,
   ) => Written<S>
   /**
-   * Returns the changed resources for the audit log, if `requiredAcls` does not name them. Must return
-   * only names, because values may be secrets.
+   * Returns the changed resources for the audit log, if `requiredAcls` does not name them. Must
+   * return only names, because values may be secrets.
    */
   readonly names?: (request: Infer<Q>) => readonly string[]
   /** The error code that clients get instead of the one in Unavailable. */

@@ -5,13 +5,19 @@ const PATTERN = /^[a-zA-Z0-9._-]+$/
 
 /** Returns an error message if `name` is not a valid topic name, and otherwise undefined. */
 export function topicNameFault(name: string): string | undefined {
-  if (name === '') return 'A topic needs a name'
-  if (name === '.' || name === '..') return `No topic can be called '.' or '..'`
+  if (name === '') return 'Topic name is invalid: the empty string is not allowed'
+  if (name === '.' || name === '..') return "Topic name is invalid: '.' and '..' are not allowed"
   if (name.length > NAME_LENGTH_MAX) {
-    return `The name '${name.slice(0, 60)}...' has ${name.length} characters, and ${NAME_LENGTH_MAX} is the most`
+    return (
+      `Topic name is invalid: '${name.slice(0, 60)}...' has ${name.length} characters, and the ` +
+      `maximum is ${NAME_LENGTH_MAX}`
+    )
   }
   if (!PATTERN.test(name)) {
-    return `The name '${name}' may have letters and digits of ASCII, '.', '_' and '-', and nothing else`
+    return (
+      `Topic name is invalid: '${name}' contains one or more characters other than ASCII ` +
+      "alphanumerics, '.', '_' and '-'"
+    )
   }
   return undefined
 }

@@ -105,7 +105,7 @@ describe('kafka/client/cluster', () => {
     assert.deepEqual(splitAddress('[::1]:9'), { host: '::1', port: 9 })
     assert.deepEqual(splitAddress('host:65535'), { host: 'host', port: 65_535 })
     for (const address of ['host', 'host:0', 'host:70000', ':1', 'a:b:1', '']) {
-      assert.throws(() => splitAddress(address), /is not an address: write HOST:PORT/)
+      assert.throws(() => splitAddress(address), /HOST:PORT/)
     }
   })
 })

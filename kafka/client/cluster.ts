@@ -261,7 +261,11 @@ export class Cluster {
       found = (await this.refresh(topic, options)).partitions[partition]
     }
     if (found === undefined) {
-      throw new KafkaError(UNKNOWN_TOPIC_OR_PARTITION, `there is no ${topic}-${partition}`, true)
+      throw new KafkaError(
+        UNKNOWN_TOPIC_OR_PARTITION,
+        `partition ${topic}-${partition} does not exist`,
+        true,
+      )
     }
     check(found.leaderId < 0 ? LEADER_NOT_AVAILABLE : 0, `${topic}-${partition}`)
     return found

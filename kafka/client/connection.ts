@@ -115,7 +115,7 @@ export class BrokerConnection implements ConnectionHandler {
     try {
       self.#connection = await deps.network.connect({ host, port, timeoutMs }, () => self)
     } catch (error) {
-      throw new ClientError('unreachable', `no connection to ${host}:${port}`, { cause: error })
+      throw new ClientError('unreachable', `cannot connect to ${host}:${port}`, { cause: error })
     }
     try {
       await self.#negotiate(timeoutMs)
@@ -140,11 +140,14 @@ export class BrokerConnection implements ConnectionHandler {
   version(api: Api<Struct, Struct>): number {
     const theirs = this.#versions.get(api.key)
     if (theirs === undefined) {
-      throw new ClientError('unsupported', `the broker does not know ${api.name}`)
+      throw new ClientError('unsupported', `the broker does not support ${api.name}`)
     }
     const version = Math.min(api.versions[1], theirs[1])
     if (version < api.versions[0] || version < theirs[0]) {
-      throw new ClientError('unsupported', `no common version of ${api.name} with the broker`)
+      throw new ClientError(
+        'unsupported',
+        `the broker supports no compatible version of ${api.name}`,
+      )
     }
     return version
   }
@@ -223,14 +226,17 @@ export class BrokerConnection implements ConnectionHandler {
     const shake = await this.request(saslHandshake, { mechanism }, timeoutMs, 1)
     if (shake.errorCode !== 0) {
       const known = [...shake.mechanisms].join(', ')
-      throw new ClientError('denied', `the broker does not take ${mechanism}, but ${known}`)
+      throw new ClientError(
+        'denied',
+        `the broker has not enabled SASL mechanism ${mechanism}; enabled mechanisms: ${known}`,
+      )
     }
     let lifetimeMs = 0
     const tell = async (authBytes: Buffer) => {
       const answer = await this.request(saslAuthenticate, { authBytes }, timeoutMs)
       lifetimeMs = answer.sessionLifetimeMs
       if (answer.errorCode === 0) return answer.authBytes
-      throw new ClientError('denied', answer.errorMessage ?? 'the login was refused')
+      throw new ClientError('denied', answer.errorMessage ?? 'SASL authentication failed')
     }
     if (mechanism === 'PLAIN') {
       await tell(Buffer.from(`\0${login.user}\0${login.password}`))
@@ -248,7 +254,7 @@ export class BrokerConnection implements ConnectionHandler {
   ): Promise<void> {
     const scram = new ScramClient(login, (count) => login.random.bytes(count), keys)
     const isProved = scram.isProof(await tell(await scram.last(await tell(scram.first()))))
-    if (!isProved) throw new ClientError('denied', 'the broker does not know the password itself')
+    if (!isProved) throw new ClientError('denied', 'the SCRAM signature of the broker is invalid')
   }
 
   #versionsVersion = 0
@@ -270,7 +276,7 @@ export class BrokerConnection implements ConnectionHandler {
     return new Promise((resolve, reject) => {
       const dueMs = this.#clock.monotonicMs() + timeoutMs
       const giveUp = () => {
-        this.#fail(new ClientError('timeout', `${api.name}: no answer within ${timeoutMs} ms`))
+        this.#fail(new ClientError('timeout', `${api.name}: no response within ${timeoutMs} ms`))
       }
       let timer: Timer = this.#clock.after(timeoutMs, () => {
         if (this.#clock.monotonicMs() - dueMs < LATE_MS) giveUp()
@@ -319,7 +325,7 @@ export class BrokerConnection implements ConnectionHandler {
     while (this.#used - position >= 4) {
       const size = this.#received.readInt32BE(position)
       if (size < 4 || size > RESPONSE_BYTES_MAX) {
-        this.#fail(new ClientError('malformed', `an answer claims a size of ${size} bytes`))
+        this.#fail(new ClientError('malformed', `invalid response size of ${size} bytes`))
         return
       }
       if (this.#used - position - 4 < size) break
@@ -346,7 +352,9 @@ export class BrokerConnection implements ConnectionHandler {
     const pending = this.#pending.shift()
     if (pending === undefined || pending.correlationId !== frame.readInt32BE(0)) {
       if (pending !== undefined) this.#pending.unshift(pending)
-      this.#fail(new ClientError('malformed', 'an answer came that nobody asked for'))
+      this.#fail(
+        new ClientError('malformed', 'received a response that matches no pending request'),
+      )
       return
     }
     pending.settle(frame, undefined)
@@ -378,7 +386,7 @@ function skipTags(frame: Buffer, position: number): number {
       value += (byte & 0x7f) * 2 ** shift
       if (byte < 0x80) return value
     }
-    throw new ClientError('malformed', 'a number in the header does not end')
+    throw new ClientError('malformed', 'unterminated varint in a response header')
   }
   for (let left = uvarint(); left > 0; left--) {
     uvarint()

@@ -98,7 +98,7 @@ export function encodeSubscription(said: Subscription): Buffer {
 /** Unknown versions are read as the latest known one, since new versions only append fields. */
 export function decodeSubscription(blob: Buffer): Subscription {
   const codec = subscriptions[Math.min(blob.readInt16BE(0), subscriptions.length - 1)]
-  if (codec === undefined) throw new RangeError('a subscription has no version')
+  if (codec === undefined) throw new RangeError('the subscription has no valid version')
   const { topics, userData, ownedPartitions, generationId } = codec.decodeRequest(blob)
   return { topics, userData, owned: flat(ownedPartitions), generation: generationId }
 }

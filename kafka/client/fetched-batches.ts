@@ -150,7 +150,7 @@ export class BatchReader {
       const cursor = this.#cursor
       if (!cursor.next()) {
         const { topic, partition } = this.#batches
-        const what = cursor.fault ?? 'a record is damaged'
+        const what = cursor.fault ?? 'corrupt record'
         throw new CorruptionError(`${topic}-${partition} from offset ${this.#baseOffset}`, what)
       }
       this.offset = this.#baseOffset + cursor.offsetDelta

@@ -143,7 +143,7 @@ describe('kafka/client/group-member', () => {
     it('leaves while it waits for the others to join', async () => {
       await kept()
       const open = holdUp()
-      const joined = assert.rejects(one.joinOnly(), /UNKNOWN_MEMBER_ID: it has left its group/)
+      const joined = assert.rejects(one.joinOnly(), /UNKNOWN_MEMBER_ID: .*left its group/)
       await fake.world.runFor(100)
       await fake.world.complete(one.close(), 100)
       assert.equal(fake.group.members.size, 0)

@@ -349,7 +349,8 @@ export class GroupMember {
   async #joinOnce(): Promise<Assigned[] | undefined> {
     // Open the main connection first, so that the member can leave while its join is pending.
     if (this.#joins !== this.#coordinator) await this.#coordinator.connection()
-    if (this.#isClosed) throw new KafkaError(UNKNOWN_MEMBER_ID, 'it has left its group', true)
+    if (this.#isClosed)
+      throw new KafkaError(UNKNOWN_MEMBER_ID, 'the member has left its group', true)
     const answer = await this.#joins.ask(
       joinGroup,
       () => ({

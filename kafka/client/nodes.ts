@@ -102,7 +102,9 @@ export class Nodes {
   node(nodeId: number, lane = ''): Promise<BrokerConnection> {
     const address = this.#addresses.get(nodeId)
     if (address === undefined) {
-      return Promise.reject(new ClientError('unreachable', `node ${nodeId} is not known`))
+      return Promise.reject(
+        new ClientError('unreachable', `node ${nodeId} is not in the cluster metadata`),
+      )
     }
     return this.#connect(address, lane)
   }
@@ -205,7 +207,7 @@ export function splitAddress(address: string): { host: string; port: number } {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(address)
   const port = match === null ? 0 : Number(match[3])
   if (match === null || port < 1 || port > 65_535) {
-    throw new ClientError('malformed', `'${address}' is not an address: write HOST:PORT`)
+    throw new ClientError('malformed', `invalid address '${address}'; use HOST:PORT`)
   }
   return { host: match[1] ?? match[2]!, port }
 }

@@ -149,7 +149,7 @@ export class Producer {
   #choose(record: ProducerRecord, partitions: readonly PartitionLeader[]): number {
     const count = partitions.length
     if (record.partition !== undefined) {
-      if (record.partition >= count) check(3, `there is no partition ${record.partition}`)
+      if (record.partition >= count) check(3, `partition ${record.partition} does not exist`)
       return record.partition
     }
     if (record.key != null) return partitionForKey(record.key, count)
@@ -253,7 +253,7 @@ export class Producer {
       },
     )
     const result = responses[0]?.partitionResponses[0]
-    if (result === undefined) throw new ClientError('malformed', 'an empty answer to Produce')
+    if (result === undefined) throw new ClientError('malformed', 'empty Produce response')
     const { errorCode, errorMessage, baseOffset, currentLeader } = result
     const isHinted =
       errorCode === NOT_LEADER_OR_FOLLOWER &&
@@ -294,7 +294,7 @@ export class Producer {
       producerId: -1,
       producerEpoch: -1,
     }))
-    check(answer.errorCode, 'no producer id')
+    check(answer.errorCode, 'failed to get a producer ID')
     const { producerId, producerEpoch } = answer
     return { producerId, producerEpoch, sequences: new Map() }
   }

@@ -49,7 +49,7 @@ export class ReadEpochs {
 
   /** Forgets the epochs that the leader does not have, and returns the offset to resume from. */
   rewind({ epoch, endOffset }: EpochEnd, offset: number): number {
-    assert(epoch >= 0 && endOffset >= 0, 'the leader knows where the logs parted')
+    assert(epoch >= 0 && endOffset >= 0, 'the leader reported a valid diverging epoch')
     let next = Math.min(offset, endOffset)
     for (;;) {
       const last = this.#epochs.at(-1)

@@ -108,7 +108,8 @@ export class TransactionalProducer {
   }
 
   begin(): void {
-    if (this.#state !== 'ready') throw new Error(`a transaction can not begin: ${this.#state}`)
+    if (this.#state !== 'ready')
+      throw new Error(`cannot begin a transaction in state ${this.#state}`)
     this.#state = 'open'
   }
 
@@ -194,7 +195,8 @@ export class TransactionalProducer {
   async commit(): Promise<void> {
     await Promise.all(this.#sends)
     if (this.#state !== 'undecided') this.#expectOpen()
-    if (this.#areOffsetsRefused) throw new Error('the group has not taken the offsets: abort it')
+    if (this.#areOffsetsRefused)
+      throw new Error('the group rejected the offsets; abort the transaction')
     if (this.#isKnown) {
       this.#state = 'undecided'
       await this.#end(true)
@@ -226,7 +228,7 @@ export class TransactionalProducer {
     this.#state = 'ready'
     if (!this.#isCommitted) return
     this.#isCommitted = false
-    throw new KafkaError(INVALID_TXN_STATE, 'the transaction was committed')
+    throw new KafkaError(INVALID_TXN_STATE, 'cannot abort a transaction that was already committed')
   }
 
   /** True if the coordinator may know of the transaction. */
@@ -309,10 +311,14 @@ export class TransactionalProducer {
 
   #expectOpen(): void {
     if (this.#state === 'fenced') {
-      throw new KafkaError(PRODUCER_FENCED, `another producer is ${this.#options.transactionalId}`)
+      throw new KafkaError(
+        PRODUCER_FENCED,
+        `fenced by a newer producer with transactional ID ${this.#options.transactionalId}`,
+      )
     }
-    if (this.#state === 'failed') throw new Error('the transaction failed: abort it')
-    if (this.#state === 'undecided') throw new Error('the transaction is ending')
+    if (this.#state === 'failed') throw new Error('the transaction failed; abort it')
+    if (this.#state === 'undecided')
+      throw new Error('the transaction is being committed or aborted')
     if (this.#state !== 'open') throw new Error('no transaction is open')
   }
 

@@ -31,7 +31,8 @@ export async function watched<T>(
     const isElsewhere = await options.isElsewhere().catch(() => false)
     said = isElsewhere ? said + 1 : 0
     if (isOver) return
-    if (said >= options.looks) giveUp(new ClientError('moved', 'another node took over'))
+    if (said >= options.looks)
+      giveUp(new ClientError('moved', 'the leader or coordinator moved to another node'))
     else timer = clock.after(POLL_AGAIN_MS, () => void look())
   }
   timer = clock.after(options.firstLookMs, () => void look())

@@ -122,10 +122,10 @@ describe('kafka/server/connection', () => {
     })
 
     const badSizes: [string, Buffer, RegExp][] = [
-      ['negative', Buffer.from('ffffffff00000000', 'hex'), /out of range/],
-      ['zero', Buffer.from('0000000000000000', 'hex'), /out of range/],
-      ['too large', Buffer.from('0640000100000000', 'hex'), /out of range/],
-      ['too large for Metadata', Buffer.from('010000010003000c', 'hex'), /out of range/],
+      ['negative', Buffer.from('ffffffff00000000', 'hex'), /invalid request size/],
+      ['zero', Buffer.from('0000000000000000', 'hex'), /invalid request size/],
+      ['too large', Buffer.from('0640000100000000', 'hex'), /invalid request size/],
+      ['too large for Metadata', Buffer.from('010000010003000c', 'hex'), /invalid request size/],
       ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\n\r\n'), /HTTP/],
       ['a POST', Buffer.from('POST /x HTTP/1.1\r\n\r\n'), /HTTP/],
       ['a TLS hello', Buffer.from('160301020001000001fc0303', 'hex'), /TLS/],
@@ -214,7 +214,7 @@ describe('kafka/server/connection', () => {
         bytes.writeInt16BE(version, 6)
         client.connection.send(bytes)
         assert.equal(client.connection.isDestroyed, true, `${apiKey} v${version}`)
-        assert.match(lastLine()!.message, /not served/)
+        assert.match(lastLine()!.message, /unsupported API/)
         client.connection.finish()
       }
       assert.equal(fixture.server.probe.closedBy('unsupported'), unknown.length)
@@ -478,7 +478,7 @@ describe('kafka/server/connection', () => {
     it('closes when a handler throws, and says so', async () => {
       client.send(ask.api, 0, { name: 'throw' })
       assert.equal(client.connection.isDestroyed, true)
-      assert.match(lastLine()!.message, /could not be handled/)
+      assert.equal(lastLine()!.fields?.['event'], 'request.failed')
       client = fixture.client()
       client.send(ask.api, 0, { name: 'fail' })
       ask.calls[0]!.reject(new Error('another fault'))
@@ -541,11 +541,14 @@ describe('kafka/server/connection', () => {
       fixture.data.topic('orders')!.partitions[0] = undefined
       client.send(fetch, 12, fetchRequest(0))
       client.send(fetch, 12, fetchRequest(0))
-      const lines = fixture.logger.lines.filter(({ message }) => /does not lead/.test(message))
+      const lines = fixture.logger.lines.filter(
+        ({ fields }) => fields?.['event'] === 'request.misdirected',
+      )
       assert.equal(lines.length, 1)
       const { remote } = client.connection
       const fields = { remote, apiKey: 1, error: 'NOT_LEADER_OR_FOLLOWER', leftOut: 0 }
-      assert.deepEqual([lines[0]!.level, lines[0]!.fields], ['info', fields])
+      const event = 'request.misdirected'
+      assert.deepEqual([lines[0]!.level, lines[0]!.fields], ['info', { event, ...fields }])
       assert.equal(fixture.server.probe.apis[1]!.errors.get(6), 2)
     })
   })

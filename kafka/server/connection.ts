@@ -171,11 +171,10 @@ export class KafkaConnection
 
   onBadSize(sizeBytes: number, maxBytes: number, buffer: Buffer, at: number): void {
     const guess = guessProtocol(buffer, at)
-    this.#refuse(
-      'malformed',
-      guess === undefined ? 'The size of a request is out of range.' : `This is ${guess}.`,
-      { sizeBytes, maxBytes },
-    )
+    this.#refuse('malformed', guess === undefined ? 'invalid request size' : `received ${guess}`, {
+      sizeBytes,
+      maxBytes,
+    })
   }
 
   onFrame(buffer: Buffer, start: number, end: number): void {
@@ -186,21 +185,21 @@ export class KafkaConnection
     try {
       header.parse(buffer, start, end)
       if (this.reauthentication?.allows(header.apiKey, this.activeMs) === false) {
-        this.#refuse('denied', 'The login of a client has ended, and was not renewed.', {})
+        this.#refuse('denied', 'the SASL session expired without re-authentication', {})
         return
       }
       const isServed = quotas.isOn
         ? this.#handleCounted(header, buffer, start, end)
         : this.#handle(header, buffer, start, end)
       if (!isServed) {
-        this.#refuse('unsupported', 'A client asked for an API or a version that is not served.', {
+        this.#refuse('unsupported', 'unsupported API key or version', {
           apiKey: header.apiKey,
           apiVersion: header.apiVersion,
         })
       }
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#refuse('malformed', 'A request is malformed.', {
+      this.#refuse('malformed', 'malformed request', {
         apiKey: header.apiKey,
         apiVersion: header.apiVersion,
         sizeBytes: end - start,
@@ -324,7 +323,8 @@ export class KafkaConnection
   /** An exception from a handler is a bug, so the connection is closed without a response. */
   #onFailed(ticket: Ticket, error: unknown): void {
     if (error instanceof AssertionFailed) throw error
-    this.#deps.logger.error('A request could not be handled.', {
+    this.#deps.logger.error('Unexpected error while handling a request', {
+      event: 'request.failed',
       remote: this.#connection.remote,
       apiKey: ticket.apiKey,
       apiVersion: ticket.apiVersion,
@@ -361,7 +361,7 @@ export class KafkaConnection
   }
 
   onTorn(): void {
-    this.#refuse('failed', 'Records could not be read in the midst of an answer.', {})
+    this.#refuse('failed', 'failed to read records for a partly sent response', {})
   }
 
   onDone(ticket: Ticket): void {
@@ -373,7 +373,7 @@ export class KafkaConnection
   }
 
   closeAfterProduceError(): void {
-    this.#refuse('produce_error', 'A record sent with acks=0 was refused.', {})
+    this.#refuse('produce_error', 'a Produce request with acks=0 failed', {})
   }
 
   closeAfterLateRequest(): void {
@@ -458,10 +458,14 @@ export class KafkaConnection
     const isStuck = this.#unsentBytes > 0 || (isInsideRequest && !isExcused)
     const stallMs = isWaitedFor ? Math.min(STALL_MS_SHORT, options.stallMs) : options.stallMs
     if (isStuck && restMs > stallMs) {
-      this.#refuse('stalled', 'A client neither reads nor goes on.', {
-        unsentBytes: this.#unsentBytes,
-        gatheredBytes: this.#frames.gatheredBytes,
-      })
+      this.#refuse(
+        'stalled',
+        'the client stopped reading responses or stalled in the middle of a request',
+        {
+          unsentBytes: this.#unsentBytes,
+          gatheredBytes: this.#frames.gatheredBytes,
+        },
+      )
     } else if (restMs > options.idleMs && this.#answers.unanswered === 0) this.close('idle')
   }
 
@@ -485,6 +489,8 @@ export class KafkaConnection
   #refuse(reason: CloseReason, message: string, fields: Record<string, unknown>): void {
     if (this.isClosed) return
     this.#deps.logger.warn(`Connection closed: ${message}`, {
+      event: 'connection.closed',
+      closeReason: reason,
       remote: this.#connection.remote,
       listener: this.listener,
       ...fields,
@@ -517,7 +523,8 @@ const HTTP_VERBS = [
 
 /** Recognizes TLS and HTTP sent to a Kafka listener. Returns undefined for anything else. */
 export function guessProtocol(buffer: Buffer, at: number): string | undefined {
-  if (buffer[at] === 0x16 && buffer[at + 1] === 0x03) return 'a TLS hello on a listener without TLS'
+  if (buffer[at] === 0x16 && buffer[at + 1] === 0x03)
+    return 'a TLS handshake on a plaintext listener'
   if (HTTP_VERBS.includes(buffer.toString('latin1', at, at + 4))) return 'an HTTP request'
   return undefined
 }

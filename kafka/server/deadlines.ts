@@ -18,7 +18,7 @@ export class Deadline {
 
   /** Subclasses override this. It is called on expiry, after removal from the wheel. */
   onDeadline(): void {
-    assert(false, 'a deadline has somebody who waits for it')
+    assert(false, 'a scheduled deadline overrides its callback')
   }
 }
 
@@ -47,7 +47,7 @@ export class DeadlineWheel {
 
   /** Calls `item.onDeadline()` once `deadlineMs` (monotonic) has passed. */
   add(item: Deadline, deadlineMs: number): void {
-    assert(item.row === -1, 'it waits in one row only')
+    assert(item.row === -1, 'a deadline is in at most one row')
     const tick = Math.max(this.#doneTick + 1, Math.ceil(deadlineMs / RESOLUTION_MS))
     const row = tick % ROWS
     const first = this.#rows[row]

@@ -101,7 +101,7 @@ export class FrameCutter {
   }
 
   #hand(buffer: Buffer, start: number, end: number): void {
-    assert(!this.#isHanding, 'one frame at a time')
+    assert(!this.#isHanding, 'only one frame is dispatched at a time')
     this.#isHanding = true
     this.#owner.onFrame(buffer, start, end)
     this.#isHanding = false
@@ -139,7 +139,7 @@ export class FrameCutter {
           this.#drop()
           return at
         }
-        assert(have < wanted, 'whole frames are handed on before more is read')
+        assert(have < wanted, 'complete frames are dispatched before more is read')
       }
       if (at === end) return end
       const taken = Math.min(wanted - have, end - at)

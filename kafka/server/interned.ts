@@ -32,7 +32,7 @@ export class IdTable {
   readonly #bytes = Buffer.alloc(ROWS * UUID_BYTES)
 
   get(source: Buffer, start: number, end: number): string {
-    if (end - start !== UUID_BYTES) throw new WireError('a topic id has 16 bytes')
+    if (end - start !== UUID_BYTES) throw new WireError('a topic ID must have 16 bytes')
     const row = rowOf(source, start, end)
     const at = row * UUID_BYTES
     const known = this.#rows[row]!

@@ -89,8 +89,8 @@ type Open = (options: {
 }) => ManagedConnection & ConnectionHandler
 
 const REFUSALS = {
-  limit: 'there are too many',
-  denied: 'no rule of ssl.principal.mapping.rules fits its certificate',
+  limit: 'a connection limit or quota was reached',
+  denied: 'the client certificate matches no rule in ssl.principal.mapping.rules',
 } as const
 
 const OPEN: ListenerSecurity = { isEncrypted: false, mechanisms: [] }
@@ -318,8 +318,12 @@ export class KafkaServer {
         )
       })
     } else if (reason !== 'stopping') {
-      const message = `A connection was refused: ${REFUSALS[reason]}.`
-      this.#world.logger.warn(message, { remote: connection.remote, listener })
+      const message = `Rejected a connection: ${REFUSALS[reason]}`
+      this.#world.logger.warn(message, {
+        event: 'connection.rejected',
+        remote: connection.remote,
+        listener,
+      })
     }
     connection.destroy()
     return { onBytes() {}, onDrain() {}, onClose() {} }
@@ -327,7 +331,7 @@ export class KafkaServer {
 
   #onGone(connection: ManagedConnection, address: string): void {
     const wasThere = this.#connections.delete(connection)
-    assert(wasThere, 'a connection goes once')
+    assert(wasThere, 'a connection is removed only once')
     this.counts.remove(address)
     if (this.#connections.size > 0) return
     this.#sweep?.cancel()

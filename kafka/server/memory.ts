@@ -94,7 +94,7 @@ export class MemoryAccountant implements Flushable {
 
   release(sizeBytes: number): void {
     this.usedBytes -= sizeBytes
-    assert(this.usedBytes >= 0, 'no more is given back than was taken')
+    assert(this.usedBytes >= 0, 'no more memory is released than was reserved')
     this.#wake()
   }
 

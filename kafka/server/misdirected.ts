@@ -31,8 +31,14 @@ export class Misdirected {
       error === UNKNOWN_LEADER_EPOCH
     if (!isMisdirected) return
     this.#line.say(this.#clock, (leftOut) => {
-      const message = 'A client asked a node that does not lead the partition, or in another epoch.'
-      this.#logger.info(message, { remote, apiKey, error: errorName(error), leftOut })
+      const message = 'Rejected a request for a partition with another leader or leader epoch'
+      this.#logger.info(message, {
+        event: 'request.misdirected',
+        remote,
+        apiKey,
+        error: errorName(error),
+        leftOut,
+      })
     })
   }
 }

@@ -70,7 +70,7 @@ export class Ticket extends Deadline {
   }
 
   done(): void {
-    assert(!this.isDone, 'an answer is given once')
+    assert(!this.isDone, 'a ticket is completed only once')
     this.isDone = true
     if (this.isAbandoned) this.recycle()
     else this.owner!.onDone(this)

@@ -60,6 +60,6 @@ describe('the controller', () => {
     assert.deepEqual([...fixture.image.topics.keys()], ['other'])
     // An API that only nodes may call.
     const ids = controller.ask(allocateProducerIds, { brokerId: 1, brokerEpoch: 1 }, bob)
-    await assert.rejects(fixture.complete(ids), /is for nodes alone/)
+    await assert.rejects(fixture.complete(ids), /inter-broker API/)
   })
 })

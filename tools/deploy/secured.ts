@@ -86,7 +86,7 @@ async function refusesClients(cluster: SecuredCluster): Promise<undefined> {
   const clients = [
     ['TLS', '', EXIT.unreachable, /hangs up/],
     ['a login', admin.replace('=SASL_SSL', '=SSL'), EXIT.unreachable, /asks for .*a login/],
-    ['the password', loginOf('admin', 'wrong'), EXIT.denied, /password is wrong/],
+    ['the password', loginOf('admin', 'wrong'), EXIT.denied, /invalid credentials/],
     [
       'a right',
       loginOf('metrics', secretOf(cluster, 'metrics-password')),
@@ -156,7 +156,7 @@ async function drains(cluster: SecuredCluster): Promise<undefined> {
 
 async function hidesPasswords(cluster: SecuredCluster): Promise<undefined> {
   const text = await cluster.publicText()
-  assert.ok(text.includes('A client lacks a right.'), 'the audit log is not in what was searched')
+  assert.ok(text.includes('audit.access_denied'), 'the audit log is not in what was searched')
   for (const name of ['admin-password', 'metrics-password']) {
     assert.ok(!text.includes(secretOf(cluster, name)), `${name} can be seen`)
   }

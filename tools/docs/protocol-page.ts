@@ -1,70 +1,103 @@
-/** The page of what is served of Kafka's protocol; its list is made from the registry of APIs. */
+/** Generates `docs/protocol.md`. Its tables of APIs come from the API registry. */
 import type { Api } from '../../kafka/api/define.ts'
 import { loginApis } from '../../kafka/api/login-apis.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import type { Need, RequiredAcls } from '../../kafka/api/required-acls.ts'
 
+const COLUMNS = `| Key | API | Versions | Flexible since | Advertised | Required ACLs |
+| --- | --- | --- | --- | --- | --- |
+`
+
 const HEAD = `# Protocol
 
-This page is generated from \`kafka/api/registry.ts\`: after a change there, run
+This page lists the Kafka APIs and versions that Odradek supports, the ACLs that each one requires,
+and the cases in which Odradek deliberately behaves differently from Kafka.
+
+It is generated from \`kafka/api/registry.ts\`. After you change an API, run
 \`npm run build && node dist/tools/docs/write.js\`.
 
-Each node answers these requests of Kafka's protocol on its listeners for clients, and no others: ApiVersions tells clients
-exactly this list, so a client does not use what is not here. A request with a version outside of the range is refused as Kafka
-refuses it. "Flexible" is the first version with tagged fields (KIP-482). Where ApiVersions says something else than is
-served, as Kafka does for the sake of old clients, the column "Told" has it. "RequiredAcls" are those that count for a request where ACLs are
-checked ([security](security.md#authorization)).
+## Supported APIs
 
-| Key | API | Versions | Flexible since | Told | RequiredAcls |
-| --- | --- | --- | --- | --- | --- |
-`
+Every node serves the following APIs on its client listeners. It reports the same list in its
+ApiVersions response, so clients choose a supported version automatically. As in Kafka, a request
+for any other API or version closes the connection. The exception is ApiVersions itself, which
+returns UNSUPPORTED_VERSION so that the client can retry with an older version.
 
-const LOGIN = `
-Listeners where clients log in ([security](security.md)) have these too:
+- **Flexible since** is the first version that has tagged fields (KIP-482).
+- **Advertised** is the range that ApiVersions reports, if it differs from the supported range.
+  Kafka advertises the same wider range, because some older clients depend on it.
+- **Required ACLs** lists each operation and resource type that the request can be checked against
+  when [authorization](security.md#authorization) is enabled.
 
-| Key | API | Versions | Flexible since | Told | RequiredAcls |
-| --- | --- | --- | --- | --- | --- |
-`
+${COLUMNS}`
+
+const SASL = `
+Listeners that [authenticate clients](security.md) also serve these APIs:
+
+${COLUMNS}`
 
 const TAIL = `
-DescribeCluster has one extension, in tagged fields 10000 and 10001: \`odradek cluster health\` uses it to ask a node for its
-[health findings](operating.md#health-findings). Other clients never receive it.
+DescribeCluster has one extension, in tagged fields 10000 and 10001. \`odradek cluster health\` uses
+it to request a node's [health findings](operating.md#health-findings). Other clients never receive
+these fields.
+
 ## Where Kafka would lose records
 
-Answers are Kafka's, but for what follows: there Kafka drops copies that may be the only whole ones, or the last but one, or loses sight of
-what is stored.
+Odradek responds as Kafka 4.3 does, except in the following cases. In each of them, Kafka can delete
+the last or second-to-last complete replica of a partition, or lose track of stored data.
 
-| What | Kafka 4.3 | Here |
-| --- | --- | --- |
-| AlterPartitionReassignments is done | when all that are added are in sync, and all that are wanted if there will be fewer than before | when all that are wanted are in sync and their nodes run, if any replica is to go. ListPartitionReassignments has the move until then |
-| A cancel (\`replicas\` is null) | what was added goes at once | so too, where the replicas before are in sync, or \`min.insync.replicas\` of them are and what was added is not. Else the added ones go when all of those before are in sync |
-| A cancel when none of the replicas before has everything | INVALID_REPLICA_ASSIGNMENT; with \`unclean.leader.election.enable\` one of them leads at once, and the rest is lost | the same error; with that setting they catch up first |
-| \`unclean.leader.election.enable\` while a move is under way | any replica may lead | one that the move is still adding leads only if ElectLeaders asks for an unclean election |
-| CreatePartitions for \`__consumer_offsets\` and other topics of coordinators | allowed: most groups are then looked for in another partition, and begin anew | INVALID_PARTITIONS |
-| CreateTopics with a name that differs from another topic's in letter case only | allowed, also where the disk does not tell the folders apart (a Mac's, Windows') | there INVALID_TOPIC_EXCEPTION |
-| ListPartitionReassignments after a second move | a replica that both moves add is not among \`addingReplicas\` any more, though it may not be in sync | it is among them until it is |
+**Completing a reassignment.** Kafka completes a reassignment when all added replicas are in sync.
+It waits for all target replicas only if the replication factor decreases. Whenever a reassignment
+removes a replica, Odradek waits until all target replicas are in sync and their nodes are running.
+ListPartitionReassignments lists the reassignment until then, and \`odradek partition moves\` shows
+what it is waiting for.
 
-\`odradek partition moves\` says what each move waits for.
+**Cancelling a reassignment.** When AlterPartitionReassignments sets \`replicas\` to null, Kafka
+removes the added replicas immediately. Odradek does the same if all original replicas are in sync,
+or if at least \`min.insync.replicas\` of them are and the added replicas are not. Otherwise, it
+keeps the added replicas until all original replicas are in sync.
+
+**Cancelling when no original replica has all records.** Both return INVALID_REPLICA_ASSIGNMENT,
+unless \`unclean.leader.election.enable\` is set. With that setting, Kafka immediately elects an
+original replica and loses the records that it lacks. Odradek lets the original replicas catch up
+first.
+
+**Unclean elections during a reassignment.** With \`unclean.leader.election.enable\`, Kafka may
+elect any replica. Odradek elects a replica that is still being added only if an ElectLeaders
+request asks for an unclean election.
+
+**Replacing a reassignment with another.** If both add the same replica, Kafka drops it from
+\`addingReplicas\` in ListPartitionReassignments even though it may not be in sync. Odradek lists it
+there until it is in sync.
+
+**Adding partitions to a coordinator topic.** Kafka allows CreatePartitions on
+\`__consumer_offsets\` and the other coordinator topics. Most groups then map to a different
+partition and lose their committed offsets. Odradek returns INVALID_PARTITIONS.
+
+**Topic names that differ only in case.** Kafka allows them even on a case-insensitive file system,
+such as the default on macOS and Windows, where the two topics share directories. On such a file
+system, Odradek returns INVALID_TOPIC_EXCEPTION.
 `
 
 const range = ([first, last]: readonly [number, number]) =>
   first === last ? String(first) : `${first} to ${last}`
 
 export function protocolPage(): string {
-  return HEAD + rowsOf(registry) + LOGIN + rowsOf(loginApis) + TAIL
+  return HEAD + rowsOf(registry) + SASL + rowsOf(loginApis) + TAIL
 }
 
 function rowsOf(apis: readonly Api[]): string {
   const rows = apis.map(({ key, name, versions, advertised, flexibleSince, requiredAcls }) => {
-    const told = range(advertised) === range(versions) ? '' : range(advertised)
-    return `| ${key} | ${name} | ${range(versions)} | ${flexibleSince ?? ''} | ${told} | ${wordsOf(requiredAcls)} |\n`
+    const wider = range(advertised) === range(versions) ? '' : range(advertised)
+    const acls = describeAcls(requiredAcls)
+    return `| ${[key, name, range(versions), flexibleSince ?? '', wider, acls].join(' | ')} |\n`
   })
   return rows.join('')
 }
 
-function wordsOf(requiredAcls: RequiredAcls): string {
+function describeAcls(requiredAcls: RequiredAcls): string {
   if (requiredAcls === 'anybody') return 'none'
-  if (requiredAcls === 'nodes') return 'for nodes alone'
+  if (requiredAcls === 'nodes') return 'inter-broker only'
   const { whole = [], parts = [], within = [] } = requiredAcls
   const needs: readonly Pick<Need<never>, 'to' | 'on' | 'or'>[] = [
     ...whole,

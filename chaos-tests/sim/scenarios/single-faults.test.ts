@@ -73,7 +73,7 @@ describe('chaos-tests/sim: bad requests', () => {
     }
     const offsets = await day.ask(day.client.request(node.id, listOffsets, LIST_OFFSETS))
     assert.equal(offsets.topics[0]!.partitions[0]!.errorCode, NOT_LEADER_OR_FOLLOWER)
-    await day.says(node, /^info A client asked a node that does not lead.*NOT_LEADER_OR_FOLLOWER/)
+    await day.says(node, /^info .*request\.misdirected.*NOT_LEADER_OR_FOLLOWER/)
   })
 
   day('a stale or future leader epoch is rejected (KIP-320)', async (day) => {
@@ -93,7 +93,7 @@ describe('chaos-tests/sim: bad requests', () => {
       const response = await day.ask(day.client.request(node.id, fetch, body))
       assert.equal(response.responses[0]!.partitions[0]!.errorCode, error)
     }
-    await day.says(node, /^info A client asked a node.*in another epoch.*_LEADER_EPOCH/)
+    await day.says(node, /^info .*request\.misdirected.*_LEADER_EPOCH/)
     day.cluster.start(first)
   })
 

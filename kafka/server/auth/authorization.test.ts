@@ -190,6 +190,7 @@ describe('kafka/server rights', () => {
     await new Promise<void>((resolve) => setImmediate(resolve))
     const [line] = guarded.logger.lines.filter(({ fields }) => fields['audit'] === 'change')
     assert.deepEqual(line?.fields, {
+      event: 'audit.change_requested',
       audit: 'change',
       principal: 'User:ANONYMOUS',
       host: '127.0.0.1',

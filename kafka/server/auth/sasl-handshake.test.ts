@@ -147,7 +147,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.equal(pick(await renew('alice', 'pw'))[0], 0, 'late is not too late')
     fixture.clock.advance(1000)
     assert.ok(!isServed())
-    assert.match(fixture.logger.lines.at(-1)!.message, /login of a client has ended/)
+    assert.match(fixture.logger.lines.at(-1)!.message, /session expired/)
   })
 
   it('ends the login of who renews it with a wrong password, or as another', async () => {
@@ -314,7 +314,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.ok(client.connection.isDestroyed, 'much while it waits for a refusal')
     client = fixture.client()
     client.connection.send(Buffer.from('GET / HTTP/1.1\r\n\r\n'))
-    assert.match(fixture.logger.lines.at(-1)!.message, /This is an HTTP request/)
+    assert.match(fixture.logger.lines.at(-1)!.message, /an HTTP request/)
   })
 
   it('takes no more than 64 KiB for a request that comes in two pieces', () => {

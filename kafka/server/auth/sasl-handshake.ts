@@ -82,7 +82,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     this.listener = options.listener
     this.clientHost = options.connection.remoteAddress
     this.#deadline = options.deps.clock.after(LOGIN_MS, () => {
-      this.#refuse('denied', 'A client did not log in in time.')
+      this.#refuse('denied', 'authentication timed out')
     })
   }
 
@@ -96,7 +96,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (this.#closeReason !== undefined) return
     this.#options.deps.probe.bytesIn += end - start
     if (this.#heldBytes + end - start > HELD_BYTES_MAX) {
-      this.#refuse('malformed', this.#guess(slab, start) ?? 'Too much was sent before a login.')
+      this.#refuse('malformed', this.#guess(slab, start) ?? 'too much data before authentication')
       return
     }
     this.#hold(slab, start, end)
@@ -143,7 +143,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       if (this.#heldBytes < SIZE_BYTES) return
       const sizeBytes = this.#held.readInt32BE(0)
       if (sizeBytes < 0 || sizeBytes > HELD_BYTES_MAX - SIZE_BYTES) {
-        const message = 'The size of a request before a login is out of range.'
+        const message = 'invalid request size before authentication'
         this.#refuse('malformed', this.#guess(this.#held, 0) ?? message)
         return
       }
@@ -158,13 +158,13 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
 
   #guess(buffer: Buffer, at: number): string | undefined {
     const guess = guessProtocol(buffer, at)
-    return guess === undefined ? undefined : `This is ${guess}.`
+    return guess === undefined ? undefined : `received ${guess}`
   }
 
   #onFrame(frame: Buffer): void {
     this.#requests++
     if (this.#requests > REQUESTS_MAX) {
-      this.#refuse('denied', 'A client sends many requests and does not log in.')
+      this.#refuse('denied', 'too many requests before authentication')
       return
     }
     try {
@@ -172,7 +172,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       else this.#onRequest(frame)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#refuse('malformed', `A request before a login is malformed: ${error.message}.`)
+      this.#refuse('malformed', `malformed request before authentication (${error.message})`)
     }
   }
 
@@ -198,7 +198,8 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       const { authBytes } = messageOf(saslAuthenticate, header, frame)
       this.#step(authBytes, (step) => this.#answer(ticket, step))
     } else {
-      const message = 'A client has to log in first: give it a user, a password and a mechanism.'
+      const message =
+        'the client did not authenticate; configure its SASL mechanism and credentials'
       this.#refuse('denied', message, { apiKey, apiVersion })
     }
   }
@@ -211,7 +212,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (!isMechanism(name) || !mechanisms.includes(name)) {
       encode(saslHandshake, ticket, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms })
       this.#send(ticket)
-      this.#sayRefused('its mechanism is not in sasl.enabled.mechanisms')
+      this.#sayRefused('the requested mechanism is not in sasl.enabled.mechanisms')
       this.#end()
       return
     }
@@ -267,7 +268,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     encode(saslAuthenticate, ticket, {
       errorCode: isRefused ? SASL_AUTHENTICATION_FAILED : NONE,
       errorMessage: isRefused
-        ? `Login by ${this.#mechanism} failed: user or password is wrong.`
+        ? `Authentication failed: invalid credentials with SASL mechanism ${this.#mechanism}`
         : null,
       authBytes: isRefused ? Buffer.alloc(0) : step.answer,
       sessionLifetimeMs: this.#lifetimeMs,
@@ -315,7 +316,8 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   // Closing
 
   #sayRefused(reason: string): void {
-    this.#options.deps.logger.warn('A client could not log in.', {
+    this.#options.deps.logger.warn('SASL authentication failed', {
+      event: 'sasl.authentication_failed',
       audit: 'login',
       remote: this.#options.connection.remote,
       listener: this.listener,
@@ -336,6 +338,8 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       const { remote } = this.#options.connection
       const { listener } = this
       this.#options.deps.logger.warn(`Connection closed: ${message}`, {
+        event: 'connection.closed',
+        closeReason: reason,
         remote,
         listener,
         ...fields,

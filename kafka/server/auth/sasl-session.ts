@@ -51,7 +51,7 @@ export type LoggedIn = Extract<Step, { kind: 'done' }>
 
 const SASL_HANDSHAKE = 17
 const SASL_AUTHENTICATE = 36
-const REFUSED = 'user or password is wrong'
+const REFUSED = 'invalid credentials'
 
 export class SaslListener {
   readonly deps: SaslListenerDeps
@@ -95,7 +95,7 @@ export class SaslListener {
 }
 
 const NO_TOKENS: Pick<TokenVerifier, 'verify'> = {
-  verify: () => Promise.reject(new Error('no tokens are taken')),
+  verify: () => Promise.reject(new Error('OAUTHBEARER is not enabled')),
 }
 
 /** The SASL session of an authenticated connection. */
@@ -139,7 +139,7 @@ export class SaslSession implements Reauthentication {
   async step(message: Buffer): Promise<ReauthenticationResult> {
     const exchange = this.#exchange
     if (exchange === undefined) {
-      const errorMessage = 'This connection is logged in already.'
+      const errorMessage = 'SaslAuthenticate request received after successful authentication.'
       return { ...FAILED, errorCode: ILLEGAL_SASL_STATE, errorMessage }
     }
     const step = await exchange.step(message)
@@ -148,7 +148,8 @@ export class SaslSession implements Reauthentication {
     if (step.kind === 'done' && isSame(step, this)) {
       return { ...GOOD, authBytes: step.answer, sessionLifetimeMs: this.#last(step) }
     }
-    const reason = step.kind === 'done' ? 'it logs in as another user than before' : step.reason
+    const reason =
+      step.kind === 'done' ? 'the principal changed during re-authentication' : step.reason
     return this.#refuse(reason)
   }
 
@@ -157,9 +158,17 @@ export class SaslSession implements Reauthentication {
     const { clock, logger, failedLoginDelayMs } = this.#logins.deps
     this.#endsAtMs = Number.NEGATIVE_INFINITY
     const { user } = this
-    logger.warn('A client could not renew its login.', { audit: 'login', user, reason })
+    logger.warn('SASL re-authentication failed', {
+      event: 'sasl.reauthentication_failed',
+      audit: 'login',
+      user,
+      reason,
+    })
     await delay(clock, failedLoginDelayMs)
-    return { ...FAILED, errorMessage: `Login by ${this.#mechanism} failed: ${REFUSED}.` }
+    return {
+      ...FAILED,
+      errorMessage: `Re-authentication failed: ${REFUSED} with SASL mechanism ${this.#mechanism}`,
+    }
   }
 
   #last(login: LoggedIn): number {

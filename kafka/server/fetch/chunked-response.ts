@@ -274,7 +274,10 @@ export class ChunkedResponse {
   }
 
   #spend(sizeBytes: number): void {
-    assert(sizeBytes > 0 && sizeBytes <= this.#leftBytes, 'parts are what was promised')
+    assert(
+      sizeBytes > 0 && sizeBytes <= this.#leftBytes,
+      'the size of a part is within the announced size',
+    )
     this.#leftBytes -= sizeBytes
     this.#options.pool.memory.release(sizeBytes)
   }

@@ -242,7 +242,7 @@ function locateError(entry: FetchEntry, plan: ReadPlan): number {
   if (plan.error === OFFSET_OUT_OF_RANGE) return outOfRange(entry)
   const partition = hosted(entry)
   const name = `${partition.topic}-${partition.index}`
-  partition.onCorruption(new CorruptionError(name, `offset ${entry.fetchOffset} can't be read`))
+  partition.onCorruption(new CorruptionError(name, `cannot read offset ${entry.fetchOffset}`))
   return KAFKA_STORAGE_ERROR
 }
 
@@ -282,7 +282,7 @@ function isSentAway(entry: FetchEntry): boolean {
 }
 
 function hosted(entry: FetchEntry): PartitionPort {
-  assert(entry.partition !== undefined, 'no error, so it is here')
+  assert(entry.partition !== undefined, 'an entry without an error has a partition')
   return entry.partition
 }
 

@@ -64,7 +64,8 @@ export class FetchRequest {
     this.minBytes = reader.int32()
     this.maxBytes = reader.int32()
     const isolation = reader.int8()
-    if (isolation !== 0 && isolation !== 1) throw new WireError(`isolation level ${isolation}`)
+    if (isolation !== 0 && isolation !== 1)
+      throw new WireError(`invalid isolation level ${isolation}`)
     this.isCommitted = isolation === 1
     this.sessionId = version >= SESSIONS_SINCE ? reader.int32() : 0
     this.sessionEpoch = version >= SESSIONS_SINCE ? reader.int32() : -1

@@ -341,7 +341,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   onRecycled(ticket: FetchTicket): void {
-    assert(!ticket.isWaiting, 'waits no more')
+    assert(!ticket.isWaiting, 'the fetch is no longer delayed')
     if (ticket.isListed) return // still queued for re-evaluation, so it cannot be reused
     if (this.#free.length < FREE_TICKETS_MAX) this.#free.push(ticket)
   }

@@ -83,7 +83,7 @@ class ProduceTicket extends Ticket implements AckWaiter {
   }
 
   onAck(slot: number, error: number): void {
-    assert(this.pending > 0, 'each slot is answered once')
+    assert(this.pending > 0, 'each slot is acknowledged once')
     if (error !== 0) {
       if (this.chunk !== undefined) writeInt16(this.chunk.buffer, this.start + slot, error)
       if (this.error === 0) this.error = error
@@ -93,7 +93,7 @@ class ProduceTicket extends Ticket implements AckWaiter {
 
   /** Fills in the offsets of a held transactional batch once it has been appended. */
   onAppended(slot: number, outcome: AppendOutcome): void {
-    assert(this.pending > 0, 'the slot waits')
+    assert(this.pending > 0, 'the slot is pending')
     if (this.chunk === undefined) return
     const { buffer } = this.chunk
     const at = this.start + slot + 2
@@ -178,7 +178,7 @@ export class ProduceHandler {
       writer.abandon()
       ticket.isAbandoned = true
       if (ticket.pending === 0) ticket.done()
-      throw new WireError('the answer would be too large')
+      throw new WireError('the response would be too large')
     }
     const needsAnswer = this.#options.acks !== 0
     if (needsAnswer) writer.finish(ticket)
@@ -204,7 +204,7 @@ export class ProduceHandler {
       for (let p = 0; p < partitions; p++) {
         reader.take(4)
         const length = isFlexible ? reader.compactLength() : reader.bytesLength()
-        if (length < -1) throw new WireError(`records of ${length} bytes`)
+        if (length < -1) throw new WireError(`invalid records length ${length}`)
         if (length > 0) {
           const at = reader.take(length)
           if (hasId && isTransactionalBatch(reader.buffer, at, at + length)) {
@@ -218,7 +218,7 @@ export class ProduceHandler {
     if (isFlexible) reader.skipTags()
     // Kafka ignores trailing bytes, but they may be records that a wrong count left out.
     if (reader.position !== reader.end) {
-      throw new WireError(`${reader.end - reader.position} bytes after the message`)
+      throw new WireError(`${reader.end - reader.position} unexpected bytes after the request`)
     }
   }
 
@@ -311,13 +311,18 @@ export class ProduceHandler {
     }
     assert(topic !== undefined)
     if (start === -1) {
-      this.#writeError(topic, index, INVALID_RECORD, 'There are no records.')
+      this.#writeError(
+        topic,
+        index,
+        INVALID_RECORD,
+        'The request contains no records for this partition.',
+      )
       return
     }
     const partition = topic.partitions[index]!
     if (isTransactionalBatch(source, start, end) && !this.#isOpen(partition, source, start)) {
       if (this.#idStart === -1) {
-        const message = 'Transactional records need a transactional id.'
+        const message = 'Transactional records require a transactional ID.'
         this.#writeError(topic, index, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
       } else this.#hold(partition, index, source, start, end)
       return
