@@ -349,7 +349,9 @@ describe('kafka/server/auth/sasl-handshake', () => {
     const last = await scram.last((body as { authBytes: Buffer }).authBytes)
     // The frames of an authentication that would have succeeded.
     const frames = [shake, first, frame(saslAuthenticate, 2, 3, { authBytes: last })]
-    const users = frame(describeUsers, 0, 99, { users: null })
+    // Three changed bytes cannot turn the correlation ID of another frame into this one.
+    const correlationId = 0x63636363
+    const users = frame(describeUsers, 0, correlationId, { users: null })
     fc.assert(
       fc.property(
         fc.array(fc.nat(2), { maxLength: 8 }),
@@ -361,7 +363,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
           const thief = fixture.client()
           thief.connection.send(Buffer.concat([bytes.subarray(0, 600 - cut), users]), 50)
           fixture.clock.advance(31_000)
-          assert.ok(!thief.correlationIds().includes(99))
+          assert.ok(!thief.correlationIds().includes(correlationId))
           assert.ok(thief.connection.isEnded || thief.connection.isDestroyed)
           thief.connection.finish()
         },
