@@ -1,4 +1,4 @@
-/** Commands as they are typed, against nodes that run in this process. */
+/** Runs CLI commands as child processes, against nodes that run in this process. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -53,7 +53,7 @@ describe('cli/commands', () => {
     assert.equal(read.out.trim().split('\n').length, 7)
   })
 
-  it('quota set limits clients, list shows it and delete takes it back', async () => {
+  it('quota set, list and delete manage client quotas', async () => {
     const set = await run('quota set producer_byte_rate=1e6 consumer_byte_rate=2e6 --user ann')
     assert.equal(set.code, 0, set.err)
     await run('quota set request_percentage=50 --user ann --default-client-id')
@@ -84,48 +84,45 @@ describe('cli/commands', () => {
       assert.match(described.out, /orders +0 +- +3 +3 +odradek/)
       await member.commit([{ topic: 'orders', partition: 0, offset: 3, epoch: -1 }])
       const busy = await run('group reset shop --to beginning --yes')
-      assert.match(busy.err, /members of shop are reading: stop them first/)
+      assert.match(busy.err, /shop has active members/)
       await member.close()
     })
     const dry = await run('group reset shop --to 1')
     assert.match(dry.out, /orders +0 +3 +1/)
-    assert.match(dry.err, /add --yes to do it/)
+    assert.match(dry.err, /add --yes/)
     assert.equal((await run('group reset shop --to 1 --yes')).code, 0)
     const read = await run('consume orders -g shop --exit')
     assert.equal(read.out, 'b\nc\n')
-    assert.match((await run('group reset shop --to noon')).err, /--to takes beginning, end/)
+    assert.match((await run('group reset shop --to noon')).err, /--to .*'noon'/)
   })
 
-  it('commands on many things say what became of each', async () => {
+  it('commands that take several names report the outcome for each', async () => {
     const made = await run('topic create one b! two')
     assert.equal(made.code, 1)
     assert.match(
       made.err,
-      /^made topic one\nnot made topic b!: .*\nmade topic two\n.*1 of 3 failed/,
+      /^created topic one\nfailed for b!: .*\ncreated topic two\n.*1 of 3 failed/,
     )
     const deleted = await run('topic delete one nothing two --yes')
     assert.equal(deleted.code, 4)
-    assert.match(deleted.err, /^deleted topic one\nnot .* nothing: .*\ndeleted topic two\n/)
+    assert.match(deleted.err, /^deleted topic one\nfailed for nothing: .*\ndeleted topic two\n/)
     const groups = await run('group delete no-such neither --yes')
-    assert.match(
-      groups.err,
-      /not deleted group no-such: .*\nnot deleted group neither: .*\n.*2 of 2/,
-    )
+    assert.match(groups.err, /failed for no-such: .*\nfailed for neither: .*\n.*2 of 2/)
     const alone = await run('topic delete nothing --yes')
     assert.match(alone.err, /^odradek: UNKNOWN_TOPIC_OR_PARTITION/)
   })
 
-  it('consume wants to know of which partition an offset is', async () => {
-    assert.match((await run('consume orders --offset 5')).err, /name it by --partition/)
+  it('consume --offset requires --partition', async () => {
+    assert.match((await run('consume orders --offset 5')).err, /requires --partition/)
   })
 
-  it('partition elect says what became of each', async () => {
+  it('partition elect reports the outcome for each partition', async () => {
     const { err } = await run('partition elect orders:0 nothing:0')
-    assert.match(err, /orders:0 has that leader already/)
-    assert.match(err, /nothing:0 keeps what it has/)
+    assert.match(err, /orders:0 does not need an election/)
+    assert.match(err, /failed for nothing:0/)
   })
 
-  it('transaction shows what is open, and aborts it', async () => {
+  it('transaction lists, describes and aborts an open transaction', async () => {
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
     await withCluster(options, async (cluster) => {
       const producer = new TransactionalProducer(cluster, { transactionalId: 'gone' })
@@ -134,26 +131,26 @@ describe('cli/commands', () => {
       await producer.send('orders', [{ value: Buffer.from('x'), partition: 0 }])
       assert.match((await run('transaction list')).out, /gone +Ongoing/)
       assert.match((await run('transaction describe gone')).out, /orders +0/)
-      assert.match((await run('transaction abort gone --yes')).err, /gone is aborted/)
+      assert.match((await run('transaction abort gone --yes')).err, /aborted .* gone/)
       await assert.rejects(producer.commit())
     })
-    assert.match((await run('transaction abort gone --yes')).err, /nothing open/)
+    assert.match((await run('transaction abort gone --yes')).err, /no open transaction/)
     assert.equal((await run('transaction describe nobody')).code, 1)
   })
 
-  it('node empty says what can not move', async () => {
+  it('node empty reports the replicas that it cannot reassign', async () => {
     const { code, err } = await run('node empty 3 --yes')
     assert.equal(code, 1)
-    assert.match(err, /node 3 keeps \d+ replicas: add a node first/)
+    assert.match(err, /\d+ replicas cannot be moved off node 3/)
     assert.equal((await run('node empty 9 --yes')).code, 4)
   })
 
-  it('produce ends in time when too few nodes are left, and says what to look at', async () => {
+  it('produce times out with a hint when too few nodes are left', async () => {
     await nodes.nodes[1]!.kill()
     await nodes.nodes[2]!.kill()
     const { code, err } = await run('produce orders --timeout 4000', 'a\n')
     assert.notEqual(code, 0)
-    assert.match(err, /orders takes no records yet; `odradek cluster health` says what is missing/)
+    assert.match(err, /waiting for orders .*`odradek cluster health`/)
     assert.match(err, /\nodradek: ./)
   })
 
@@ -161,25 +158,25 @@ describe('cli/commands', () => {
     const { code, out, err } = await run('topic describe orders')
     assert.equal(code, 0, err)
     assert.match(out, /PARTITION +LEADER/)
-    assert.match(err, /whether replicas are on the move is not known/)
+    assert.match(err, /could not list reassignments/)
   })
 
-  it('commands without a controller say who is away, and what the others have', async () => {
+  it('commands without a controller name the unreachable nodes and show the rest', async () => {
     const health = await run('cluster health --timeout 4000')
-    assert.match(health.out, /nobody leads the metadata quorum; nodes that do not answer: 2, 3/)
+    assert.match(health.out, /the metadata quorum has no leader; unreachable nodes: 2, 3/)
     const groups = await run('group list --timeout 4000')
     assert.match(groups.out, /GROUP/)
-    assert.match(groups.err, /groups that are with 2, 3 are missing here.*cluster health/)
+    assert.match(groups.err, /omits the groups .*: 2, 3.*cluster health/)
     const made = await run('topic create more --timeout 2000')
     assert.equal(made.code, 5)
-    assert.match(made.err, /; `odradek cluster health` says what is missing/)
+    assert.match(made.err, /`odradek cluster health`/)
     const lost = await run('partition elect --unclean --lost 2,3 --yes --timeout 4000')
-    assert.match(lost.err, /nobody leads the metadata quorum/)
+    assert.match(lost.err, /the metadata quorum has no leader/)
   })
 })
 
-describe('cli: rules of commands', () => {
-  it('consume --exit waits for what was there at its beginning', () => {
+describe('cli: command logic', () => {
+  it('consume --exit reads up to the end offsets that it saw at startup', () => {
     const ends = new Map([
       [0, 5],
       [1, 0],
@@ -206,7 +203,7 @@ describe('cli: rules of commands', () => {
     assert.equal(withoutNode(placed, 3, [1]).stuck.length, 6)
   })
 
-  it('group reset takes ends, offsets and times', () => {
+  it('group reset accepts beginning, end, offsets and timestamps', () => {
     assert.equal(placeOf('beginning'), 'earliest')
     assert.deepEqual(placeOf('17'), { offset: 17 })
     assert.deepEqual(placeOf('2026-03-01T12:00Z'), { timeMs: Date.UTC(2026, 2, 1, 12) })

@@ -3,13 +3,13 @@ import { createInterface } from 'node:readline/promises'
 import { UserError } from '../base/errors.ts'
 
 /** Throws UserError unless the user confirms. Without a terminal, `--yes` is required. */
-export async function ask(question: string, isAnswered: boolean): Promise<void> {
-  if (isAnswered) return
+export async function ask(question: string, isConfirmed: boolean): Promise<void> {
+  if (isConfirmed) return
   if (process.stdin.isTTY !== true) {
-    throw new UserError(`this would ${question.replace(/\?$/, '')}: add --yes to do it`, 2)
+    throw new UserError(`this would ${question.replace(/\?$/, '')}; add --yes to confirm`, 2)
   }
   const prompt = createInterface({ input: process.stdin, output: process.stderr })
   const answer = await prompt.question(`${question} [y/N] `)
   prompt.close()
-  if (!/^y(es)?$/i.test(answer.trim())) throw new UserError('nothing was done')
+  if (!/^y(es)?$/i.test(answer.trim())) throw new UserError('cancelled; nothing was changed')
 }

@@ -18,9 +18,9 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 makeProgram(process.argv[2])
   .then((program) => program.parseAsync())
   .catch((error: unknown) => {
-    const isForPeople =
+    const isExpected =
       error instanceof UserError || error instanceof ClientError || error instanceof KafkaError
-    const text = isForPeople ? error.message : error instanceof Error ? error.stack : String(error)
+    const text = isExpected ? error.message : error instanceof Error ? error.stack : String(error)
     process.stderr.write(`odradek: ${text}\n`)
     process.exitCode = exitCodeOf(error)
     // Handles left open by a failed command must not keep the process alive.

@@ -4,7 +4,7 @@
 import { UserError } from '../base/errors.ts'
 import { check } from '../kafka/client/cluster.ts'
 import { exitCodeOf } from './client/session.ts'
-import { say } from './output.ts'
+import { printStatus } from './output.ts'
 
 /**
  * Calls `act` for each name and prints `done` for those that succeed. With a single name, its error
@@ -19,11 +19,11 @@ export async function forEach(
   for (const name of names) {
     try {
       await act(name)
-      say(`${done} ${name}`)
+      printStatus(`${done} ${name}`)
     } catch (error) {
       if (names.length === 1 || !(error instanceof Error)) throw error
       faults.push(error)
-      say(`not ${done} ${name}: ${error.message}`)
+      printStatus(`failed for ${name}: ${error.message}`)
     }
   }
   if (faults.length === 0) return
@@ -37,7 +37,7 @@ interface Result {
 }
 
 /** Like `forEach`, for a response that contains a result for each name. */
-export function sayEach(results: Iterable<Result>, done: string): Promise<void> {
+export function reportEach(results: Iterable<Result>, done: string): Promise<void> {
   const byName = new Map([...results].map((one) => [one.name ?? '', one]))
   return forEach([...byName.keys()], done, (name) => {
     const { errorCode, errorMessage } = byName.get(name)!

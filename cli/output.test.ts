@@ -14,7 +14,7 @@ describe('cli/output', () => {
     ])
   })
 
-  it('refuses an unknown format with the list of known ones', () => {
+  it('rejects an unknown format with the list of known ones', () => {
     assert.throws(() => formatOf('xml'), /text, wide, json, yaml, ndjson/)
   })
 })

@@ -11,7 +11,7 @@ const FORMATS: readonly Format[] = ['text', 'wide', 'json', 'yaml', 'ndjson']
 
 export function formatOf(text: string): Format {
   const found = FORMATS.find((format) => format === text)
-  if (found === undefined) throw new UserError(`-o takes one of ${FORMATS.join(', ')}`, 2)
+  if (found === undefined) throw new UserError(`-o must be one of ${FORMATS.join(', ')}`, 2)
   return found
 }
 
@@ -26,7 +26,7 @@ export function print(line: string): void {
   process.stdout.write(`${line}\n`)
 }
 
-export function say(line: string): void {
+export function printStatus(line: string): void {
   process.stderr.write(`${line}\n`)
 }
 

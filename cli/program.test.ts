@@ -36,7 +36,7 @@ describe('cli/program', () => {
     assert.ok(count > 30, `${count} commands`)
   })
 
-  it('shows a stranger where to begin, and says nothing on the output without a command', () => {
+  it('prints help with examples to stderr when no command is given', () => {
     const { status, stdout, stderr } = odradek()
     assert.equal(status, EXIT.usage)
     assert.equal(stdout, '')
@@ -46,34 +46,34 @@ describe('cli/program', () => {
     assert.ok(!help.includes('\u001b'), 'no colours where there is no terminal')
   })
 
-  it('answers what is no command or no address with one sentence', () => {
-    for (const [words, code, sentence] of [
+  it('reports a bad command or address without a stack trace', () => {
+    for (const [words, code, pattern] of [
       [['bogus'], EXIT.usage, /unknown command 'bogus'/],
       [['topic', 'lst'], EXIT.usage, /Did you mean list\?/],
-      [['topic', 'list', '-b', 'nowhere'], EXIT.usage, /takes HOST:PORT, by comma, not 'nowhere'/],
+      [['topic', 'list', '-b', 'nowhere'], EXIT.usage, /HOST:PORT, not 'nowhere'/],
       [['topic', 'list', '-b', '127.0.0.1:1'], EXIT.unreachable, /no broker answers/],
-      [['start', 'no-such-file'], EXIT.usage, /no-such-file can't be read: there is no such file/],
+      [['start', 'no-such-file'], EXIT.usage, /no-such-file: no such file/],
     ] as const) {
       const { status, stdout, stderr } = odradek(...words)
       assert.equal(status, code, stderr)
       assert.equal(stdout, '')
-      assert.match(stderr, sentence)
+      assert.match(stderr, pattern)
       assert.doesNotMatch(stderr, /\n\s+at /)
     }
   })
 
-  it('says how to begin to who has no cluster, and to no one else', async () => {
+  it('suggests `odradek dev` only if the default address is unreachable', async () => {
     const options = { output: 'text', timeout: '1000' }
     const nobody = () => Promise.reject(new ClientError('unreachable', 'no broker answers'))
     const asked = (bootstrap: string) => withCluster({ ...options, bootstrap }, nobody)
-    await assert.rejects(asked('127.0.0.1:9092'), /start a cluster by `odradek dev`/)
+    await assert.rejects(asked('127.0.0.1:9092'), /start a cluster with `odradek dev`/)
     await assert.rejects(asked('127.0.0.1:9093'), { message: 'no broker answers' })
     const away = () => Promise.reject(new ClientError('unreachable', 'no connection to a:9092'))
     const leaderIsAway = withCluster({ ...options, bootstrap: '127.0.0.1:9092' }, away)
-    await assert.rejects(leaderIsAway, /no connection to a:9092: a node of the cluster should be/)
+    await assert.rejects(leaderIsAway, /no connection to a:9092: a node of the cluster may be down/)
   })
 
-  it('takes names and addresses of both kinds with their ports', () => {
+  it('parses host names and IPv6 addresses with their ports', () => {
     assert.deepEqual(addressesOf('a:1, [::1]:9092'), ['a:1', '[::1]:9092'])
     for (const odd of ['', 'a', 'a:', ':1', '::1', 'a:1,', 'http://a:1/']) {
       assert.throws(() => addressesOf(odd), UserError, odd)

@@ -58,7 +58,7 @@ describe('hardship/certificates', () => {
             'listener.security.protocol.map': 'PLAINTEXT:SSL,CONTROLLER:PLAINTEXT',
             'authorizer.class.name': AUTHORIZER,
           },
-          /rights protect nothing while nodes talk in the clear/,
+          /authorization requires TLS between nodes/,
         ],
       ]
       for (const [change, expected] of cases) {

@@ -139,7 +139,7 @@ describe('hardship/full-disk', () => {
       server!.signal('SIGCONT')
     })
     assert.equal(code, 1)
-    assert.match(stderr, /^odradek: the disk that holds \S+ is full: make room[^\n]*\n$/)
+    assert.match(stderr, /^odradek: the disk that holds \S+ is full; free disk space[^\n]*\n$/)
     unlinkSync(filler)
   })
 

@@ -91,16 +91,16 @@ describe('hardship/growth', () => {
     })
     const added = run('cluster', 'add-voter', '5')
     assert.equal(added.status, 0, added.stderr)
-    assert.match(added.stderr, /node 5 votes; voters: 1, 2, 3, 5/)
+    assert.match(added.stderr, /node 5 is now a voter; voters: 1, 2, 3, 5/)
     const again = run('cluster', 'add-voter', '5')
     assert.equal(again.status, 2)
-    assert.match(again.stderr, /node 5 is a voter already/)
+    assert.match(again.stderr, /node 5 is already a voter/)
 
     const moved = run('partition', 'move', `${TOPIC}:0`, '4,5,2', '--wait')
     assert.equal(moved.status, 0, moved.stderr)
     const removed = run('cluster', 'remove-voter', '1')
     assert.equal(removed.status, 0, removed.stderr)
-    assert.match(removed.stderr, /node 1 votes no longer; voters: 2, 3, 5/)
+    assert.match(removed.stderr, /node 1 is no longer a voter; voters: 2, 3, 5/)
 
     // Nodes 2 and 5 are a majority of the new voters (2, 3, 5), but not of the old ones.
     await group.nodes[0]!.kill()

@@ -34,7 +34,7 @@ describe('hardship/majority', () => {
     assert.match((await readyz()).text, /metadata quorum has no leader/)
     const alone = health()
     assert.equal(alone.status, UNHEALTHY, alone.stderr)
-    assert.match(alone.stdout, /nobody leads the metadata quorum/)
+    assert.match(alone.stdout, /the metadata quorum has no leader/)
     await Promise.all(others.map((node) => node.start()))
     await until('ready again', async () => (await readyz()).status === 200)
     await until('healthy again', () => health().status === 0)

@@ -79,14 +79,14 @@ describe('hardship/starts', () => {
     const properties = await propertiesOf(join(root, 'no-directory'), more)
     const allowed = { ...properties, 'http.insecure': 'true' }
     const { stderr } = await failedStart(allowed, { logLevel: 'warn' })
-    assert.match(stderr, /passwords can be read on the way/)
+    assert.match(stderr, /http\.unencrypted/)
     assert.match(await messageOf(properties), /not encrypted.*http\.insecure=true/)
   })
 
   it('settings: a file that is missing, a directory, or not text', async () => {
     const missing = await runMain(['start', join(root, 'no-such.properties')])
     assert.equal(missing.code, 2)
-    assert.match(missing.stderr, /no-such\.properties can't be read/)
+    assert.match(missing.stderr, /cannot read \S*no-such\.properties/)
     const directory = await runMain(['start', root])
     assert.equal(directory.code, 2)
     assert.match(directory.stderr, ONE_LINE)
@@ -115,7 +115,7 @@ describe('hardship/starts', () => {
     const at = (client: number, internal: number) =>
       `PLAINTEXT://127.0.0.1:${client},CONTROLLER://127.0.0.1:${internal}`
     const owner = new RegExp(
-      `It is the node of ${server.directory}/server.properties, process \\d+\\.`,
+      `process \\d+, the node configured by ${server.directory}/server.properties\\.`,
     )
     assert.match(await messageOf({ ...free, listeners: at(kafka, 0) }), owner)
     assert.match(await messageOf({ ...free, listeners: at(0, controller) }), owner)
@@ -156,7 +156,7 @@ describe('hardship/starts', () => {
     assert.match(stderr, /too many files are open \(.*: raise the limit \(ulimit -n\)/)
     const nowhere = { ...properties, 'log.dirs': '/proc/odradek' }
     const warned = await failedStart(nowhere, { logLevel: 'warn', openFiles: 1000 })
-    assert.match(warned.stderr, /1000 may be open: raise it.*Few files may be open/)
+    assert.match(warned.stderr, /open_file_limit_too_low.*the limit is 1000/)
   })
 
   it('listeners: warns when remote clients would be advertised localhost', async function () {
@@ -165,9 +165,9 @@ describe('hardship/starts', () => {
     const properties = await propertiesOf('/proc/odradek')
     const listeners = properties['listeners']!.replace('PLAINTEXT://127.0.0.1', 'PLAINTEXT://')
     const { stderr } = await failedStart({ ...properties, listeners }, { logLevel: 'warn' })
-    assert.match(stderr, /advertised\.listeners=PLAINTEXT:\/\/HOST:\d+.*Clients are told localhost/)
+    assert.match(stderr, /advertising_localhost.*advertised\.listeners=PLAINTEXT:\/\/HOST:\d+/)
     const told = await failedStart(properties, { logLevel: 'warn' })
-    assert.doesNotMatch(told.stderr, /Clients are told/)
+    assert.doesNotMatch(told.stderr, /advertising_localhost/)
   })
 
   it('directories: one that cannot be created', async function () {

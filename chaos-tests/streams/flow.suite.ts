@@ -95,7 +95,7 @@ describe('operators on a cluster', () => {
         windows.set(key.startMs, value)
         if (sumOf(windows.values()) < sum) continue
         assert.equal(sumOf(windows.values()), sum)
-        assert.match((await run('reset spend --yes')).err, /spend runs .*: stop it first/)
+        assert.match((await run('reset spend --yes')).err, /spend is running/)
         return
       }
     }
@@ -106,9 +106,9 @@ describe('operators on a cluster', () => {
     assert.match(described, /^orders +reads +1 +0$/m)
     await client.send('orders', [['2', { user: 'ann', amount: 1 }]])
     assert.match((await run('lag spend')).out, /^orders +1 +1$/m)
-    assert.match((await run('reset spend')).err, /this would delete .*spend-1m-changelog.*--yes/)
+    assert.match((await run('reset spend')).err, /this would reset .*spend-1m-changelog.*--yes/)
     assert.equal((await run('reset spend --yes')).code, 0)
-    assert.match((await run('describe spend')).err, /no application is called spend/)
+    assert.match((await run('describe spend')).err, /spend does not exist/)
     await untilSum(2)
     await client.close()
   })

@@ -19,7 +19,7 @@ describe('cli/client/client-properties', () => {
     return accessOf(file)
   }
 
-  it("reads Kafka's settings of a client", () => {
+  it('reads Kafka client properties', () => {
     assert.deepEqual(accessOf(undefined), { network: realNetwork, login: undefined })
     const { network, login } = access(LOGIN)
     assert.equal(network, realNetwork)
@@ -27,20 +27,20 @@ describe('cli/client/client-properties', () => {
     assert.notEqual(access('security.protocol=SSL').network, realNetwork)
   })
 
-  it('says what to write, and no password', () => {
-    for (const [text, sentence] of [
-      ['security.protocol=TLS', /is one of PLAINTEXT, SSL/],
-      [LOGIN.replace('=PLAIN\n', '=GSSAPI\n'), /sasl.mechanism is one of SCRAM-SHA-256/],
-      [LOGIN.replace('username', 'user'), /names no user and password/],
-      ['security.protocol=SSL\nssl.truststore.location=x.jks', /write ssl.truststore.type=PEM/],
-      ['security.protocol=SSL\nssl.keystore.location=x', /show no certificate/],
+  it('names the setting to fix when the file is invalid', () => {
+    for (const [text, pattern] of [
+      ['security.protocol=TLS', /security.protocol .* PLAINTEXT, SSL/],
+      [LOGIN.replace('=PLAIN\n', '=GSSAPI\n'), /sasl.mechanism .* SCRAM-SHA-256/],
+      [LOGIN.replace('username', 'user'), /sasl.jaas.config=/],
+      ['security.protocol=SSL\nssl.truststore.location=x.jks', /ssl.truststore.type=PEM/],
+      ['security.protocol=SSL\nssl.keystore.location=x', /remove ssl.keystore/],
     ] as const) {
       assert.throws(
         () => access(text),
-        (error) => error instanceof UserError && sentence.test(error.message),
+        (error) => error instanceof UserError && pattern.test(error.message),
         text,
       )
     }
-    assert.throws(() => accessOf(join(directory, 'none')), /can't be read/)
+    assert.throws(() => accessOf(join(directory, 'none')), /cannot read \S+none/)
   })
 })

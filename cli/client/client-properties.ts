@@ -25,7 +25,8 @@ export function accessOf(file: string | undefined): Access {
   const settings = new Map(parseProperties(textOf(file)).map(({ name, value }) => [name, value]))
   const protocol = (settings.get('security.protocol') ?? 'PLAINTEXT').trim().toUpperCase()
   if (!PROTOCOLS.includes(protocol)) {
-    throw new UserError(`${file}: security.protocol is one of ${PROTOCOLS.join(', ')}`, USAGE)
+    const expected = PROTOCOLS.join(', ')
+    throw new UserError(`${file}: security.protocol must be one of ${expected}`, USAGE)
   }
   return {
     network: protocol.endsWith('SSL') ? encrypted(file, settings) : realNetwork,
@@ -35,12 +36,13 @@ export function accessOf(file: string | undefined): Access {
 
 function encrypted(file: string, settings: ReadonlyMap<string, string>): Network {
   if (settings.has('ssl.keystore.location') || settings.has('ssl.keystore.key')) {
-    throw new UserError(`${file}: commands show no certificate: remove ssl.keystore.*`, USAGE)
+    const message = 'the CLI does not support client certificates; remove ssl.keystore.*'
+    throw new UserError(`${file}: ${message}`, USAGE)
   }
   const location = settings.get('ssl.truststore.location')
   if (location !== undefined && settings.get('ssl.truststore.type')?.toUpperCase() !== 'PEM') {
-    const write = 'write ssl.truststore.type=PEM, and the authorities in such a file'
-    throw new UserError(`${file}: only PEM can be read: ${write}`, USAGE)
+    const hint = 'set ssl.truststore.type=PEM and use a PEM file of CA certificates'
+    throw new UserError(`${file}: only PEM truststores are supported; ${hint}`, USAGE)
   }
   const given = settings.get('ssl.truststore.certificates')
   const authorities = location === undefined ? given : textOf(location)
@@ -52,7 +54,7 @@ function loginIn(file: string, settings: ReadonlyMap<string, string>): Login {
   const mechanism = settings.get('sasl.mechanism')?.trim() ?? ''
   if (!isPasswordMechanism(mechanism)) {
     throw new UserError(
-      `${file}: sasl.mechanism is one of ${PASSWORD_MECHANISMS.join(', ')}`,
+      `${file}: sasl.mechanism must be one of ${PASSWORD_MECHANISMS.join(', ')}`,
       USAGE,
     )
   }
@@ -61,7 +63,7 @@ function loginIn(file: string, settings: ReadonlyMap<string, string>): Login {
   const password = optionIn(jaas, 'password')
   if (user === undefined || password === undefined) {
     const example = 'sasl.jaas.config=MODULE required username="NAME" password="PASSWORD";'
-    throw new UserError(`${file}: it names no user and password: write ${example}`, USAGE)
+    throw new UserError(`${file}: no username and password found; set ${example}`, USAGE)
   }
   return { mechanism, user, password, random: realRandom }
 }
@@ -77,6 +79,6 @@ function textOf(path: string): string {
     return readFileSync(path, 'utf8')
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
-    throw new UserError(`${path} can't be read: ${reason}`, USAGE, { cause: error })
+    throw new UserError(`cannot read ${path}: ${reason}`, USAGE, { cause: error })
   }
 }

@@ -21,7 +21,7 @@ export async function fromEachNode<T>(
 ): Promise<FromNodes<T>> {
   const { brokers } = await cluster.metadata([])
   const silent: number[] = []
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     brokers.map(async ({ nodeId }) => {
       try {
         return await ask(nodeId)
@@ -33,13 +33,13 @@ export async function fromEachNode<T>(
     }),
   )
   return {
-    rows: answers.flat(),
+    rows: responses.flat(),
     expectAll() {
       if (silent.length === 0) return
       const ids = silent.sort((a, b) => a - b).join(', ')
       throw new UserError(
-        `${what} that are with ${ids} are missing here: there was no answer; ` +
-          '`odradek cluster health` says more',
+        `the list omits the ${what} of nodes that did not respond: ${ids}; ` +
+          'run `odradek cluster health` for details',
         EXIT.unreachable,
       )
     },

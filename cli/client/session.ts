@@ -89,31 +89,32 @@ export function addressesOf(bootstrap: string): string[] {
   const addresses = bootstrap.split(',').map((address) => address.trim())
   const odd = addresses.find((address) => !ADDRESS.test(address))
   if (odd === undefined) return addresses
-  throw new UserError(`--bootstrap takes HOST:PORT, by comma, not '${odd}'`, EXIT.usage)
+  const message = `--bootstrap must be a comma-separated list of HOST:PORT, not '${odd}'`
+  throw new UserError(message, EXIT.usage)
 }
 
 /** Adds advice to an error: the cluster may not exist yet, or one of its nodes may be down. */
 function withHint(error: unknown, bootstrap: string): unknown {
   if (isOutage(error)) {
-    const text = `${error.message}; \`odradek cluster health\` says what is missing`
+    const text = `${error.message}; run \`odradek cluster health\` for details`
     return new UserError(text, exitCodeOf(error), { cause: error })
   }
   if (error instanceof ClientError && error.code === 'closed') {
     // A broker that requires SASL responds to ApiVersions and disconnects at the next request.
-    const hint = 'where it asks for a login, --command-config FILE has to have one'
+    const hint = 'if the broker requires SASL, pass credentials with --command-config FILE'
     return new UserError(`${error.message}; ${hint}`, EXIT.unreachable, { cause: error })
   }
   if (!(error instanceof ClientError) || error.code !== 'unreachable') return error
   const { cause } = error
   if (cause instanceof ClientError && cause.code === 'closed') {
-    const hint = 'it hangs up; where it asks for TLS or a login, pass --command-config FILE'
+    const hint = 'the broker disconnected; if it requires TLS or SASL, pass --command-config FILE'
     return new UserError(`${error.message}: ${hint}`, EXIT.unreachable, { cause: error })
   }
-  const isNobody = error.message.startsWith('no broker answers')
-  if (isNobody && bootstrap !== DEFAULT_BOOTSTRAP) return error
-  const hint = isNobody
-    ? 'start a cluster by `odradek dev`, or say where yours is: --bootstrap HOST:PORT'
-    : 'a node of the cluster should be there; `odradek cluster health` says what is missing'
+  const isBootstrapDown = error.message.startsWith('no broker answers')
+  if (isBootstrapDown && bootstrap !== DEFAULT_BOOTSTRAP) return error
+  const hint = isBootstrapDown
+    ? 'start a cluster with `odradek dev`, or specify yours with --bootstrap HOST:PORT'
+    : 'a node of the cluster may be down; run `odradek cluster health` for details'
   return new UserError(`${error.message}: ${hint}`, EXIT.unreachable, { cause: error })
 }
 
@@ -126,21 +127,21 @@ function isOutage(error: unknown): error is ClientError | KafkaError {
   return errorOf(error.code)?.isRetriable === true
 }
 
-/** Rejects with ClientError 'timeout' if `answer` takes longer than --timeout in total. */
-export async function inTime<T>(cluster: Cluster, answer: Promise<T>, what: string): Promise<T> {
+/** Rejects with ClientError 'timeout' if `response` takes longer than --timeout in total. */
+export async function inTime<T>(cluster: Cluster, response: Promise<T>, what: string): Promise<T> {
   const { timeoutMs } = cluster.options
   return new Promise((resolve, reject) => {
     const timer = cluster.clock.after(timeoutMs, () => {
-      reject(new ClientError('timeout', `${what} has not answered within ${timeoutMs} ms`))
+      reject(new ClientError('timeout', `${what} did not respond within ${timeoutMs} ms`))
     })
-    answer.then(resolve, reject).finally(() => timer.cancel())
+    response.then(resolve, reject).finally(() => timer.cancel())
   })
 }
 
 export function wholeNumber(text: string, name: string): number {
   const value = Number(text)
   if (!Number.isSafeInteger(value) || value < 0 || text.trim() === '') {
-    throw new UserError(`${name} takes a whole number, not '${text}'`, EXIT.usage)
+    throw new UserError(`${name} must be a non-negative integer, not '${text}'`, EXIT.usage)
   }
   return value
 }

@@ -21,7 +21,7 @@ import {
 import { ROLE } from '../../security/authorizer.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { type Format, printRows, say } from '../output.ts'
+import { type Format, printRows, printStatus } from '../output.ts'
 
 interface AclOptions extends SharedOptions {
   readonly user?: string[]
@@ -61,7 +61,7 @@ export function addAclCommands(program: Command): void {
             codes.map((operation) => ({ ...entry, operation, permissionType: permission })),
           )
           await addAcls(cluster, acls)
-          say(`${acls.length === 1 ? 'an ACL is' : `${acls.length} ACLs are`} in force`)
+          printStatus(`created ${acls.length} ${acls.length === 1 ? 'ACL' : 'ACLs'}`)
         }),
     )
   }
@@ -78,11 +78,11 @@ export function addAclCommands(program: Command): void {
           codes.map((operation) => ({ ...filter, operation })),
         )
         const found = await findAcls(cluster, filters)
-        if (found.length === 0) throw new UserError('there is no such ACL', EXIT.notFound)
+        if (found.length === 0) throw new UserError('no matching ACL was found', EXIT.notFound)
         printAcls(found, format)
-        await ask(`delete ${found.length === 1 ? 'it' : 'them'}?`, options.yes === true)
+        await ask(`delete ${found.length === 1 ? 'this ACL' : 'these ACLs'}?`, options.yes === true)
         await removeAcls(cluster, filters)
-        say('deleted')
+        printStatus(`deleted ${found.length} ${found.length === 1 ? 'ACL' : 'ACLs'}`)
       }),
     )
 }
@@ -129,10 +129,10 @@ function entriesOf(options: AclOptions): Omit<Acl, 'operation' | 'permissionType
   const principals = principalsOf(options)
   const patterns = patternsOf(options)
   if (principals.length === 0) {
-    throw new UserError('say for whom: --user, --role or --everybody', EXIT.usage)
+    throw new UserError('specify a principal with --user, --role or --everybody', EXIT.usage)
   }
   if (patterns.length === 0) {
-    const message = 'say on what: --topic, --group, --transactional-id or --cluster'
+    const message = 'specify a resource with --topic, --group, --transactional-id or --cluster'
     throw new UserError(message, EXIT.usage)
   }
   const host = options.host ?? WILDCARD
@@ -161,7 +161,7 @@ function operationOf(name: string): number {
   const found = Object.entries(OPERATIONS).find(([one]) => isSameWord(one, name))
   if (found !== undefined) return found[1]
   const names = Object.keys(OPERATIONS).join(', ')
-  throw new UserError(`'${name}' is no operation: there are ${names}`, EXIT.usage)
+  throw new UserError(`unknown operation '${name}'; expected one of ${names}`, EXIT.usage)
 }
 
 /** Ignores case and separators, so that `describe-configs` works as it does in Kafka's tool. */
@@ -187,9 +187,9 @@ const asWire = ({
 export async function findAcls(cluster: Cluster, filters: readonly AclFilter[]): Promise<Acl[]> {
   const found: Acl[] = []
   for (const filter of filters) {
-    const answer = await cluster.request(undefined, describeAcls, asWire(filter))
-    check(answer.errorCode, answer.errorMessage ?? 'ACLs')
-    for (const { acls, ...pattern } of answer.resources) {
+    const response = await cluster.request(undefined, describeAcls, asWire(filter))
+    check(response.errorCode, response.errorMessage ?? 'ACLs')
+    for (const { acls, ...pattern } of response.resources) {
       for (const acl of acls) found.push({ ...pattern, ...acl })
     }
   }
@@ -200,13 +200,14 @@ export async function addAcls(cluster: Cluster, acls: readonly Acl[]): Promise<v
   const creations = acls.map(({ patternType: resourcePatternType, ...rest }) => {
     return { ...rest, resourcePatternType }
   })
-  const answer = await cluster.request(undefined, createAcls, { creations })
-  for (const { errorCode, errorMessage } of answer.results) check(errorCode, errorMessage ?? 'ACL')
+  const response = await cluster.request(undefined, createAcls, { creations })
+  for (const { errorCode, errorMessage } of response.results)
+    check(errorCode, errorMessage ?? 'ACL')
 }
 
 export async function removeAcls(cluster: Cluster, filters: readonly AclFilter[]): Promise<void> {
-  const answer = await cluster.request(undefined, deleteAcls, { filters: filters.map(asWire) })
-  for (const { errorCode, errorMessage } of answer.filterResults) {
+  const response = await cluster.request(undefined, deleteAcls, { filters: filters.map(asWire) })
+  for (const { errorCode, errorMessage } of response.filterResults) {
     check(errorCode, errorMessage ?? 'ACLs')
   }
 }

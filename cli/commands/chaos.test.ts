@@ -46,82 +46,82 @@ describe('cli/commands/chaos', () => {
     const isStopped = () => / T /.test(readFileSync(`/proc/${node.pid}/stat`, 'utf8'))
     assert.match(chaos('pause', '1', '--data', data).stdout, /node 1 \(process \d+\) is paused/)
     assert.ok(isStopped())
-    assert.match(chaos('heal', '--data', data).stdout, /node 1 .* is awake/)
+    assert.match(chaos('heal', '--data', data).stdout, /node 1 .* is running/)
     assert.ok(!isStopped())
     const ended = once(node, 'exit')
     assert.equal(chaos('kill', '1', '--data', data).status, 0)
     assert.deepEqual(await ended, [null, 'SIGKILL'])
-    assert.match(chaos('heal', '--data', data).stdout, /node 1 does not run; start it again/)
+    assert.match(chaos('heal', '--data', data).stdout, /node 1 is not running/)
   })
 
-  it('does not take another process for a node that is gone', () => {
+  it('does not mistake a reused process ID for a node', () => {
     const other = { pid: process.pid, started: 'long ago', nonce: 'ab' }
     writeFileSync(join(data, '1', '.lock'), JSON.stringify(other))
     const { status, stderr } = chaos('kill', '1', '--data', data)
     assert.equal(status, 1)
-    assert.match(stderr, /does not run/)
+    assert.match(stderr, /is not running/)
   })
 
-  it('touches no process of which the lock does not say since when it holds it', () => {
+  it('does not signal a process whose start time is missing from the lock file', () => {
     const stranger = { pid: node.pid, started: '', nonce: 'ab' } // its command names odradek too
     writeFileSync(join(data, '1', '.lock'), JSON.stringify(stranger))
     assert.equal(chaos('kill', '1', '--data', data).status, 1)
     assert.equal(node.exitCode ?? node.signalCode, null)
   })
 
-  it('says what to do in place of a pause where there is none', () => {
+  it('suggests a network partition on Windows, which cannot pause a process', () => {
     const onWindows = (...words: readonly string[]) => {
       const args = ['--import', AS_WINDOWS, MAIN, 'chaos', ...words, '--data', data]
       return spawnSync(process.execPath, args, { encoding: 'utf8' })
     }
-    assert.match(onWindows('pause', '1').stderr, /^odradek: Windows .* odradek chaos cut 1\n$/)
+    assert.match(onWindows('pause', '1').stderr, /^odradek: .*Windows.* `odradek chaos cut 1`\n$/)
     assert.equal(onWindows('heal').status, 0)
   })
 
-  it('says what is not there', () => {
+  it('reports an unknown node', () => {
     const { status, stderr } = chaos('kill', '7', '--data', data)
     assert.equal(status, 4)
     assert.match(stderr, /has no node 7/)
   })
 
-  it('cuts two nodes off from each other, until it heals', () => {
+  it('partitions two nodes from each other until healed', () => {
     const listeners = (port: number) => `listeners=PLAINTEXT://a:1,CONTROLLER://127.0.0.1:${port}\n`
     for (const id of [1, 2, 3]) {
       writeFileSync(join(data, `node-${id}.properties`), listeners(7000 + id))
     }
     const cutsOf = (id: number) => readFileSync(join(data, `node-${id}.cuts`), 'utf8')
-    assert.match(chaos('cut', '1', '2', '--data', data).stdout, /node 1 and node 2 are cut off/)
+    assert.match(chaos('cut', '1', '2', '--data', data).stdout, /node 1 is partitioned from node 2/)
     assert.deepEqual([cutsOf(1), cutsOf(2)], ['127.0.0.1:7002\n', '127.0.0.1:7001\n'])
     assert.equal(chaos('cut', '3', '--data', data).status, 0)
     assert.equal(cutsOf(1), '127.0.0.1:7002\n127.0.0.1:7003\n')
     assert.equal(cutsOf(3), '127.0.0.1:7001\n127.0.0.1:7002\n')
     assert.equal(chaos('cut', '1', '1', '--data', data).status, 2)
     assert.equal(chaos('cut', '1', '5', '--data', data).status, 4)
-    assert.match(chaos('heal', '--data', data).stdout, /the links of node 1 are whole/)
+    assert.match(chaos('heal', '--data', data).stdout, /removed .* of node 1/)
     assert.throws(() => cutsOf(1), /ENOENT/)
   })
 })
 
 describe('cli/commands/chaos of a running odradek dev', () => {
-  it('cuts the controller off: the others elect another one, and it follows when healed', async () => {
+  it('replaces an isolated controller, which rejoins after healing', async () => {
     const data = mkdtempSync(join(tmpdir(), 'odradek-'))
     const firstPort = 20_000 + (process.pid % 300) * 30
     const dev = spawn(process.execPath, [MAIN, 'dev', '--data', data, '--port', String(firstPort)])
     const ended = once(dev, 'exit')
     try {
-      let said = ''
+      let output = ''
       dev.stderr.on('data', (chunk: Buffer) => {
-        said += chunk
+        output += chunk
       })
       const ready = new Promise<void>((resolve) => {
         dev.stdout.on('data', (chunk: Buffer) => {
           if (String(chunk).includes('ready in')) resolve()
         })
       })
-      await Promise.race([ready, ended.then(() => assert.fail(said))])
+      await Promise.race([ready, ended.then(() => assert.fail(output))])
       const quorumOf = async (id: number) => {
         const url = `http://127.0.0.1:${firstPort + 100 * (id - 1) + 552}/api/v1/quorum`
-        // A connection that was kept may be closed by the node just as it is used again.
+        // The node may close a keep-alive connection just as it is reused.
         const response = await fetch(url).catch(() => fetch(url))
         return (await response.json()) as { leader: number; epoch: number }
       }

@@ -51,16 +51,16 @@ export function addChaosCommands(program: Command): void {
 
 /** Windows has no SIGSTOP or SIGCONT. */
 const CAN_PAUSE = process.platform !== 'win32'
-const DONE = { SIGKILL: 'killed', SIGSTOP: 'paused', SIGCONT: 'awake' } as const
+const DONE = { SIGKILL: 'killed', SIGSTOP: 'paused', SIGCONT: 'running' } as const
 
 function send(signal: keyof typeof DONE, id: number, options: ChaosOptions): void {
   if (!existsSync(settingsFile(options.data, id))) throw noNode(options.data, id)
   if (signal === 'SIGSTOP' && !CAN_PAUSE) {
-    const instead = `cut the node off: odradek chaos cut ${id}`
-    throw new UserError(`Windows can't pause a process; ${instead}`)
+    const instead = `isolate the node instead with \`odradek chaos cut ${id}\``
+    throw new UserError(`processes cannot be paused on Windows; ${instead}`)
   }
   const pid = pidOf(options.data, id)
-  if (pid === undefined) throw new UserError(`node ${id} of ${options.data} does not run`, 1)
+  if (pid === undefined) throw new UserError(`node ${id} in ${options.data} is not running`, 1)
   process.kill(pid, signal)
   print(`node ${id} (process ${pid}) is ${DONE[signal]}`)
 }
@@ -70,11 +70,11 @@ function cut(node: string, others: readonly string[], { data }: ChaosOptions): v
   const address = clusterAddress(data, id)
   const named = others.map((other) => wholeNumber(other, '<others>'))
   const ids = named.length > 0 ? named : idsOf(data).filter((other) => other !== id)
-  if (ids.includes(id)) throw new UserError('a node is not cut off from itself', 2)
+  if (ids.includes(id)) throw new UserError(`cannot partition node ${id} from itself`, 2)
   const addresses = ids.map((other) => clusterAddress(data, other))
   addCuts(data, id, addresses)
   for (const other of ids) addCuts(data, other, [address])
-  print(`node ${id} and ${ids.map((other) => `node ${other}`).join(', ')} are cut off`)
+  print(`node ${id} is partitioned from ${ids.map((other) => `node ${other}`).join(', ')}`)
 }
 
 /** Returns the address of a node's controller listener, which other nodes connect to. */
@@ -99,7 +99,7 @@ const idsOf = (data: string): number[] =>
   )
 
 const noNode = (data: string, id: number): UserError =>
-  new UserError(`${data} has no node ${id}: is it the --data of odradek dev?`, EXIT.notFound)
+  new UserError(`${data} has no node ${id}; pass the same --data as to odradek dev`, EXIT.notFound)
 
 function heal({ data }: ChaosOptions): void {
   const ids = idsOf(data)
@@ -107,14 +107,17 @@ function heal({ data }: ChaosOptions): void {
     const file = settingsFile(data, id)
     if (existsSync(cutsFileOf(file))) {
       rmSync(cutsFileOf(file))
-      print(`the links of node ${id} are whole`)
+      print(`removed the network partitions of node ${id}`)
     }
     if (pidOf(data, id) !== undefined) {
       if (CAN_PAUSE) send('SIGCONT', id, { data })
-    } else print(`node ${id} does not run; start it again: npx odradek start ${file} --profile dev`)
+    } else {
+      print(`node ${id} is not running; restart it with: npx odradek start ${file} --profile dev`)
+    }
   }
   if (ids.length === 0) {
-    throw new UserError(`${data} has no nodes: is it the --data of odradek dev?`, EXIT.notFound)
+    const message = `${data} has no nodes; pass the same --data as to odradek dev`
+    throw new UserError(message, EXIT.notFound)
   }
 }
 

@@ -18,15 +18,15 @@ describe('cli/commands/cluster', () => {
     return found
   }
 
-  it('says which cluster each address is of when they are of two', async () => {
+  it('reports bootstrap addresses that belong to different clusters', async () => {
     const [one, other] = clusters.map(({ bootstrap }) => bootstrap)
     assert.deepEqual(await health(one!), [])
     assert.deepEqual(await health(`${one},${one}`), [])
-    assert.deepEqual(await health(`127.0.0.1:1,${other}`), [], 'nobody there is no other cluster')
-    const said = await health(`${one},${other}`)
-    assert.equal(said.length, 1)
+    assert.deepEqual(await health(`127.0.0.1:1,${other}`), [], 'a dead address is ignored')
+    const output = await health(`${one},${other}`)
+    assert.equal(output.length, 1)
     const id = '[A-Za-z0-9_-]{22}'
     const each = `${one} to (${id}), ${other} to (?!\\1)${id}`
-    assert.match(said[0]!, new RegExp(`^the addresses belong to different clusters: ${each}$`))
+    assert.match(output[0]!, new RegExp(`^the addresses belong to different clusters: ${each}$`))
   })
 })

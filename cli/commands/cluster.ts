@@ -2,7 +2,6 @@
 import type { Command } from 'commander'
 import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
-import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
 import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
 import { Cluster, check } from '../../kafka/client/cluster.ts'
 import {
@@ -11,8 +10,9 @@ import {
   type NodeFinding,
   type NodeHealth,
 } from '../client/node-health.ts'
+import { quorumOf } from '../client/quorum.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
-import { type Format, print, printRows, say, yamlOf } from '../output.ts'
+import { type Format, print, printRows, printStatus, yamlOf } from '../output.ts'
 import { addFeatureCommands } from './features.ts'
 import { addRecoverCommand } from './recover.ts'
 import { addVoterCommands } from './voter.ts'
@@ -21,7 +21,6 @@ const BROKERS = 1
 const WATCH_MS = 1000
 /** How long each bootstrap address may take to report its cluster ID. */
 const ADDRESS_TIMEOUT_MS = 2000
-const METADATA_TOPIC = '__cluster_metadata'
 
 export function addClusterCommands(program: Command): void {
   const group = program
@@ -60,17 +59,17 @@ interface WatchOptions {
  * are not fenced, so each broker is then contacted directly.
  */
 export async function brokersOf(cluster: Cluster) {
-  const answer = await describe(cluster)
-  if (answer.controllerId >= 0) return answer
+  const response = await describe(cluster)
+  if (response.controllerId >= 0) return response
   const brokers = await Promise.all(
-    [...answer.brokers].map(async (one) => {
-      return { ...one, isFenced: one.isFenced || !(await isThere(cluster, hostPort(one))) }
+    [...response.brokers].map(async (one) => {
+      return { ...one, isFenced: one.isFenced || !(await isReachable(cluster, hostPort(one))) }
     }),
   )
-  return { ...answer, brokers }
+  return { ...response, brokers }
 }
 
-async function isThere({ deps, options }: Cluster, address: string): Promise<boolean> {
+async function isReachable({ deps, options }: Cluster, address: string): Promise<boolean> {
   const timeoutMs = Math.min(options.timeoutMs, ADDRESS_TIMEOUT_MS)
   const alone = new Cluster(deps, { ...options, bootstrap: [address], timeoutMs })
   try {
@@ -84,21 +83,21 @@ async function isThere({ deps, options }: Cluster, address: string): Promise<boo
 }
 
 async function describe(cluster: Cluster) {
-  const answer = await cluster.request(undefined, describeCluster, {
+  const response = await cluster.request(undefined, describeCluster, {
     includeClusterAuthorizedOperations: false,
     endpointType: BROKERS,
     includeFencedBrokers: true,
     includeUnlistedNodes: true,
   })
-  check(answer.errorCode, answer.errorMessage ?? 'cluster')
-  return answer
+  check(response.errorCode, response.errorMessage ?? 'cluster')
+  return response
 }
 
 async function info(cluster: Cluster, format: Format): Promise<void> {
-  const answer = await brokersOf(cluster)
-  say(`cluster ${answer.clusterId}  controller ${answer.controllerId}`)
+  const response = await brokersOf(cluster)
+  printStatus(`cluster ${response.clusterId}  controller ${response.controllerId}`)
   printRows(
-    answer.brokers.map((one) => ({
+    response.brokers.map((one) => ({
       node: one.brokerId,
       address: `${one.host}:${one.port}`,
       rack: one.rack,
@@ -131,8 +130,8 @@ async function mixedClusters({ deps, options }: Cluster): Promise<string[]> {
       await alone.close()
     }
   }
-  const answers = await Promise.all(options.bootstrap.map(ask))
-  const heard = answers.filter((one) => one !== undefined)
+  const responses = await Promise.all(options.bootstrap.map(ask))
+  const heard = responses.filter((one) => one !== undefined)
   if (new Set(heard.map(({ clusterId }) => clusterId)).size < 2) return []
   const which = heard.map(({ address, clusterId }) => `${address} to ${clusterId}`).join(', ')
   return [`the addresses belong to different clusters: ${which}`]
@@ -166,10 +165,10 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
   const problems = [
-    ...(controllerId < 0 ? ['nobody leads the metadata quorum'] : []),
-    ...(silent !== '' ? [`nodes that do not answer: ${silent}`] : []),
+    ...(controllerId < 0 ? ['the metadata quorum has no leader'] : []),
+    ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
     ...(offline > 0 ? [`${offline} of ${partitions.length} partitions have no leader`] : []),
-    ...(behind > 0 ? [`${behind} of ${partitions.length} partitions lack a replica`] : []),
+    ...(behind > 0 ? [`${behind} of ${partitions.length} partitions are under-replicated`] : []),
     ...(kinds.length > 0 ? [`nodes report ${kinds.join(', ')}`] : []),
   ]
   return {
@@ -237,25 +236,11 @@ async function watchHealth(cluster: Cluster, format: Format, options: WatchOptio
   }
 }
 
-/** Describes the leader, voters and observers of the metadata quorum, as seen by its leader. */
-export async function quorumOf(cluster: Cluster) {
-  const controller = await cluster.controller()
-  const answer = await controller.request(
-    describeQuorum,
-    { topics: [{ topicName: METADATA_TOPIC, partitions: [{ partitionIndex: 0 }] }] },
-    cluster.options.timeoutMs,
-  )
-  check(answer.errorCode, answer.errorMessage ?? 'quorum')
-  const state = answer.topics[0]?.partitions[0]
-  check(state?.errorCode ?? -1, state?.errorMessage ?? METADATA_TOPIC)
-  return state!
-}
-
 async function quorum(cluster: Cluster, format: Format): Promise<void> {
   const state = await quorumOf(cluster)
   const { leaderId, leaderEpoch, highWatermark, currentVoters, observers } = state
   const end = currentVoters.find((one) => one.replicaId === leaderId)?.logEndOffset ?? highWatermark
-  say(`leader ${leaderId}  epoch ${leaderEpoch}  high watermark ${highWatermark}`)
+  printStatus(`leader ${leaderId}  epoch ${leaderEpoch}  high watermark ${highWatermark}`)
   const rowOf = (one: (typeof currentVoters)[number], role: string) => ({
     node: one.replicaId,
     role: one.replicaId === leaderId ? 'leader' : role,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { positionsBefore } from './consume.ts'
 
 describe('cli/commands/consume', () => {
-  it('commits no record of a group that --count left out', () => {
+  it('does not commit records that --count left unprinted', () => {
     const positions = [0, 1, 2].map((partition) => {
       return { topic: 't', partition, offset: 30, epoch: 4 }
     })

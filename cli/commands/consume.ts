@@ -123,7 +123,7 @@ export function isAtEnd(
 
 async function partitionsOf(cluster: Cluster, topic: string, options: ConsumeOptions) {
   if (options.offset !== undefined && options.partition === undefined) {
-    throw new UserError('--offset is of one partition: name it by --partition', EXIT.usage)
+    throw new UserError('--offset requires --partition', EXIT.usage)
   }
   const count = (await cluster.leaders(topic)).length
   if (options.partition !== undefined) {

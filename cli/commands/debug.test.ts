@@ -11,7 +11,7 @@ import { skip } from '../../base/testing/skip.ts'
 import { addDebugCommands, withoutSecretSettings, withoutSecrets } from './debug.ts'
 import { tarOf } from './tar.ts'
 
-/** Name and text of each entry, read as the format says. */
+/** Parses a tar archive into the name and text of each entry. */
 function entriesOf(archive: Buffer): Map<string, string> {
   const entries = new Map<string, string>()
   for (let at = 0; archive[at] !== 0; ) {
@@ -21,7 +21,7 @@ function entriesOf(archive: Buffer): Map<string, string> {
     const sum = archive
       .subarray(at, at + 512)
       .reduce((total, byte, i) => total + (i >= 148 && i < 156 ? 32 : byte), 0)
-    assert.equal(Number.parseInt(text(148, 156), 8), sum, 'the sum of a header')
+    assert.equal(Number.parseInt(text(148, 156), 8), sum, 'header checksum')
     entries.set(text(0, 100), archive.toString('utf8', at + 512, at + 512 + size))
     at += 512 + Math.ceil(size / 512) * 512
   }
@@ -55,7 +55,7 @@ describe('cli/commands/debug', () => {
     assert.deepEqual([...entriesOf(readFileSync(file)).keys()], ['a/b.txt', 'c'])
   })
 
-  it('takes secrets out of settings, also those that go on over lines', () => {
+  it('redacts secrets in settings, including continuation lines', () => {
     const text = [
       'node.id=1',
       'ssl.key.password = hunter2',
@@ -72,7 +72,7 @@ describe('cli/commands/debug', () => {
     assert.match(shown, /\nlog\.dirs=\/data$/)
   })
 
-  it('takes secrets out of logs', () => {
+  it('redacts secrets in logs', () => {
     const lines = [
       '{"msg":"x","ssl.key.password":"hun\\"ter2","n":1}',
       'password=hunter2, user=u',
@@ -84,7 +84,7 @@ describe('cli/commands/debug', () => {
     assert.equal(withoutSecrets('12 records, node 3'), '12 records, node 3')
   })
 
-  it('puts what nodes show into one file, and says who did not answer', async () => {
+  it('bundles the responses of nodes, and records which did not respond', async () => {
     const server: Server = createServer((request, response) => {
       response.end(JSON.stringify({ path: request.url, 'ssl.key.password': 'hunter2' }))
     })
@@ -114,6 +114,6 @@ describe('cli/commands/debug', () => {
     )
     const end = entries.get('log-1-node.log')!
     assert.ok(end.length > 2_000_000 && end.length % 100 === 0, String(end.length))
-    await assert.rejects(program.parseAsync(words, { from: 'user' }), /is there already: pass/)
+    await assert.rejects(program.parseAsync(words, { from: 'user' }), /already exists/)
   })
 })

@@ -13,7 +13,7 @@ import { brokerSetting } from '../../config/settings.ts'
 import { VERSION } from '../../node/version.ts'
 import { httpHeaders } from '../client/http-auth.ts'
 import { commandConfigOption, EXIT } from '../client/session.ts'
-import { print, say } from '../output.ts'
+import { print, printStatus } from '../output.ts'
 import { systemText } from './doctor-checks.ts'
 import { type TarEntry, tarOf } from './tar.ts'
 
@@ -40,8 +40,11 @@ const PAGE_TIMEOUT_MS = 5000
 const LOG_BYTES_MAX = 2 * 1024 * 1024
 const SECRET_NAME = /password|passwd|secret|token|jaas|credential|\.key$/i
 /** Matches secrets written as NAME=VALUE, NAME: VALUE or "NAME":"VALUE". */
-const SECRET_IN_TEXT =
-  /([\w.-]*(?:password|passwd|secret|token|jaas\.config|credential)[\w.-]*"?\s*[=:]\s*)("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,;}]+)/gi
+const SECRET_IN_TEXT = new RegExp(
+  /([\w.-]*(?:password|passwd|secret|token|jaas\.config|credential)[\w.-]*"?\s*[=:]\s*)/.source +
+    /("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,;}]+)/.source,
+  'gi',
+)
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*PRIVATE KEY-----/g
 
 export function addDebugCommands(program: Command): void {
@@ -89,13 +92,13 @@ async function bundle(options: BundleOptions): Promise<void> {
     writeFileSync(file, gzipSync(tarOf(entries, nowMs)), { mode: 0o600, flag: 'wx' })
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    const why = code === 'EEXIST' ? 'is there already' : `can't be written (${code})`
-    throw new UserError(`${file} ${why}: pass another --file`, EXIT.failure, { cause: error })
+    const why = code === 'EEXIST' ? 'already exists' : `cannot be written (${code})`
+    throw new UserError(`${file} ${why}; choose another --file`, EXIT.failure, { cause: error })
   }
   print(file)
   const silent = addresses.filter((_, at) => nodes[at]!.length === 1)
-  if (silent.length > 0) say(`odradek: these did not answer: ${silent.join(', ')}`)
-  say(`${entries.length} files; look through them before you give them away`)
+  if (silent.length > 0) printStatus(`odradek: these nodes did not respond: ${silent.join(', ')}`)
+  printStatus(`collected ${entries.length} files; review them before sharing the bundle`)
 }
 
 function machine(nowMs: number) {
@@ -152,7 +155,7 @@ function readable(path: string, read: (path: string) => Buffer): string {
     return read(path).toString('utf8')
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    throw new UserError(`${path} can't be read (${code}): leave it out, or mend that`, 2, {
+    throw new UserError(`cannot read ${path} (${code}); omit it or fix the error`, 2, {
       cause: error,
     })
   }

@@ -38,7 +38,7 @@ export class Tally {
   }
 
   ack(order: number, place: Place): void {
-    assert(place.offset >= 0, 'an acknowledged order has a place')
+    assert(place.offset >= 0, 'an acknowledged order must have an offset')
     this.acked++
     if (this.#read[order] === undefined) this.#missing.set(order, place)
   }

@@ -7,7 +7,7 @@ import { Tally } from './demo-tally.ts'
 const at = (offset: number, partition = 0) => ({ partition, offset })
 
 describe('cli/commands/demo', () => {
-  it('counts an order as lost when readers have passed its place', () => {
+  it('counts an order as lost when consumers have passed its offset', () => {
     const tally = new Tally()
     for (let order = 0; order < 3; order++) tally.ack(order, at(order))
     tally.read(0, at(0))
@@ -20,7 +20,7 @@ describe('cli/commands/demo', () => {
     assert.equal(tally.lost, 1)
   })
 
-  it('tells an order that is there twice from one that is read twice', () => {
+  it('distinguishes a duplicated order from one that is consumed twice', () => {
     const tally = new Tally()
     tally.read(0, at(0))
     tally.read(0, at(0))
@@ -30,14 +30,14 @@ describe('cli/commands/demo', () => {
     assert.deepEqual([tally.readAgain, tally.duplicated], [1, 2])
   })
 
-  it('takes an order that is read before its acknowledgement as read', () => {
+  it('counts an order that is consumed before it is acknowledged', () => {
     const tally = new Tally()
     tally.read(0, at(0))
     tally.ack(0, at(0))
     assert.deepEqual([tally.acked, tally.consumed, tally.lag], [1, 1, 0])
   })
 
-  it('sends to orders if there is none, and leaves the orders of others alone', async () => {
+  it('creates the orders topic, but leaves an existing one alone', async () => {
     await using cluster = await startCluster({ nodes: 1 })
     const shared = { bootstrap: cluster.bootstrap, output: 'text', timeout: '5000' }
     await withCluster(shared, async (client) => {
@@ -63,7 +63,7 @@ describe('cli/commands/demo', () => {
     })
   })
 
-  it('loses and doubles nothing while a node is killed', async () => {
+  it('loses and duplicates nothing while a node is killed', async () => {
     await using cluster = await startCluster({ nodes: 3 })
     const shared = { bootstrap: cluster.bootstrap, output: 'text', timeout: '5000' }
     await withCluster(shared, async (client) => {
@@ -74,7 +74,7 @@ describe('cli/commands/demo', () => {
       while (demo.tally.consumed === 0 && client.clock.monotonicMs() < untilMs) {
         await client.pause(20)
       }
-      assert.notEqual(demo.tally.consumed, 0, 'somebody reads')
+      assert.notEqual(demo.tally.consumed, 0, 'a consumer has started')
       await cluster.nodes[1]!.kill()
       assert.deepEqual(await running, { lost: 0, duplicated: 0, lag: 0 })
       assert.ok(demo.tally.acked > 0 && demo.tally.consumed >= demo.tally.acked)

@@ -14,7 +14,7 @@ import { Producer } from '../../kafka/client/producer.ts'
 import { TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { commandConfigOption, EXIT, wholeNumber, withCluster } from '../client/session.ts'
-import { print, say } from '../output.ts'
+import { print, printStatus } from '../output.ts'
 import { Tally } from './demo-tally.ts'
 
 interface DemoOptions {
@@ -72,7 +72,7 @@ export function addDemoCommand(program: Command): void {
 async function demo(options: DemoOptions): Promise<void> {
   const rate = wholeNumber(options.rate, '--rate')
   if (rate < 10 || rate > RATE_MAX) {
-    throw new UserError(`--rate takes a number from 10 to ${RATE_MAX}`, EXIT.usage)
+    throw new UserError(`--rate must be from 10 to ${RATE_MAX}`, EXIT.usage)
   }
   const seconds =
     options.seconds === undefined
@@ -92,7 +92,8 @@ async function demo(options: DemoOptions): Promise<void> {
     if (options.keep !== true) await run.remove()
     if (lost + duplicated + lag > 0) {
       throw new UserError(
-        `${lost} orders are lost, ${duplicated} are there twice, ${lag - lost} were not read in time`,
+        `${lost} orders were lost, ${duplicated} were duplicated, ` +
+          `and ${lag - lost} were not consumed in time`,
         EXIT.unhealthy,
       )
     }
@@ -135,7 +136,9 @@ export class Demo {
   /** Runs until the time is up and everything has been consumed, then returns the totals. */
   async run(shared: Shared): Promise<{ lost: number; duplicated: number; lag: number }> {
     await this.#makeTopic()
-    say(`orders go to ${this.topic}, ${this.#run.rate} a second; kill nodes, and look on`)
+    printStatus(
+      `producing ${this.#run.rate} orders per second to ${this.topic}; try killing a node`,
+    )
     print(
       row('SECONDS', 'ACKED', 'CONSUMED', 'LAG', 'LOST', 'DUPLICATED', 'AGAIN', 'FAILED', 'NODES'),
     )
@@ -179,12 +182,12 @@ export class Demo {
     const controller = await this.#cluster.controller()
     const { timeoutMs } = this.#cluster.options
     const topic = { name, numPartitions: PARTITIONS, replicationFactor: -1 }
-    const answer = await controller.request(
+    const response = await controller.request(
       createTopics,
       { topics: [{ ...topic, assignments: [], configs: [] }], timeoutMs, validateOnly: false },
       timeoutMs,
     )
-    const made = answer.topics[0]
+    const made = response.topics[0]
     if (made?.errorCode === TOPIC_ALREADY_EXISTS) return false
     check(made?.errorCode ?? -1, made?.errorMessage ?? name)
     return true

@@ -44,18 +44,19 @@ export function versionFinding(running: string): Finding {
   const isEnough = major > needMajor || (major === needMajor && minor >= needMinor)
   if (isEnough) return finding('node', 'ok', `Node ${running}`)
   const need = NODE_NEEDED.join('.')
-  return finding('node', 'fail', `this is Node ${running}: install ${need} or newer`)
+  return finding('node', 'fail', `Node ${running} is too old; install ${need} or newer`)
 }
 
 /** Checks the open file limit. `limits` is the text of /proc/self/limits, if that exists. */
 export function openFilesFinding(limits: string | undefined): Finding {
   const soft = /^Max open files\s+(\d+|unlimited)/m.exec(limits ?? '')?.[1]
   if (soft === undefined) {
-    return finding('open files', 'ok', 'not shown by this system: `ulimit -n` tells it')
+    return finding('open files', 'ok', 'the limit is unknown; check it with `ulimit -n`')
   }
   const limit = soft === 'unlimited' ? Number.POSITIVE_INFINITY : Number(soft)
-  if (limit >= FILES_GOOD) return finding('open files', 'ok', `${soft} may be open`)
-  const says = `${soft} may be open: raise it (ulimit -n ${FILES_GOOD}, or LimitNOFILE of the unit)`
+  if (limit >= FILES_GOOD) return finding('open files', 'ok', `the limit is ${soft}`)
+  const remedy = `raise it with ulimit -n ${FILES_GOOD}, or LimitNOFILE in the systemd unit`
+  const says = `the limit is ${soft}; ${remedy}`
   return finding('open files', limit < FILES_NEEDED ? 'fail' : 'warn', says)
 }
 
@@ -68,8 +69,8 @@ export function diskFinding(directory: string): Finding {
     accessSync(place, constants.W_OK)
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    const why = code === 'EROFS' ? 'is on a read-only file system' : `can't be written (${code})`
-    return finding(check, 'fail', `${place} ${why}: mend that, or change log.dirs`)
+    const why = code === 'EROFS' ? 'is on a read-only file system' : `is not writable (${code})`
+    return finding(check, 'fail', `${place} ${why}; make it writable, or change log.dirs`)
   }
   const { bavail, blocks, bsize } = statfsSync(place)
   return spaceFinding(place, { freeBytes: bavail * bsize, sizeBytes: blocks * bsize })
@@ -82,7 +83,7 @@ export function spaceFinding(
   const share = sizeBytes === 0 ? 0 : freeBytes / sizeBytes
   const free = `${(freeBytes / 2 ** 30).toFixed(1)} GiB (${Math.floor(share * 100)} %) free`
   if (share >= FREE_WARN) return finding('disk', 'ok', `${place}: ${free}`)
-  const says = `${place}: ${free}: make room, shorten the retention, or change log.dirs`
+  const says = `${place}: ${free}; free disk space, reduce retention, or change log.dirs`
   return finding('disk', share < FREE_FAIL ? 'fail' : 'warn', says)
 }
 
@@ -93,24 +94,24 @@ export function clockFinding(nowMs: number, nodeMs?: number): Finding {
     return finding(
       'clock',
       'fail',
-      `it is not ${shown}: set the clock (chrony or systemd-timesyncd)`,
+      `the clock is not set (${shown}); enable chrony or systemd-timesyncd`,
     )
   }
-  if (nodeMs === undefined) return finding('clock', 'ok', `${shown}, compared with nobody`)
+  if (nodeMs === undefined) return finding('clock', 'ok', `${shown} (no node to compare with)`)
   // The node's time is truncated to whole seconds.
   const offMs = Math.abs(nowMs - nodeMs - 500)
-  if (offMs <= CLOCK_OFF_MS) return finding('clock', 'ok', `${shown}, as on the node`)
+  if (offMs <= CLOCK_OFF_MS) return finding('clock', 'ok', `${shown}, in sync with the node`)
   const seconds = Math.round(offMs / 1000)
-  const says = `this machine and the node differ by ${seconds} s: set both by NTP (chronyc tracking)`
+  const says = `the clock differs from the node's by ${seconds} s; synchronize both with NTP`
   return finding('clock', 'fail', says)
 }
 
 /** Checks whether this node's certificate, valid until `endsMs`, expires soon. */
 export function certificateFinding(endsMs: number, nowMs: number): Finding {
   const day = new Date(endsMs).toISOString().slice(0, 10)
-  const says = `that of this node ends on ${day}`
+  const says = `this node's certificate expires on ${day}`
   if (endsMs - nowMs >= CERTIFICATE_GOOD_MS) return finding('certificate', 'ok', says)
-  return finding('certificate', 'warn', `${says}: put a new one in place of its file`)
+  return finding('certificate', 'warn', `${says}; replace its file with a renewed one`)
 }
 
 /** Checks that a node can listen on an address. `isOurs` tells whether it already does. */
@@ -126,14 +127,14 @@ export async function portFinding(
     case undefined:
       return finding(check, 'ok', `${name} is free`)
     case 'EADDRINUSE':
-      if (await isOurs()) return finding(check, 'ok', `${name} is in use by the node that runs`)
-      return finding(check, 'fail', `${name} is taken: stop what listens there, or change ${what}`)
+      if (await isOurs()) return finding(check, 'ok', `${name} is in use by the running node`)
+      return finding(check, 'fail', `${name} is in use; stop the other process, or change ${what}`)
     case 'EADDRNOTAVAIL':
-      return finding(check, 'fail', `${name} is no address of this machine: change ${what}`)
+      return finding(check, 'fail', `${name} is not an address of this machine; change ${what}`)
     case 'EACCES':
-      return finding(check, 'fail', `${name} needs more rights: take a port above 1023 for ${what}`)
+      return finding(check, 'fail', `${name} is a privileged port; choose one above 1023`)
     default:
-      return finding(check, 'fail', `${name} can't be listened on (${code}): change ${what}`)
+      return finding(check, 'fail', `cannot listen on ${name} (${code}); change ${what}`)
   }
 }
 
@@ -163,10 +164,10 @@ export async function advertisedFindings(
       const other = owners.get(address)
       owners.set(address, nodeId)
       const change = `change advertised.listeners of node ${nodeId}`
-      const fail = (says: string) => finding('advertised', 'fail', `${says}: ${change}`)
+      const fail = (says: string) => finding('advertised', 'fail', `${says}; ${change}`)
       if (other !== undefined) return fail(`nodes ${other} and ${nodeId} both advertise ${address}`)
       if (isLoopback(host) && !isLoopback(bootstrapHost)) {
-        return fail(`node ${nodeId} advertises ${address}, where other machines find themselves`)
+        return fail(`node ${nodeId} advertises ${address}, which is a loopback address`)
       }
       const code = await connectError(broker, timeoutMs)
       if (code === undefined) return finding('advertised', 'ok', `node ${nodeId}: ${address}`)
@@ -176,12 +177,12 @@ export async function advertisedFindings(
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  ENOTFOUND: 'a name that this machine does not know',
-  EAI_AGAIN: 'a name that this machine does not know',
-  ECONNREFUSED: 'where nothing listens',
-  EHOSTUNREACH: 'which this machine has no way to',
-  ENETUNREACH: 'which this machine has no way to',
-  ETIMEDOUT: 'which does not answer from here',
+  ENOTFOUND: 'which this machine cannot resolve',
+  EAI_AGAIN: 'which this machine cannot resolve',
+  ECONNREFUSED: 'where nothing is listening',
+  EHOSTUNREACH: 'which is unreachable from this machine',
+  ENETUNREACH: 'which is unreachable from this machine',
+  ETIMEDOUT: 'where the connection timed out',
 }
 
 export function isLoopback(host: string): boolean {

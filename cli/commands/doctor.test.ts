@@ -39,33 +39,30 @@ describe('cli/commands/doctor', () => {
     }
   })
 
-  it('wants the limit of open files raised', () => {
+  it('reports a low open file limit', () => {
     const limits = (soft: string) =>
       `Max processes   1   1  processes\nMax open files  ${soft}  9  files\n`
     assert.equal(openFilesFinding(limits('1024')).verdict, 'fail')
-    assert.match(
-      openFilesFinding(limits('1024')).says,
-      /1024 may be open: raise it \(ulimit -n 100000/,
-    )
+    assert.match(openFilesFinding(limits('1024')).says, /is 1024.*ulimit -n 100000/)
     assert.equal(openFilesFinding(limits('65536')).verdict, 'warn')
     assert.equal(openFilesFinding(limits('unlimited')).verdict, 'ok')
     assert.equal(openFilesFinding(undefined).verdict, 'ok')
   })
 
   it('sees a clock that is off, and one that was never set', () => {
-    assert.match(clockFinding(NOW_MS, NOW_MS - 90_000).says, /differ by 90 s: set both by NTP/)
+    assert.match(clockFinding(NOW_MS, NOW_MS - 90_000).says, /by 90 s.*NTP/)
     assert.equal(clockFinding(NOW_MS + 900, NOW_MS).verdict, 'ok')
-    assert.match(clockFinding(0).says, /it is not 1970-.*set the clock/)
+    assert.match(clockFinding(0).says, /not set \(1970-/)
     assert.equal(clockFinding(NOW_MS).verdict, 'ok')
   })
 
-  it('says when the certificate of the node ends', () => {
-    assert.match(certificateFinding(NOW_MS + 86_400_000, NOW_MS).says, /ends on 2026-11-26: put a/)
+  it('reports when the certificate of the node expires', () => {
+    assert.match(certificateFinding(NOW_MS + 86_400_000, NOW_MS).says, /2026-11-26; replace/)
     assert.equal(certificateFinding(NOW_MS + 86_400_000, NOW_MS).verdict, 'warn')
     assert.equal(certificateFinding(NOW_MS + 90 * 86_400_000, NOW_MS).verdict, 'ok')
   })
 
-  it('looks at the disk on which the directory will be made', () => {
+  it('checks the disk on which the directory will be created', () => {
     const directory = mkdtempSync(join(tmpdir(), 'odradek-doctor-'))
     try {
       assert.notEqual(diskFinding(join(directory, 'not', 'yet')).says, '')
@@ -74,27 +71,27 @@ describe('cli/commands/doctor', () => {
       rmSync(directory, { recursive: true })
     }
     assert.equal(spaceFinding('/d', { freeBytes: 2, sizeBytes: 100 }).verdict, 'fail')
-    assert.match(spaceFinding('/d', { freeBytes: 10, sizeBytes: 100 }).says, /make room/)
+    assert.match(spaceFinding('/d', { freeBytes: 10, sizeBytes: 100 }).says, /free disk space/)
     assert.equal(spaceFinding('/d', { freeBytes: 50, sizeBytes: 100 }).verdict, 'ok')
     assert.match(diskFinding('/proc/odradek').says, /\/proc .*change log.dirs|GiB/)
   })
 
-  it('tells a busy port from one that is free and one of the node that runs', async () => {
+  it('distinguishes a busy port, a free port and a port of the running node', async () => {
     const server = await listening()
     const address = { host: '127.0.0.1', port: portOf(server) }
     const never = () => Promise.resolve(false)
     const busy = await portFinding('listeners', address, never)
     assert.equal(busy.verdict, 'fail')
-    assert.match(busy.says, /is taken: stop what listens there, or change listeners/)
+    assert.match(busy.says, /is in use.* change listeners/)
     const ours = await portFinding('listeners', address, () => Promise.resolve(true))
     assert.equal(ours.verdict, 'ok')
     await closed(server)
     assert.match((await portFinding('listeners', address, never)).says, /is free/)
     const foreign = await portFinding('listeners', { host: '192.0.2.1', port: 9092 }, never)
-    assert.match(foreign.says, /is no address of this machine: change listeners/)
+    assert.match(foreign.says, /is not an address of this machine; change listeners/)
   })
 
-  it('finds advertised listeners that clients can not reach', async () => {
+  it('finds advertised listeners that clients cannot reach', async () => {
     const server = await listening()
     const open = { host: '127.0.0.1', port: portOf(server) }
     const gone = await listening()
@@ -113,34 +110,31 @@ describe('cli/commands/doctor', () => {
       findings.map((one) => one.verdict),
       ['ok', 'fail', 'fail', 'fail'],
     )
-    assert.match(findings[1]!.says, /where nothing listens: change advertised.listeners of node 2/)
-    assert.match(findings[2]!.says, /a name that this machine does not know/)
+    assert.match(findings[1]!.says, /nothing is listening; change advertised.listeners of node 2/)
+    assert.match(findings[2]!.says, /cannot resolve/)
     assert.match(findings[3]!.says, /nodes 1 and 4 both advertise/)
     const [outside] = await advertisedFindings([{ nodeId: 1, ...open }], 'kafka.example')
-    assert.match(outside!.says, /where other machines find themselves/)
+    assert.match(outside!.says, /loopback address/)
     await closed(server)
   })
 
-  it('says all that it found before the first node has started', () => {
-    // Of nobody at the usual address; a cluster that somebody runs there is found instead.
+  it('prints all findings before the first node has started', () => {
+    // Usually nothing listens at the default address, but a developer's cluster may.
     const { stdout, stderr } = spawnSync(process.execPath, [MAIN, 'doctor'], { encoding: 'utf8' })
     assert.match(
       stdout,
-      /^open files .*\n(.*\n)*cluster +(warn +no broker answers|ok|fail)/m,
+      /^open files .*\n(.*\n)*cluster +(warn +cannot reach a broker|ok|fail)/m,
       stderr,
     )
   })
 
-  it('passes on the sentence about a wrong setting', () => {
+  it('reports the error message for an invalid setting', () => {
     const directory = mkdtempSync(join(tmpdir(), 'odradek-doctor-'))
     const file = join(directory, 'node.properties')
     try {
       writeFileSync(file, 'node.id=1\nlog.retention.hour=3\n')
       assert.match(settingsOf(file).complaint!.says, /log.retention.hours/)
-      assert.match(
-        settingsOf(join(directory, 'none')).complaint!.says,
-        /none can't be read: there is no such file/,
-      )
+      assert.match(settingsOf(join(directory, 'none')).complaint!.says, /none: no such file/)
     } finally {
       rmSync(directory, { recursive: true })
     }

@@ -13,7 +13,7 @@ import { rejectForeignDirectories } from '../../metadata/identity/foreign-direct
 import { commandConfigOption, EXIT, withAnyCluster } from '../client/session.ts'
 import { formatOf, printRows } from '../output.ts'
 import { readSettingsFile } from '../server/settings-file.ts'
-import { asSentence } from '../server/storage-errors.ts'
+import { withStorageHint } from '../server/storage-errors.ts'
 import { certificatesOf } from '../server/transports.ts'
 import { brokersOf } from './cluster.ts'
 import {
@@ -98,7 +98,7 @@ export function settingsOf(path: string): { settings?: Settings; complaint?: Fin
 
 /** Checks that this machine can run a node with these settings. */
 async function nodeFindings(settings: Settings): Promise<Finding[]> {
-  const findings = [finding('settings', 'ok', `node ${settings.nodeId} may start with them`)]
+  const findings = [finding('settings', 'ok', `valid for node ${settings.nodeId}`)]
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
   for (const directory of directories) findings.push(diskFinding(directory))
   findings.push(...ownerFindings([...directories]))
@@ -122,7 +122,7 @@ function ownerFindings(directories: readonly string[]): Finding[] {
     rejectForeignDirectories(new RealDisk(), directories)
     return []
   } catch (error) {
-    const described = asSentence(error)
+    const described = withStorageHint(error)
     if (!(described instanceof UserError)) throw error
     return [finding('disk', 'fail', described.message)]
   }
@@ -174,7 +174,7 @@ async function clusterFindings(
       findings.push(finding('cluster', 'ok', `${clusterId} with ${brokers.length} nodes`))
       const fenced = brokers.filter((one) => one.isFenced).map((one) => one.brokerId)
       if (fenced.length > 0) {
-        const says = `these nodes do not answer the controller: ${fenced.join(', ')}; start them`
+        const says = `these nodes are fenced: ${fenced.join(', ')}; check that they are running`
         findings.push(finding('cluster', 'fail', says))
       }
       const advertised = brokers
@@ -190,7 +190,7 @@ async function clusterFindings(
     if (!(error instanceof ClientError)) throw error
     // Having no broker is normal before the first start, unless the user gave --bootstrap.
     const verdict = options.bootstrap === undefined ? 'warn' : 'fail'
-    const says = `no broker answers at ${bootstrap}: start one, or pass --bootstrap HOST:PORT`
+    const says = `cannot reach a broker at ${bootstrap}; start one, or pass --bootstrap HOST:PORT`
     findings.push(finding('cluster', verdict, says))
   }
   return findings

@@ -12,9 +12,9 @@ import {
   withSharedOptions,
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { say } from '../output.ts'
+import { printStatus } from '../output.ts'
 import { brokersOf } from './cluster.ts'
-import { movesOf, outlook } from './reassignments.ts'
+import { movesOf, progressOf } from './reassignments.ts'
 
 export interface Placed {
   readonly topic: string
@@ -25,7 +25,7 @@ export interface Placed {
 
 const POLL_MS = 500
 /** The maximum number of partitions in one request. */
-const AT_ONCE = 1000
+const PARTITIONS_PER_REQUEST = 1000
 
 export function addEmptyCommand(group: Command): void {
   withSharedOptions(
@@ -45,7 +45,7 @@ export async function empty(
 ): Promise<void> {
   const { brokers } = await brokersOf(cluster)
   if (!brokers.some(({ brokerId }) => brokerId === node)) {
-    throw new UserError(`there is no node ${node}`, EXIT.notFound)
+    throw new UserError(`node ${node} does not exist`, EXIT.notFound)
   }
   const others = brokers
     .filter(({ brokerId, isFenced }) => brokerId !== node && !isFenced)
@@ -54,22 +54,25 @@ export async function empty(
   const { moves, stuck } = withoutNode(placed, node, others)
   for (const topic of new Set(stuck.map((one) => one.topic))) {
     const all = stuck.filter((one) => one.topic === topic).map(({ partition }) => partition)
-    say(`${topic}:${all.join(',')} stays: each of the other nodes that run has a replica already`)
+    printStatus(
+      `cannot reassign ${topic}:${all.join(',')}: every other live node already has a replica`,
+    )
   }
   if (moves.length > 0) {
     await ask(
-      `move ${moves.length} replicas from node ${node} to the others?`,
+      `reassign ${moves.length} replicas from node ${node} to other nodes?`,
       options.yes === true,
     )
   }
-  let refused = 0
-  for (let at = 0; at < moves.length; at += AT_ONCE) {
-    refused += await submit(cluster, moves.slice(at, at + AT_ONCE))
+  let rejected = 0
+  for (let at = 0; at < moves.length; at += PARTITIONS_PER_REQUEST) {
+    rejected += await submit(cluster, moves.slice(at, at + PARTITIONS_PER_REQUEST))
   }
-  say(`${moves.length - refused} replicas leave node ${node}`)
+  printStatus(`reassigning ${moves.length - rejected} replicas away from node ${node}`)
   if (options.wait === true) await whenGone(cluster, node)
-  if (stuck.length + refused > 0) {
-    throw new UserError(`node ${node} keeps ${stuck.length + refused} replicas: add a node first`)
+  if (stuck.length + rejected > 0) {
+    const count = stuck.length + rejected
+    throw new UserError(`${count} replicas cannot be moved off node ${node}; add a node first`)
   }
 }
 
@@ -120,7 +123,7 @@ async function submit(cluster: Cluster, moves: readonly Placed[]): Promise<numbe
   const { timeoutMs } = cluster.options
   const names = [...new Set(moves.map(({ topic }) => topic))]
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     alterPartitionReassignments,
     {
       timeoutMs,
@@ -136,16 +139,18 @@ async function submit(cluster: Cluster, moves: readonly Placed[]): Promise<numbe
     },
     timeoutMs,
   )
-  check(answer.errorCode, answer.errorMessage ?? 'reassignments')
-  let refused = 0
-  for (const { name, partitions } of answer.responses) {
+  check(response.errorCode, response.errorMessage ?? 'reassignments')
+  let rejected = 0
+  for (const { name, partitions } of response.responses) {
     for (const { partitionIndex, errorCode, errorMessage } of partitions) {
       if (errorCode === 0) continue
-      refused++
-      say(`${name}:${partitionIndex} stays: ${errorMessage ?? errorName(errorCode)}`)
+      rejected++
+      printStatus(
+        `cannot reassign ${name}:${partitionIndex}: ${errorMessage ?? errorName(errorCode)}`,
+      )
     }
   }
-  return refused
+  return rejected
 }
 
 /** Waits until the node's replicas have been removed, and reports progress. */
@@ -161,13 +166,14 @@ async function whenGone(cluster: Cluster, node: number): Promise<void> {
     })
     if (!hasLeader) {
       throw new UserError(
-        `${left.length} partitions have no leader to copy them from: start node ${node}; if it is lost ` +
-          `for good, odradek partition elect --unclean --lost ${node} goes on without their records`,
+        `${left.length} partitions have no leader to replicate from; start node ${node}. If it ` +
+          `is permanently lost, \`odradek partition elect --unclean --lost ${node}\` ` +
+          'brings the partitions back without their records',
       )
     }
     const [first] = left
-    const text = `${left.length} to go; ${first!.topic}:${first!.partition} ${outlook(first!)}`
-    if (text !== last) say(text)
+    const text = `${left.length} remaining; ${first!.topic}:${first!.partition} ${progressOf(first!)}`
+    if (text !== last) printStatus(text)
     last = text
     await cluster.pause(POLL_MS)
   }

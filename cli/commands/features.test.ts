@@ -18,14 +18,14 @@ describe('cli/commands/features', () => {
   const levelsOf = async (cluster: Cluster) =>
     new Map((await featuresOf(cluster)).map(({ feature, finalized }) => [feature, finalized]))
 
-  it('lowers a feature when that is allowed, and raises all to what the nodes can do', () =>
+  it('downgrades a feature on request, and upgrades all to the highest supported level', () =>
     withClient(async (cluster) => {
       const first = await levelsOf(cluster)
       assert.ok(first.get('metadata.version')! > 0)
       assert.equal(first.get(ELR), 1)
       await assert.rejects(finalize(cluster, [`${ELR}=0`], {}), /downgrade/)
       const asked = await finalize(cluster, [`${ELR}=0`], { downgrade: true, dryRun: true })
-      assert.equal(asked, `could be finalized: ${ELR} 0`)
+      assert.equal(asked, `would finalize: ${ELR} 0`)
       assert.equal((await levelsOf(cluster)).get(ELR), 1, 'a dry run changes nothing')
       await finalize(cluster, [`${ELR}=0`], { downgrade: true })
       assert.equal((await levelsOf(cluster)).get(ELR), 0)
@@ -35,10 +35,10 @@ describe('cli/commands/features', () => {
       assert.match(await finalize(cluster, [], {}), /nothing to change/)
     }))
 
-  it('refuses levels that nodes can not run at, and words that say no level', () =>
+  it('rejects unsupported levels and malformed arguments', () =>
     withClient(async (cluster) => {
       await assert.rejects(finalize(cluster, ['metadata.version=999'], {}), /supports versions/)
       await assert.rejects(finalize(cluster, ['no.feature=1'], {}), /does not support/)
-      await assert.rejects(finalize(cluster, ['metadata.version'], {}), /takes FEATURE=LEVEL/)
+      await assert.rejects(finalize(cluster, ['metadata.version'], {}), /FEATURE=LEVEL/)
     }))
 })

@@ -14,7 +14,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
-import { type Format, printRows, say } from '../output.ts'
+import { type Format, printRows, printStatus } from '../output.ts'
 
 export interface Feature {
   readonly feature: string
@@ -51,16 +51,16 @@ export function addFeatureCommands(group: Command): void {
     .option('--dry-run', 'Check that every node supports the levels, without changing them')
     .option('--downgrade', 'Allow a safe downgrade, which loses no metadata')
     .action((words: string[], options: SharedOptions & FinalizeOptions) =>
-      withCluster(options, async (cluster) => say(await finalize(cluster, words, options))),
+      withCluster(options, async (cluster) => printStatus(await finalize(cluster, words, options))),
     )
 }
 
 export async function featuresOf(cluster: Cluster): Promise<Feature[]> {
   const software = { clientSoftwareName: 'odradek-cli', clientSoftwareVersion: '0' }
-  const answer = await cluster.request(undefined, apiVersions, software)
-  check(answer.errorCode, 'features')
-  const levels = new Map(answer.finalizedFeatures.map((one) => [one.name, one.maxVersionLevel]))
-  return answer.supportedFeatures.map(({ name, minVersion, maxVersion }) => ({
+  const response = await cluster.request(undefined, apiVersions, software)
+  check(response.errorCode, 'features')
+  const levels = new Map(response.finalizedFeatures.map((one) => [one.name, one.maxVersionLevel]))
+  return response.supportedFeatures.map(({ name, minVersion, maxVersion }) => ({
     feature: name,
     finalized: levels.get(name) ?? 0,
     lowest: minVersion,
@@ -85,8 +85,8 @@ export async function finalize(
   const changes = wanted.filter(({ feature, level }) =>
     features.every((one) => one.feature !== feature || one.finalized !== level),
   )
-  if (changes.length === 0) return 'nothing to change: the cluster runs at these levels'
-  const answer = await cluster.request(undefined, updateFeatures, {
+  if (changes.length === 0) return 'nothing to change: these levels are already finalized'
+  const response = await cluster.request(undefined, updateFeatures, {
     timeoutMs: cluster.options.timeoutMs,
     featureUpdates: changes.map(({ feature, level }) => ({
       feature,
@@ -95,15 +95,15 @@ export async function finalize(
     })),
     validateOnly: options.dryRun === true,
   })
-  check(answer.errorCode, answer.errorMessage ?? 'finalize')
+  check(response.errorCode, response.errorMessage ?? 'finalize')
   const levels = changes.map(({ feature, level }) => `${feature} ${level}`).join(', ')
-  return options.dryRun === true ? `could be finalized: ${levels}` : `finalized: ${levels}`
+  return options.dryRun === true ? `would finalize: ${levels}` : `finalized: ${levels}`
 }
 
 function levelOf(word: string): { feature: string; level: number } {
   const [, feature, level] = UPDATE_OF.exec(word) ?? []
   if (feature !== undefined) return { feature, level: wholeNumber(level!, feature) }
-  const message = `finalize takes FEATURE=LEVEL, such as metadata.version=30, not '${word}'`
+  const message = `expected FEATURE=LEVEL, such as metadata.version=30, not '${word}'`
   throw new UserError(message, EXIT.usage)
 }
 

@@ -61,7 +61,7 @@ export function addResetCommand(group: Command): void {
           ],
           format,
         )
-        await ask(`let ${name} read on there?`, options.yes === true)
+        await ask(`reset the offsets of group ${name} as shown?`, options.yes === true)
         await commit(cluster, name, rows)
       }),
     )
@@ -82,7 +82,8 @@ async function planOf(cluster: Cluster, name: string, options: ResetOptions): Pr
   }
   const wanted = options.topic === undefined ? [...committed.keys()] : await named(cluster, options)
   if (wanted.length === 0) {
-    throw new UserError(`${name} has committed nothing: name a topic by --topic`, EXIT.notFound)
+    const message = `group ${name} has no committed offsets; specify a topic with --topic`
+    throw new UserError(message, EXIT.notFound)
   }
   const consumer = new Consumer(cluster, { startAt: 'earliest' })
   const rows = wanted.map(async (text) => {
@@ -103,7 +104,7 @@ export function placeOf(text: string): Place {
   const timeMs = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN
   if (Number.isFinite(timeMs)) return { timeMs }
   const places = 'beginning, end, an offset, or a time such as 2026-03-01T12:00Z'
-  throw new UserError(`--to takes ${places}, not '${text}'`, EXIT.usage)
+  throw new UserError(`--to must be ${places}, not '${text}'`, EXIT.usage)
 }
 
 /** Resolves the reset target to an offset within the partition's range. */
@@ -141,7 +142,7 @@ async function commit(cluster: Cluster, name: string, rows: readonly Row[]): Pro
   const coordinator = await coordinatorOf(cluster, name)
   const topics = [...new Set(rows.map(({ topic }) => topic))]
   const version = Math.min(coordinator.version(offsetCommit as never), BY_NAME)
-  const answer = await coordinator.request(
+  const response = await coordinator.request(
     offsetCommit,
     {
       groupId: name,
@@ -159,11 +160,11 @@ async function commit(cluster: Cluster, name: string, rows: readonly Row[]): Pro
     cluster.options.timeoutMs,
     version,
   )
-  for (const { name: topic, partitions } of answer.topics) {
+  for (const { name: topic, partitions } of response.topics) {
     for (const { partitionIndex, errorCode } of partitions) {
       if (errorCode === 0) continue
       if (errorCode === UNKNOWN_MEMBER_ID) {
-        throw new UserError(`members of ${name} are reading: stop them first; nothing was changed`)
+        throw new UserError(`group ${name} has active members; stop them and try again`)
       }
       throw new KafkaError(errorCode, `${topic}:${partitionIndex} ${errorName(errorCode)}`)
     }

@@ -13,7 +13,7 @@ import { countUnread } from '../client/lag.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { forEach } from '../outcomes.ts'
-import { print, printRows, say } from '../output.ts'
+import { print, printRows, printStatus } from '../output.ts'
 import { addResetCommand } from './group-reset.ts'
 
 /** Number of partitions whose lag is measured at the same time. */
@@ -35,9 +35,9 @@ function addList(group: Command): void {
       withCluster(options, async (cluster, format) => {
         const found = await fromEachNode(cluster, 'groups', async (node) => {
           const filters = { statesFilter: [], typesFilter: [] }
-          const answer = await cluster.request(node, listGroups, filters)
-          check(answer.errorCode, `groups of node ${node}`)
-          return [...answer.groups].map(({ groupId: group, groupState: state, protocolType }) => {
+          const response = await cluster.request(node, listGroups, filters)
+          check(response.errorCode, `groups of node ${node}`)
+          return [...response.groups].map(({ groupId: group, groupState: state, protocolType }) => {
             return { group, state, protocol: protocolType, node }
           })
         })
@@ -64,12 +64,12 @@ function addDescribe(group: Command): void {
   ).action((name: string, options: SharedOptions) =>
     withCluster(options, async (cluster, format) => {
       const coordinator = await coordinatorOf(cluster, name)
-      const answer = await coordinator.request(
+      const response = await coordinator.request(
         describeGroups,
         { groups: [name], includeAuthorizedOperations: false },
         cluster.options.timeoutMs,
       )
-      const found = answer.groups[0]
+      const found = response.groups[0]
       check(found?.errorCode ?? -1, found?.errorMessage ?? name)
       const readers = readersOf(found!.protocolType, found!.members)
       const offsets = (await committedOffsets(cluster, name, readers.keys())).map((row) => {
@@ -84,7 +84,7 @@ function addDescribe(group: Command): void {
         print(JSON.stringify({ name, state: found!.groupState, members, offsets }, null, 2))
         return
       }
-      say(`group ${name}  state ${found!.groupState}  members ${found!.members.length}`)
+      printStatus(`group ${name}  state ${found!.groupState}  members ${found!.members.length}`)
       printRows(
         offsets,
         [
@@ -171,12 +171,12 @@ function addDelete(group: Command): void {
         await ask(`delete ${names.join(', ')} and their committed offsets?`, options.yes === true)
         await forEach(names, 'deleted group', async (name) => {
           const coordinator = await coordinatorOf(cluster, name)
-          const answer = await coordinator.request(
+          const response = await coordinator.request(
             deleteGroups,
             { groupsNames: [name] },
             cluster.options.timeoutMs,
           )
-          for (const { groupId, errorCode } of answer.results) check(errorCode, groupId)
+          for (const { groupId, errorCode } of response.results) check(errorCode, groupId)
         })
       }),
     )

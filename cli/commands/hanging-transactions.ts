@@ -233,7 +233,7 @@ async function coordinatorProbes(cluster: Cluster): Promise<Map<number, string[]
   } = await cluster.metadata([name])
   const probes = new Map<number, string[]>()
   if (topic?.errorCode === UNKNOWN_TOPIC_OR_PARTITION) {
-    // This broker may not have heard of the topic yet, so all brokers are still asked for their IDs.
+    // This broker's metadata may be stale, so all brokers are still asked for their IDs.
     return new Map(brokers.map(({ nodeId }) => [nodeId, []]))
   }
   check(topic?.errorCode ?? -1, `topic ${name}`)

@@ -10,7 +10,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
-import { type Format, printRows, say } from '../output.ts'
+import { type Format, printRows, printStatus } from '../output.ts'
 import { brokersOf } from './cluster.ts'
 import { addEmptyCommand } from './empty-node.ts'
 import { addUnregisterCommand } from './unregister.ts'
@@ -37,10 +37,10 @@ export function addNodeCommands(program: Command): void {
 }
 
 async function status(cluster: Cluster, format: Format): Promise<void> {
-  const answer = await brokersOf(cluster)
+  const response = await brokersOf(cluster)
   const { topics } = await cluster.metadata(null)
   const partitions = topics.flatMap((topic) => topic.partitions)
-  const rows = answer.brokers.map(({ brokerId, host, port, isFenced }) => ({
+  const rows = response.brokers.map(({ brokerId, host, port, isFenced }) => ({
     node: brokerId,
     address: `${host}:${port}`,
     state: isFenced ? 'fenced' : 'running',
@@ -75,11 +75,12 @@ async function drain(options: { http: string; timeout: string }): Promise<void> 
       signal: AbortSignal.timeout(timeoutMs + 5000),
     })
   } catch (error) {
-    throw new UserError(`no node answers at ${url}`, EXIT.unreachable, { cause: error })
+    throw new UserError(`cannot reach a node at ${url}`, EXIT.unreachable, { cause: error })
   }
   if (response.status === 504) {
-    throw new UserError('not everything could be moved in time', EXIT.timeout)
+    throw new UserError(`the node was not drained within ${timeoutMs} ms`, EXIT.timeout)
   }
-  if (response.status !== 200) throw new UserError(`the node refuses: ${await response.text()}`)
-  say('the node leads nothing any more')
+  if (response.status !== 200)
+    throw new UserError(`the node rejected the request: ${await response.text()}`)
+  printStatus('the node is drained and no longer leads any partition')
 }

@@ -8,15 +8,15 @@ import { withCluster } from '../client/session.ts'
 import { brokersOf } from './cluster.ts'
 import { empty } from './empty-node.ts'
 import { elect } from './partition.ts'
-import { type Move, movesOf, outlook } from './reassignments.ts'
+import { type Move, movesOf, progressOf } from './reassignments.ts'
 
 const WITHIN_MS = 50_000
 
-async function seen<T>(look: () => Promise<T | undefined>): Promise<T> {
+async function seen<T>(attempt: () => Promise<T | undefined>): Promise<T> {
   for (const untilMs = Date.now() + WITHIN_MS; ; ) {
-    const found = await look()
+    const found = await attempt()
     if (found !== undefined) return found
-    assert.ok(Date.now() < untilMs, 'it comes in time')
+    assert.ok(Date.now() < untilMs, 'timed out waiting for the condition')
     await new Promise((resolve) => setTimeout(resolve, 50))
   }
 }
@@ -48,7 +48,7 @@ const move = (cluster: Cluster, replicas: number[]) =>
   })
 
 describe('cli/commands/partition', () => {
-  it('elects for all that wait for a lost node, and not while another may have more', async () => {
+  it('runs unclean elections for a lost node, but not while another node is down', async () => {
     await using nodes = await startCluster({ nodes: 5, settings: { 'min.insync.replicas': 1 } })
     const [first, , third] = nodes.nodes
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
@@ -63,7 +63,7 @@ describe('cli/commands/partition', () => {
       await new Producer(cluster).send('a', [{ value: Buffer.from('x'), partition: 0 }])
       await third!.kill()
       await until((one) => one?.leaderId === -1)
-      await assert.rejects(elect(cluster, [], lost), /away too.*: 1\. .* --lost 3,1$/)
+      await assert.rejects(elect(cluster, [], lost), /also down.*: 1\. .* --lost 3,1$/)
       await first!.start()
       await seen(async () => {
         const { brokers } = await brokersOf(cluster)
@@ -73,12 +73,12 @@ describe('cli/commands/partition', () => {
       await elect(cluster, [], lost)
       await until((one) => one?.leaderId === 1)
       await elect(cluster, [], lost)
-      await assert.rejects(elect(cluster, [], { ...lost, lost: '9' }), /there is no node 9/)
-      await assert.rejects(elect(cluster, [], { lost: '3' }), /--lost goes with --unclean/)
+      await assert.rejects(elect(cluster, [], { ...lost, lost: '9' }), /node 9 does not exist/)
+      await assert.rejects(elect(cluster, [], { lost: '3' }), /--lost requires --unclean/)
     })
   })
 
-  it('gets partitions to work again whose only node is lost, without their records', async () => {
+  it('brings back a partition whose only replica is lost, without its records', async () => {
     await using nodes = await startCluster({ nodes: 4 })
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
     const lost = { unclean: true, yes: true, lost: '4' }
@@ -87,10 +87,7 @@ describe('cli/commands/partition', () => {
       await seen(async () => ((await partitionOf(cluster))?.leaderId === 4 ? true : undefined))
       await nodes.nodes[3]!.kill()
       await seen(async () => ((await partitionOf(cluster))?.leaderId === -1 ? true : undefined))
-      await assert.rejects(
-        elect(cluster, [], lost),
-        /only: odradek node empty NODE, then this again/,
-      )
+      await assert.rejects(elect(cluster, [], lost), /odradek node empty NODE/)
       await assert.rejects(empty(cluster, 4, { yes: true, wait: true }), /elect --unclean --lost 4/)
       await elect(cluster, [], lost)
       await seen(async () => ((await partitionOf(cluster))!.leaderId > 0 ? true : undefined))
@@ -98,7 +95,7 @@ describe('cli/commands/partition', () => {
     })
   })
 
-  it('says for which nodes a move waits, and nobody goes before', async () => {
+  it('shows the replicas that a reassignment waits for, and removes none before', async () => {
     await using nodes = await startCluster({ nodes: 3 })
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
     await withCluster(options, async (cluster) => {
@@ -111,7 +108,10 @@ describe('cli/commands/partition', () => {
       await move(cluster, [1, 2])
       const waiting = await seen<Move>(async () => (await movesOf(cluster, 'a'))[0])
       assert.deepEqual([waiting.waitsFor, waiting.away, waiting.removing], [[2], [2], [3]])
-      assert.equal(outlook(waiting), 'waits for 2 (away) to be in sync; 3 will go then')
+      assert.equal(
+        progressOf(waiting),
+        'is waiting for 2 (offline) to catch up; 3 will then be removed',
+      )
       assert.deepEqual([...(await partitionOf(cluster))!.replicaNodes], [1, 2, 3])
       await nodes.nodes[1]!.start()
       await seen(async () => ((await movesOf(cluster)).length === 0 ? true : undefined))

@@ -17,9 +17,9 @@ import {
   withSharedOptions,
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { type Format, printRows, say } from '../output.ts'
+import { type Format, printRows, printStatus } from '../output.ts'
 import { brokersOf } from './cluster.ts'
-import { awaited, movesOf, outlook } from './reassignments.ts'
+import { awaited, movesOf, progressOf } from './reassignments.ts'
 import { addSkipCorruptCommand } from './skip-corrupt.ts'
 
 const POLL_MS = 500
@@ -83,8 +83,8 @@ interface TopicPartition {
 
 function parsePartition(text: string): TopicPartition {
   const at = text.lastIndexOf(':')
-  if (at < 1) throw new UserError(`'${text}' is no partition: write TOPIC:INDEX`, EXIT.usage)
-  return { topic: text.slice(0, at), index: wholeNumber(text.slice(at + 1), 'the partition') }
+  if (at < 1) throw new UserError(`expected TOPIC:INDEX, not '${text}'`, EXIT.usage)
+  return { topic: text.slice(0, at), index: wholeNumber(text.slice(at + 1), 'the partition index') }
 }
 
 async function move(
@@ -94,14 +94,14 @@ async function move(
   options: MoveOptions,
 ): Promise<void> {
   if (options.cancel !== true && nodes === undefined) {
-    throw new UserError('name the nodes that are to have it, for example 1,2,3', EXIT.usage)
+    throw new UserError('specify the node IDs of the new replicas, for example 1,2,3', EXIT.usage)
   }
   const replicas =
     options.cancel === true || nodes === undefined
       ? null
-      : nodes.split(',').map((text) => wholeNumber(text.trim(), 'a node'))
+      : nodes.split(',').map((text) => wholeNumber(text.trim(), 'a node ID'))
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     alterPartitionReassignments,
     {
       timeoutMs: cluster.options.timeoutMs,
@@ -109,10 +109,11 @@ async function move(
     },
     cluster.options.timeoutMs,
   )
-  check(answer.errorCode, answer.errorMessage ?? topic)
-  const result = answer.responses[0]?.partitions[0]
+  check(response.errorCode, response.errorMessage ?? topic)
+  const result = response.responses[0]?.partitions[0]
   check(result?.errorCode ?? -1, result?.errorMessage ?? `${topic}:${index}`)
-  say(`${topic}:${index} ${replicas === null ? 'stays' : `moves to ${replicas.join(',')}`}`)
+  if (replicas === null) printStatus(`cancelled the reassignment of ${topic}:${index}`)
+  else printStatus(`reassigning ${topic}:${index} to ${replicas.join(',')}`)
   await follow(cluster, { topic, index }, options.wait === true)
 }
 
@@ -126,8 +127,8 @@ async function follow(
   for (;;) {
     const move = (await movesOf(cluster, topic)).find(({ partition }) => partition === index)
     if (move === undefined) return
-    const text = outlook(move)
-    if (text !== last) say(`${topic}:${index} ${text}`)
+    const text = progressOf(move)
+    if (text !== last) printStatus(`${topic}:${index} ${text}`)
     if (!isWaiting) return
     last = text
     await cluster.pause(POLL_MS)
@@ -143,18 +144,18 @@ async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartitio
   const { brokers, controllerId } = await brokersOf(cluster)
   if (controllerId < 0) {
     throw new UserError(
-      'nobody leads the metadata quorum, so nobody elects leaders: start its voters, or see ' +
-        'odradek cluster recover',
+      'the metadata quorum has no leader, so no election is possible; start its voters, or see ' +
+        '`odradek cluster recover --help`',
     )
   }
   const unknown = lost.find((id) => brokers.every(({ brokerId }) => brokerId !== id))
-  if (unknown !== undefined) throw new UserError(`there is no node ${unknown}`, EXIT.notFound)
+  if (unknown !== undefined) throw new UserError(`node ${unknown} does not exist`, EXIT.notFound)
   const others = brokers.filter(({ brokerId, isFenced }) => isFenced && !lost.includes(brokerId))
   if (others.length > 0) {
     const ids = others.map(({ brokerId }) => brokerId).join(',')
     throw new UserError(
-      `other nodes are away too, and may have what is missing: ${ids}. Start them first; ` +
-        `if they are lost for good as well: --lost ${[...lost, ids].join(',')}`,
+      `other nodes are also down and may have the missing records: ${ids}. Start them first ` +
+        `or, if they are permanently lost too, pass --lost ${[...lost, ids].join(',')}`,
     )
   }
   const { topics } = await cluster.metadata(null)
@@ -187,18 +188,18 @@ export async function elect(
 ): Promise<void> {
   const isUnclean = options.unclean === true
   if (options.lost !== undefined && (!isUnclean || named.length > 0)) {
-    throw new UserError('--lost goes with --unclean, and without partitions', EXIT.usage)
+    throw new UserError('--lost requires --unclean and cannot be used with a partition', EXIT.usage)
   }
   const wanted = options.lost === undefined ? named : await waitingFor(cluster, options.lost)
   if (options.lost !== undefined && wanted.length === 0) {
-    say('every partition has a leader')
+    printStatus('every partition has a leader')
     return
   }
-  const many = wanted.length > 1 ? `, for ${wanted.length} partitions` : ''
-  const question = `take leaders that may lack acknowledged records${many}?`
+  const many = wanted.length > 1 ? ` for ${wanted.length} partitions` : ''
+  const question = `run an unclean election${many}, which can lose acknowledged records?`
   if (isUnclean) await ask(question, options.yes === true)
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     electLeaders,
     {
       electionType: isUnclean ? UNCLEAN_ELECTION : PREFERRED_ELECTION,
@@ -210,29 +211,29 @@ export async function elect(
     },
     cluster.options.timeoutMs,
   )
-  check(answer.errorCode, 'elections')
-  const refused: string[] = []
+  check(response.errorCode, 'elections')
+  const rejected: string[] = []
   let elected = 0
-  for (const { topic, partitionResult } of answer.replicaElectionResults) {
+  for (const { topic, partitionResult } of response.replicaElectionResults) {
     for (const { partitionId, errorCode, errorMessage } of partitionResult) {
       const name = `${topic}:${partitionId}`
       if (errorCode === ELECTION_NOT_NEEDED) {
-        if (wanted.length > 0) say(`${name} has that leader already`)
+        if (wanted.length > 0) printStatus(`${name} does not need an election`)
       } else if (errorCode === 0) {
         elected++
-        if (wanted.length > 0) say(`${name} has another leader now`)
+        if (wanted.length > 0) printStatus(`${name} has a new leader`)
       } else {
         const why = errorMessage ?? errorName(errorCode)
-        refused.push(`${name} keeps what it has: ${why}`)
+        rejected.push(`election failed for ${name}: ${why}`)
       }
     }
   }
-  for (const line of refused) say(line)
-  say(`${elected} ${elected === 1 ? 'leader' : 'leaders'} elected`)
-  if (refused.length === 0) return
+  for (const line of rejected) printStatus(line)
+  printStatus(`${elected} ${elected === 1 ? 'leader' : 'leaders'} elected`)
+  if (rejected.length === 0) return
   const more =
     options.lost === undefined
       ? ''
-      : '. Of those that were on lost nodes only: odradek node empty NODE, then this again'
-  throw new UserError(`${refused.length} of the partitions could not change${more}`)
+      : '. If all their replicas were on lost nodes, run `odradek node empty NODE` and try again'
+  throw new UserError(`the election failed for ${rejected.length} of the partitions${more}`)
 }

@@ -10,7 +10,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
-import { say } from '../output.ts'
+import { printStatus } from '../output.ts'
 
 interface ProduceOptions extends SharedOptions {
   readonly key?: string
@@ -44,7 +44,7 @@ export function addProduceCommand(program: Command): void {
       withCluster(options, async (cluster) => {
         const compression = CODECS.find((codec) => codec === options.compression)
         if (compression === undefined) {
-          throw new UserError(`--compression takes one of ${CODECS.join(', ')}`, EXIT.usage)
+          throw new UserError(`--compression must be one of ${CODECS.join(', ')}`, EXIT.usage)
         }
         const deliveryTimeoutMs = wholeNumber(options.timeout, '--timeout')
         const producer = new Producer(cluster, { compression, deliveryTimeoutMs })
@@ -53,7 +53,7 @@ export function addProduceCommand(program: Command): void {
           value === undefined
             ? await sendLines(send, options)
             : await send([recordOf(value, options)])
-        say(`sent ${sent} ${sent === 1 ? 'record' : 'records'} to ${topic}`)
+        printStatus(`sent ${sent} ${sent === 1 ? 'record' : 'records'} to ${topic}`)
       }),
     )
 }
@@ -65,7 +65,9 @@ async function delivered(
   records: readonly ProducerRecord[],
 ): Promise<number> {
   const timer = setTimeout(() => {
-    say(`${topic} takes no records yet; \`odradek cluster health\` says what is missing`)
+    printStatus(
+      `still waiting for ${topic} to accept records; \`odradek cluster health\` may show why`,
+    )
   }, SILENCE_MS)
   try {
     return (await producer.send(topic, records)).length
@@ -123,6 +125,6 @@ function recordOf(line: string, options: ProduceOptions): ProducerRecord {
 
 function headerOf(text: string): { key: string; value: Buffer } {
   const at = text.indexOf('=')
-  if (at < 1) throw new UserError(`'${text}' is not a header: write name=value`, EXIT.usage)
+  if (at < 1) throw new UserError(`--header must be name=value, not '${text}'`, EXIT.usage)
   return { key: text.slice(0, at), value: Buffer.from(text.slice(at + 1)) }
 }

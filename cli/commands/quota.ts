@@ -8,7 +8,7 @@ import {
 } from '../../kafka/api/49-alter-client-quotas.ts'
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
-import { type Format, printRows, say } from '../output.ts'
+import { type Format, printRows, printStatus } from '../output.ts'
 
 interface EntityOptions extends SharedOptions {
   readonly user?: string
@@ -35,7 +35,7 @@ export function addQuotaCommands(program: Command): void {
   withEntity(set).action((limits: string[], options: EntityOptions) =>
     withCluster(options, async (cluster) => {
       await alter(cluster, entityOf(options), limits.map(limitOf))
-      say('set; it counts from now on')
+      printStatus('updated the quota')
     }),
   )
   const remove = group
@@ -47,10 +47,10 @@ export function addQuotaCommands(program: Command): void {
     withCluster(options, async (cluster) => {
       const entity = entityOf(options)
       const names = limits.length > 0 ? limits : await limitsOf(cluster, entity)
-      if (names.length === 0) throw new UserError('there is no such quota', EXIT.notFound)
+      if (names.length === 0) throw new UserError('no matching quota was found', EXIT.notFound)
       const ops = names.map((key) => ({ key, value: 0, remove: true }))
       await alter(cluster, entity, ops)
-      say(`deleted: ${names.join(', ')}`)
+      printStatus(`deleted: ${names.join(', ')}`)
     }),
   )
 }
@@ -79,28 +79,31 @@ function entityOf(options: EntityOptions): Entity {
   ] as const
   const entity = named.flatMap(([entityType, name, isDefault]) => {
     if (name !== undefined && isDefault === true) {
-      throw new UserError('a quota is of one, or of all without a quota: not of both', EXIT.usage)
+      const flag = entityType === 'ip' ? 'address' : entityType
+      throw new UserError(`--${flag} and --default-${flag} cannot be used together`, EXIT.usage)
     }
     if (name === undefined && isDefault !== true) return []
     return [{ entityType, entityName: name ?? null }]
   })
   if (entity.length > 0) return entity
-  throw new UserError('say whose: --user, --client-id, --address, or a --default-...', EXIT.usage)
+  const message = 'specify --user, --client-id, --address or one of the --default-* options'
+  throw new UserError(message, EXIT.usage)
 }
 
 function limitOf(text: string): Op {
   const at = text.indexOf('=')
   const value = Number(text.slice(at + 1))
   if (at < 1 || text.length === at + 1 || Number.isNaN(value)) {
-    throw new UserError(`'${text}' is no limit: write producer_byte_rate=1000000`, EXIT.usage)
+    const message = `expected a quota such as producer_byte_rate=1000000, not '${text}'`
+    throw new UserError(message, EXIT.usage)
   }
   return { key: text.slice(0, at), value, remove: false }
 }
 
 async function alter(cluster: Cluster, entity: Entity, ops: Op[]): Promise<void> {
   const request = { entries: [{ entity, ops }], validateOnly: false }
-  const answer = await cluster.request(undefined, alterClientQuotas, request)
-  for (const { errorCode, errorMessage } of answer.entries)
+  const response = await cluster.request(undefined, alterClientQuotas, request)
+  for (const { errorCode, errorMessage } of response.entries)
     check(errorCode, errorMessage ?? 'quota')
 }
 
@@ -108,21 +111,21 @@ async function limitsOf(cluster: Cluster, entity: Entity): Promise<string[]> {
   const components = [...entity].map(({ entityType, entityName }) => {
     return { entityType, matchType: entityName === null ? 1 : 0, match: entityName }
   })
-  const answer = await cluster.request(undefined, describeClientQuotas, {
+  const response = await cluster.request(undefined, describeClientQuotas, {
     components,
     strict: true,
   })
-  check(answer.errorCode, answer.errorMessage ?? 'quotas')
-  return [...(answer.entries ?? [])].flatMap(({ values }) => [...values].map(({ key }) => key))
+  check(response.errorCode, response.errorMessage ?? 'quotas')
+  return [...(response.entries ?? [])].flatMap(({ values }) => [...values].map(({ key }) => key))
 }
 
 async function list(cluster: Cluster, format: Format): Promise<void> {
-  const answer = await cluster.request(undefined, describeClientQuotas, {
+  const response = await cluster.request(undefined, describeClientQuotas, {
     components: [],
     strict: false,
   })
-  check(answer.errorCode, answer.errorMessage ?? 'quotas')
-  const rows = [...(answer.entries ?? [])].flatMap(({ entity, values }) => {
+  check(response.errorCode, response.errorMessage ?? 'quotas')
+  const rows = [...(response.entries ?? [])].flatMap(({ entity, values }) => {
     const names = Object.fromEntries(
       [...entity].map(({ entityType, entityName }) => [entityType, entityName ?? '(default)']),
     )

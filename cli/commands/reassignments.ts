@@ -21,13 +21,13 @@ export async function movesOf(
   timeoutMs = cluster.options.timeoutMs,
 ): Promise<Move[]> {
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     listPartitionReassignments,
     { timeoutMs, topics: null },
     timeoutMs,
   )
-  check(answer.errorCode, answer.errorMessage ?? 'reassignments')
-  const moving = answer.topics.filter(({ name }) => topic === undefined || name === topic)
+  check(response.errorCode, response.errorMessage ?? 'reassignments')
+  const moving = response.topics.filter(({ name }) => topic === undefined || name === topic)
   if (moving.length === 0) return []
   const known = await cluster.metadata(moving.map(({ name }) => name))
   return moving.flatMap(({ name, partitions }) => {
@@ -51,16 +51,16 @@ export async function movesOf(
   })
 }
 
-/** Formats the replicas that a reassignment is waiting for, such as '2, 4 (away)'. */
+/** Formats the replicas that a reassignment is waiting for, such as '2, 4 (offline)'. */
 export function awaited({ waitsFor, away }: Move): string {
-  return waitsFor.map((id) => (away.includes(id) ? `${id} (away)` : `${id}`)).join(', ')
+  return waitsFor.map((id) => (away.includes(id) ? `${id} (offline)` : `${id}`)).join(', ')
 }
 
 /** Describes the remaining steps, as the end of a sentence whose subject is the partition. */
-export function outlook(move: Move): string {
+export function progressOf(move: Move): string {
   const { removing, waitsFor } = move
-  const going = removing.length === 0 ? '' : `; ${removing.join(', ')} will go then`
+  const going = removing.length === 0 ? '' : `; ${removing.join(', ')} will then be removed`
   return waitsFor.length === 0
-    ? `is about to end its move${going}`
-    : `waits for ${awaited(move)} to be in sync${going}`
+    ? `is about to complete its reassignment${going}`
+    : `is waiting for ${awaited(move)} to catch up${going}`
 }

@@ -22,9 +22,9 @@ import {
 } from '../../metadata/identity/metadata-location.ts'
 import { forceQuorum } from '../../metadata/quorum/forced-quorum.ts'
 import { wholeNumber } from '../client/session.ts'
-import { say } from '../output.ts'
+import { printStatus } from '../output.ts'
 import { readSettingsFile } from '../server/settings-file.ts'
-import { asSentence } from '../server/storage-errors.ts'
+import { withStorageHint } from '../server/storage-errors.ts'
 
 interface RecoverOptions {
   readonly acceptLoss?: boolean
@@ -51,7 +51,7 @@ export function addRecoverCommand(group: Command): void {
       try {
         await recover(file, options)
       } catch (error) {
-        throw asSentence(error)
+        throw withStorageHint(error)
       }
     })
 }
@@ -97,19 +97,23 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
       directoryId: meta.directoryId,
       ...(options.lost !== undefined && { lostIds: parseNodes(options.lost) }),
     })
-    say(`node ${nodeId} is the only voter now; before: ${votersBefore.join(', ')}`)
-    say(`its metadata ends at ${endOffset}: what was decided behind that is lost`)
+    printStatus(`node ${nodeId} is the only voter now; before: ${votersBefore.join(', ')}`)
+    printStatus(`its metadata ends at ${endOffset}: what was decided behind that is lost`)
     if (awaitedIds.length > 0) {
-      say(
+      printStatus(
         `partitions have no leader until these nodes run too, and say what they have: ${awaitedIds}`,
       )
     }
     if (!votersBefore.includes(nodeId)) {
-      say('it did not vote before: it needs process.roles=broker,controller, and on all nodes')
-      say('controller.quorum.voters has to name it')
+      printStatus(
+        'it did not vote before: it needs process.roles=broker,controller, and on all nodes',
+      )
+      printStatus('controller.quorum.voters has to name it')
     }
-    say('start it; start each other voter with an empty directory, and a controller.quorum.voters')
-    say('of this node and itself; then odradek cluster add-voter NODE')
+    printStatus(
+      'start it; start each other voter with an empty directory, and a controller.quorum.voters',
+    )
+    printStatus('of this node and itself; then odradek cluster add-voter NODE')
   } finally {
     for (const lock of locks) lock?.release()
   }

@@ -2,7 +2,7 @@
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
-import { sayEach } from '../outcomes.ts'
+import { reportEach } from '../outcomes.ts'
 
 /** The first version of DeleteTopics that identifies topics by either name or ID. */
 const TOPICS_SINCE = 6
@@ -14,6 +14,6 @@ export async function removeTopics(cluster: Cluster, names: readonly string[]): 
   const named = isNew
     ? { topics: names.map((name) => ({ name, topicId: ZERO_UUID })) }
     : { topicNames: names }
-  const answer = await controller.request(deleteTopics, { ...named, timeoutMs }, timeoutMs)
-  await sayEach(answer.responses, 'deleted topic')
+  const response = await controller.request(deleteTopics, { ...named, timeoutMs }, timeoutMs)
+  await reportEach(response.responses, 'deleted topic')
 }

@@ -44,7 +44,7 @@ describe('cli/commands/restore', () => {
 
   afterEach(() => rmSync(root, { recursive: true }))
 
-  it('says what a folder has, and where it goes', () => {
+  it('summarizes a directory and derives the target from its name', () => {
     assert.deepEqual(targetOf(folder, undefined), target)
     assert.deepEqual(targetOf(folder, 'a-b:3'), { topic: 'a-b', partition: 3 })
     assert.throws(() => targetOf(root, undefined), /is not named after a partition/)
@@ -54,7 +54,7 @@ describe('cli/commands/restore', () => {
     )
   })
 
-  it('goes on behind a batch whose length is damaged', () => {
+  it('continues after a batch whose length is corrupt', () => {
     const name = join(folder, `${String(10).padStart(20, '0')}.log`)
     const bytes = readFileSync(name)
     bytes.writeInt32BE(1_000_000, 8)
@@ -123,7 +123,7 @@ describe('cli/commands/restore', () => {
       assert.match(all, /: 2 records, offsets 2 to 3/)
     })
 
-    it('does not commit a transaction whose abort marker is corrupt or in a missing segment', () => {
+    it('skips a transaction whose abort marker is corrupt or in a missing segment', () => {
       writeLog({ 0: 'A A-! A A+' })
       assert.match(summaryOf(folder, target), /: 1 records, offsets 2 to 2/)
       writeLog({ 0: 'A', 2: 'A A+' })
@@ -136,7 +136,7 @@ describe('cli/commands/restore', () => {
     })
   })
 
-  it('sends the records again as they were, without those that are damaged', async () => {
+  it('produces the records unchanged, and skips corrupt ones', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
     await withCluster(options, async (cluster) => {

@@ -26,7 +26,7 @@ import {
 import { resync } from '../../log/segment/resync.ts'
 import { LOG_STARTS, parseOffsets, readChecked } from '../../log/store/checkpoints.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
-import { print, say } from '../output.ts'
+import { print, printStatus } from '../output.ts'
 import { type StoredBatch, withOutcomes } from './stored-transactions.ts'
 
 interface Selection {
@@ -84,8 +84,8 @@ export function targetOf(folder: string, to: string | undefined): Target {
   if (found !== null) return { topic: found[1]!, partition: Number(found[2]) }
   throw new UserError(
     to === undefined
-      ? `${folder} is not named after a partition: say where its records go, --to TOPIC:INDEX`
-      : `'${to}' is no partition: write TOPIC:INDEX`,
+      ? `${folder} is not named after a partition; specify the target with --to TOPIC:INDEX`
+      : `--to must be TOPIC:INDEX, not '${to}'`,
     EXIT.usage,
   )
 }
@@ -108,7 +108,8 @@ export function summaryOf(
     return `${topic}:${partition}: no records${noteOf(skipped)}`
   const from = new Date(first.timestampMs).toISOString()
   const until = new Date(last.timestampMs).toISOString()
-  return `${topic}:${partition}: ${count} records, offsets ${first.offset} to ${last.offset}, ${from} to ${until}${noteOf(skipped)}`
+  const range = `offsets ${first.offset} to ${last.offset}, ${from} to ${until}`
+  return `${topic}:${partition}: ${count} records, ${range}${noteOf(skipped)}`
 }
 
 export async function restore(
@@ -122,8 +123,9 @@ export async function restore(
   const { topics } = await cluster.metadata([topic])
   const count = topics[0]?.errorCode === 0 ? topics[0].partitions.length : 0
   if (partition >= count) {
-    const made = count === 0 ? `odradek topic create ${topic}` : `odradek topic alter ${topic}`
-    const message = `there is no partition ${topic}:${partition}: ${made} --partitions ${partition + 1}`
+    const action = count === 0 ? 'create' : 'alter'
+    const command = `odradek topic ${action} ${topic} --partitions ${partition + 1}`
+    const message = `partition ${topic}:${partition} does not exist; create it with: ${command}`
     throw new UserError(message, EXIT.notFound)
   }
   const producer = new Producer(cluster)
@@ -142,7 +144,7 @@ export async function restore(
     if (waiting.length >= SEND_RECORDS || bytes >= SEND_BYTES) await send()
   }
   await send()
-  say(`sent ${sent} records to ${topic}:${partition}${noteOf(skipped)}`)
+  printStatus(`sent ${sent} records to ${topic}:${partition}${noteOf(skipped)}`)
 }
 
 function noteOf({ deleted, aborted, undecided }: Skipped): string {
@@ -150,7 +152,8 @@ function noteOf({ deleted, aborted, undecided }: Skipped): string {
   if (deleted > 0) note += `\nSkipped ${deleted} deleted records below the log start offset`
   if (aborted > 0) note += `\nSkipped ${aborted} records of aborted transactions`
   if (undecided > 0) {
-    note += `\nSkipped ${undecided} records of transactions that are open or whose marker may be lost`
+    note += `\nSkipped ${undecided} records of transactions `
+    note += 'that are open or whose marker may be lost'
     note += '; --include-undecided sends them too'
   }
   return note
@@ -158,7 +161,7 @@ function noteOf({ deleted, aborted, undecided }: Skipped): string {
 
 /** Yields records in log order. Corrupt data is skipped and reported. */
 function* recordsOf(folder: string, selection: Selection, skipped: Skipped): Generator<LogRecord> {
-  const batches = (isLastPass: boolean) => batchesOf(folder, isLastPass ? say : () => {})
+  const batches = (isLastPass: boolean) => batchesOf(folder, isLastPass ? printStatus : () => {})
   segmentsOf(folder) // Reports a missing or unreadable folder.
   const startOffset = logStartOffsetOf(folder)
   for (const { bytes: batch, outcome } of withOutcomes(batches)) {
@@ -178,7 +181,7 @@ function* recordsOf(folder: string, selection: Selection, skipped: Skipped): Gen
       }
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error
-      say(`the records from offset ${baseOffset} on are damaged, and left out`)
+      printStatus(`skipped the corrupt batch at offset ${baseOffset}`)
     }
   }
 }
@@ -200,7 +203,8 @@ function logStartOffsetOf(folder: string): number {
   const isTrusted = stored.isIntact || !existsSync(`${path}.sum`)
   const offsets = isTrusted ? parseOffsets(stored.text.replaceAll('\r\n', '\n')) : undefined
   if (offsets !== undefined) return (isInside ? [...offsets.values()][0] : offsets.get(name)) ?? 0
-  if (stored.text !== '') say(`${path} is corrupt, so records that were deleted may be included`)
+  if (stored.text !== '')
+    printStatus(`${path} is corrupt, so records that were deleted may be included`)
   return 0
 }
 
@@ -210,9 +214,9 @@ function segmentsOf(folder: string): string[] {
     if (names.length > 0) return names.sort()
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    throw new UserError(`${folder} can't be read (${code})`, EXIT.notFound, { cause: error })
+    throw new UserError(`cannot read ${folder} (${code})`, EXIT.notFound, { cause: error })
   }
-  throw new UserError(`${folder} has no segments (00000000000000000000.log): it is no log`)
+  throw new UserError(`${folder} is not a partition directory: it has no segment files (*.log)`)
 }
 
 /** Yields each intact batch in its own buffer, and reports the corrupt ranges between them. */
@@ -237,7 +241,7 @@ function* batchesOf(folder: string, report: (message: string) => void): Generato
         }
         const end = resync(bounds, file, at + 1, offset)?.position ?? bounds.writtenBytes
         followsCorruption = true
-        report(`${name}: ${end - at} bytes from ${at} on are damaged, and left out`)
+        report(`${name}: skipped ${end - at} corrupt bytes at position ${at}`)
         at = end
       }
     } finally {

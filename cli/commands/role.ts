@@ -19,7 +19,7 @@ import {
 import { ROLE } from '../../security/authorizer.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { printRows, say } from '../output.ts'
+import { printRows, printStatus } from '../output.ts'
 import { addAcls, findAcls, removeAcls } from './acl.ts'
 
 const ALL: AclFilter = {
@@ -45,10 +45,12 @@ export function addRoleCommands(program: Command): void {
         cluster,
         users.map((user) => membership(role, `User:${user}`)),
       )
-      say(`members of ${role}: ${users.join(', ')}`)
-      const rights = await findAcls(cluster, [{ ...ALL, principal: ROLE + role }])
-      if (rights.length > 0) return
-      say(`it has no rights yet: odradek acl allow read --role ${role} --topic NAME`)
+      printStatus(`added to role ${role}: ${users.join(', ')}`)
+      const acls = await findAcls(cluster, [{ ...ALL, principal: ROLE + role }])
+      if (acls.length > 0) return
+      printStatus(
+        `the role has no ACLs yet; for example: odradek acl allow read --role ${role} --topic NAME`,
+      )
     }),
   )
   withSharedOptions(
@@ -57,9 +59,9 @@ export function addRoleCommands(program: Command): void {
     withCluster(options, async (cluster) => {
       const filters = users.map((user) => membership(role, `User:${user}`))
       const found = await findAcls(cluster, filters)
-      if (found.length === 0) throw new UserError(`no such member of ${role}`, EXIT.notFound)
+      if (found.length === 0) throw new UserError(`role ${role} has no such member`, EXIT.notFound)
       await removeAcls(cluster, filters)
-      say(`no more members of ${role}: ${users.join(', ')}`)
+      printStatus(`removed from role ${role}: ${users.join(', ')}`)
     }),
   )
   withSharedOptions(
@@ -71,10 +73,10 @@ export function addRoleCommands(program: Command): void {
         const members = { ...ALL, resourceType: RESOURCES.user, resourceName: ROLE + role }
         const filters = [{ ...ALL, principal: ROLE + role }, members]
         const found = await findAcls(cluster, filters)
-        if (found.length === 0) throw new UserError(`there is no role ${role}`, EXIT.notFound)
+        if (found.length === 0) throw new UserError(`role ${role} does not exist`, EXIT.notFound)
         await ask(`delete role ${role}?`, options.yes === true)
         await removeAcls(cluster, filters)
-        say(`role ${role} is deleted`)
+        printStatus(`deleted role ${role}`)
       }),
     )
 }

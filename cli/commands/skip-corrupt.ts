@@ -6,7 +6,7 @@ import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-co
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { say } from '../output.ts'
+import { printStatus } from '../output.ts'
 
 const TOPIC_RESOURCE = 2
 const APPEND = 2
@@ -53,7 +53,9 @@ async function skip(
   }
   if (partition.offlineReplicas.length > 0) {
     const offline = partition.offlineReplicas.join(',')
-    say(`Nothing is dropped until the offline replicas (${offline}) are back, or reassigned away.`)
+    printStatus(
+      `Nothing is dropped until the offline replicas (${offline}) are back, or reassigned away.`,
+    )
   }
   const what = `corrupt records at offsets ${offsets} of ${topic}:${index}`
   await ask(`permanently drop the ${what}?`, yes === true)
@@ -66,6 +68,6 @@ async function skip(
     cluster.options.timeoutMs,
   )
   for (const { errorCode, errorMessage } of responses) check(errorCode, errorMessage ?? topic)
-  say(`Each replica now drops the ${what}, unless it can get an intact copy.`)
-  say('Run `odradek cluster health` to see when the partition is readable again.')
+  printStatus(`Each replica now drops the ${what}, unless it can get an intact copy.`)
+  printStatus('Run `odradek cluster health` to see when the partition is readable again.')
 }

@@ -39,6 +39,6 @@ async function start(file: string, options: StartOptions): Promise<void> {
 
 function oneOf<T extends string>(known: readonly T[], text: string, flag: string): T {
   const found = known.find((one) => one === text)
-  if (found === undefined) throw new UserError(`${flag} takes one of ${known.join(', ')}`, 2)
+  if (found === undefined) throw new UserError(`${flag} must be one of ${known.join(', ')}`, 2)
   return found
 }

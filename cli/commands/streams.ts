@@ -10,7 +10,7 @@ import { coordinatorOf } from '../client/coordinator.ts'
 import { fromEachNode } from '../client/each-node.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { type Format, print, printRows, say } from '../output.ts'
+import { type Format, print, printRows, printStatus } from '../output.ts'
 import { committedOffsets } from './group.ts'
 import { removeTopics } from './remove-topics.ts'
 
@@ -91,7 +91,7 @@ async function describe(cluster: Cluster, app: string, format: Format): Promise<
     print(JSON.stringify({ app, state, processes, topics, reads }, null, 2))
     return
   }
-  say(`application ${app}  state ${state}  processes ${processes.length}`)
+  printStatus(`application ${app}  state ${state}  processes ${processes.length}`)
   const rows = [
     ...reads.map(({ topic, partitions, waiting }) => {
       return { topic, use: 'reads', partitions, waiting: String(waiting) }
@@ -125,34 +125,34 @@ async function lag(cluster: Cluster, app: string, format: Format): Promise<void>
   )
 }
 
-async function reset(cluster: Cluster, app: string, isAnswered: boolean): Promise<void> {
+async function reset(cluster: Cluster, app: string, isConfirmed: boolean): Promise<void> {
   const topics = (await ownTopics(cluster, app)).map(({ name }) => name)
   const found = await find(cluster, app, topics.length > 0)
   if (found.processes.length > 0) {
     const processes = found.processes.map(({ clientHost }) => clientHost).join(', ')
-    throw new UserError(`${app} runs (${processes}): stop it first; nothing was changed`)
+    throw new UserError(`application ${app} is running (${processes}); stop it and try again`)
   }
-  const what = ['what it has read', ...topics].join(', ')
-  await ask(`delete ${what} of ${app}, so that it begins anew?`, isAnswered)
+  const what = ['the committed offsets', ...topics].join(', ')
+  await ask(`reset application ${app} by deleting ${what}?`, isConfirmed)
   const { timeoutMs } = cluster.options
   const coordinator = await coordinatorOf(cluster, app)
-  const answer = await coordinator.request(deleteGroups, { groupsNames: [app] }, timeoutMs)
-  for (const { groupId, errorCode } of answer.results) {
+  const response = await coordinator.request(deleteGroups, { groupsNames: [app] }, timeoutMs)
+  for (const { groupId, errorCode } of response.results) {
     // An interrupted earlier reset may have deleted the group already.
     if (errorCode !== GROUP_ID_NOT_FOUND) check(errorCode, groupId)
   }
   if (topics.length > 0) await removeTopics(cluster, topics)
-  say(`${app} begins anew when it starts again`)
+  printStatus(`reset application ${app}; it will start from scratch`)
 }
 
 /** Describes an application's group. With `isKnown` (it has topics), the group may be missing. */
 async function find(cluster: Cluster, app: string, isKnown = false): Promise<Found> {
   const coordinator = await coordinatorOf(cluster, app)
   const body = { groups: [app], includeAuthorizedOperations: false }
-  const answer = await coordinator.request(describeGroups, body, cluster.options.timeoutMs)
-  const group = answer.groups[0]
+  const response = await coordinator.request(describeGroups, body, cluster.options.timeoutMs)
+  const group = response.groups[0]
   const isMissing = group?.errorCode === GROUP_ID_NOT_FOUND || group?.groupState === 'Dead'
-  if (isMissing && !isKnown) throw new UserError(`no application is called ${app}`, EXIT.notFound)
+  if (isMissing && !isKnown) throw new UserError(`application ${app} does not exist`, EXIT.notFound)
   if (!isMissing) check(group?.errorCode ?? -1, group?.errorMessage ?? app)
   const processes = [...(group?.members ?? [])].map(({ clientId, clientHost }) => {
     return { clientId, clientHost }
@@ -174,9 +174,9 @@ async function lagOf(cluster: Cluster, app: string) {
 
 function groupsOf(cluster: Cluster) {
   return fromEachNode(cluster, 'groups', async (node) => {
-    const answer = await cluster.request(node, listGroups, { statesFilter: [], typesFilter: [] })
-    check(answer.errorCode, `groups of node ${node}`)
-    return [...answer.groups].map(({ groupId }) => groupId)
+    const response = await cluster.request(node, listGroups, { statesFilter: [], typesFilter: [] })
+    check(response.errorCode, `groups of node ${node}`)
+    return [...response.groups].map(({ groupId }) => groupId)
   })
 }
 

@@ -26,7 +26,7 @@ export function tarOf(entries: readonly TarEntry[], mtimeMs: number): Buffer {
 }
 
 function headerOf(name: string, sizeBytes: number, mtimeSeconds: number): Buffer {
-  assert(Buffer.byteLength(name) <= NAME_BYTES_MAX, 'a name fits into a header')
+  assert(Buffer.byteLength(name) <= NAME_BYTES_MAX, 'the file name must fit in a tar header')
   const header = Buffer.alloc(BLOCK)
   const octal = (value: number, at: number, bytes: number) => {
     header.write(value.toString(8).padStart(bytes - 1, '0'), at, 'latin1')

@@ -5,7 +5,7 @@ import type { ThroughputOfCluster } from '../../node/monitoring/cluster-throughp
 import type { PartitionRate } from '../../node/monitoring/throughput.ts'
 import { httpHeaders } from '../client/http-auth.ts'
 import { commandConfigOption, EXIT, wholeNumber } from '../client/session.ts'
-import { type Format, formatOf, print, printRows, say } from '../output.ts'
+import { type Format, formatOf, print, printRows, printStatus } from '../output.ts'
 
 interface TopOptions {
   readonly http: string
@@ -52,19 +52,21 @@ async function ask(http: string, headers: Record<string, string>): Promise<Throu
   try {
     response = await fetch(url, { headers, signal: AbortSignal.timeout(RESPOND_WITHIN_MS) })
   } catch (error) {
-    const says = `no node answers at ${url}: say where one does by --http, its http.address`
-    throw new UserError(says, EXIT.unreachable, { cause: error })
+    const message = `cannot reach a node at ${url}; pass a node's http.address with --http`
+    throw new UserError(message, EXIT.unreachable, { cause: error })
   }
-  if (response.status !== 200) throw new UserError(`the node refuses: ${await response.text()}`)
+  if (response.status !== 200)
+    throw new UserError(`the node rejected the request: ${await response.text()}`)
   return (await response.json()) as ThroughputOfCluster
 }
 
 function show({ total, partitions, unheard }: ThroughputOfCluster, lines: number, format: Format) {
-  const sum = `${rounded(total.recordsPerSecond)} records/s, ${rounded(total.bytesPerSecond)} bytes/s`
+  const { recordsPerSecond, bytesPerSecond } = total
+  const sum = `${rounded(recordsPerSecond)} records/s, ${rounded(bytesPerSecond)} bytes/s`
   // On a terminal the summary is part of the display. Otherwise only rows go to stdout.
-  const head = process.stdout.isTTY ? print : say
+  const head = process.stdout.isTTY ? print : printStatus
   head(`all partitions: ${sum}`)
-  if (unheard.length > 0) head(`without what these nodes lead, which do not answer: ${unheard}`)
+  if (unheard.length > 0) head(`excluding partitions led by unreachable nodes: ${unheard}`)
   printRows(
     busiest(partitions).slice(0, lines),
     [

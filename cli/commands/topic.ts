@@ -15,9 +15,9 @@ import {
   withSharedOptions,
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { sayEach } from '../outcomes.ts'
-import { print, printRows, say, yamlOf } from '../output.ts'
-import { type Move, movesOf, outlook } from './reassignments.ts'
+import { reportEach } from '../outcomes.ts'
+import { print, printRows, printStatus, yamlOf } from '../output.ts'
+import { type Move, movesOf, progressOf } from './reassignments.ts'
 import { removeTopics } from './remove-topics.ts'
 import { addRestoreCommand } from './restore.ts'
 
@@ -94,7 +94,7 @@ function addCreate(topic: Command): void {
         withCluster(options, async (cluster) => {
           const configs = (options.config ?? []).map(splitSetting)
           const controller = await cluster.controller()
-          const answer = await controller.request(
+          const response = await controller.request(
             createTopics,
             {
               topics: names.map((name) => ({
@@ -110,7 +110,7 @@ function addCreate(topic: Command): void {
             cluster.options.timeoutMs,
           )
           const isTried = options.validateOnly === true
-          await sayEach(answer.topics, isTried ? 'would make topic' : 'made topic')
+          await reportEach(response.topics, isTried ? 'would create topic' : 'created topic')
         }),
     )
 }
@@ -159,7 +159,7 @@ function addDescribe(topic: Command): void {
         ],
         format,
       )
-      for (const move of moves) print(`partition ${move.partition} ${outlook(move)}`)
+      for (const move of moves) print(`partition ${move.partition} ${progressOf(move)}`)
     }),
   )
 }
@@ -170,7 +170,7 @@ async function knownMovesOf(cluster: Cluster, name: string): Promise<Move[]> {
     return await movesOf(cluster, name, Math.min(cluster.options.timeoutMs, MOVES_MS))
   } catch (error) {
     if (!(error instanceof KafkaError || error instanceof ClientError)) throw error
-    say(`whether replicas are on the move is not known: ${error.message}`)
+    printStatus(`could not list reassignments: ${error.message}`)
     return []
   }
 }
@@ -185,12 +185,12 @@ function movingOf(moves: readonly Move[], index: number): Partial<Move> {
 
 /** Returns the settings that are overridden for a topic. */
 async function topicSettings(cluster: Cluster, name: string): Promise<Record<string, string>> {
-  const answer = await cluster.request(undefined, describeConfigs, {
+  const response = await cluster.request(undefined, describeConfigs, {
     resources: [{ resourceType: TOPIC_RESOURCE, resourceName: name, configurationKeys: null }],
     includeSynonyms: false,
     includeDocumentation: false,
   })
-  const result = answer.results[0]
+  const result = response.results[0]
   check(result?.errorCode ?? -1, result?.errorMessage ?? name)
   const own = result!.configs.filter((config) => config.configSource === DYNAMIC_TOPIC_CONFIG)
   return Object.fromEntries(own.map((config) => [config.name, config.value ?? '']))
@@ -228,7 +228,7 @@ function addAlter(topic: Command): void {
           if (options.partitions !== undefined) {
             await grow(cluster, name, wholeNumber(options.partitions, '--partitions'))
           }
-          say(`changed topic ${name}`)
+          printStatus(`altered topic ${name}`)
         }),
     )
 }
@@ -239,7 +239,7 @@ async function alterSettings(
   configs: { name: string; value: string | null; configOperation: number }[],
 ): Promise<void> {
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     incrementalAlterConfigs,
     {
       resources: [{ resourceType: TOPIC_RESOURCE, resourceName: name, configs }],
@@ -247,12 +247,13 @@ async function alterSettings(
     },
     cluster.options.timeoutMs,
   )
-  for (const { errorCode, errorMessage } of answer.responses) check(errorCode, errorMessage ?? name)
+  for (const { errorCode, errorMessage } of response.responses)
+    check(errorCode, errorMessage ?? name)
 }
 
 async function grow(cluster: Cluster, name: string, count: number): Promise<void> {
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     createPartitions,
     {
       topics: [{ name, count, assignments: null }],
@@ -261,7 +262,7 @@ async function grow(cluster: Cluster, name: string, count: number): Promise<void
     },
     cluster.options.timeoutMs,
   )
-  for (const { errorCode, errorMessage } of answer.results) check(errorCode, errorMessage ?? name)
+  for (const { errorCode, errorMessage } of response.results) check(errorCode, errorMessage ?? name)
 }
 
 function addDelete(topic: Command): void {
@@ -279,7 +280,7 @@ function addDelete(topic: Command): void {
 
 function splitSetting(text: string): { name: string; value: string } {
   const at = text.indexOf('=')
-  if (at < 1) throw new UserError(`'${text}' is not a setting: write key=value`, EXIT.usage)
+  if (at < 1) throw new UserError(`--config must be key=value, not '${text}'`, EXIT.usage)
   return { name: text.slice(0, at), value: text.slice(at + 1) }
 }
 

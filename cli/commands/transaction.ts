@@ -18,7 +18,7 @@ import {
   withSharedOptions,
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { type Format, printRows, say } from '../output.ts'
+import { type Format, printRows, printStatus } from '../output.ts'
 import {
   abortHanging,
   findHanging,
@@ -133,7 +133,7 @@ async function listHanging(cluster: Cluster, filter: HangingFilter, format: Form
     ],
     format,
   )
-  if (hanging.length > 0) say('Use `odradek transaction abort --hanging` to end them')
+  if (hanging.length > 0) printStatus('Use `odradek transaction abort --hanging` to end them')
   expectAll()
 }
 
@@ -147,12 +147,12 @@ async function abortAllHanging(
   const nameOf = ({ producerId, topic, partition, startOffset }: HangingTransaction) =>
     `transaction of producer ${producerId} in ${topic}:${partition} at offset ${startOffset}`
   if (hanging.length > 0) {
-    if (!isConfirmed) for (const one of hanging) say(`Found a hanging ${nameOf(one)}`)
+    if (!isConfirmed) for (const one of hanging) printStatus(`Found a hanging ${nameOf(one)}`)
     await ask('abort these transactions and discard their records?', isConfirmed)
   }
   for (const one of hanging) {
     await abortHanging(cluster, one)
-    say(`Aborted the ${nameOf(one)}`)
+    printStatus(`Aborted the ${nameOf(one)}`)
   }
   expectAll()
   return hanging.length
@@ -162,9 +162,9 @@ async function list(cluster: Cluster, open: string, format: Format): Promise<voi
   const durationFilter = open === '' ? -1 : wholeNumber(open, '--open') * SECOND_MS
   const found = await fromEachNode(cluster, 'transactions', async (node) => {
     const filters = { stateFilters: [], producerIdFilters: [], durationFilter }
-    const answer = await cluster.request(node, listTransactions, filters)
-    check(answer.errorCode, `transactions of node ${node}`)
-    return [...answer.transactionStates].map((one) => {
+    const response = await cluster.request(node, listTransactions, filters)
+    check(response.errorCode, `transactions of node ${node}`)
+    return [...response.transactionStates].map((one) => {
       const { transactionalId: id, transactionState: state, producerId: producer } = one
       return { id, state, producer, node }
     })
@@ -186,10 +186,10 @@ async function find(cluster: Cluster, id: string) {
   const { timeoutMs } = cluster.options
   const link = new CoordinatorLink(cluster, id, TRANSACTION_KEY)
   const found = persist(cluster, cluster.clock.monotonicMs() + timeoutMs, async () => {
-    const answer = await link.ask(describeTransactions, () => ({ transactionalIds: [id] }), {
+    const response = await link.ask(describeTransactions, () => ({ transactionalIds: [id] }), {
       timeoutMs,
     })
-    const [found] = answer.transactionStates
+    const [found] = response.transactionStates
     if (found?.errorCode !== 0) link.forget()
     check(found?.errorCode ?? -1, id)
     return found!
@@ -209,7 +209,7 @@ async function describe(cluster: Cluster, id: string, format: Format): Promise<v
   const found = await find(cluster, id)
   const { transactionState, producerId, producerEpoch, transactionStartTimeMs: startedMs } = found
   const since = startedMs > 0 ? `  open since ${new Date(startedMs).toISOString()}` : ''
-  say(`${id}  ${transactionState}  producer ${producerId} epoch ${producerEpoch}${since}`)
+  printStatus(`${id}  ${transactionState}  producer ${producerId} epoch ${producerEpoch}${since}`)
   const rows = found.topics.flatMap(({ topic, partitions }) =>
     partitions.map((partition) => ({ topic, partition })),
   )
@@ -224,20 +224,20 @@ async function describe(cluster: Cluster, id: string, format: Format): Promise<v
 }
 
 /** Aborts an open transaction by taking over its transactional ID, which fences the producer. */
-export async function abort(cluster: Cluster, id: string, isAnswered: boolean): Promise<void> {
+export async function abort(cluster: Cluster, id: string, isConfirmed: boolean): Promise<void> {
   const { transactionState, producerId } = await find(cluster, id)
   if (transactionState !== 'Ongoing') {
     // The coordinator may have lost track of a transaction that is still open in its partitions.
-    if ((await abortAllHanging(cluster, { producerId }, isAnswered)) > 0) return
-    throw new UserError(`${id} has nothing open: it is ${transactionState}`)
+    if ((await abortAllHanging(cluster, { producerId }, isConfirmed)) > 0) return
+    throw new UserError(`${id} has no open transaction; its state is ${transactionState}`)
   }
-  await ask(`abort what producer ${producerId} has open as ${id}, and fence it?`, isAnswered)
+  await ask(`abort the open transaction of ${id} and fence producer ${producerId}?`, isConfirmed)
   const { timeoutMs } = cluster.options
   const link = new CoordinatorLink(cluster, id, TRANSACTION_KEY)
   const body = { transactionalId: id, transactionTimeoutMs: TIMEOUT_MS }
   await persist(cluster, cluster.clock.monotonicMs() + timeoutMs, async () => {
-    const answer = await link.ask(initProducerId, () => body, { timeoutMs })
-    check(answer.errorCode, id)
+    const response = await link.ask(initProducerId, () => body, { timeoutMs })
+    check(response.errorCode, id)
   })
-  say(`${id} is aborted`)
+  printStatus(`aborted the transaction of ${id}`)
 }

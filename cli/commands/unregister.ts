@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { quorumOf } from '../client/quorum.ts'
 import {
   EXIT,
   type SharedOptions,
@@ -11,8 +12,8 @@ import {
   withSharedOptions,
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { say } from '../output.ts'
-import { brokersOf, quorumOf } from './cluster.ts'
+import { printStatus } from '../output.ts'
+import { brokersOf } from './cluster.ts'
 
 export function addUnregisterCommand(group: Command): void {
   withSharedOptions(
@@ -28,39 +29,36 @@ export function addUnregisterCommand(group: Command): void {
     )
 }
 
-async function unregister(cluster: Cluster, nodeId: number, isSure: boolean): Promise<void> {
-  await refuseIfNeeded(cluster, nodeId)
-  await ask(`forget node ${nodeId}?`, isSure)
+async function unregister(cluster: Cluster, nodeId: number, isConfirmed: boolean): Promise<void> {
+  await expectRemovable(cluster, nodeId)
+  await ask(`unregister node ${nodeId}?`, isConfirmed)
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     unregisterBroker,
     { brokerId: nodeId },
     cluster.options.timeoutMs,
   )
-  check(answer.errorCode, answer.errorMessage ?? 'unregister')
-  say(`node ${nodeId} is forgotten`)
+  check(response.errorCode, response.errorMessage ?? 'unregister')
+  printStatus(`unregistered node ${nodeId}`)
 }
 
 /** Throws UserError if the cluster still needs the node, or if it would register again. */
-async function refuseIfNeeded(cluster: Cluster, nodeId: number): Promise<void> {
+async function expectRemovable(cluster: Cluster, nodeId: number): Promise<void> {
   const { brokers } = await brokersOf(cluster)
   const broker = brokers.find(({ brokerId }) => brokerId === nodeId)
-  if (broker === undefined) throw new UserError(`there is no node ${nodeId}`, EXIT.notFound)
+  if (broker === undefined) throw new UserError(`node ${nodeId} does not exist`, EXIT.notFound)
   const { currentVoters } = await quorumOf(cluster)
   const { topics } = await cluster.metadata(null)
   const held = topics
     .flatMap(({ partitions }) => partitions)
     .filter(({ replicaNodes }) => replicaNodes.includes(nodeId)).length
   const wrong = [
-    [!broker.isFenced, `node ${nodeId} runs: stop it first`],
+    [!broker.isFenced, `node ${nodeId} is running; stop it first`],
     [
       currentVoters.some(({ replicaId }) => replicaId === nodeId),
-      `node ${nodeId} votes on metadata: odradek cluster remove-voter ${nodeId} first`,
+      `node ${nodeId} is a voter; run \`odradek cluster remove-voter ${nodeId}\` first`,
     ],
-    [
-      held > 0,
-      `node ${nodeId} has ${held} replicas: odradek node empty ${nodeId} puts them elsewhere`,
-    ],
+    [held > 0, `node ${nodeId} has ${held} replicas; run \`odradek node empty ${nodeId}\` first`],
   ] as const
   const found = wrong.find(([isWrong]) => isWrong)
   if (found !== undefined) throw new UserError(found[1], EXIT.usage)

@@ -19,7 +19,7 @@ import {
 } from '../../security/scram.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { type Format, print, printRows, say } from '../output.ts'
+import { type Format, print, printRows, printStatus } from '../output.ts'
 
 const MECHANISMS = Object.keys(SCRAM) as ScramMechanism[]
 const PASSWORD_BYTES = 18
@@ -56,9 +56,9 @@ export function addUserCommands(program: Command): void {
 }
 
 async function list(cluster: Cluster, format: Format): Promise<void> {
-  const answer = await cluster.request(undefined, describeUserScramCredentials, { users: null })
-  check(answer.errorCode, 'users')
-  const rows = [...answer.results].map(({ user: name, credentialInfos }) => {
+  const response = await cluster.request(undefined, describeUserScramCredentials, { users: null })
+  check(response.errorCode, 'users')
+  const rows = [...response.results].map(({ user: name, credentialInfos }) => {
     const mechanisms = [...credentialInfos].map(({ mechanism }) => scramOfCode(mechanism))
     return { name, mechanisms: mechanisms.join(', ') }
   })
@@ -84,32 +84,32 @@ async function add(cluster: Cluster, name: string, isGiven: boolean): Promise<vo
     }),
   )
   await alter(cluster, { deletions: [], upsertions })
-  say(`user ${name} may log in${isGiven ? '' : ' with this password:'}`)
+  printStatus(`user ${name} can now authenticate${isGiven ? '' : ' with this password:'}`)
   if (!isGiven) print(password)
 }
 
 function givenPassword(): string {
   const [password = ''] = readFileSync(0, 'utf8').split(/\r?\n/)
   if (password !== '') return password
-  throw new UserError('--password-stdin: the input begins with no password', EXIT.usage)
+  throw new UserError('--password-stdin: the first line of standard input is empty', EXIT.usage)
 }
 
 async function remove(cluster: Cluster, name: string): Promise<void> {
   const users = [{ name }]
-  const answer = await cluster.request(undefined, describeUserScramCredentials, { users })
-  const [found] = answer.results
+  const response = await cluster.request(undefined, describeUserScramCredentials, { users })
+  const [found] = response.results
   check(found?.errorCode ?? 0, `user ${name}`)
   const deletions = [...(found?.credentialInfos ?? [])].map(({ mechanism }) => ({
     name,
     mechanism,
   }))
   await alter(cluster, { deletions, upsertions: [] })
-  say(`user ${name} is deleted; who is connected stays so`)
+  printStatus(`deleted user ${name}; existing connections stay open`)
 }
 
 async function alter(cluster: Cluster, changes: AlterUsersRequest): Promise<void> {
-  const answer = await cluster.request(undefined, alterUserScramCredentials, changes)
-  for (const { user, errorCode, errorMessage } of answer.results) {
+  const response = await cluster.request(undefined, alterUserScramCredentials, changes)
+  for (const { user, errorCode, errorMessage } of response.results) {
     check(errorCode, errorMessage ?? `user ${user}`)
   }
 }

@@ -4,6 +4,7 @@ import { UserError } from '../../base/errors.ts'
 import { addRaftVoter } from '../../kafka/api/80-add-raft-voter.ts'
 import { removeRaftVoter } from '../../kafka/api/81-remove-raft-voter.ts'
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { quorumOf } from '../client/quorum.ts'
 import {
   EXIT,
   type SharedOptions,
@@ -11,8 +12,7 @@ import {
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
-import { say } from '../output.ts'
-import { quorumOf } from './cluster.ts'
+import { printStatus } from '../output.ts'
 
 export function addVoterCommands(group: Command): void {
   withSharedOptions(
@@ -34,18 +34,18 @@ export function addVoterCommands(group: Command): void {
 async function addVoter(cluster: Cluster, voterId: number): Promise<void> {
   const { observers, currentVoters } = await quorumOf(cluster)
   if (currentVoters.some((one) => one.replicaId === voterId)) {
-    throw new UserError(`node ${voterId} is a voter already`, EXIT.usage)
+    throw new UserError(`node ${voterId} is already a voter`, EXIT.usage)
   }
   const observer = observers.find((one) => one.replicaId === voterId)
   if (observer === undefined) {
     throw new UserError(
-      `node ${voterId} does not follow the metadata log: start it first, and look at it with ` +
-        'odradek cluster quorum',
+      `node ${voterId} is not an observer of the metadata quorum; start it, and check that ` +
+        '`odradek cluster quorum` lists it',
       EXIT.usage,
     )
   }
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     addRaftVoter,
     {
       clusterId: null,
@@ -58,26 +58,26 @@ async function addVoter(cluster: Cluster, voterId: number): Promise<void> {
     },
     cluster.options.timeoutMs,
   )
-  check(answer.errorCode, answer.errorMessage ?? 'add-voter')
-  await sayVoters(cluster, `node ${voterId} votes`)
+  check(response.errorCode, response.errorMessage ?? 'add-voter')
+  await printVoters(cluster, `node ${voterId} is now a voter`)
 }
 
 async function removeVoter(cluster: Cluster, voterId: number): Promise<void> {
   const { currentVoters } = await quorumOf(cluster)
   const voter = currentVoters.find((one) => one.replicaId === voterId)
-  if (voter === undefined) throw new UserError(`node ${voterId} is no voter`, EXIT.usage)
+  if (voter === undefined) throw new UserError(`node ${voterId} is not a voter`, EXIT.usage)
   const controller = await cluster.controller()
-  const answer = await controller.request(
+  const response = await controller.request(
     removeRaftVoter,
     { clusterId: null, voterId, voterDirectoryId: voter.replicaDirectoryId! },
     cluster.options.timeoutMs,
   )
-  check(answer.errorCode, answer.errorMessage ?? 'remove-voter')
-  await sayVoters(cluster, `node ${voterId} votes no longer`)
+  check(response.errorCode, response.errorMessage ?? 'remove-voter')
+  await printVoters(cluster, `node ${voterId} is no longer a voter`)
 }
 
-async function sayVoters(cluster: Cluster, what: string): Promise<void> {
+async function printVoters(cluster: Cluster, what: string): Promise<void> {
   const { currentVoters } = await quorumOf(cluster)
   const ids = currentVoters.map((one) => one.replicaId).sort((a, b) => a - b)
-  say(`${what}; voters: ${ids.join(', ')}`)
+  printStatus(`${what}; voters: ${ids.join(', ')}`)
 }

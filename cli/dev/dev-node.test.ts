@@ -22,26 +22,26 @@ describe('cli/dev/dev-node', () => {
     writeFileSync(join(root, String(id), 'meta.properties'), '')
   }
 
-  it('does not wait for a majority that --nodes left out', () => {
+  it('rejects a node count that differs from that of the existing cluster', () => {
     holds([1, 2, 3])
     started(1)
     expectNodes(root, 3)
-    assert.throws(() => expectNodes(root, 1), /has a cluster of 3 nodes: run it with --nodes 3, or/)
-    assert.throws(() => expectNodes(root, 5), /has a cluster of 3 nodes/)
+    assert.throws(() => expectNodes(root, 1), /cluster of 3 nodes.*--nodes 3/)
+    assert.throws(() => expectNodes(root, 5), /cluster of 3 nodes/)
   })
 
-  it('takes any number of nodes where none has started yet', () => {
+  it('accepts any number of nodes if none has started yet', () => {
     expectNodes(join(root, 'not-there'), 1)
     expectNodes(root, 1)
     holds([1, 2, 3, 4, 5])
     expectNodes(root, 3)
   })
 
-  it('refuses a setting for all nodes that each must have for itself', () => {
+  it('rejects --set for a setting that differs between nodes', () => {
     const plans = planNodes(root, 3, 9092)
     expectShared(['num.partitions', 'log.retention.ms'], plans)
     for (const name of ['http.address', 'node.id', 'log.dir']) {
-      assert.throws(() => expectShared([name], plans), /chooses it for each node: see --nodes/)
+      assert.throws(() => expectShared([name], plans), new RegExp(`--set ${name}`))
     }
   })
 
@@ -54,11 +54,11 @@ describe('cli/dev/dev-node', () => {
     assert.deepEqual(settings.logDirectories, [plans[1]!.directory])
   })
 
-  it('does not take the nodes of another cluster for its own', async () => {
+  it('rejects an HTTP port that another process uses', async () => {
     const other = createServer((_, response) => response.end('ready'))
     await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
     const httpPort = (other.address() as AddressInfo).port
-    await assert.rejects(expectFree([{ httpPort }]), /is taken: stop what runs there, or choose/)
+    await assert.rejects(expectFree([{ httpPort }]), new RegExp(`:${httpPort} is in use`))
     other.closeAllConnections()
     await new Promise((resolve) => other.close(resolve))
     await expectFree([{ httpPort }])

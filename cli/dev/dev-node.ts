@@ -52,7 +52,7 @@ export function expectNodes(root: string, count: number): void {
   if (!hasRecords || held === 0 || held === count) return
   const nodes = held === 1 ? '1 node' : `${held} nodes`
   const instead = `run it with --nodes ${held}, or name another directory with --data`
-  throw new UserError(`${root} has a cluster of ${nodes}: ${instead}`)
+  throw new UserError(`${root} contains a cluster of ${nodes}; ${instead}`)
 }
 
 /**
@@ -68,7 +68,7 @@ export function expectIdle(root: string): void {
     const owner = nodeAt(Number(address.split(':').at(-1)))
     if (owner?.includes(file) !== true) continue
     const instead = 'stop it, or name another directory with --data'
-    throw new UserError(`the cluster in ${root} runs: ${instead}. ${owner}`)
+    throw new UserError(`the cluster in ${root} is already running; ${instead}. ${owner}`)
   }
 }
 
@@ -79,10 +79,10 @@ export function expectIdle(root: string): void {
 export async function expectFree(plans: readonly Pick<DevPlan, 'httpPort'>[]): Promise<void> {
   for (const { httpPort } of plans) {
     if (!(await isTaken(httpPort))) continue
-    const instead = 'stop what runs there, or choose other ports with --port'
+    const instead = 'stop the process that uses it, or choose other ports with --port'
     const owner = nodeAt(httpPort)
     const more = owner === undefined ? '' : `. ${owner}`
-    throw new UserError(`${HOST}:${httpPort} is taken: ${instead}${more}`)
+    throw new UserError(`${HOST}:${httpPort} is in use; ${instead}${more}`)
   }
 }
 
@@ -103,8 +103,8 @@ export function expectShared(names: readonly string[], plans: readonly DevPlan[]
   chosen.delete('sasl.enabled.mechanisms')
   const name = names.find((one) => chosen.has(one))
   if (name === undefined) return
-  const instead = 'see --nodes, --port and --data, or run nodes of your own with odradek start'
-  throw new UserError(`--set ${name}: odradek dev chooses it for each node: ${instead}`, 2)
+  const instead = 'see --nodes, --port and --data, or run the nodes yourself with odradek start'
+  throw new UserError(`cannot --set ${name}, which odradek dev sets for each node; ${instead}`, 2)
 }
 
 export interface NodeEnd {
@@ -153,7 +153,7 @@ export class DevNode {
       })
     })
     this.#ready = new Promise((resolve) => {
-      this.#child.once('message', (said) => resolve(said as ReadyNode))
+      this.#child.once('message', (message) => resolve(message as ReadyNode))
       void this.gone.then(() => resolve(undefined))
     })
   }
@@ -187,7 +187,7 @@ export class DevNode {
   async ready(timeoutMs: number): Promise<ReadyNode | undefined> {
     let timer: NodeJS.Timeout | undefined
     const isLate = new Promise<never>((_, reject) => {
-      const error = new UserError(`node ${this.plan.id} is not ready in time; its log says why`)
+      const error = new UserError(`node ${this.plan.id} did not become ready in time; see its log`)
       timer = setTimeout(() => reject(error), timeoutMs)
     })
     return Promise.race([this.#ready, isLate]).finally(() => clearTimeout(timer))

@@ -17,14 +17,14 @@ import { type Admin, Kafka, logLevel } from 'kafkajs'
 
 const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
 const READY_MS = 50_000
-/** Of settings. */
+/** The config resource type of a broker. */
 const BROKER = 4
 
 describe('cli/dev --secure', () => {
   const port = 17_500 + (process.pid % 90) * 5
   let data: string
   let dev: ChildProcess | undefined
-  /** Of all nodes. */
+  /** The log output of all nodes. */
   let log = ''
 
   beforeEach(() => {
@@ -35,7 +35,7 @@ describe('cli/dev --secure', () => {
     rmSync(data, { recursive: true, force: true })
   })
 
-  /** What it printed once it was ready. */
+  /** Starts `odradek dev` and returns its output once it is ready. */
   async function start(...options: readonly string[]): Promise<string> {
     const args = [MAIN, 'dev', '--nodes', '2', '--data', data, '--port', `${port}`, ...options]
     const child = spawn(process.execPath, args, {
@@ -46,14 +46,14 @@ describe('cli/dev --secure', () => {
     child.stderr.on('data', (chunk: Buffer) => {
       log += chunk
     })
-    let said = ''
+    let output = ''
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`not ready: ${said}`)), READY_MS)
+      const timer = setTimeout(() => reject(new Error(`not ready: ${output}`)), READY_MS)
       child.stdout.on('data', (chunk: Buffer) => {
-        said += chunk
-        if (!said.includes('new Kafka(')) return
+        output += chunk
+        if (!output.includes('new Kafka(')) return
         clearTimeout(timer)
-        resolve(said)
+        resolve(output)
       })
     })
   }
@@ -64,7 +64,7 @@ describe('cli/dev --secure', () => {
     await once(dev, 'exit')
   }
 
-  /** The line for kafkajs, as a person pastes it. */
+  /** Creates an admin client by evaluating the printed kafkajs snippet. */
   function adminBy(line: string): Admin {
     const made = new Function('Kafka', 'fs', `return ${line}`)
     const quiet = class extends Kafka {
@@ -75,11 +75,11 @@ describe('cli/dev --secure', () => {
     return (made(quiet, fs) as Kafka).admin()
   }
 
-  const lineIn = (said: string) => /new Kafka\(.*\)/.exec(said)![0]
+  const lineIn = (output: string) => /new Kafka\(.*\)/.exec(output)![0]
 
-  /** `change` is made to the line before. */
-  async function topicsBy(said: string, change = (line: string) => line): Promise<string[]> {
-    const admin = adminBy(change(lineIn(said)))
+  /** Lists topics with the printed snippet, after applying `change` to it. */
+  async function topicsBy(output: string, change = (line: string) => line): Promise<string[]> {
+    const admin = adminBy(change(lineIn(output)))
     try {
       await admin.connect()
       return await admin.listTopics()
@@ -88,9 +88,9 @@ describe('cli/dev --secure', () => {
     }
   }
 
-  /** Those for our own commands, and the same without the file, or with a wrong password. */
-  function ownCommands(said: string): void {
-    const [produce = '', consume = ''] = said.match(/(?<=npx odradek ).*/g) ?? []
+  /** Runs the printed odradek commands, also without credentials and with a wrong password. */
+  function ownCommands(output: string): void {
+    const [produce = '', consume = ''] = output.match(/(?<=npx odradek ).*/g) ?? []
     const run = (line: string) => {
       return spawnSync(process.execPath, [MAIN, ...line.split(' ')], { encoding: 'utf8' })
     }
@@ -129,25 +129,25 @@ describe('cli/dev --secure', () => {
     assert.match(denied.stderr, /invalid credentials/)
     assert.equal(denied.status, 6)
     const without = run(`topic list -b 127.0.0.1:${port} --timeout 2000`)
-    assert.match(without.stderr, /where it asks for TLS or a login, pass --command-config FILE/)
+    assert.match(without.stderr, /requires TLS or SASL, pass --command-config FILE/)
     assert.equal(without.status, 3)
     writeFileSync(wrong, readFileSync(file, 'utf8').replace('=SASL_SSL', '=SSL'))
     const tlsAlone = run(`${produce.replace(file, wrong)} --timeout 2000`)
-    assert.match(tlsAlone.stderr, /where it asks for .*a login/)
+    assert.match(tlsAlone.stderr, /requires .*SASL/)
   }
 
-  /** Nothing that a node writes, keeps or answers has a secret. */
-  async function keepsSecrets(said: string): Promise<void> {
+  /** Checks that no secret appears in logs, data files, responses or the support bundle. */
+  async function keepsSecrets(output: string): Promise<void> {
     const secret = 'xyzzy, the password of a store'
-    const admin = adminBy(lineIn(said))
+    const admin = adminBy(lineIn(output))
     const broker = { type: BROKER, name: '1' }
     await admin.connect()
     const configEntries = [{ name: 'ssl.truststore.password', value: secret }]
     const resources = [{ ...broker, configEntries }]
     await admin.alterConfigs({ validateOnly: false, resources })
-    const answer = await admin.describeConfigs({ includeSynonyms: true, resources: [broker] })
+    const response = await admin.describeConfigs({ includeSynonyms: true, resources: [broker] })
     await admin.disconnect()
-    assert.match(JSON.stringify(answer), /"ssl\.truststore\.password"/)
+    assert.match(JSON.stringify(response), /"ssl\.truststore\.password"/)
     const file = join(data, 'bundle.tar.gz')
     const settings = join(data, 'node-1.properties')
     const http = `127.0.0.1:${port + 552}`
@@ -158,7 +158,7 @@ describe('cli/dev --secure', () => {
       .filter((path) => /^\d/.test(path) && statSync(join(data, path)).isFile())
       .map((path) => [path, readFileSync(join(data, path))] as const)
     assert.ok(kept.some(([path]) => path.includes('__cluster_metadata')))
-    const password = /password: '([^']+)'/.exec(said)![1]!
+    const password = /password: '([^']+)'/.exec(output)![1]!
     const authorization = `Basic ${Buffer.from(`admin:${password}`).toString('base64')}`
     const headers = { authorization, connection: 'close' }
     const page = await (await fetch(`http://${http}/api/v1/config`, { headers })).text()
@@ -166,7 +166,7 @@ describe('cli/dev --secure', () => {
     for (const [where, text] of [
       ['the page of settings', Buffer.from(page)],
       ['the log', Buffer.from(log)],
-      ['an answer', Buffer.from(JSON.stringify(answer))],
+      ['an response', Buffer.from(JSON.stringify(response))],
       ['the bundle', gunzipSync(readFileSync(file))],
       ...kept,
     ] as const) {
@@ -176,38 +176,42 @@ describe('cli/dev --secure', () => {
     assert.match(log, /"audit":"refusal","principal":"User:carol"/)
   }
 
-  it('lets in who pastes the line, and nobody else; the password stays', async () => {
-    const said = await start('--secure')
-    assert.deepEqual(await topicsBy(said), [])
-    ownCommands(said)
-    await keepsSecrets(said)
+  it('accepts only the printed credentials, and keeps them across a restart', async () => {
+    const output = await start('--secure')
+    assert.deepEqual(await topicsBy(output), [])
+    ownCommands(output)
+    await keepsSecrets(output)
     const refused: string[] = []
     for (const change of [
       (line: string) => line.replace(/password: '[^']+'/, "password: 'wrong'"),
       (line: string) => line.replace(/username: '[^']+'/, "username: 'nobody'"),
     ]) {
-      await assert.rejects(topicsBy(said, change), (error: Error) => {
+      await assert.rejects(topicsBy(output, change), (error: Error) => {
         refused.push(error.message)
         return /invalid credentials/.test(error.message)
       })
     }
     assert.equal(refused[0], refused[1])
     await assert.rejects(
-      topicsBy(said, (line) => line.replace(/ssl: \{[^}]*\}/, 'ssl: true')),
-      'a stranger has signed the certificate',
+      topicsBy(output, (line) => line.replace(/ssl: \{[^}]*\}/, 'ssl: true')),
+      'the certificate is signed by an unknown CA',
     )
-    await assert.rejects(topicsBy(said, (line) => line.replace(/ssl: \{[^}]*\},/, '')))
+    await assert.rejects(topicsBy(output, (line) => line.replace(/ssl: \{[^}]*\},/, '')))
     for (const file of [
       'node-1.properties',
       'security/ca.key',
       'security/secrets.key',
       'security/client.properties',
     ]) {
-      assert.equal(statSync(join(data, file)).mode & 0o077, 0, `${file} is the owner's alone`)
+      assert.equal(
+        statSync(join(data, file)).mode & 0o077,
+        0,
+        `${file} must be readable only by its owner`,
+      )
     }
     await stop()
     const again = await start('--secure')
-    assert.equal(/new Kafka\(.*\)/.exec(again)![0], /new Kafka\(.*\)/.exec(said)![0])
+    assert.equal(/new Kafka\(.*\)/.exec(again)![0], /new Kafka\(.*\)/.exec(output)![0])
     assert.deepEqual(await topicsBy(again), ['greetings'])
   })
 })

@@ -31,18 +31,18 @@ async function allGone(pids: readonly number[]): Promise<boolean> {
 
 /** The process ids that the table of `odradek dev` shows. */
 async function nodesOf(dev: ChildProcess): Promise<number[]> {
-  let said = ''
+  let output = ''
   const ready = new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`not ready: ${said}`)), READY_MS)
+    const timer = setTimeout(() => reject(new Error(`not ready: ${output}`)), READY_MS)
     dev.stdout!.on('data', (chunk: Buffer) => {
-      said += chunk
-      if (!said.includes('ready in')) return
+      output += chunk
+      if (!output.includes('ready in')) return
       clearTimeout(timer)
       resolve()
     })
   })
   await ready
-  return [...said.matchAll(/^ {2}\d +(\d+) /gm)].map((row) => Number(row[1]))
+  return [...output.matchAll(/^ {2}\d +(\d+) /gm)].map((row) => Number(row[1]))
 }
 
 describe('cli/dev/dev', () => {
@@ -50,7 +50,7 @@ describe('cli/dev/dev', () => {
   const command = `"${process.execPath}" "${MAIN}" dev --ephemeral --nodes 2 --port ${port}`
   let shell: ChildProcess
   let nodes: number[] = []
-  /** Has the directories of the nodes: who is killed does not remove them. */
+  /** Holds the data directories, which a killed `odradek dev` does not remove. */
   let temporary: string
   beforeEach(() => {
     temporary = mkdtempSync(join(tmpdir(), 'odradek-dev-'))
@@ -61,17 +61,17 @@ describe('cli/dev/dev', () => {
     rmSync(temporary, { recursive: true, force: true })
   })
 
-  it('leaves no node behind when npm, which was told to end, ends only its shell', async () => {
+  it('leaves no node behind when npm signals only its shell', async () => {
     const env = { ...process.env, npm_lifecycle_event: 'start', TMPDIR: temporary }
     shell = spawn('sh', ['-c', `${command}; true`], { env, stdio: ['ignore', 'pipe', 'ignore'] })
     nodes = await nodesOf(shell)
     assert.equal(nodes.length, 2)
     shell.kill('SIGTERM')
     await once(shell, 'exit')
-    assert.ok(await allGone(nodes), 'the nodes run on')
+    assert.ok(await allGone(nodes), 'the nodes are still running')
   })
 
-  it('leaves the settings of nodes that run as they are', async () => {
+  it('does not overwrite the settings of running nodes', async () => {
     const data = join(temporary, 'data')
     const args = (first: number) => [
       MAIN,
@@ -88,14 +88,14 @@ describe('cli/dev/dev', () => {
     const file = join(data, 'node-1.properties')
     const before = readFileSync(file, 'utf8')
     const other = spawnSync(process.execPath, args(port + 1000), { encoding: 'utf8' })
-    assert.match(other.stderr, /^odradek: the cluster in \S+ runs: stop it, or name another/)
+    assert.match(other.stderr, /^odradek: the cluster in \S+ is already running/)
     assert.equal(other.status, 1)
     assert.equal(readFileSync(file, 'utf8'), before)
     shell.kill('SIGTERM')
     await once(shell, 'exit')
   })
 
-  it('stops its nodes in order on Windows, where a signal would kill them', async () => {
+  it('stops its nodes gracefully on Windows, where a signal would kill them', async () => {
     const args = ['--import', AS_WINDOWS, MAIN, 'dev', '--data', temporary, '--nodes', '2']
     const env = { ...process.env, NODE_OPTIONS: `--import ${AS_WINDOWS}` }
     const stdio = ['ignore', 'pipe', 'ignore'] as const
@@ -113,6 +113,6 @@ describe('cli/dev/dev', () => {
     nodes = await nodesOf(shell)
     shell.kill('SIGKILL')
     await once(shell, 'exit')
-    assert.ok(await allGone(nodes), 'the nodes run on')
+    assert.ok(await allGone(nodes), 'the nodes are still running')
   })
 })

@@ -11,10 +11,10 @@ import {
   rejectForeignLocation,
 } from '../../metadata/identity/foreign-directories.ts'
 import { wholeNumber } from '../client/session.ts'
-import { print, say } from '../output.ts'
+import { print, printStatus } from '../output.ts'
 import { expectNodeJs } from '../server/runtime.ts'
 import { splitFlags } from '../server/settings-file.ts'
-import { asSentence } from '../server/storage-errors.ts'
+import { withStorageHint } from '../server/storage-errors.ts'
 import { clientLines } from './client-snippets.ts'
 import {
   DevNode,
@@ -38,7 +38,7 @@ interface DevOptions {
 
 const READY_TIMEOUT_MS = 60_000
 const NODES_MAX = 9
-const PARENT_LOOK_MS = 500
+const PARENT_POLL_MS = 500
 
 export function addDevCommand(program: Command): void {
   program
@@ -61,7 +61,7 @@ async function dev(options: DevOptions): Promise<void> {
   expectNodeJs(process.versions)
   const count = wholeNumber(options.nodes, '--nodes')
   if (count < 1 || count > NODES_MAX) {
-    throw new UserError(`--nodes takes a number from 1 to ${NODES_MAX}`, 2)
+    throw new UserError(`--nodes must be from 1 to ${NODES_MAX}`, 2)
   }
   const flags = splitFlags(options.set ?? [])
   const root = options.ephemeral === true ? mkdtempSync(join(tmpdir(), 'odradek-')) : options.data
@@ -92,7 +92,7 @@ function expectNotForeign(root: string, directories: readonly string[]): void {
     rejectForeignLocation(disk, root)
     rejectForeignDirectories(disk, directories)
   } catch (error) {
-    throw asSentence(error)
+    throw withStorageHint(error)
   }
 }
 
@@ -119,7 +119,9 @@ async function run(nodes: readonly DevNode[], isStopping: () => boolean): Promis
     nodes.map(async (node) => {
       const end = await node.gone
       if (!isStopping()) {
-        say(`node ${node.plan.id} ended (${end.how}); start it again: ${node.startCommand}`)
+        printStatus(
+          `node ${node.plan.id} exited (${end.how}); restart it with: ${node.startCommand}`,
+        )
       }
       return end.code
     }),
@@ -132,7 +134,7 @@ function forwardSignals(nodes: readonly DevNode[]): () => boolean {
   let count = 0
   const forward = () => {
     count++
-    if (count === 1) say('stopping; once more to stop at once')
+    if (count === 1) printStatus('stopping; press Ctrl-C again to kill the nodes')
     for (const node of nodes) count === 1 ? node.stop() : node.kill()
   }
   process.on('SIGINT', forward)
@@ -155,7 +157,7 @@ function whenOrphanedByNpm(stop: () => void): void {
     if (process.ppid === parent) return
     clearInterval(timer)
     stop()
-  }, PARENT_LOOK_MS)
+  }, PARENT_POLL_MS)
   timer.unref()
 }
 

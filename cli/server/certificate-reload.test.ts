@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { UserError } from '../../base/errors.ts'
 import { SimLogger } from '../../base/sim/logger.ts'
-import { Renewal } from './certificate-reload.ts'
+import { CertificateReloader } from './certificate-reload.ts'
 
 const DAY_MS = 86_400_000
 
@@ -16,9 +16,9 @@ describe('cli/server/certificate-reload', () => {
       used,
       logger,
       refuses: false,
-      renewal: undefined as unknown as Renewal<{ text: string; expiresAtMs: number }>,
+      reloader: undefined as unknown as CertificateReloader<{ text: string; expiresAtMs: number }>,
     }
-    self.renewal = new Renewal({
+    self.reloader = new CertificateReloader({
       logger,
       nowMs: () => self.nowMs,
       read: () => Buffer.from(self.file),
@@ -36,36 +36,36 @@ describe('cli/server/certificate-reload', () => {
     return self
   }
 
-  it('puts a new certificate in force once, and keeps the old one while the new one is broken', () => {
+  it('loads a new certificate once, and keeps the old one while the new one is invalid', () => {
     const self = scene()
-    self.renewal.look()
+    self.reloader.poll()
     assert.deepEqual([self.used, self.loads], [[], 1], 'an unchanged file is not opened again')
     self.file = 'half'
-    self.renewal.look()
-    self.renewal.look()
-    assert.deepEqual([self.used.length, self.logger.lines.length], [0, 1], 'said once')
-    assert.equal(self.renewal.current.text, 'first')
+    self.reloader.poll()
+    self.reloader.poll()
+    assert.deepEqual([self.used.length, self.logger.lines.length], [0, 1], 'logged once')
+    assert.equal(self.reloader.current.text, 'first')
     self.file = 'second'
     self.refuses = true
-    self.renewal.look()
-    assert.equal(self.renewal.current.text, 'first')
+    self.reloader.poll()
+    assert.equal(self.reloader.current.text, 'first')
     self.refuses = false
-    self.renewal.look()
-    self.renewal.look()
+    self.reloader.poll()
+    self.reloader.poll()
     assert.deepEqual(self.used, ['second'])
-    assert.equal(self.renewal.current.text, 'second')
+    assert.equal(self.reloader.current.text, 'second')
   })
 
-  it('says once a day that the certificate ends', () => {
+  it('warns once a day that the certificate expires soon', () => {
     const self = scene(31 * DAY_MS)
-    self.renewal.look()
+    self.reloader.poll()
     assert.equal(self.logger.lines.length, 0)
     self.nowMs = 2 * DAY_MS
-    self.renewal.look()
-    self.renewal.look()
+    self.reloader.poll()
+    self.reloader.poll()
     assert.equal(self.logger.lines.length, 1)
     self.nowMs = 3 * DAY_MS
-    self.renewal.look()
+    self.reloader.poll()
     assert.equal(self.logger.lines.length, 2)
   })
 })

@@ -5,7 +5,7 @@
 import { UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 
-export interface RenewalDeps<T extends { readonly expiresAtMs: number }> {
+export interface CertificateReloaderDeps<T extends { readonly expiresAtMs: number }> {
   readonly logger: Logger
   /** Reads a file. */
   read(path: string): Buffer
@@ -20,31 +20,31 @@ const POLL_MS = 10_000
 const DAY_MS = 86_400_000
 export const EXPIRY_WARNING_DAYS = 30
 
-export class Renewal<T extends { readonly expiresAtMs: number }> {
-  readonly #deps: RenewalDeps<T>
+export class CertificateReloader<T extends { readonly expiresAtMs: number }> {
+  readonly #deps: CertificateReloaderDeps<T>
   /** The file contents as of the last load. An empty map forces a reload. */
   #files = new Map<string, Buffer>()
-  #complaint = ''
+  #lastError = ''
   #warnedAtMs = Number.NEGATIVE_INFINITY
   /** The certificates in use. */
   current: T
 
   /** Throws UserError for problems that the operator must fix. */
-  constructor(deps: RenewalDeps<T>) {
+  constructor(deps: CertificateReloaderDeps<T>) {
     this.#deps = deps
     this.current = this.#load()
-    this.#sayEnd()
+    this.#warnIfExpiring()
   }
 
   /** Starts polling. The timer does not keep the process alive. */
   start(): void {
-    setInterval(() => this.look(), POLL_MS).unref()
+    setInterval(() => this.poll(), POLL_MS).unref()
   }
 
   /** Reloads changed files. Unusable or partly written files are retried at the next poll. */
-  look(): void {
+  poll(): void {
     const { logger, use } = this.#deps
-    this.#sayEnd()
+    this.#warnIfExpiring()
     if (!this.#hasChanged()) return
     try {
       const found = this.#load()
@@ -52,16 +52,19 @@ export class Renewal<T extends { readonly expiresAtMs: number }> {
         use(found)
         this.current = found
         const until = new Date(found.expiresAtMs).toISOString()
-        logger.info('New certificates are in force.', { until })
+        logger.info('Reloaded the TLS certificates', { event: 'tls.certificates_reloaded', until })
       }
-      this.#complaint = ''
+      this.#lastError = ''
     } catch (error) {
       this.#files.clear()
       if (!(error instanceof UserError) && !isOfTls(error)) throw error
       const reason = error instanceof Error ? error.message : String(error)
-      if (reason === this.#complaint) return
-      this.#complaint = reason
-      logger.warn('New certificates can not be used: the old ones stay.', { reason })
+      if (reason === this.#lastError) return
+      this.#lastError = reason
+      logger.warn('Failed to load the new TLS certificates; keeping the current ones', {
+        event: 'tls.certificate_reload_failed',
+        reason,
+      })
     }
   }
 
@@ -89,12 +92,15 @@ export class Renewal<T extends { readonly expiresAtMs: number }> {
     return false
   }
 
-  #sayEnd(): void {
+  #warnIfExpiring(): void {
     const nowMs = this.#deps.nowMs()
     const days = Math.floor((this.current.expiresAtMs - nowMs) / DAY_MS)
     if (days >= EXPIRY_WARNING_DAYS || nowMs - this.#warnedAtMs < DAY_MS) return
     this.#warnedAtMs = nowMs
-    this.#deps.logger.warn('The certificate of this node ends soon: make a new one.', { days })
+    this.#deps.logger.warn("This node's TLS certificate expires soon; renew it", {
+      event: 'tls.certificate_expiring',
+      days,
+    })
   }
 }
 

@@ -12,11 +12,11 @@ import { AdminServer, isReachable } from '../../http/admin.ts'
 import { NodeAdmin } from '../../http/admin-source.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/doctor-checks.ts'
-import { say } from '../output.ts'
+import { printStatus } from '../output.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
 import { cutsFileOf, readSettingsFile, splitFlags } from './settings-file.ts'
-import { asSentence } from './storage-errors.ts'
+import { withStorageHint } from './storage-errors.ts'
 import { SystemdNotice } from './systemd.ts'
 import { transportsOf } from './transports.ts'
 
@@ -36,7 +36,7 @@ export interface ReadyNode {
 }
 
 const CONSOLE_ENDS = ['SIGHUP', 'SIGBREAK'] as const
-const READY_LOOK_MS = 10
+const READY_POLL_MS = 10
 
 /** Runs one node in this process until it is stopped. Throws UserError if startup fails. */
 export async function runNode(options: NodeProcessOptions): Promise<void> {
@@ -50,7 +50,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   })
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
   const logger = realLogger({ level: options.level })
-  sayOpenFiles(logger)
+  logOpenFileLimit(logger)
   const { rpc, network, certificateEndsMs } = transportsOf(settings, logger)
   // Under `odradek dev`, `odradek chaos cut` can partition the network between nodes.
   const cuts = new CutList(cutsFileOf(file))
@@ -59,16 +59,17 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     ...realWorld({ logger, metrics, rpc: links, ...(network && { network }) }),
     certificateEndsMs,
   }
-  const untold = untoldListeners(settings)
-  if (untold.length > 0) {
-    const write = `advertised.listeners=${untold.join(',')}`
-    logger.warn('Clients are told localhost, so those on other machines do not come here.', {
+  const hostless = listenersWithoutHost(settings)
+  if (hostless.length > 0) {
+    const write = `advertised.listeners=${hostless.join(',')}`
+    logger.warn('Advertising localhost, so clients on other machines cannot connect', {
+      event: 'node.advertising_localhost',
       write,
     })
   }
   // A node that cannot persist its metadata could not be trusted later, so it exits.
   const onFatal = (error: unknown) => {
-    say(`odradek: the node ends: ${error instanceof Error ? error.message : String(error)}`)
+    printStatus(`odradek: fatal error: ${error instanceof Error ? error.message : String(error)}`)
     process.exit(1)
   }
   // Start HTTP first, so that liveness and readiness probes get responses while logs load.
@@ -82,13 +83,18 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   } catch (error) {
     notice.cancel()
     await admin?.close()
-    throw withOwner(asSentence(error))
+    throw withOwner(withStorageHint(error))
   }
   const source = new NodeAdmin(node, world, metrics)
   admin?.show(source)
   const where = node.endpoints.map((one) => `${one.name}://${one.host}:${one.port}`).join(', ')
   const data = settings.logDirectories.map((directory) => resolve(directory)).join(', ')
-  world.logger.info('The node is ready.', { node: settings.nodeId, listeners: where, data })
+  world.logger.info('Node is ready', {
+    event: 'node.ready',
+    node: settings.nodeId,
+    listeners: where,
+    data,
+  })
   notice.ready()
   tellWhenReady(node, source)
   stopOnSignals(node, notice, admin, metrics)
@@ -98,30 +104,45 @@ function tellWhenReady(node: Node, source: NodeAdmin): void {
   if (!process.connected) return
   if (source.readiness().isReady) {
     process.send?.({ controller: node.quorum.leaderId } satisfies ReadyNode)
-  } else setTimeout(tellWhenReady, READY_LOOK_MS, node, source)
+  } else setTimeout(tellWhenReady, READY_POLL_MS, node, source)
 }
 
 /** Warns at startup about a low open file limit. Each segment, connection and stream uses one. */
-function sayOpenFiles(logger: Logger): void {
+function logOpenFileLimit(logger: Logger): void {
   const { verdict, says } = openFilesFinding(systemText('/proc/self/limits'))
-  if (verdict === 'fail') logger.warn('Few files may be open.', { limit: says })
-  if (verdict === 'warn') logger.info('Not many files may be open.', { limit: says })
+  const fields = { limit: says }
+  if (verdict === 'fail')
+    logger.warn('Open file limit is too low', { event: 'node.open_file_limit_too_low', ...fields })
+  if (verdict === 'warn')
+    logger.info('Open file limit is below the recommended value', {
+      event: 'node.open_file_limit_low',
+      ...fields,
+    })
 }
 
 /** Returns the listeners with no advertised host, the most common cause of client problems. */
-function untoldListeners(settings: Settings): string[] {
-  const untold = settings.advertisedListeners.filter(({ host }) => host === '')
-  return untold.map(({ name, port }) => `${name}://HOST:${port}`)
+function listenersWithoutHost(settings: Settings): string[] {
+  const hostless = settings.advertisedListeners.filter(({ host }) => host === '')
+  return hostless.map(({ name, port }) => `${name}://HOST:${port}`)
 }
 
 async function listenForHttp(settings: Settings, logger: Logger): Promise<AdminServer | undefined> {
   if (settings.httpAddress === undefined) return undefined
   const { host, port } = settings.httpAddress
   if (isReachable(host, port, settings.boolean('http.insecure'))) {
-    const message = settings.boolean('http.login')
-      ? 'The pages at http.address are not encrypted: passwords can be read on the way.'
-      : 'Anybody who reaches http.address may read these pages.'
-    logger.warn(message, { host, port })
+    if (settings.boolean('http.login')) {
+      logger.warn('HTTP endpoints are not encrypted, so passwords can be intercepted', {
+        event: 'http.unencrypted',
+        host,
+        port,
+      })
+    } else {
+      logger.warn('HTTP endpoints are reachable from other machines without authentication', {
+        event: 'http.unauthenticated',
+        host,
+        port,
+      })
+    }
   }
   const admin = new AdminServer(logger, namesIn(settings.text('http.hosts')))
   await admin.listen(host, port)
@@ -154,7 +175,7 @@ function stopOnSignals(
         process.exit(0)
       },
       (error: unknown) => {
-        say(`odradek: the node did not stop cleanly: ${String(error)}`)
+        printStatus(`odradek: the node did not stop cleanly: ${String(error)}`)
         process.exit(1)
       },
     )

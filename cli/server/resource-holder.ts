@@ -37,7 +37,7 @@ function nodeOf(processId: string | undefined): string | undefined {
   const at = words.indexOf('start')
   const isNode = at > 0 && words.slice(0, at).some((word) => /odradek|cli[/\\]main\.js$/.test(word))
   if (!isNode || words[at + 1] === undefined) return undefined
-  return `It is the node of ${words[at + 1]}, process ${processId}.`
+  return `It is used by process ${processId}, the node configured by ${words[at + 1]}.`
 }
 
 function commandOf(processId: string): string[] {
@@ -74,13 +74,13 @@ function listenerOnLinux(port: number): string | undefined {
 /** Whether a process has one of the files open. False if access is denied or it is exiting. */
 function hasOpen(processId: string, files: ReadonlySet<string>): boolean {
   const directory = `/proc/${processId}/fd`
-  const look = <T>(read: () => T): T | undefined => {
+  const attempt = <T>(read: () => T): T | undefined => {
     try {
       return read()
     } catch {
       return undefined
     }
   }
-  const names = look(() => readdirSync(directory)) ?? []
-  return names.some((name) => files.has(look(() => readlinkSync(`${directory}/${name}`)) ?? ''))
+  const names = attempt(() => readdirSync(directory)) ?? []
+  return names.some((name) => files.has(attempt(() => readlinkSync(`${directory}/${name}`)) ?? ''))
 }

@@ -5,5 +5,5 @@ import { UserError } from '../../base/errors.ts'
 export function expectNodeJs(versions: Readonly<Record<string, string | undefined>>): void {
   const { bun } = versions
   if (bun === undefined) return
-  throw new UserError(`a node runs on Node.js alone, and this is Bun ${bun}: start it with node`)
+  throw new UserError(`the server requires Node.js, but this is Bun ${bun}; start it with node`)
 }

@@ -8,15 +8,15 @@ export function readSettingsFile(path: string): string {
   try {
     return textOfFile(readFileSync(path))
   } catch (error) {
-    throw new UserError(`${path} can't be read: ${whyNot(error)}`, 2, { cause: error })
+    throw new UserError(`cannot read ${path}: ${whyNot(error)}`, 2, { cause: error })
   }
 }
 
 function whyNot(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException
-  if (code === 'ENOENT') return 'there is no such file'
+  if (code === 'ENOENT') return 'no such file'
   if (code === 'EISDIR') return 'it is a directory'
-  return code === 'EACCES' ? 'this user may not' : message
+  return code === 'EACCES' ? 'permission denied' : message
 }
 
 /** Parses `key=value` arguments. Throws UserError. */
@@ -24,7 +24,7 @@ export function splitFlags(texts: readonly string[]): Record<string, string> {
   const flags: Record<string, string> = {}
   for (const text of texts) {
     const at = text.indexOf('=')
-    if (at < 1) throw new UserError(`--set takes key=value, not '${text}'`, 2)
+    if (at < 1) throw new UserError(`--set must be key=value, not '${text}'`, 2)
     flags[text.slice(0, at)] = text.slice(at + 1)
   }
   return flags

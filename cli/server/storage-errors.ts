@@ -2,31 +2,31 @@
 import { CorruptionError, StorageError, UserError } from '../../base/errors.ts'
 
 /** Converts a storage or corruption error to a UserError. Other errors are returned unchanged. */
-export function asSentence(error: unknown): unknown {
-  if (error instanceof StorageError) return new UserError(sentence(error), 1, { cause: error })
+export function withStorageHint(error: unknown): unknown {
+  if (error instanceof StorageError) return new UserError(messageOf(error), 1, { cause: error })
   if (!(error instanceof CorruptionError)) return error
   const text =
-    `${error.message}: the directory is damaged; restore it, or remove it ` +
-    'when other nodes have all that was in it'
+    `${error.message}: the directory is corrupt; restore it from a backup, or remove it ` +
+    'if other nodes have replicas of all its data'
   return new UserError(text, 1, { cause: error })
 }
 
-function sentence({ code, path, message }: StorageError): string {
+function messageOf({ code, path, message }: StorageError): string {
   switch (code) {
     case 'ENOSPC':
-      return `the disk that holds ${path} is full: make room, or set log.dirs to another disk`
+      return `the disk that holds ${path} is full; free disk space, or change log.dirs`
     case 'EROFS':
-      return `${path} is on a read-only file system: mount it for writing, or change log.dirs`
+      return `${path} is on a read-only file system; mount it read-write, or change log.dirs`
     case 'EACCES':
-      return `this user may not write ${path}: change its owner or its mode, or change log.dirs`
+      return `no permission to write ${path}; change its owner or mode, or change log.dirs`
     case 'ENOTDIR':
     case 'EISDIR':
-      return `${path} can't be used because a file is where a directory should be: change log.dirs`
+      return `cannot use ${path}: found a file instead of a directory; change log.dirs`
     case 'ENOENT':
-      return `${path} can't be made there: change log.dirs`
+      return `cannot create ${path}; change log.dirs`
     case 'EMFILE':
-      return `too many files are open (${path}): raise the limit (ulimit -n), 100,000 is a good one`
+      return `too many open files (${path}); raise the limit with ulimit -n 100000`
     default:
-      return `the disk failed (${message}): look at the system's log, and change log.dirs if need be`
+      return `disk error (${message}); check the system log, and change log.dirs if necessary`
   }
 }

@@ -16,7 +16,7 @@ describe('cli/server/systemd', () => {
     sent.length = 0
   })
 
-  it('does not let the first of three machines wait for the second', async () => {
+  it('reports readiness after a timeout, so that the first node does not block startup', async () => {
     const world = new SimWorld(SEED)
     const notice = new SystemdNotice(world.host('a').boot().clock, send)
     await world.runFor(4000)
@@ -27,7 +27,7 @@ describe('cli/server/systemd', () => {
     assert.deepEqual(sent, ['READY=1', 'STOPPING=1'])
   })
 
-  it('says so at once when the node serves, and nothing when it could not start', async () => {
+  it('reports readiness as soon as the node serves, and nothing after a failed start', async () => {
     const world = new SimWorld(SEED)
     const { clock } = world.host('a').boot()
     new SystemdNotice(clock, send).ready()
@@ -36,7 +36,7 @@ describe('cli/server/systemd', () => {
     assert.deepEqual(sent, ['READY=1'])
   })
 
-  it('leaves the sender for systemd to look at', async function () {
+  it('keeps the sending process in the process table for systemd', async function () {
     if (process.platform !== 'linux') skip(this, 'systemd is on Linux')
     const directory = mkdtempSync(join(tmpdir(), 'odradek-'))
     const { PATH } = process.env
@@ -50,8 +50,8 @@ describe('cli/server/systemd', () => {
       sendToSystemd('READY=1', 'STATUS=It serves.')
       const pause = (ms: number) => new Promise<void>((resolve) => realClock.after(ms, resolve))
       while (!existsSync(note)) await pause(5)
-      const [, pid, said] = /^(\d+) (.*)\n$/.exec(readFileSync(note, 'utf8'))!
-      assert.equal(said, 'READY=1 STATUS=It serves.')
+      const [, pid, output] = /^(\d+) (.*)\n$/.exec(readFileSync(note, 'utf8'))!
+      assert.equal(output, 'READY=1 STATUS=It serves.')
       await pause(100) // it has ended by now
       assert.ok(existsSync(`/proc/${pid}/cgroup`))
     } finally {

@@ -5,7 +5,7 @@
  */
 import { spawn } from 'node:child_process'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { say } from '../output.ts'
+import { printStatus } from '../output.ts'
 
 /** A startup failure with a local cause will have occurred within this time. */
 const READY_WITHIN_MS = 5000
@@ -23,20 +23,20 @@ export class SystemdNotice {
   constructor(clock: Clock, send: (...fields: string[]) => void = sendToSystemd) {
     this.#send = send
     this.#timer = clock.after(READY_WITHIN_MS, () => {
-      send('READY=1', 'STATUS=It starts: it waits for other nodes, or reads its logs.')
+      send('READY=1', 'STATUS=Starting: loading logs or waiting for other nodes')
     })
   }
 
   /** Reports that the node is serving clients. */
   ready(): void {
     this.#timer.cancel()
-    this.#send('READY=1', 'STATUS=It serves.')
+    this.#send('READY=1', 'STATUS=Serving clients')
   }
 
   /** Reports that the node is stopping, even if it never became ready. */
   stopping(): void {
     this.#timer.cancel()
-    this.#send('STOPPING=1', 'STATUS=It stops.')
+    this.#send('STOPPING=1', 'STATUS=Stopping')
   }
 
   /** Cancels the pending readiness notification after a failed start. */
@@ -50,6 +50,6 @@ export function sendToSystemd(...fields: string[]): void {
   // Skip the one-second sleep when stopping: it would delay shutdown for an optional message.
   const script = fields.includes('STOPPING=1') ? 'exec systemd-notify "$@"' : SEND
   const child = spawn('sh', ['-c', script, 'sh', ...fields], { stdio: 'ignore' })
-  child.on('error', (error) => say(`odradek: systemd-notify: ${error.message}`))
+  child.on('error', (error) => printStatus(`odradek: systemd-notify: ${error.message}`))
   child.unref()
 }

@@ -13,7 +13,7 @@ import {
 } from '../../node/peers/ssl.ts'
 import type { NodeCertificates } from '../../proto/certificates.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
-import { Renewal } from './certificate-reload.ts'
+import { CertificateReloader } from './certificate-reload.ts'
 
 export interface Transports {
   readonly rpc: GrpcRpc
@@ -33,7 +33,7 @@ const LOOPBACK: readonly string[] = ['127.0.0.1', 'localhost', '::1']
 
 /** Throws UserError for problems that the operator must fix. */
 export function transportsOf(settings: Settings, logger: Logger): Transports {
-  const renewal = new Renewal<AllCertificates>({
+  const reloader = new CertificateReloader<AllCertificates>({
     logger,
     read: (path) => readFileSync(path),
     nowMs: () => realClock.nowMs(),
@@ -43,17 +43,17 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
       if (nodes !== undefined) rpc.renew(nodes)
     },
   })
-  const { clients, nodes } = renewal.current
+  const { clients, nodes } = reloader.current
   const tls = clients && listenersWith(clients, settings, logger)
   const takesPlain = settings.boolean('ssl.links.optional')
   const rpc = new GrpcRpc({ clock: realClock, takesPlain, ...(nodes && { certificates: nodes }) })
   const hasCertificate = clients !== undefined || nodes !== undefined
-  if (hasCertificate) renewal.start()
+  if (hasCertificate) reloader.start()
   if (nodes === undefined || takesPlain) checkPlainLinks(settings, logger)
   return {
     rpc,
     network: tls && new RealNetwork({ tls }),
-    certificateEndsMs: () => (hasCertificate ? renewal.current.expiresAtMs : undefined),
+    certificateEndsMs: () => (hasCertificate ? reloader.current.expiresAtMs : undefined),
   }
 }
 
@@ -80,7 +80,11 @@ function listenersWith(
     oldest: versions.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
     newest: versions.includes('TLSv1.3') ? 'TLSv1.3' : 'TLSv1.2',
     onRefused: (remote, reason) => {
-      logger.warn('A client could not connect by TLS.', { remote, reason })
+      logger.warn('TLS handshake with a client failed', {
+        event: 'tls.handshake_failed',
+        remote,
+        reason,
+      })
     },
   })
 }
@@ -89,13 +93,16 @@ function listenersWith(
 function checkPlainLinks(settings: Settings, logger: Logger): void {
   const host = settings.controllerListener?.host ?? 'localhost'
   if (LOOPBACK.includes(host)) return
-  const checksRights = settings.text('authorizer.class.name').trim() !== ''
-  if (checksRights && !settings.boolean('ssl.links.optional')) {
+  const hasAuthorizer = settings.text('authorizer.class.name').trim() !== ''
+  if (hasAuthorizer && !settings.boolean('ssl.links.optional')) {
     throw new UserError(
-      'rights protect nothing while nodes talk in the clear: give the controller listener SSL in ' +
-        'listener.security.protocol.map; until all nodes have certificates, set ssl.links.optional=true',
+      'authorization requires TLS between nodes; map the controller listener to SSL in ' +
+        'listener.security.protocol.map, and set ssl.links.optional=true until all nodes have ' +
+        'certificates',
     )
   }
-  const message = 'Nodes talk in the clear: whoever reaches the listener may pass for one.'
-  logger.warn(message, { host })
+  logger.warn('Plaintext is allowed between nodes, so any peer can impersonate a node', {
+    event: 'tls.plaintext_between_nodes',
+    host,
+  })
 }

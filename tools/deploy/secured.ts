@@ -84,8 +84,8 @@ async function refusesClients(cluster: SecuredCluster): Promise<undefined> {
   const loginOf = (user: string, password: string) =>
     admin.replace(/username=.*/, `username="${user}" password="${password}";`)
   const clients = [
-    ['TLS', '', EXIT.unreachable, /hangs up/],
-    ['a login', admin.replace('=SASL_SSL', '=SSL'), EXIT.unreachable, /asks for .*a login/],
+    ['TLS', '', EXIT.unreachable, /requires TLS/],
+    ['a login', admin.replace('=SASL_SSL', '=SSL'), EXIT.unreachable, /requires .*SASL/],
     ['the password', loginOf('admin', 'wrong'), EXIT.denied, /invalid credentials/],
     [
       'a right',
