@@ -46,9 +46,9 @@ export function clusterOf({ clientId, bootstrap, trust, login }: Access): Cluste
 function addressesOf(brokers: string | readonly string[]): string[] {
   const given = typeof brokers === 'string' ? brokers.split(',') : brokers
   const addresses = given.map((one) => one.trim())
-  const odd = addresses.find((address) => !ADDRESS.test(address))
-  if (odd === undefined && addresses.length > 0) return addresses
-  throw new UserError(`brokers takes 'HOST:PORT', by comma, not '${odd ?? ''}'`)
+  const invalid = addresses.find((address) => !ADDRESS.test(address))
+  if (invalid === undefined && addresses.length > 0) return addresses
+  throw new UserError(`brokers must be a list of 'HOST:PORT', not '${invalid ?? ''}'`)
 }
 
 function trustOf(tls: StartOptions['tls'] = false): TlsTrust | undefined {
@@ -56,11 +56,12 @@ function trustOf(tls: StartOptions['tls'] = false): TlsTrust | undefined {
     return tls ? { authorities: undefined, checksHost: true } : undefined
   const authorities = String(tls.ca)
   if (authorities.includes('-----BEGIN ')) return { authorities, checksHost: true }
-  throw new UserError("tls.ca takes certificates in PEM: { ca: readFileSync('ca.pem') }")
+  throw new UserError("tls.ca must contain PEM certificates, as in { ca: readFileSync('ca.pem') }")
 }
 
 function loginOf({ user, password, mechanism = 'SCRAM-SHA-512' }: Login): Required<Login> {
-  if (!user || !password) throw new UserError('login takes a user and a password: one is missing')
+  if (!user || !password) throw new UserError('login requires both a user and a password')
   if (MECHANISMS.includes(mechanism)) return { user, password, mechanism }
-  throw new UserError(`login.mechanism is one of ${MECHANISMS.join(', ')}, not '${mechanism}'`)
+  const expected = MECHANISMS.join(', ')
+  throw new UserError(`login.mechanism must be one of ${expected}, not '${mechanism}'`)
 }

@@ -54,6 +54,7 @@ export interface Builder {
   table<K, V>(name: string, from: Topic<K, V>, options?: StreamOptions): Table<K, V>
 }
 
+/** SASL credentials. */
 export interface Login {
   readonly user: string
   readonly password: string
@@ -63,6 +64,7 @@ export interface Login {
   readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
 }
 
+/** Options for `App.start`. */
 export interface StartOptions {
   /** The bootstrap servers as 'HOST:PORT', in an array or separated by commas. */
   readonly brokers: string | readonly string[]
@@ -92,6 +94,7 @@ export interface StartOptions {
   readonly log?: (line: string) => void
 }
 
+/** A running instance of an application. */
 export interface Running<R = unknown> {
   /** Interactive queries on the tables that the `build` function returned. */
   readonly stores: StoresOf<R>
@@ -104,6 +107,7 @@ export interface Running<R = unknown> {
   [Symbol.asyncDispose](): Promise<void>
 }
 
+/** An application definition, created by `app()`. */
 export interface App<R = unknown> extends Definition {
   /** The return value of the `build` function. */
   readonly made: R
@@ -128,14 +132,14 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
       const step = { ...options, name: stepName, from: from as Topic<unknown, unknown> }
       steps.push(stepOf(step as Given, run as Step['run']))
       const isTwice = steps.filter((step) => step.name === stepName).length > 1
-      if (isTwice) throw new UserError(`${name} has two functions called '${stepName}'`)
+      if (isTwice) throw new UserError(`${name} has two handlers named '${stepName}'`)
     },
     stream: (from, options = {}) => flow.stream(from, options),
     table: (tableName, from, options = {}) => flow.table(tableName, from, options),
   })
   const parts = partsOf(flow.nodes)
   if (steps.length + parts.length === 0) {
-    throw new UserError(`${name} does nothing: give it a t.each(...) or a t.stream(...)`)
+    throw new UserError(`${name} has an empty topology; call t.each(...) or t.stream(...)`)
   }
   checkReaders(name, steps, parts)
   const definition = { name, steps, parts }
@@ -162,8 +166,8 @@ function checkReaders(app: string, steps: readonly Step[], parts: readonly Part[
   const both = steps.find(({ from }) => read.has(from.name))
   if (both === undefined) return
   throw new UserError(
-    `${app} reads ${both.from.name} by t.each and by operators: ` +
-      `give ${both.name} an application of its own, with its own name`,
+    `${app} reads ${both.from.name} with both t.each and operators; ` +
+      `move ${both.name} to a separate application`,
   )
 }
 
@@ -175,11 +179,11 @@ function stepOf(given: Given, run: Step['run']): Step {
   if (dead !== undefined) checkTopicName(dead)
   for (const [what, count] of Object.entries({ tries, concurrency })) {
     if (Number.isSafeInteger(count) && count > 0) continue
-    throw new UserError(`${what} of ${name} is a whole number from 1 on, not ${count}`)
+    throw new UserError(`${what} of ${name} must be a positive integer, not ${count}`)
   }
   if (state !== undefined && from.key === undefined) {
     throw new UserError(
-      `${name} keeps state by key, and ${from.name} is read without keys: ` +
+      `${name} has per-key state, but ${from.name} has no key codec; declare it as ` +
         `topic('${from.name}', { key: string, ... })`,
     )
   }

@@ -77,7 +77,7 @@ export class Attempt {
     const codecOrError = () => {
       this.#expectRunning('state')
       if (codec !== undefined) return codec
-      throw new Error(`${name} keeps no state: give it one, as in { state: json<number>() }`)
+      throw new Error(`${name} has no state store; add an option such as { state: json<number>() }`)
     }
     return {
       get: () => {
@@ -112,8 +112,8 @@ export class Attempt {
   #expectRunning(what: string): void {
     if (!this.#isOver) return
     throw new Error(
-      `${what} was used after the function of ${this.#step.name} had returned: ` +
-        'it has to wait (await) for what it began',
+      `${what} was used after the handler ${this.#step.name} returned; ` +
+        'await all asynchronous work before returning',
     )
   }
 }
@@ -130,7 +130,7 @@ function decoded(bytes: Buffer | null, codec: Codec<unknown>, what: string): unk
 
 /** Creates the error for a key or value that is missing or was written with another codec. */
 export function unreadable(what: string, codec?: string, error?: unknown): Unreadable {
-  if (codec === undefined) return new Unreadable(`it has no ${what}`)
+  if (codec === undefined) return new Unreadable(`the record has no ${what}`)
   const reason = error instanceof Error ? error.message : String(error)
-  return new Unreadable(`its ${what} is no ${codec} (${reason})`, { cause: error })
+  return new Unreadable(`the ${what} is not valid ${codec} (${reason})`, { cause: error })
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { decodeText, encodeText, json } from './codec.ts'
 
 describe('streams/codec', () => {
-  it('keeps in stores the bytes of JSON, with or without a buffer in between', () => {
+  it('stores the same JSON bytes on the fast path and on the Buffer path', () => {
     const codec = json<unknown>()
     const values = [-0, 1e21, 0.1, Number.NaN, '7', 'é', '😀', '\ud800', { a: 'ü'.repeat(40) }]
     for (const value of values) {

@@ -1,6 +1,7 @@
 /** Codecs (serdes) for keys and values, and types that reject what JSON cannot represent. */
 import { bytesOf, textOf } from './partition.ts'
 
+/** Serializes and deserializes keys or values, like a Kafka Streams Serde. */
 export interface Codec<T> {
   /** The name used in error messages, such as 'json'. */
   readonly name: string
@@ -32,7 +33,7 @@ type NotInJson =
 /** Requires an impossible argument if T is not JSON-safe. Its type is the compiler's message. */
 type OnlyJson<T> = [T] extends [Jsonable<T>]
   ? []
-  : [error: 'JSON does not keep all of this type (a Date, a Map, a bigint): give a codec of yours']
+  : [error: 'JSON cannot represent this type (such as a Date, Map or bigint); use a custom codec']
 
 /** Makes the codec argument mandatory if JSON does not preserve all of T. */
 export type NeedsCodec<T> = [T] extends [Jsonable<T>] ? [codec?: Codec<T>] : [codec: Codec<T>]
@@ -69,7 +70,7 @@ function jsonOf(value: unknown): string {
   // Fast path for counts and sums: String() gives the same text as JSON.stringify().
   if (Number.isFinite(value)) return String(value)
   const text: string | undefined = JSON.stringify(value)
-  if (text === undefined) throw new TypeError(`JSON has no word for ${String(value)}`)
+  if (text === undefined) throw new TypeError(`cannot encode ${String(value)} as JSON`)
   return text
 }
 
@@ -78,6 +79,7 @@ const encodeJson = (value: unknown): Buffer => Buffer.from(jsonOf(value))
 const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
 const decodeJson = (bytes: Buffer): unknown => JSON.parse(bytes.toString())
 
+/** The codec for UTF-8 strings. */
 export const string: Codec<string> = {
   name: 'string',
   encode: (text) => Buffer.from(text),

@@ -54,11 +54,11 @@ const DELIVERY_TIMEOUT_MS = 300_000
 const TRANSACTION_TIMEOUT_MS = 10_000
 
 /** How long to wait for the member to learn of a new generation, and how often to check. */
-const NEWS_WITHIN_MS = 500
-const NEWS_EVERY_MS = 5
+const GENERATION_WAIT_MS = 500
+const GENERATION_POLL_MS = 5
 
 /** Errors that indicate a rebalance, or that this member or its producer has been fenced. */
-const OVERTAKEN: ReadonlySet<number> = new Set([
+const REBALANCE_OR_FENCING_ERRORS: ReadonlySet<number> = new Set([
   FENCED_INSTANCE_ID,
   ILLEGAL_GENERATION,
   INVALID_PRODUCER_EPOCH,
@@ -172,18 +172,18 @@ export class ExactlyOnce implements Committer {
     if (outputs.length === 0) {
       return (await this.#commitOffsets(positions)) ? 'committed' : 'refused'
     }
-    let mayCount = false
+    let mayHaveCommitted = false
     try {
       this.#producer.begin()
       await sendAll(this.#producer, outputs, ends)
       await this.#sendOffsets(positions, lossCount)
-      mayCount = true
+      mayHaveCommitted = true
       await this.#producer.commit()
       return 'committed'
     } catch (error) {
       // A transaction that timed out while a handler blocked is retried without rerunning it.
-      const isAborted = (await this.#abort()) || !mayCount
-      const isPassing = error instanceof KafkaError && OVERTAKEN.has(error.code)
+      const isAborted = (await this.#abort()) || !mayHaveCommitted
+      const isPassing = error instanceof KafkaError && REBALANCE_OR_FENCING_ERRORS.has(error.code)
       if (isPassing || isTransient(error)) return isAborted ? 'postponed' : 'undone'
       throw error
     }
@@ -199,17 +199,17 @@ export class ExactlyOnce implements Committer {
         return await this.#producer.sendOffsets({ ...group, memberId, generation }, offsets)
       } catch (error) {
         const isLate = error instanceof KafkaError && error.code === ILLEGAL_GENERATION
-        if (!isLate || !(await this.#isSucceeded(generation))) throw error
+        if (!isLate || !(await this.#awaitNextGeneration(generation))) throw error
       }
     }
   }
 
   /** Waits briefly for a new generation, which the member learns of just after a rebalance. */
-  async #isSucceeded(generation: number): Promise<boolean> {
-    const untilMs = this.#cluster.clock.monotonicMs() + NEWS_WITHIN_MS
+  async #awaitNextGeneration(generation: number): Promise<boolean> {
+    const untilMs = this.#cluster.clock.monotonicMs() + GENERATION_WAIT_MS
     while (this.#member.identity.generation === generation) {
       if (this.#cluster.isClosed || this.#cluster.clock.monotonicMs() > untilMs) return false
-      await this.#cluster.pause(NEWS_EVERY_MS)
+      await this.#cluster.pause(GENERATION_POLL_MS)
     }
     return true
   }

@@ -15,5 +15,6 @@ const UNITS_MS: Readonly<Record<string, number>> = {
 export function durationMs(duration: Duration): number {
   const [, count, unit = 'ms'] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(String(duration)) ?? []
   if (count !== undefined) return Number(count) * UNITS_MS[unit]!
-  throw new UserError(`'${duration}' is no duration: write '500ms', '30s', '5m', '1h' or '1d'`)
+  const examples = "'500ms', '30s', '5m', '1h' or '1d'"
+  throw new UserError(`invalid duration '${duration}'; use a value such as ${examples}`)
 }

@@ -1,4 +1,4 @@
-/** What `each` promises, seen through the test driver. */
+/** Tests the guarantees of `each` through the test driver. */
 import assert from 'node:assert/strict'
 import { app, type Codec, json, string, topic } from './app.ts'
 import { driver } from './testing/driver.ts'
@@ -14,7 +14,7 @@ const dead = topic('orders-dead', { key: string, value: string })
 
 const NOTHING: Codec<null> = {
   name: 'nothing',
-  encode: () => null as never, // what a record has that deletes its key
+  encode: () => null as never, // a tombstone
   decode: () => null,
 }
 
@@ -29,7 +29,7 @@ function gate(): { readonly opened: Promise<void>; open(): void } {
 }
 
 describe('streams/each', () => {
-  it('runs the first program', async () => {
+  it('runs the introductory example', async () => {
     const shop = app('shop', (t) => {
       const options = { state: json<number>(), tries: 5, dead: 'orders-dead' }
       t.each('spending', orders, options, async (order, { key, state, send }) => {
@@ -80,7 +80,7 @@ describe('streams/each', () => {
     await Promise.all(sent)
   })
 
-  it('tries again after growing pauses, and keeps nothing of a try that failed', async () => {
+  it('retries with backoff, and discards the effects of a failed attempt', async () => {
     const triedMs: number[] = []
     const flaky = app('flaky', (t) => {
       const options = { state: json<{ n: number }>(), tries: 4, dead: 'orders-dead' }
@@ -108,10 +108,7 @@ describe('streams/each', () => {
     await d.advance('400ms')
     assert.equal(triedMs.length, 4)
     assert.deepEqual(d.read(dead), [{ key: 'k', value: 'bad' }])
-    assert.match(
-      d.log[0]!,
-      /^count failed 4 times at names-\d offset 1: no luck; it is in orders-d/,
-    )
+    assert.match(d.log[0]!, /^count failed 4 times at names-\d offset 1: no luck; .* orders-d/)
     await d.send(names, 'k', 'good')
     assert.deepEqual([...d.store('count')], [['k', { n: 2 }]])
     assert.deepEqual(
@@ -120,7 +117,7 @@ describe('streams/each', () => {
     )
   })
 
-  it('does not commit what is behind a record that is still tried', async () => {
+  it('does not commit past a record that is being retried', async () => {
     let isBad = true
     const seen: string[] = []
     const shop = app('shop', (t) => {
@@ -144,19 +141,19 @@ describe('streams/each', () => {
     )
   })
 
-  it('says which record can not be read, and goes on if such records have a topic', async () => {
+  it('reports an undecodable record, and continues if there is a dead-letter topic', async () => {
     const strict = (options: { dead?: string }) =>
       app('strict', (t) => t.each('read', orders, { tries: 3, ...options }, () => {}))
     const text = topic('orders', { key: string, value: string })
     const d = driver(strict({ dead: 'orders-dead' }), { partitions: 1 })
     await d.send(text, 'k', 'no json')
     assert.deepEqual(d.read(dead), [{ key: 'k', value: 'no json' }])
-    assert.match(d.log[0]!, /^read can't read orders-0 offset 0: its value is no json \(.*JSON/)
-    const sentence = /its value is no json .*let such records go to .* { dead: 'orders-dead' }/
-    await assert.rejects(driver(strict({})).send(text, 'k', 'no json'), sentence)
+    assert.match(d.log[0]!, /^read cannot read orders-0 offset 0: .* json \(.*JSON/)
+    const message = /not valid json .* { dead: 'orders-dead' }/
+    await assert.rejects(driver(strict({})).send(text, 'k', 'no json'), message)
   })
 
-  it('ends, and sets no record aside, when its state was kept in another form', async () => {
+  it('stops without dead-lettering when its state was written with another codec', async () => {
     const words = topic('words', { key: string, value: string })
     const before = app('kept', (t) => {
       t.each('last', words, { state: string }, (word, { state }) => state.set(word))
@@ -168,20 +165,20 @@ describe('streams/each', () => {
     const d = driver(before)
     await d.send(words, 'k', 'plain text')
     await d.upgrade(after)
-    await assert.rejects(d.send(words, 'k', 'more'), /what last kept is no json .* a new name/)
+    await assert.rejects(d.send(words, 'k', 'more'), /store last is not valid json .* a new name/)
   })
 
-  it('passes over records without a value, and refuses those without a key', async () => {
+  it('skips tombstones, and rejects records without a key', async () => {
     const seen: string[] = []
     const reader = app('reader', (t) => t.each('read', names, {}, (value) => void seen.push(value)))
     const d = driver(reader)
     await d.send(topic('names', { key: string, value: NOTHING }), 'k', null)
     await d.send(names, 'k', 'v')
     assert.deepEqual(seen, ['v'])
-    await assert.rejects(d.send(topic('names', { value: string }), null, 'v'), /it has no key/)
+    await assert.rejects(d.send(topic('names', { value: string }), null, 'v'), /has no key/)
   })
 
-  it('refuses what is done after the function has returned', async () => {
+  it('rejects use of the context after the handler has returned', async () => {
     const errors: unknown[] = []
     const hasty = app('hasty', (t) => {
       t.each('one', names, {}, (value, { key, send }) => {
@@ -192,35 +189,35 @@ describe('streams/each', () => {
     })
     await driver(hasty).send(names, 'k', 'v')
     await tick()
-    assert.match(String(errors[0]), /send was used after the function of one had returned.*await/)
+    assert.match(String(errors[0]), /send was used after the handler one returned.*await/)
   })
 })
 
 describe('streams/app', () => {
   const nothing = () => {}
 
-  it('refuses what can not work, with a sentence', () => {
+  it('rejects an invalid definition with a clear message', () => {
     const build = (name: string, options: object) => () =>
       app('shop', (t) => t.each(name, names, options, nothing))
-    assert.throws(build('a b', {}), /a topic can't be called 'a b'/)
-    assert.throws(build('a', { tries: 0 }), /tries of a is a whole number from 1 on, not 0/)
-    assert.throws(build('a', { concurrency: 1.5 }), /concurrency of a is a whole number/)
-    assert.throws(() => app('shop', nothing), /shop does nothing: give it a t.each/)
+    assert.throws(build('a b', {}), /invalid name 'a b'/)
+    assert.throws(build('a', { tries: 0 }), /tries of a .* not 0/)
+    assert.throws(build('a', { concurrency: 1.5 }), /concurrency of a must be/)
+    assert.throws(() => app('shop', nothing), /shop has an empty topology/)
     const twice = () =>
       app('shop', (t) => {
         t.each('a', names, {}, nothing)
         t.each('a', orders, {}, nothing)
       })
-    assert.throws(twice, /two functions called 'a'/)
+    assert.throws(twice, /two handlers named 'a'/)
     const unkeyed = topic('names', { value: string })
     const state = { state: json<number>() }
     assert.throws(
       () => app('shop', (t) => t.each('a', unkeyed, state, nothing)),
-      /a keeps state by key, and names is read without keys/,
+      /names has no key codec/,
     )
   })
 
-  it('does not compile what can not work', () => {
+  it('rejects invalid programs at compile time', () => {
     const declare = () => {
       app('shop', (t) => {
         t.each('a', orders, { state: json<number>() }, (order, { state, send, key }) => {
@@ -230,17 +227,17 @@ describe('streams/app', () => {
           state.set('much')
           // @ts-expect-error: vips have numbers
           send(vips, key, { spent: 'much' })
-          // @ts-expect-error: keys are texts
+          // @ts-expect-error: keys are strings
           send(vips, 7, { spent: 7 })
         })
-        // @ts-expect-error: it keeps no state
+        // @ts-expect-error: the handler has no state store
         t.each('b', orders, {}, (_, { state }) => state.set(1))
       })
-      // @ts-expect-error: JSON makes a text of a Date
+      // @ts-expect-error: JSON turns a Date into a string
       json<{ at: Date }>()
-      // @ts-expect-error: and nothing of a Map
+      // @ts-expect-error: JSON loses the contents of a Map
       json<{ deep: { all: Map<string, number>[] } }>()
-      // @ts-expect-error: it can't write this at all
+      // @ts-expect-error: JSON cannot encode this type
       json<bigint>()
       json<{ maybe?: string; list: readonly number[]; any: unknown; or: 'a' | null }>()
     }

@@ -20,7 +20,7 @@ class Bench {
       {
         clock: this.clock,
         activity: this.activity,
-        say: (line) => this.lines.push(line),
+        log: (line) => this.lines.push(line),
         onFinished: () => {},
         onFailure: (error) => assert.fail(error),
       },
@@ -38,7 +38,7 @@ class Bench {
   pass(ms: number): void {
     const untilMs = this.clock.monotonicMs() + ms
     while (this.clock.step(untilMs)) {
-      // All that is due.
+      // Run every timer that is due.
     }
   }
 }
@@ -46,7 +46,7 @@ class Bench {
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 describe('streams/engine', () => {
-  it('names a function that has not returned, once, and goes on with other keys', async () => {
+  it('reports a slow handler once, and continues with other keys', async () => {
     const done: number[] = []
     const forever = new Promise<void>(() => {})
     const bench = new Bench(async (_, { key, offset }) => {
@@ -63,13 +63,13 @@ describe('streams/engine', () => {
     bench.pass(60_000)
     await turn()
     assert.equal(bench.lines.length, 1)
-    assert.match(bench.lines[0]!, /^work has worked on names-0 offset 1 for 3\d s and has not ret/)
+    assert.match(bench.lines[0]!, /^work .* names-0 offset 1 for 3\d s/)
     assert.deepEqual(done, [0, 2])
     assert.deepEqual(bench.engine.take()?.positions, [{ topic: 'names', partition: 0, offset: 1 }])
     bench.engine.close()
   })
 
-  it('does not wait for a function that hung before its partition was given back', async () => {
+  it('does not wait for a handler that hung before its partition was reopened', async () => {
     const offsets: number[] = []
     const forever = new Promise<void>(() => {})
     const bench = new Bench(async (_, { offset }) => {
@@ -90,7 +90,7 @@ describe('streams/engine', () => {
     bench.engine.close()
   })
 
-  it('finishes what runs of a partition that moves, and begins nothing more of it', async () => {
+  it('finishes the running calls of a revoked partition, and starts no new ones', async () => {
     const begun: number[] = []
     const open: (() => void)[] = []
     const bench = new Bench((_, { offset }) => {
@@ -113,21 +113,21 @@ describe('streams/engine', () => {
     bench.engine.close()
   })
 
-  it('commits ten thousand records of a partition at a time, and the rest at once', async () => {
+  it('commits ten thousand records of a partition at a time, and the rest immediately after', async () => {
     const bench = new Bench(() => {})
     for (let offset = 0; offset < 10_500; offset++) bench.add(offset, 'k')
     await turn()
     const first = bench.engine.take()
-    assert.equal(first?.isCut, true)
+    assert.equal(first?.hasMore, true)
     assert.equal(first.positions[0]?.offset, 10_000)
     const second = bench.engine.take()
-    assert.equal(second?.isCut, false)
+    assert.equal(second?.hasMore, false)
     assert.equal(second.positions[0]?.offset, 10_500)
     assert.equal(bench.engine.take(), undefined)
     bench.engine.close()
   })
 
-  it('shows at which record a function is, and lets the loop turn after a slow one', async () => {
+  it('exposes the current record, and yields to the event loop after a slow call', async () => {
     const offsets: unknown[] = []
     const bench: Bench = new Bench(() => {
       offsets.push(bench.activity.running?.offset)

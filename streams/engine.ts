@@ -19,7 +19,7 @@ export interface EngineDeps {
   readonly clock: Clock
   readonly activity: Activity
   /** Logs a message for the user. */
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   /** Called when results may be ready to commit. */
   readonly onFinished: () => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
@@ -33,7 +33,7 @@ interface Job {
   readonly entry: Entry
   /** The monotonic start time of the current attempt, or undefined between attempts. */
   sinceMs: number | undefined
-  isNamed: boolean
+  isReported: boolean
 }
 
 /** A caller waiting until no handler is running. */
@@ -53,7 +53,7 @@ export interface Batch {
   readonly outputs: readonly Output[]
   readonly positions: readonly (Place & { readonly offset: number })[]
   /** Whether more finished work remains, which should be taken right after this commit. */
-  readonly isCut: boolean
+  readonly hasMore: boolean
   /** Call after the commit. `endOf` returns the offset after the last record written there. */
   readonly committed: (endOf: (place: Place) => number | undefined) => void
 }
@@ -169,7 +169,7 @@ export class Engine {
     const key = record.key === null ? `at ${record.offset}` : `is ${entry.key}`
     for (const at of steps) {
       const step = this.#app.steps[at]!
-      const job = { step, reader: this.#readers[at]!, entry, sinceMs: undefined, isNamed: false }
+      const job = { step, reader: this.#readers[at]!, entry, sinceMs: undefined, isReported: false }
       this.#lanes[at]!.add(`${home.serial} ${key}`, job)
     }
   }
@@ -178,12 +178,12 @@ export class Engine {
   take(): Batch | undefined {
     const outputs: Output[] = []
     const positions: (Place & { offset: number })[] = []
-    let isCut = false
+    let hasMore = false
     const changed: (readonly [Partition, readonly StateChange[]])[] = []
     for (const partition of this.#partitions.values()) {
       const taken = partition.take()
       if (taken === undefined) continue
-      isCut ||= taken.isCut
+      hasMore ||= taken.hasMore
       for (const output of taken.outputs) outputs.push(output)
       positions.push({ topic: partition.topic, partition: partition.index, offset: taken.offset })
       if (taken.changes.length > 0) changed.push([partition, taken.changes])
@@ -192,7 +192,7 @@ export class Engine {
     return {
       outputs,
       positions,
-      isCut,
+      hasMore,
       committed: (endOf) => {
         for (const [partition, changes] of changed) this.#onCommitted(partition, changes, endOf)
       },
@@ -244,7 +244,7 @@ export class Engine {
   #whenIdle(of: ReadonlySet<Partition> | undefined): Promise<void> {
     return new Promise((resolve) => {
       this.#idle.push({ of, tell: resolve })
-      this.#tellIdle()
+      this.#notifyIdle()
     })
   }
 
@@ -305,7 +305,7 @@ export class Engine {
 
   #end(job: Job): void {
     this.#jobs.delete(job)
-    this.#tellIdle()
+    this.#notifyIdle()
   }
 
   /** Calls the handler once. Throws or rejects with the handler's error. */
@@ -347,7 +347,7 @@ export class Engine {
   async #settle(job: Job, attempt: Attempt, returned: PromiseLike<unknown>): Promise<void> {
     const { clock, activity } = this.#deps
     const { partition, offset } = job.entry.record
-    this.#watch ??= clock.after(POLL_EVERY_MS, () => this.#look())
+    this.#watch ??= clock.after(POLL_EVERY_MS, () => this.#reportSlowCalls())
     const slot = activity.addAwaited(job.reader, partition, offset)
     try {
       await returned
@@ -382,7 +382,7 @@ export class Engine {
       )
       return
     }
-    this.#deps.say(`${error.message}; it is in ${step.dead} now`)
+    this.#deps.log(`${error.message}; sending it to the dead-letter topic ${step.dead}`)
     entry.outputs.push(deadLetter(step.dead, entry.record, error))
     this.#finish(entry)
   }
@@ -394,11 +394,11 @@ export class Engine {
         resolve()
       })
       this.#pauses.set(timer, resolve)
-      this.#tellIdle()
+      this.#notifyIdle()
     })
   }
 
-  #tellIdle(): void {
+  #notifyIdle(): void {
     if (this.#idle.length === 0) return
     // Defer the check, because follow-up work starts within the same turn of the event loop.
     this.#deps.clock.soon(() => {
@@ -413,20 +413,22 @@ export class Engine {
   }
 
   /** Logs a warning for each slow handler call. */
-  #look(): void {
+  #reportSlowCalls(): void {
     const nowMs = this.#deps.clock.monotonicMs()
     for (const job of this.#jobs) {
-      if (job.sinceMs === undefined || job.isNamed || nowMs - job.sinceMs < SLOW_MS) continue
-      job.isNamed = true
+      if (job.sinceMs === undefined || job.isReported || nowMs - job.sinceMs < SLOW_MS) continue
+      job.isReported = true
       const { topic, partition, offset } = job.entry.record
-      this.#deps.say(
-        `${job.step.name} has worked on ${topic}-${partition} offset ${offset} for ` +
-          `${Math.round((nowMs - job.sinceMs) / 1000)} s and has not returned: records behind it ` +
-          'are processed, but nothing of them is written before it does',
+      this.#deps.log(
+        `${job.step.name} has been processing ${topic}-${partition} offset ${offset} for ` +
+          `${Math.round((nowMs - job.sinceMs) / 1000)} s; later records are processed, but their ` +
+          'results are not committed until it returns',
       )
     }
     this.#watch =
-      this.#jobs.size === 0 ? undefined : this.#deps.clock.after(POLL_EVERY_MS, () => this.#look())
+      this.#jobs.size === 0
+        ? undefined
+        : this.#deps.clock.after(POLL_EVERY_MS, () => this.#reportSlowCalls())
   }
 }
 

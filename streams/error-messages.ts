@@ -13,42 +13,42 @@ export function isUnknownTopic(error: unknown): error is KafkaError {
 export function missingTopic(topic: string, cluster: Cluster, why: string): UserError {
   const at = cluster.options.bootstrap.join(',')
   return new UserError(
-    `there is no topic ${topic} at ${at}, ${why}. ` +
-      `Make it, and start again: npx odradek topic create ${topic} --bootstrap ${at}`,
+    `topic ${topic}, ${why}, does not exist at ${at}. ` +
+      `Create it and restart: npx odradek topic create ${topic} --bootstrap ${at}`,
   )
 }
 
 /** Explains why a topic cannot be written to. */
 export function unwritable(topic: string, error: unknown): unknown {
   if (isUnknownTopic(error)) {
-    const text = `there is no topic ${topic} to send to, and the cluster makes none by itself`
-    return new UserError(`${text}: npx odradek topic create ${topic}`, 1, { cause: error })
+    const text = `output topic ${topic} does not exist, and automatic topic creation is disabled`
+    return new UserError(`${text}; run npx odradek topic create ${topic}`, 1, { cause: error })
   }
   if (error instanceof KafkaError && error.code === MESSAGE_TOO_LARGE) {
-    const text = `a record for ${topic} is larger than that topic takes`
-    return new UserError(`${text}: send less at once, or raise its max.message.bytes`, 1, {
+    const text = `a record for ${topic} exceeds the topic's size limit`
+    return new UserError(`${text}; send smaller records, or raise max.message.bytes`, 1, {
       cause: error,
     })
   }
   return error
 }
 
-export function outageSentence(cluster: Cluster, error: unknown): string {
+export function outageMessage(cluster: Cluster, error: unknown): string {
   const reason = error instanceof Error ? error.message : String(error)
   const at = cluster.options.bootstrap.join(',')
-  return `the brokers at ${at} do not answer (${reason}): trying on`
+  return `the brokers at ${at} are not responding (${reason}); retrying`
 }
 
 /** Adds an explanation for the user to an error, or returns it unchanged if there is none. */
-export async function withSentence(
+export async function withExplanation(
   error: unknown,
   cluster: Cluster,
   app: Definition,
 ): Promise<unknown> {
   const at = cluster.options.bootstrap.join(',')
   if (error instanceof ClientError && error.code === 'denied') {
-    const text = `the brokers at ${at} refuse the login of ${cluster.options.login?.user}`
-    return new UserError(`${text} (${error.message}): check its user, password and mechanism`)
+    const text = `authentication as ${cluster.options.login?.user} failed at ${at}`
+    return new UserError(`${text} (${error.message}); check the user, password and mechanism`)
   }
   if (error instanceof ClientError && !cluster.hasServed) return unreached(at, error)
   if (isUnknownTopic(error)) {
@@ -62,8 +62,8 @@ export async function withSentence(
   }
   if (!isTransient(error)) return error
   const reason = error instanceof Error ? error.message : String(error)
-  const text = `the brokers at ${at} have not answered for minutes (${reason})`
-  return new UserError(`${text}: start again when they are back, nothing is lost`, 1, {
+  const text = `the brokers at ${at} have not responded for minutes (${reason})`
+  return new UserError(`${text}; no data is lost, so restart when they are back`, 1, {
     cause: error,
   })
 }
@@ -78,18 +78,18 @@ function unreached(at: string, error: ClientError): UserError {
   }
   if (isHungUp) {
     return new UserError(
-      `the brokers at ${at} hang up: where they ask for TLS or a login, ` +
+      `the brokers at ${at} closed the connection; if they require TLS or SASL, ` +
         'start with { tls: true, login: { user, password } }',
     )
   }
   if (/certificate|TLS|SSL/.test(reason.message)) {
     return new UserError(
-      `TLS to ${at} fails (${reason.message}): see that the brokers speak it under this name, ` +
-        "and give their authority, as in { tls: { ca: readFileSync('ca.pem') } }",
+      `the TLS handshake with ${at} failed (${reason.message}); check that the brokers serve ` +
+        "TLS for this host name, and pass their CA, as in { tls: { ca: readFileSync('ca.pem') } }",
     )
   }
-  const text = `no broker answers at ${at}: start a cluster by \`npx odradek dev\`, `
-  return new UserError(`${text}or say where yours is (brokers: 'HOST:PORT')`)
+  const text = `cannot reach a broker at ${at}; start a cluster with \`npx odradek dev\`, `
+  return new UserError(`${text}or specify yours with { brokers: 'HOST:PORT' }`)
 }
 
 /** Lists the external input topics and the handler or application that reads each. */

@@ -17,7 +17,7 @@ describe('streams/identity', () => {
   const keep = (identity: Identity) => world.complete(identity.keep(share), 1000)
   const release = (identity: Identity) => world.complete(identity.release(), 1000)
 
-  it('is the same after a restart, and knows what it had', async () => {
+  it('is the same after a restart, and remembers its assignment', async () => {
     const first = take()
     assert.deepEqual(first.had, [])
     await keep(first)
@@ -30,7 +30,7 @@ describe('streams/identity', () => {
     assert.equal(take().id, first.id)
   })
 
-  it('is another one for each process of a machine, and on a copy of its disk', async () => {
+  it('differs for each process on a machine, and on a copy of its disk', async () => {
     const first = take()
     await keep(first)
     const second = take()
@@ -42,7 +42,7 @@ describe('streams/identity', () => {
     assert.deepEqual(copy.had, share)
   })
 
-  it('is new when what was kept is damaged, or can not be kept', async () => {
+  it('is new when its file is corrupt or cannot be written', async () => {
     const first = take()
     await keep(first)
     await release(first)

@@ -18,7 +18,7 @@ export interface MembershipOptions {
   readonly identity: Identity
   readonly sessionTimeoutMs: number
   readonly patienceMs: number
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   readonly onJoined: () => void
 }
 
@@ -46,14 +46,14 @@ export class Membership {
   readonly #app: Definition
   readonly #options: MembershipOptions
   readonly #holder: Holder
-  #share: readonly Place[] = []
+  #assignment: readonly Place[] = []
   #lossCount = 0
   /** Whether a member is revoking partitions that another will receive in the next generation. */
   #isPassing = false
   #isFollowing = false
   #isClosed = false
-  #onShare: (() => void) | undefined
-  #said = ''
+  #onAssignment: (() => void) | undefined
+  #logged = ''
 
   constructor(cluster: Cluster, app: Definition, options: MembershipOptions, holder: Holder) {
     this.#cluster = cluster
@@ -79,8 +79,8 @@ export class Membership {
   }
 
   /** The partitions assigned to this instance. */
-  get share(): readonly Place[] {
-    return this.#share
+  get assignment(): readonly Place[] {
+    return this.#assignment
   }
 
   /** Whether this instance has dropped out of the group, so that others may own its partitions. */
@@ -92,18 +92,18 @@ export class Membership {
   async start(): Promise<void> {
     const line = this.#cluster.clock.after(LONG_JOIN_MS, () => {
       const seconds = this.#options.sessionTimeoutMs / 1000
-      this.#options.say(
-        `${this.#app.name} waits for its share: others give it up when they have finished what ` +
-          `they do, and a process that was killed after ${seconds} s`,
+      this.#options.log(
+        `${this.#app.name} is waiting for its assignment: other instances must finish their ` +
+          `work first, and a crashed instance times out after ${seconds} s`,
       )
     })
     try {
       this.#isFollowing = true
-      await this.#endFormerSelf()
+      await this.#removePreviousMember()
       await this.#joinAll()
       while (this.#isPassing && !this.#isClosed) {
         await new Promise<void>((resolve) => {
-          this.#onShare = resolve
+          this.#onAssignment = resolve
         })
       }
     } finally {
@@ -115,7 +115,7 @@ export class Membership {
    * Removes the member that this instance was before it crashed, so that the group does not wait
    * for its session timeout. During a rebalance the members cannot be listed, and the group waits.
    */
-  async #endFormerSelf(): Promise<void> {
+  async #removePreviousMember(): Promise<void> {
     const { id } = this.#options.identity
     const members = await this.member.members()
     const former = members.filter(({ metadata }) => processIdOf(metadata) === id)
@@ -125,7 +125,7 @@ export class Membership {
   /** Stops taking part in rebalances. The coordinator is not told until `leave` is called. */
   stop(): void {
     this.#isClosed = true
-    this.#onShare?.()
+    this.#onAssignment?.()
   }
 
   async leave(): Promise<void> {
@@ -144,25 +144,25 @@ export class Membership {
   async #joinAll(): Promise<void> {
     while (this.member.mustRejoin && !this.#isClosed) await this.#join()
     this.#isFollowing = false
-    this.#onShare?.()
+    this.#onAssignment?.()
   }
 
   /** Joins the next generation of the group. */
   async #join(): Promise<void> {
     if (this.isLost) this.#lose()
     if (!this.member.isCooperative) {
-      const all = this.#share
-      this.#share = []
+      const all = this.#assignment
+      this.#assignment = []
       await this.#holder.release(all)
     }
     const assigned = await this.member.joinOnly()
     this.#options.onJoined()
     if (this.isLost) this.#lose()
-    const before = this.#share
-    this.#share = assigned
+    const before = this.#assignment
+    this.#assignment = assigned
     this.#isPassing = isPassing(this.member.userData)
     this.#holder.take(assigned.filter((one) => !isAmong(before, one)))
-    if (!this.#isPassing) this.#sayShare()
+    if (!this.#isPassing) this.#logAssignment()
     if (!this.#isPassing) void this.#options.identity.keep(assigned)
     const lost = before.filter((one) => !isAmong(assigned, one))
     if (lost.length > 0) await this.#holder.release(lost)
@@ -170,15 +170,15 @@ export class Membership {
 
   #lose(): void {
     this.#lossCount = this.member.lossCount
-    this.#share = []
+    this.#assignment = []
     this.#holder.lose()
   }
 
-  #sayShare(): void {
-    const names = this.#share.map(({ topic, partition }) => `${topic}-${partition}`)
-    const line = `${this.#app.name} reads ${names.join(', ') || 'nothing: others have it all'}`
-    if (line !== this.#said) this.#options.say(line)
-    this.#said = line
+  #logAssignment(): void {
+    const names = this.#assignment.map(({ topic, partition }) => `${topic}-${partition}`)
+    const line = `${this.#app.name} reads ${names.join(', ') || 'no partitions (standing by)'}`
+    if (line !== this.#logged) this.#options.log(line)
+    this.#logged = line
   }
 }
 

@@ -2,7 +2,7 @@
 import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../base/metrics.ts'
 import type { Outcome } from './committer.ts'
 import type { SlowFunction } from './engine.ts'
-import type { DropReason } from './flow/context.ts'
+import type { DropReason } from './flow/graph.ts'
 import type { Block } from './watchdog/monitor.ts'
 import type { OpenPartition } from './work.ts'
 
@@ -15,7 +15,7 @@ class Tally<K extends string> {
   }
 }
 
-export class Figures {
+export class AppMetrics {
   readonly recordsIn = new Tally<string>()
   readonly recordsOut = new Tally<string>()
   /** Dropped records, keyed by `operator reason`. */
@@ -32,14 +32,14 @@ export interface Shown {
 }
 
 /** Returns the application's metric families. Every sample has an `app` label. */
-export function familiesOf(app: string, figures: Figures, shown: () => Shown): MetricFamily[] {
+export function familiesOf(app: string, stats: AppMetrics, shown: () => Shown): MetricFamily[] {
   return [
-    ...countersOf(app, figures),
+    ...countersOf(app, stats),
     {
       name: 'odradek_streams_commit_seconds',
       type: 'histogram',
       help: 'Duration of a commit.',
-      collect: (emit) => emit({ app }, figures.commitSeconds),
+      collect: (emit) => emit({ app }, stats.commitSeconds),
     },
     ...gaugesOf(app, shown),
     {
@@ -49,8 +49,8 @@ export function familiesOf(app: string, figures: Figures, shown: () => Shown): M
         'Duration of the most recent event loop stall. The labels identify the function and ' +
         'the record being processed, if known.',
       collect: (emit) => {
-        if (figures.lastBlock === undefined) return
-        const { calls, forMs } = figures.lastBlock
+        if (stats.lastBlock === undefined) return
+        const { calls, forMs } = stats.lastBlock
         if (calls.length === 0) emit({ app }, forMs / 1000)
         for (const { name, topic, partition, offset } of calls) {
           const place = { topic, partition: String(partition), offset: String(offset) }
@@ -61,7 +61,7 @@ export function familiesOf(app: string, figures: Figures, shown: () => Shown): M
   ]
 }
 
-function countersOf(app: string, figures: Figures): MetricFamily[] {
+function countersOf(app: string, stats: AppMetrics): MetricFamily[] {
   const counter = (
     name: string,
     help: string,
@@ -82,12 +82,12 @@ function countersOf(app: string, figures: Figures): MetricFamily[] {
     return { operator, reason }
   }
   return [
-    counter('records_in', 'Records consumed, by topic.', figures.recordsIn, topic),
-    counter('records_out', 'Records produced and committed, by topic.', figures.recordsOut, topic),
+    counter('records_in', 'Records consumed, by topic.', stats.recordsIn, topic),
+    counter('records_out', 'Records produced and committed, by topic.', stats.recordsOut, topic),
     counter(
       'dropped_records',
       'Records dropped, by operator and reason: late or null_value.',
-      figures.dropped,
+      stats.dropped,
       drop,
     ),
     counter(
@@ -95,14 +95,14 @@ function countersOf(app: string, figures: Figures): MetricFamily[] {
       'Commit attempts, by result. committed: succeeded; refused: the output was written, ' +
         'but a rebalance rejected the offsets; postponed: to be retried because of a ' +
         'rebalance; undone: processing resumes from the committed offsets.',
-      figures.commits,
+      stats.commits,
       result,
     ),
     {
       name: 'odradek_streams_rebalances_total',
       type: 'counter',
       help: 'Rebalances in which this process received an assignment.',
-      collect: (emit) => emit({ app }, figures.rebalances),
+      collect: (emit) => emit({ app }, stats.rebalances),
     },
   ]
 }
@@ -111,14 +111,14 @@ function gaugesOf(app: string, shown: () => Shown): MetricFamily[] {
   const gauge = (
     name: string,
     help: string,
-    figureOf: (partition: OpenPartition) => number,
+    read: (partition: OpenPartition) => number,
   ): MetricFamily => ({
     name: `odradek_streams_${name}`,
     type: 'gauge',
     help,
     collect: (emit) => {
       for (const one of shown().partitions) {
-        emit({ app, topic: one.topic, partition: String(one.index) }, figureOf(one))
+        emit({ app, topic: one.topic, partition: String(one.index) }, read(one))
       }
     },
   })

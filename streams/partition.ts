@@ -20,7 +20,7 @@ const TAKEN_MAX = 10_000
 
 export interface Taken {
   /** Whether more finished work remains to be taken. */
-  readonly isCut: boolean
+  readonly hasMore: boolean
   readonly outputs: readonly Output[]
   readonly changes: readonly StateChange[]
   readonly offset: number
@@ -116,7 +116,7 @@ export class Partition {
   }
 
   add(record: ConsumedRecord, functions: number): Entry {
-    assert(record.offset >= this.#readTo, 'records come in order')
+    assert(record.offset >= this.#readTo, 'records must arrive in offset order')
     this.#readTo = record.offset + 1
     const key = record.key === null ? '' : textOf(record.key)
     const entry = { record, key, home: this, left: functions, outputs: [], changes: [] }
@@ -145,6 +145,6 @@ export class Partition {
       for (const output of entry.outputs) outputs.push(output)
       for (const change of entry.changes) changes.push(change)
     }
-    return { isCut: finished > done.length, outputs, changes, offset }
+    return { hasMore: finished > done.length, outputs, changes, offset }
   }
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
-export function sayOnStandardError(line: string): void {
+export function logToStandardError(line: string): void {
   process.stderr.write(`${line}\n`)
 }
 

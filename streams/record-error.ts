@@ -2,7 +2,6 @@
 import { UserError } from '../base/errors.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
 import type { Output } from './partition.ts'
-import type { Step } from './step.ts'
 
 /** A deserialization error. It is not retried, because a retry would read the same bytes. */
 export class Unreadable extends Error {
@@ -16,7 +15,10 @@ export class BadTime extends Unreadable {}
 export class UnreadableState extends UserError {}
 
 /** The handler or application that read the record. */
-type Reader = Pick<Step, 'name' | 'from'>
+interface Reader {
+  readonly name: string
+  readonly from: { readonly name: string }
+}
 
 export class RecordError extends Error {
   override readonly name = 'RecordError'
@@ -28,7 +30,7 @@ export class RecordError extends Error {
     const often = tries === 1 ? '' : ` ${tries} times`
     const what =
       cause instanceof Unreadable
-        ? `can't read ${place}: ${reason}`
+        ? `cannot read ${place}: ${reason}`
         : `failed${often} at ${place}: ${reason}`
     super(`${step.name} ${what}`, { cause })
     this.step = step
@@ -37,14 +39,14 @@ export class RecordError extends Error {
 
 /** Returns advice for the user when a record fails and no dead-letter topic is configured. */
 export function whatToDo({ step, cause }: RecordError): string {
-  const aside = `or let such records go to a topic of their own: { dead: '${step.from.name}-dead' }`
+  const orElse = `or set a dead-letter topic: { dead: '${step.from.name}-dead' }`
+  const status = 'The record had no effect and will be retried after a restart.'
   if (cause instanceof BadTime) {
-    return `Nothing was kept of it. Check the clocks of its producer and of this machine, ${aside}`
+    return `${status} Check the clocks of its producer and of this machine, ${orElse}`
   }
   return cause instanceof Unreadable
-    ? `Nothing was kept of it. Read the topic with the codec that it was written with, ${aside}`
-    : 'Nothing was kept of it, and the application goes on there when it starts again. ' +
-        `Mend the function, ${aside}`
+    ? `${status} Read the topic with the codec that it was written with, ${orElse}`
+    : `${status} Fix the function that failed, ${orElse}`
 }
 
 /** Returns the original record with the error headers that Kafka Streams adds (KIP-1034). */

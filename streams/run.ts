@@ -22,11 +22,11 @@ import type { CommittedPosition } from '../kafka/client/group-member.ts'
 import { isTransient } from '../kafka/client/retry.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
 import type { Place } from './engine.ts'
-import { outageSentence, withSentence } from './error-messages.ts'
+import { outageMessage, withExplanation } from './error-messages.ts'
 import type { Queries } from './flow/queries.ts'
 import { Identity } from './identity.ts'
 import { type Holder, Membership } from './membership.ts'
-import { Figures, familiesOf } from './metrics.ts'
+import { AppMetrics, familiesOf } from './metrics.ts'
 import type { Output } from './partition.ts'
 import { committersOf } from './predecessors.ts'
 import { Purge } from './purge.ts'
@@ -36,7 +36,7 @@ import { StoreOpener } from './state/store-opener.ts'
 import type { Definition } from './step.ts'
 import { loadStores } from './topic-setup.ts'
 import { TopicWatch } from './topic-watch.ts'
-import { blockSentence } from './watchdog/monitor.ts'
+import { blockMessage } from './watchdog/monitor.ts'
 import type { Watchdog } from './watchdog/watchdog.ts'
 import { type OpenPartition, type Stores, Work } from './work.ts'
 
@@ -44,7 +44,7 @@ export interface RunOptions {
   readonly guarantee: 'exactly-once' | 'at-least-once'
   readonly commitEveryMs: number
   readonly sessionTimeoutMs: number
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   readonly disk: StateDisk
   /** Absent in simulations, where the event loop never blocks. */
   readonly watchdog?: Watchdog
@@ -67,7 +67,7 @@ interface Results {
   /** The offset after the last record written to each partition, keyed by `topic/partition`. */
   readonly ends: Map<string, number>
   /** Whether more results are ready, so that another commit should follow immediately. */
-  readonly isCut: boolean
+  readonly hasMore: boolean
   readonly committed: () => void
 }
 
@@ -88,7 +88,7 @@ const FULL_PAUSE_MS = 10
 const PARTITION_BYTES = 256 * 1024
 /** The processing time per turn of the event loop. Heartbeats and commits run between turns. */
 const TURN_MS = 10
-const RECORDS_BETWEEN_LOOKS = 32
+const RECORDS_BETWEEN_CLOCK_READS = 32
 /** The backoff before retrying a commit that was rejected during a rebalance. */
 const AGAIN_MS = 20
 /** How long running handlers may take to finish before their partitions are released. */
@@ -118,7 +118,7 @@ export class Run implements Holder {
   readonly #committer: Committer
   readonly #purge: Purge
   readonly #opener: StoreOpener
-  readonly #figures = new Figures()
+  readonly #stats = new AppMetrics()
   #metrics: PrometheusMetrics | undefined
   readonly #outageLine = new RepeatedLine()
   /** The last known committed offset of each partition, or undefined if it has none. */
@@ -144,7 +144,7 @@ export class Run implements Holder {
   /** Whether handlers are paused until the pending results are committed or discarded. */
   #isHolding = false
   /** Whether the instance is resetting to its committed offsets and discarding work in progress. */
-  #isAnew = false
+  #isResetting = false
   /** Until this is set, failures are thrown from `start`. */
   #isStarted = false
   #isClosed = false
@@ -161,14 +161,14 @@ export class Run implements Holder {
       clock: cluster.clock,
       isEager: false,
       onDrop: (node, reason) => {
-        this.#figures.dropped.add(`${node.name ?? node.kind} ${reason}`)
+        this.#stats.dropped.add(`${node.name ?? node.kind} ${reason}`)
       },
       partitionCount: (topic) => cluster.known(topic)?.partitions.length ?? 0,
-      say: options.say,
+      log: options.log,
       onFinished: () => this.#scheduleCommit(),
       onFailure: (error) => {
         // During a reset, the failure may come from state that is being discarded.
-        if (!this.#isAnew) this.#fail(error)
+        if (!this.#isResetting) this.#fail(error)
       },
     })
     this.#purge = new Purge(cluster, app)
@@ -191,7 +191,7 @@ export class Run implements Holder {
         identity: this.#identity,
         patienceMs: OUTAGE_MS_MAX,
         onJoined: () => {
-          this.#figures.rebalances++
+          this.#stats.rebalances++
           options.watchdog?.onJoined(this.#membership.member.identity)
         },
       },
@@ -221,8 +221,8 @@ export class Run implements Holder {
           await this.#membership.fence.onHeldUp(await committersOf(this.#cluster, this.#app, place))
         })
       },
-      say: this.#options.say,
-      onLost: () => this.#beginAnew(),
+      log: this.#options.log,
+      onLost: () => this.#reset(),
     })
   }
 
@@ -239,7 +239,7 @@ export class Run implements Holder {
 
   #makeMetrics(): PrometheusMetrics {
     const metrics = new PrometheusMetrics(this.#cluster.clock, { hasProcess: false })
-    for (const family of familiesOf(this.#app.name, this.#figures, () => this.#work)) {
+    for (const family of familiesOf(this.#app.name, this.#stats, () => this.#work)) {
       metrics.register(family)
     }
     return metrics
@@ -269,8 +269,8 @@ export class Run implements Holder {
   #startWatchdog(): void {
     if (this.#isClosed) return
     this.#options.watchdog?.start(this.#work.activity, (block) => {
-      this.#figures.lastBlock = block
-      this.#options.say(blockSentence(this.#app.name, block))
+      this.#stats.lastBlock = block
+      this.#options.log(blockMessage(this.#app.name, block))
     })
   }
 
@@ -315,7 +315,7 @@ export class Run implements Holder {
 
   /** Called by the membership on an unrecoverable error. */
   fail(error: unknown): void {
-    void withSentence(error, this.#cluster, this.#app).then((said) => this.#fail(said))
+    void withExplanation(error, this.#cluster, this.#app).then((explained) => this.#fail(explained))
   }
 
   async #watchTopics(): Promise<void> {
@@ -323,7 +323,7 @@ export class Run implements Holder {
       for (;;) {
         await this.#cluster.pause(TOPICS_EVERY_MS)
         if (this.#isClosed) return
-        const isOther = await this.#patiently(() => this.#topics.look())
+        const isOther = await this.#withRetries(() => this.#topics.check())
         if (isOther) this.#membership.member.onPartitions()
       }
     } catch (error) {
@@ -334,7 +334,7 @@ export class Run implements Holder {
   async #read(): Promise<void> {
     while (!this.#isClosed) {
       try {
-        await this.#patiently(async () => {
+        await this.#withRetries(async () => {
           if (this.#work.partitions.length === 0) await this.#untilOpened()
           else if (await this.#point()) await this.#take(await this.#consumer.pollBatches())
           else await this.#cluster.pause(FULL_PAUSE_MS)
@@ -353,7 +353,7 @@ export class Run implements Holder {
   }
 
   /** Retries an operation until it succeeds or the brokers have been unreachable for minutes. */
-  async #patiently<T>(attempt: () => Promise<T>): Promise<T> {
+  async #withRetries<T>(attempt: () => Promise<T>): Promise<T> {
     let failingSinceMs: number | undefined
     for (;;) {
       try {
@@ -364,7 +364,7 @@ export class Run implements Holder {
         const isOver = this.#isClosed || nowMs - failingSinceMs > OUTAGE_MS_MAX
         if (isOver || !isTransient(error)) throw error
         this.#outageLine.say(this.#cluster.clock, () => {
-          this.#options.say(outageSentence(this.#cluster, error))
+          this.#options.log(outageMessage(this.#cluster, error))
         })
         await this.#cluster.pause(FULL_PAUSE_MS)
       }
@@ -403,7 +403,7 @@ export class Run implements Holder {
       if (!this.#isRead(batches)) continue
       this.#rewindBefore(batches)
       if (this.#work.isFlowing(batches)) {
-        this.#figures.recordsIn.add(batches.topic, this.#work.addBatches(batches))
+        this.#stats.recordsIn.add(batches.topic, this.#work.addBatches(batches))
       } else {
         await this.#takeRecords(recordsOf(batches))
       }
@@ -426,13 +426,13 @@ export class Run implements Holder {
     const { clock } = this.#cluster
     let untilMs = clock.monotonicMs() + TURN_MS
     for (const [at, record] of records.entries()) {
-      if (at % RECORDS_BETWEEN_LOOKS === 0 && clock.monotonicMs() > untilMs) {
+      if (at % RECORDS_BETWEEN_CLOCK_READS === 0 && clock.monotonicMs() > untilMs) {
         this.#scheduleCommit()
         await new Promise<void>((resolve) => clock.soon(resolve))
         untilMs = clock.monotonicMs() + TURN_MS
       }
       if (!this.#isRead(record)) return
-      this.#figures.recordsIn.add(record.topic)
+      this.#stats.recordsIn.add(record.topic)
       this.#work.addRecord(record)
     }
   }
@@ -441,9 +441,9 @@ export class Run implements Holder {
   #rewindBefore({ topic, partition, fromOffset: offset }: FetchedBatches): void {
     const place = { topic, partition }
     if (offset >= this.#work.partition(place)!.readTo) return
-    this.#options.say(
-      `${topic}-${partition} has other records than were read before, from offset ${offset} on: ` +
-        'they are processed too',
+    this.#options.log(
+      `${topic}-${partition} was truncated or recreated; ` +
+        `processing its new records from offset ${offset}`,
     )
     this.#work.rewind(place, offset)
     this.#reading.set(keyOf(place), this.#work.partition(place)!)
@@ -453,7 +453,7 @@ export class Run implements Holder {
   take(places: readonly Place[]): void {
     const ticket = {}
     for (const place of places) this.#tickets.set(keyOf(place), ticket)
-    const found = this.#patiently(() => this.#membership.member.committed(places))
+    const found = this.#withRetries(() => this.#membership.member.committed(places))
     for (const place of places) {
       const before = this.#openings.get(keyOf(place))
       const opening = Promise.all([found, before]).then(([positions]) => {
@@ -470,7 +470,7 @@ export class Run implements Holder {
   async #open(found: CommittedPosition, ticket: object): Promise<void> {
     const isWanted = () => this.#tickets.get(keyOf(found)) === ticket && !this.#isClosed
     if (!isWanted()) return
-    const { position, stores } = await this.#patiently(() => this.#load(found))
+    const { position, stores } = await this.#withRetries(() => this.#load(found))
     if (!isWanted()) {
       closeStores(stores)
       return
@@ -515,7 +515,7 @@ export class Run implements Holder {
   /** Determines a partition's starting offset and restores its state stores. */
   async #load({ topic, partition, offset }: CommittedPosition) {
     // Another instance discovered this new partition first.
-    if (!this.#topics.knows({ topic, partition })) await this.#topics.look()
+    if (!this.#topics.knows({ topic, partition })) await this.#topics.check()
     const from = offset ?? (await this.#consumer.offset(topic, partition, 'earliest'))
     const position = { topic, partition, offset: from }
     return { position, stores: await loadStores(this.#opener, this.#app, position) }
@@ -573,7 +573,7 @@ export class Run implements Holder {
       isCommitted = await this.#commitOnce()
     } catch (error) {
       this.lose()
-      this.#fail(await withSentence(error, this.#cluster, this.#app))
+      this.#fail(await withExplanation(error, this.#cluster, this.#app))
     }
     for (const one of after) one(isCommitted)
     if (!isCommitted) this.#commitAfter(AGAIN_MS)
@@ -601,22 +601,22 @@ export class Run implements Holder {
     const outcome = await this.#committer.commit(outputs, positions, ends)
     const tookMs = this.#cluster.clock.monotonicMs() - startedMs
     if (tookMs >= SLOW_COMMIT_MS) this.#undisturbedLeft = UNDISTURBED_COMMITS
-    this.#figures.commits.add(outcome)
+    this.#stats.commits.add(outcome)
     // The partitions were lost during the commit.
     if (results !== this.#results) return false
-    if (outcome === 'undone') this.#beginAnew()
+    if (outcome === 'undone') this.#reset()
     if (outcome === 'refused') results.outputs = []
     if (outcome === 'refused' || outcome === 'committed') {
-      for (const { topic } of outputs) this.#figures.recordsOut.add(topic)
+      for (const { topic } of outputs) this.#stats.recordsOut.add(topic)
     }
     if (outcome !== 'committed') return false
-    this.#figures.commitSeconds.observe(tookMs / 1000)
+    this.#stats.commitSeconds.observe(tookMs / 1000)
     this.#results = undefined
     results.committed()
     for (const position of positions) this.#know(position, position.offset)
     this.#purge.onCommitted(positions)
-    await this.#opener.room()
-    return !results.isCut
+    await this.#opener.whenWritable()
+    return !results.hasMore
   }
 
   /** Claims partitions before their first transaction, so that a successor knows whom to fence. */
@@ -641,22 +641,22 @@ export class Run implements Holder {
     if (positions.length === 0) return undefined
     const ends = new Map<string, number>()
     const committed = () => batch?.committed((place) => ends.get(keyOf(place)))
-    const { outputs = [], isCut = false } = batch ?? {}
-    return { outputs, positions, ends, isCut, committed }
+    const { outputs = [], hasMore = false } = batch ?? {}
+    return { outputs, positions, ends, hasMore, committed }
   }
 
   /**
    * Resets to the group's committed offsets. This is needed when the outcome of the last commit is
    * unknown, or when the disk has lost the state on which the results were based.
    */
-  #beginAnew(): void {
+  #reset(): void {
     this.lose()
-    if (this.#isAnew) return
-    this.#isAnew = true
+    if (this.#isResetting) return
+    this.#isResetting = true
     // The commit in progress may still succeed, so read the group's offsets only after it ends.
     void this.#committing.then(() => {
-      this.#isAnew = false
-      if (!this.#isClosed) this.take(this.#membership.share)
+      this.#isResetting = false
+      if (!this.#isClosed) this.take(this.#membership.assignment)
     })
   }
 

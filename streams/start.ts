@@ -5,7 +5,7 @@ import { realRandom } from '../base/real/random.ts'
 import { accessOf, clusterOf } from './access.ts'
 import type { Running, StartOptions } from './app.ts'
 import { durationMs } from './duration.ts'
-import { cacheDirectory, hostName, onSignals, sayOnStandardError } from './process.ts'
+import { cacheDirectory, hostName, logToStandardError, onSignals } from './process.ts'
 import { Run } from './run.ts'
 import type { Definition } from './step.ts'
 import { Watchdog } from './watchdog/watchdog.ts'
@@ -18,15 +18,15 @@ export async function start<R>(
   made: R,
   options: StartOptions,
 ): Promise<Running<R>> {
-  const { log: say = sayOnStandardError, guarantee = 'exactly-once' } = options
+  const { log = logToStandardError, guarantee = 'exactly-once' } = options
   const access = accessOf(definition.name, options)
   const sessionTimeoutMs = durationMs(options.sessionTimeout ?? SESSION_TIMEOUT)
   const run = new Run(clusterOf(access), definition, {
     guarantee,
-    say,
+    log,
     commitEveryMs: durationMs(options.commitEvery ?? COMMIT_EVERY),
     sessionTimeoutMs,
-    watchdog: new Watchdog({ app: definition.name, access, sessionTimeoutMs }, say),
+    watchdog: new Watchdog({ app: definition.name, access, sessionTimeoutMs }, log),
     disk: {
       disk: new RealDisk(),
       kv: realKvStores,

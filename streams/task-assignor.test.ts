@@ -1,4 +1,4 @@
-/** Applications whose processes come and go at random: who has what, generation by generation. */
+/** Checks the assignment in each generation while instances join and leave at random. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../base/sim/random.ts'
 import type { Assigned } from '../kafka/client/consumer-protocol.ts'
@@ -6,7 +6,7 @@ import { processIdOf, TaskAssignor } from './task-assignor.ts'
 
 const SEEDS = 50
 const STEPS = 12
-/** One gives up, another is assigned, and the third changes nothing. */
+/** One generation revokes tasks, the next assigns them, and the third changes nothing. */
 const ROUNDS_MAX = 3
 
 const nameOf = ({ topic, partition }: Assigned) => `${topic}-${partition}`
@@ -37,7 +37,7 @@ class Group {
   }
 
   join(processId: string, had: readonly Assigned[] = [], shape = this.shape): Process {
-    // Ids come in no order that means anything.
+    // Member IDs are in random order.
     const memberId = `${this.random.below(1000)}-${this.#members++}`
     const assignor = new TaskAssignor({ processId, had, together: shape.together })
     const topics = [...shape.counts.keys()]
@@ -50,7 +50,7 @@ class Group {
     this.processes = this.processes.filter((one) => one !== process)
   }
 
-  /** One generation. True when nothing changed. */
+  /** Runs one generation. Returns true if nothing changed. */
   round(): boolean {
     const joined = this.processes.map(({ assignor, memberId, topics, owned, generation }) => {
       return { memberId, metadata: assignor.subscribe(topics, owned, generation) }
@@ -71,7 +71,7 @@ class Group {
       const { assigned } = shares.find(({ memberId }) => memberId === process.memberId)!
       for (const place of assigned) {
         const owner = before.get(nameOf(place)) ?? process.memberId
-        assert.equal(owner, process.memberId, `${nameOf(place)} is given up first`)
+        assert.equal(owner, process.memberId, `${nameOf(place)} must be revoked first`)
       }
       const names = assigned.map(nameOf).sort().join()
       if (names !== process.owned.map(nameOf).sort().join()) isSame = false
@@ -85,7 +85,7 @@ class Group {
     for (let round = 0; !this.round(); round++) assert.ok(round < ROUNDS_MAX, 'it settles')
   }
 
-  /** By task: who has it. */
+  /** Maps each task to its owner. */
   owners(): Map<string, string> {
     const { counts, together } = this.shape
     const owners = new Map<string, string>()
@@ -93,7 +93,7 @@ class Group {
       for (const { topic, partition } of owned) {
         const row = together.find((one) => one.includes(topic)) ?? [topic]
         const task = `${[...row].sort().join('+')} ${partition}`
-        assert.equal(owners.get(task) ?? memberId, memberId, `${task} lies in one process`)
+        assert.equal(owners.get(task) ?? memberId, memberId, `${task} must have one owner`)
         owners.set(task, memberId)
       }
     }
@@ -124,7 +124,7 @@ function sizesOf(owners: ReadonlyMap<string, string>, processes: readonly Proces
   )
 }
 
-/** How many tasks have to leave who has them for all to have as many, or one more. */
+/** Returns the minimum number of tasks that must move for a balanced assignment. */
 function fewestMoves(sizes: readonly number[], total: number): number {
   const least = Math.floor(total / sizes.length)
   const extra = total % sizes.length
@@ -136,7 +136,7 @@ function fewestMoves(sizes: readonly number[], total: number): number {
 }
 
 describe('streams/task-assignor', () => {
-  it('gives everybody as much, and moves no more than has to move', () => {
+  it('balances tasks with the minimum number of moves', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const random = new SimRandom(seed)
       const group = new Group(random, shapeOf(random))
@@ -170,7 +170,7 @@ describe('streams/task-assignor', () => {
     }
   })
 
-  it('gives processes that come back what was their own', () => {
+  it('gives a restarted instance its previous tasks', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const random = new SimRandom(seed)
       const group = new Group(random, shapeOf(random))
@@ -178,7 +178,7 @@ describe('streams/task-assignor', () => {
       group.settle()
       const killed = group.processes.filter(() => random.chance(0.5))
       for (const one of killed) group.leave(one)
-      // Others have taken over, or nobody has noticed yet.
+      // Either other instances have taken over, or the restart has gone unnoticed.
       const isNoticed = random.chance(0.5) && group.processes.length > 0
       if (isNoticed) group.settle()
       const back = killed.map((one) => ({ one, now: group.join('same', one.owned) }))
@@ -188,14 +188,14 @@ describe('streams/task-assignor', () => {
         const had = new Set(one.owned.map(nameOf))
         const others = now.owned.filter((place) => !had.has(nameOf(place)))
         const kinds = group.shape.counts.size
-        // One task more or less, when they can't be shared evenly.
+        // The count may differ by one if the tasks do not divide evenly.
         const most = isNoticed && tasks % group.processes.length > 0 ? kinds : 0
         assert.ok(others.length <= most, `seed ${seed}: ${others.map(nameOf)} beside ${[...had]}`)
       }
     }
   })
 
-  it('brings topics together that a new release reads together', () => {
+  it('co-locates topics that a new release joins', () => {
     const random = new SimRandom(1)
     const counts = new Map([
       ['orders', 4],
@@ -213,7 +213,7 @@ describe('streams/task-assignor', () => {
     }
   })
 
-  it('gives a topic to those that read it, while a new release with more topics takes over', () => {
+  it('assigns a topic only to its subscribers during a rolling upgrade', () => {
     const random = new SimRandom(2)
     const counts = new Map([
       ['orders', 4],
@@ -227,12 +227,12 @@ describe('streams/task-assignor', () => {
     group.owners()
   })
 
-  it('says which process it is', () => {
+  it('includes the process ID in the subscription', () => {
     const assignor = new TaskAssignor({ processId: 'abc' })
     assert.equal(processIdOf(assignor.subscribe(['orders'], [], -1)), 'abc')
   })
 
-  it('shares out thousands of partitions in a moment', () => {
+  it('assigns thousands of partitions quickly', () => {
     const random = new SimRandom(3)
     const group = new Group(random, { counts: new Map([['orders', 10_000]]), together: [] })
     for (let at = 0; at < 50; at++) group.join(`process-${at}`)
@@ -241,6 +241,6 @@ describe('streams/task-assignor', () => {
     const before = process.cpuUsage()
     group.round()
     const { user } = process.cpuUsage(before)
-    assert.ok(user < 1_000_000, `${user} us of computing`)
+    assert.ok(user < 1_000_000, `${user} us of CPU time`)
   })
 })

@@ -39,7 +39,7 @@ const userData = compile(
   { version: 0, isFlexible: false },
 )
 
-const answerData = compile(struct({ version: int16(), isPassing: bool() }), {
+const assignmentData = compile(struct({ version: int16(), isPassing: bool() }), {
   version: 0,
   isFlexible: false,
 })
@@ -68,8 +68,8 @@ class Member {
   readonly #kinds = new Map<number, number>()
 
   constructor({ memberId, metadata }: JoinedMember) {
-    const { topics, userData: said, owned, generation } = decodeSubscription(metadata)
-    const { together, had } = userData.decodeRequest(said!)
+    const { topics, userData: encoded, owned, generation } = decodeSubscription(metadata)
+    const { together, had } = userData.decodeRequest(encoded!)
     this.memberId = memberId
     this.topics = new Set(topics)
     this.together = [...together].map((row) => [...row.topics].map((at) => topics[at]!))
@@ -120,7 +120,7 @@ export class TaskAssignor implements Assignor {
   subscribe(topics: readonly string[], owned: readonly Assigned[], generation: number): Buffer {
     const { processId, together = [], had = [] } = this.#options
     const inOrder = [...topics].sort()
-    const said = userData.encode({
+    const encoded = userData.encode({
       version: VERSION,
       processId,
       together: together.map((row) => ({ topics: row.map((topic) => inOrder.indexOf(topic)) })),
@@ -129,7 +129,7 @@ export class TaskAssignor implements Assignor {
         partitions: had.filter((one) => one.topic === topic).map(({ partition }) => partition),
       })),
     })
-    return encodeSubscription({ topics: inOrder, userData: said, owned, generation })
+    return encodeSubscription({ topics: inOrder, userData: encoded, owned, generation })
   }
 
   assign(joined: readonly JoinedMember[], partitionCounts: ReadonlyMap<string, number>): Share[] {
@@ -157,20 +157,20 @@ export class TaskAssignor implements Assignor {
     return shares.map(({ member: { memberId }, own }) => ({
       memberId,
       assigned: tasks.filter((task) => own.has(task)).flatMap(({ places }) => places),
-      userData: answerData.encode({ version: VERSION, isPassing }),
+      userData: assignmentData.encode({ version: VERSION, isPassing }),
     }))
   }
 }
 
 /** Whether a member is revoking partitions that another will receive in the next generation. */
 export function isPassing(userData: Buffer | null): boolean {
-  return userData !== null && answerData.decodeRequest(userData).isPassing
+  return userData !== null && assignmentData.decodeRequest(userData).isPassing
 }
 
 /** Returns the process ID in a subscription, or undefined if the subscription has no user data. */
 export function processIdOf(metadata: Buffer): string | undefined {
-  const { userData: said } = decodeSubscription(metadata)
-  return said === null ? undefined : userData.decodeRequest(said).processId
+  const { userData: encoded } = decodeSubscription(metadata)
+  return encoded === null ? undefined : userData.decodeRequest(encoded).processId
 }
 
 function tasksOf(

@@ -13,7 +13,7 @@ async function outcomeOn(fake: FakeCluster): Promise<string> {
 }
 
 describe('streams/topic-setup', () => {
-  it('waits for a topic that a busy cluster takes seconds to make', async () => {
+  it('waits for a topic that a busy cluster takes seconds to create', async () => {
     const fake = await FakeCluster.start({ words: 1, dead: 1 })
     const dead = fake.topics.get('dead')!
     fake.topics.delete('dead')
@@ -21,8 +21,8 @@ describe('streams/topic-setup', () => {
     assert.equal(await outcomeOn(fake), 'ready')
   })
 
-  it('says that the topic for records that fail is missing', async () => {
+  it('reports a missing dead-letter topic', async () => {
     const outcome = await outcomeOn(await FakeCluster.start({ words: 1 }))
-    assert.match(outcome, /no topic dead at .*, where careful puts records that fail. Make it/)
+    assert.match(outcome, /topic dead, the dead-letter topic of careful, does not exist/)
   })
 })

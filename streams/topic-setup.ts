@@ -5,9 +5,9 @@ import { type Cluster, check, type TopicOptions } from '../kafka/client/cluster.
 import { persist } from '../kafka/client/retry.ts'
 import { TOPIC_ALREADY_EXISTS } from '../wire/errors.ts'
 import type { Place } from './engine.ts'
-import { isUnknownTopic, missingTopic, withSentence } from './error-messages.ts'
-import type { LoadedStore } from './flow/context.ts'
+import { isUnknownTopic, missingTopic, withExplanation } from './error-messages.ts'
 import { sourceOf, TABLE } from './flow/form.ts'
+import type { LoadedStore } from './flow/graph.ts'
 import { loadStore } from './flow/load.ts'
 import { ownTopics } from './flow/topics.ts'
 import type { CommittedStore } from './state/committed-store.ts'
@@ -21,7 +21,7 @@ export async function prepareTopics(cluster: Cluster, app: Definition): Promise<
     for (const step of app.steps) await prepare(cluster, app, step)
     await prepareFlow(cluster, app)
   } catch (error) {
-    throw await withSentence(error, cluster, app)
+    throw await withExplanation(error, cluster, app)
   }
 }
 
@@ -35,8 +35,8 @@ async function prepare(cluster: Cluster, app: Definition, step: Step): Promise<v
   const count = await partitionsOfMade(cluster, changelog)
   if (count === partitions.length) return
   throw new UserError(
-    `${from.name} has ${partitions.length} partitions, and the state of ${name} was kept for ` +
-      `${count}: keys are elsewhere now. Begin anew under another name: app('${app.name}-2', ...)`,
+    `${from.name} has ${partitions.length} partitions, but the state of ${name} has ${count}, ` +
+      `so its keys no longer match. Start over under a new name: app('${app.name}-2', ...)`,
   )
 }
 
@@ -45,7 +45,7 @@ async function prepareDead(cluster: Cluster, dead: string, reader: string): Prom
     await partitionsOfMade(cluster, dead, { allowAutoTopicCreation: true })
   } catch (error) {
     if (!isUnknownTopic(error)) throw error
-    throw missingTopic(dead, cluster, `where ${reader} puts records that fail`)
+    throw missingTopic(dead, cluster, `the dead-letter topic of ${reader}`)
   }
 }
 
@@ -62,8 +62,8 @@ async function prepareFlow(cluster: Cluster, app: Definition): Promise<void> {
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     throw new UserError(
-      `${name} has ${count} partitions, and what ${app.name} reads has ${partitions} by now: ` +
-        `keys are elsewhere. Begin anew under another name: app('${app.name}-2', ...)`,
+      `${name} has ${count} partitions, but the input of ${app.name} now has ${partitions}, ` +
+        `so its keys no longer match. Start over under a new name: app('${app.name}-2', ...)`,
     )
   }
 }
@@ -81,8 +81,8 @@ async function make(
   await persist(cluster, deadlineMs, async () => {
     const controller = await cluster.controller()
     const body = { topics: [topic], timeoutMs, validateOnly: false }
-    const answer = await controller.request(createTopics, body, timeoutMs)
-    const made = answer.topics[0]
+    const response = await controller.request(createTopics, body, timeoutMs)
+    const made = response.topics[0]
     if (made?.errorCode === TOPIC_ALREADY_EXISTS) return
     check(made?.errorCode ?? -1, made?.errorMessage ?? name)
   })

@@ -21,7 +21,7 @@ export class TopicWatch {
   }
 
   /** Returns true if a partition count has changed. Throws like `prepare`. */
-  async look(): Promise<boolean> {
+  async check(): Promise<boolean> {
     for (const topic of inputsOf(this.#app)) {
       if ((await this.#countOf(topic)) === this.#counts.get(topic)) continue
       await this.prepare()

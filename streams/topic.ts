@@ -16,6 +16,7 @@ export interface Target<K, V> {
   readonly value: { readonly encode: (value: V) => Uint8Array }
 }
 
+/** Declares a topic and its codecs. Without a key codec, keys are ignored. */
 export function topic<K, V>(
   name: string,
   codecs: { readonly key: Codec<K>; readonly value: Codec<V> },
@@ -34,5 +35,5 @@ const TOPIC_NAME = /^[\w.-]{1,249}$/
 export function checkTopicName(name: string): void {
   if (TOPIC_NAME.test(name) && !/^\.\.?$/.test(name)) return
   const rule = 'up to 249 letters, digits, dots, underscores and hyphens'
-  throw new UserError(`a topic can't be called '${name}': a name has ${rule}`)
+  throw new UserError(`invalid name '${name}'; use ${rule}`)
 }

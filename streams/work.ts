@@ -5,8 +5,7 @@
 import type { Clock } from '../base/clock.ts'
 import type { ConsumedRecord, FetchedBatches } from '../kafka/client/fetched-batches.ts'
 import { type Batch, Engine, type Place, type SlowFunction } from './engine.ts'
-import type { DropReason, LoadedStore } from './flow/context.ts'
-import type { Node } from './flow/graph.ts'
+import type { DropReason, LoadedStore, Node } from './flow/graph.ts'
 import { Queries } from './flow/queries.ts'
 import { Tasks } from './flow/task-manager.ts'
 import type { CommittedStore } from './state/committed-store.ts'
@@ -19,7 +18,7 @@ export interface WorkDeps {
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
   /** Logs a message for the user. */
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   /** Called when results may be ready to commit. */
   readonly onFinished: () => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
@@ -122,7 +121,7 @@ export class Work {
     return {
       outputs: [...each.outputs, ...flow.outputs],
       positions: [...each.positions, ...flow.positions],
-      isCut: each.isCut,
+      hasMore: each.hasMore,
       committed: (endOf) => {
         each.committed(endOf)
         flow.committed(endOf)

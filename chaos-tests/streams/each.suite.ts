@@ -91,13 +91,16 @@ describe('chaos-tests/streams: each', () => {
     const log = () => {}
     await assert.rejects(lost.start({ brokers: nodes.bootstrap, log }), {
       name: 'UserError',
-      message: /^there is no topic lost at .*, which read reads. Make it, .* topic create lost/,
+      message: /^topic lost, which read reads, does not exist .* topic create lost/,
     })
-    await assert.rejects(lost.start({ brokers: 'here', log }), /brokers takes 'HOST:PORT'/)
+    await assert.rejects(
+      lost.start({ brokers: 'here', log }),
+      /brokers must be a list of 'HOST:PORT'/,
+    )
     await client.send('lost', [['k', 1]])
     const running = await lost.start({ brokers: nodes.bootstrap, log })
     await client.remove('lost')
-    await assert.rejects(running.finished, /^UserError: there is no topic lost at/)
+    await assert.rejects(running.finished, /^UserError: topic lost, .* does not exist/)
   })
 
   it('takes over immediately from a process that was killed within a transaction', async () => {
@@ -144,7 +147,7 @@ describe('chaos-tests/streams: each', () => {
     })
     await client.read('answered', 1)
     for (const node of nodes.nodes) await node.kill()
-    while (!lines.some((line) => /do not answer .*: trying on/.test(line))) {
+    while (!lines.some((line) => /not responding .*; retrying/.test(line))) {
       await delay(realClock, 100)
     }
     await Promise.all(nodes.nodes.map((node) => node.start()))

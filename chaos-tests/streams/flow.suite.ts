@@ -73,7 +73,7 @@ describe('operators on a cluster', () => {
     await using nodes = await startCluster({ settings: { 'auto.create.topics.enable': false } })
     const client = new Client(nodes.brokers)
     const options = { brokers: nodes.bootstrap, log: () => {} }
-    const message = /there is no topic orders at .*, which spend reads. Make it, .*create orders/
+    const message = /topic orders, which spend reads, does not exist .*create orders/
     await assert.rejects(spend.start(options), message)
     await client.make('orders')
     const running = await spend.start(options)

@@ -62,12 +62,12 @@ describe('chaos-tests/streams: a secured cluster', () => {
   it('reports missing TLS, CA or credentials, and a wrong password', async () => {
     await refuses({ login }, /hang up.*tls: .*login: /)
     await refuses({ login, tls: true }, /certificate.*tls: \{ ca/)
-    await refuses({ tls, login: { ...login, password: 'wrong' } }, /refuse the login of/)
+    await refuses({ tls, login: { ...login, password: 'wrong' } }, /authentication as \S+ failed/)
     await refuses(
       { tls, login: { ...login, mechanism: 'SCRAM-SHA-256' } },
       /not take SCRAM-SHA-256, but .*SCRAM-SHA-512/,
     )
-    await refuses({ tls }, /hang up.*login: /)
+    await refuses({ tls }, /closed the connection.*login: /)
   })
 
   it('rejects invalid options', async () => {

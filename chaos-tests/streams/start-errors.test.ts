@@ -26,8 +26,8 @@ describe('chaos-tests/streams: start', () => {
     await client.read('counted', 1).finally(() => client.close())
     await first.close()
     const run = async (size?: Duration) => (await counter(size).start(options)).close()
-    await assert.rejects(run('1h'), /counts was kept as windows of 60000 ms.*a new name/)
-    await assert.rejects(run(), /and is a table now/)
+    await assert.rejects(run('1h'), /counts was written as windows of 60000 ms.*a new name/)
+    await assert.rejects(run(), /now declared as a table/)
     await run('1m')
   })
 
@@ -36,7 +36,7 @@ describe('chaos-tests/streams: start', () => {
     await nodes.nodes[0]!.kill()
     await assert.rejects(
       counter().start({ brokers: nodes.bootstrap, log }),
-      /no broker answers at .*: start a cluster/,
+      /cannot reach a broker at .*; start a cluster/,
     )
   })
 })

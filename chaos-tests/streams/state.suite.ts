@@ -82,7 +82,7 @@ describe('chaos-tests/streams: state', () => {
       const found = await client.read('lengths', 2 * pairs.length)
       const sums = found.slice(pairs.length).map(([, length]) => length)
       assert.deepEqual(new Set(sums), new Set([20_000]))
-      const sentence = /the disk of .* is full: make room, or name another directory/
+      const sentence = /is full; free disk space, or choose another directory/
       assert.ok(
         lines.some((line) => sentence.test(line)),
         lines.join('\n'),

@@ -8,8 +8,8 @@ import { type Codec, decodeText, encodeText, string } from '../codec.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import { UnreadableState } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
-import type { Store } from './graph.ts'
 import { CLOCK_KEY } from './layout.ts'
+import type { Store } from './store.ts'
 import type { Undoable, UndoLog } from './undo.ts'
 
 /** The number of cached entries above which those not used recently are evicted. */
@@ -207,8 +207,8 @@ export function decoded(store: { name: string; value: Codec<unknown> }, text: st
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     throw new UnreadableState(
-      `what ${store.name} kept is no ${store.value.name} (${reason}): under this name it was ` +
-        'kept in another form. Give the new form a new name',
+      `the state in store ${store.name} is not valid ${store.value.name} (${reason}); ` +
+        'if you changed its codec, give the store a new name',
       1,
       { cause: error },
     )

@@ -25,17 +25,17 @@ export function describe(app: Definition, format: Format = 'text'): string {
 function textOf({ name, steps, parts }: Definition): string {
   const lines = [name]
   for (const step of steps) {
-    const state = step.state === undefined ? '' : `, keeps ${step.state.name} by key`
+    const state = step.state === undefined ? '' : `, ${step.state.name} store`
     lines.push(`  each ${step.name}: reads ${step.from.name}${state}`)
   }
   parts.forEach(({ nodes }, at) => {
-    lines.push(`  part ${at + 1}`)
+    lines.push(`  sub-topology ${at + 1}`)
     const numbers = new Map(nodes.map((node, i) => [node, i + 1]))
     for (const node of nodes) {
       const from = node.inputs.map(({ node: giver, port }) => {
         return `${numbers.get(giver)}${port === 'results' ? '' : ` ${port}`}`
       })
-      const reads = (node.reads ?? []).map((table) => `looks into ${numbers.get(table)}`)
+      const reads = (node.reads ?? []).map((table) => `joins ${numbers.get(table)}`)
       const links = [...(from.length === 0 ? [] : [`from ${from.join(', ')}`]), ...reads]
       const tail = links.length === 0 ? '' : ` (${links.join('; ')})`
       lines.push(`    ${numbers.get(node)}. ${titleOf(node)}${tail}`)
@@ -46,7 +46,7 @@ function textOf({ name, steps, parts }: Definition): string {
 
 function titleOf({ kind, name, source, store }: Node): string {
   const topic = source === undefined || source.topic.name === name ? '' : ` of ${source.topic.name}`
-  const kept = store === undefined ? '' : `, keeps ${store.value.name}`
+  const kept = store === undefined ? '' : `, ${store.value.name} store`
   return `${kind}${name === undefined ? '' : ` ${name}`}${topic}${kept}`
 }
 

@@ -1,11 +1,11 @@
-/** Operators other than windows, and what is said of programs and records that can't work. */
+/** Tests operators other than windows, and the errors for invalid programs and records. */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
 import { app, type Codec, json, session, string, topic, tumbling } from '../app.ts'
 import { driver } from '../testing/driver.ts'
 import { ownTopics } from './topics.ts'
 
-/** As librdkafka has it. */
+/** The CRC-32 that librdkafka's default partitioner uses. */
 const crc32Of = (key: string) => Buffer.from(gzipSync(key)).readUInt32LE(gzipSync(key).length - 8)
 
 interface Order {
@@ -45,7 +45,7 @@ describe('operators', () => {
     )
   })
 
-  it('put the row of a table beside a record, also after a restart', async () => {
+  it('join a record with the row of a table, also after a restart', async () => {
     const named = app('named', (t) => {
       const people = t.table('people', users)
       const byUser = t.stream(orders).keyBy('by-user', ({ user }) => user, string)
@@ -69,7 +69,7 @@ describe('operators', () => {
     assert.equal(await d.stores.people.get('u1'), undefined)
   })
 
-  it('read by a codec that was made of another one', async () => {
+  it('decode with a codec that is derived from a built-in one', async () => {
     const loud = { ...string, decode: (bytes: Buffer) => string.decode(bytes).toUpperCase() }
     const shouted = topic('shouted', { key: string, value: string })
     const echo = app('echo', (t) => {
@@ -80,7 +80,7 @@ describe('operators', () => {
     assert.deepEqual(d.read(shouted), [{ key: 'k', value: 'QUIET' }])
   })
 
-  it('keep nothing of a record that fails, and put it aside', async () => {
+  it('discard the effects of a record that fails, and dead-letter it', async () => {
     const careful = app('careful', (t) => {
       const sums = t
         .stream(numbers, { dead: 'numbers-dead' })
@@ -102,26 +102,26 @@ describe('operators', () => {
     assert.deepEqual(d.read(topic('numbers-dead', { value: json<number>() })), [
       { key: null, value: 13 },
     ])
-    assert.match(d.log[0]!, /careful failed at numbers-\d offset 1: unlucky; it is in numbers-dead/)
+    assert.match(d.log[0]!, /careful failed at numbers-\d offset 1: unlucky; .* numbers-dead/)
   })
 
-  it('end the application at a record that can not be read, with its place', async () => {
+  it('stop the application at an undecodable record, and report its offset', async () => {
     const sums = app('sums', (t) => ({ sums: t.stream(numbers).count('counts') }))
     const d = driver(sums, { partitions: 1 })
     await d.send(numbers, 'n', 1)
     const text = topic('numbers', { key: string, value: string })
     await assert.rejects(
       d.send(text, 'n', 'one'),
-      /sums can't read numbers-0 offset 1: its value is no json .*numbers-dead/,
+      /sums cannot read numbers-0 offset 1: .* json .*numbers-dead/,
     )
     const future = driver(sums, { partitions: 1 })
     await assert.rejects(
       future.send(numbers, 'n', 1, { timestampMs: 40_000_000 }),
-      /its time is 11 h ahead of the clock.* Check the clocks .*numbers-dead/,
+      /11 h ahead.* Check the clocks .*numbers-dead/,
     )
   })
 
-  it('do not believe what was kept in another form under their name', async () => {
+  it('reject state that was written with another codec', async () => {
     const names = topic('names', { key: string, value: string })
     const kept = app('kept', (t) => {
       t.stream(names).reduce('last', (_, value) => value, string)
@@ -130,10 +130,10 @@ describe('operators', () => {
     const d = driver(kept, { partitions: 1 })
     await d.send(names, 'n', 'plain text')
     const after = await d.upgrade(changed)
-    await assert.rejects(after.send(numbers, 'n', 1), /what last kept is no json .* a new name/)
+    await assert.rejects(after.send(numbers, 'n', 1), /store last is not valid json .* a new name/)
   })
 
-  it('do not take a table, windows or sessions for one another under one name', async () => {
+  it('reject a store name that is reused for another kind of store', async () => {
     const releases = [
       app('kept', (t) => void t.stream(numbers).count('n')),
       app(
@@ -165,12 +165,12 @@ describe('operators', () => {
       for (const after of releases.filter((one) => one !== before)) {
         const d = driver(before)
         await d.send(numbers, 'a key that is longer than two times', 1)
-        await assert.rejects(d.upgrade(after), /n was kept as .* a new name/)
+        await assert.rejects(d.upgrade(after), /store n was written as .* a new name/)
       }
     }
   })
 
-  it('tell when keys of two topics can not meet', async () => {
+  it('detect topics that were written with different partitioners', async () => {
     const joined = app('joined', (t) => {
       const people = t.table('people', users)
       t.stream(orders)
@@ -187,12 +187,12 @@ describe('operators', () => {
     }
     await assert.rejects(
       sendByCrc32(),
-      /joined: .*(users by murmur2 and of orders by CRC-32|orders by CRC-32 and of users)/,
+      /joined: .*(users \(murmur2\) and orders \(CRC-32|orders \(CRC-32\) and users)/,
     )
   })
 
-  it('refuse what can not work', () => {
-    const twice = /two things called 'sums'/
+  it('reject an invalid topology', () => {
+    const twice = /two operators named 'sums'/
     assert.throws(
       () =>
         app('a', (t) => {
@@ -207,13 +207,13 @@ describe('operators', () => {
           t.each('x', numbers, {}, () => {})
           t.stream(numbers)
         }),
-      /reads numbers by t.each and by operators/,
+      /reads numbers with both t.each and operators/,
     )
     assert.throws(
       () => app('a', (t) => [t.table('t', numbers), t.stream(numbers)]),
       /reads numbers twice/,
     )
-    assert.throws(() => tumbling('1m', { grace: '10 s' as never }), /is no duration/)
+    assert.throws(() => tumbling('1m', { grace: '10 s' as never }), /invalid duration '10 s'/)
     const joined = app('joined', (t) => {
       t.stream(orders)
         .lookup(t.table('people', users), () => 1)
@@ -222,11 +222,11 @@ describe('operators', () => {
     const counts: Record<string, number> = { orders: 3, users: 4 }
     assert.throws(
       () => ownTopics(joined, (name) => counts[name]!),
-      /joined brings orders \(3 partitions\) and users \(4\) together .*keyBy/,
+      /orders \(3 partitions\) and users \(4\) .*keyBy/,
     )
   })
 
-  it('have topics with as many partitions as those that they meet', () => {
+  it('create internal topics that are co-partitioned with their inputs', () => {
     const joined = app('joined', (t) => {
       const byUser = t.stream(orders).keyBy('by-user', ({ user }) => user, string)
       byUser.lookup(t.table('people', users), () => 1).to(out)
@@ -261,19 +261,19 @@ describe('operators', () => {
     assert.equal(
       spend.describe(),
       `spend
-  part 1
+  sub-topology 1
     1. stream orders
     2. keyBy spend-by-user-repartition (from 1)
-  part 2
+  sub-topology 2
     1. repartition spend-by-user-repartition
-    2. tumbling minutes, keeps json (from 1)
+    2. tumbling minutes, json store (from 1)
     3. to totals (from 2 final)
 `,
     )
     assert.match(spend.describe('mermaid'), /^flowchart LR\n.*\|"final"\| t\d\n$/s)
   })
 
-  it('do not compile where they can not work', () => {
+  it('reject invalid programs at compile time', () => {
     const day: Codec<Date> = {
       name: 'date',
       encode: (date) => Buffer.from(date.toISOString()),
@@ -283,17 +283,17 @@ describe('operators', () => {
     const keyless = topic('keyless', { value: json<number>() })
     const wrong = () =>
       app('wrong', (t) => {
-        // @ts-expect-error JSON keeps no Date
+        // @ts-expect-error JSON cannot represent a Date
         t.stream(dated).keyBy('x', () => 'a', string)
         t.stream(dated).keyBy('x', () => 'a', string, day)
-        // @ts-expect-error without keys nothing is kept by key
+        // @ts-expect-error aggregating requires a key codec
         t.stream(keyless).count('x')
-        // @ts-expect-error a window needs its grace
+        // @ts-expect-error a window requires a grace period
         t.stream(numbers).window(tumbling('1m'))
         const visits = t.stream(numbers).window(session('1m', { grace: 0 }))
-        // @ts-expect-error sessions become one: they have to be merged
+        // @ts-expect-error a session aggregation requires `merge`
         visits.aggregate('x', { init: () => 0, add: (sum, value) => sum + value })
-        // @ts-expect-error another type than the topic has
+        // @ts-expect-error the value type does not match the topic
         t.stream(numbers).map(String).to(numbers)
       })
     assert.equal(typeof wrong, 'function')

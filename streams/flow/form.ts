@@ -10,8 +10,8 @@ import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
 import { bytesOf } from '../partition.ts'
 import type { StoreSource } from '../state/committed-store.ts'
-import type { Store } from './graph.ts'
 import { storeKey } from './layout.ts'
+import type { Store } from './store.ts'
 
 export type StoreForm = Pick<Store, 'name' | 'changelog' | 'kind' | 'sizeMs' | 'isCopy'>
 
@@ -39,11 +39,11 @@ export function sourceOf(store: StoreForm): Required<StoreSource> {
     storeKey: (key, headers) => {
       if (isCopy) return key
       const own = storeKey(kind, key)
-      const said = headers.find((header) => header.key === HEADER)?.value?.toString()
-      if (own !== undefined && (said ?? form) === form) return own
+      const stored = headers.find((header) => header.key === HEADER)?.value?.toString()
+      if (own !== undefined && (stored ?? form) === form) return own
       throw new UserError(
-        `${name} was kept as ${said ?? 'something else'}, and is ${form} now. ` +
-          'Give the new form a new name',
+        `store ${name} was written as ${stored ?? 'another kind of store'} but is now declared ` +
+          `as ${form}; give the store a new name`,
       )
     },
   }

@@ -2,9 +2,13 @@
  * The topology: the declared operators, their connections, and how each is opened in a task. A task
  * runs one partition of a sub-topology, which is a set of directly connected operators.
  */
-import type { Codec } from '../codec.ts'
+
+import type { ProducerRecord } from '../../kafka/client/producer.ts'
+import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Topic } from '../topic.ts'
-import type { TaskContext } from './context.ts'
+import type { Change } from './cells.ts'
+import type { Store } from './store.ts'
+import type { UndoLog } from './undo.ts'
 
 /** Passes a record to an operator synchronously. */
 export type Forward = (key: unknown, value: unknown, timestampMs: number) => void
@@ -53,27 +57,44 @@ export interface Sink {
   readonly isOwn: boolean
 }
 
-export type StoreKind = 'table' | 'window' | 'session'
+/** A newly opened store: its committed state and the entries that must be in memory. */
+export interface LoadedStore {
+  readonly committed: CommittedStore
+  /** The entries of windows that are still open. */
+  readonly entries: readonly (readonly [key: string, kept: Kept])[]
+  /** The operator's stream time (the highest timestamp seen), or -1 if there is none yet. */
+  readonly timeMs: number
+}
 
-export interface Store {
-  readonly kind: StoreKind
-  readonly name: string
-  readonly key: Codec<unknown>
-  readonly value: Codec<unknown>
-  /** The size of a fixed-size window, or 0 for other kinds of store. */
-  readonly sizeMs: number
-  /** How far behind the newest window another window may still be open, or 0 for tables. */
-  readonly openMs: number
-  /** The largest distance between two sessions that one record can merge, or 0 for other stores. */
-  readonly reachMs: number
-  /** How long windows are retained. Undefined means forever. */
-  readonly retentionMs: number | undefined
-  /** The name of the changelog topic. */
-  readonly changelog: string
-  /** Whether an entry's partition can be computed from its key. False if the keys are windows. */
-  readonly isPlaced: boolean
-  /** Whether the changelog is an input topic, which this application reads but does not write. */
-  readonly isCopy: boolean
+/** The state of a stateful operator in one task. */
+export interface Keeper {
+  /**
+   * Returns the changes since the last call, and forwards updates that were held for the commit.
+   */
+  take(): readonly Change[]
+  /** Called when the changes from the last `take` have been committed. */
+  onCommitted(): void
+  /** Returns the value for a key, or undefined if there is none. */
+  find(key: unknown): unknown
+  /** Advances stream time while the input is idle, which may close windows. */
+  pass?(toMs: number): void
+}
+
+export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped'
+
+export interface TaskContext {
+  /** The number of the input partition that this task processes. */
+  readonly partition: number
+  readonly undo: UndoLog
+  readonly isEager: boolean
+  /** Produces a record as part of the next commit. */
+  send(topic: string, record: ProducerRecord): void
+  load(store: Store): LoadedStore
+  /** Registers an operator's state. Called once, while the operator opens. */
+  keep(node: Node, keeper: Keeper): void
+  keeperOf(node: Node): Keeper
+  /** Counts a record that an operator drops. */
+  drop(node: Node, reason: DropReason): void
 }
 
 /** A sub-topology: connected operators whose inputs must be processed by the same instance. */

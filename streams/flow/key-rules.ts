@@ -18,7 +18,7 @@ export class KeyRules {
   /** The partitioners that are consistent with every key seen so far. */
   #rules = RULES
 
-  look(key: Uint8Array, partition: number, count: number): void {
+  sample(key: Uint8Array, partition: number, count: number): void {
     if (this.isKnown || count < 2) return
     this.#keys.add(textOf(key))
     this.#rules = this.#rules.filter(({ partitionOf }) => partitionOf(key, count) === partition)

@@ -4,7 +4,7 @@
  * keys are strings with one character per byte.
  */
 import { bytesOf } from '../partition.ts'
-import type { StoreKind } from './graph.ts'
+import type { StoreKind } from './store.ts'
 
 const TIME_BYTES = 8
 /** The sequence number after the timestamp in a changelog key. It is always 0 for aggregates. */

@@ -1,8 +1,8 @@
 /** Loads the store entries that an operator needs before it processes its first record. */
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
-import type { LoadedStore } from './context.ts'
-import type { Store } from './graph.ts'
+import type { LoadedStore } from './graph.ts'
 import { CLOCK_KEY, PREFIX, timeAt, timeText } from './layout.ts'
+import type { Store } from './store.ts'
 
 type Entry = readonly [key: string, kept: Kept]
 

@@ -3,7 +3,7 @@ import type { Codec } from '../codec.ts'
 import type { Topic } from '../topic.ts'
 import type { Edge, Forward, Node, Source } from './graph.ts'
 
-const nobody: Forward = () => {}
+const discard: Forward = () => {}
 
 export function source(from: Source): Node {
   const node: Node = {
@@ -12,7 +12,7 @@ export function source(from: Source): Node {
     inputs: [],
     source: from,
     open(task, out) {
-      const forward = out('results') ?? nobody
+      const forward = out('results') ?? discard
       return (key, value, timestampMs) => {
         // Tombstones in a repartition topic are kept, since they may delete a key downstream.
         if (value === null && !from.isOwn) task.drop(node, 'null_value')
@@ -53,8 +53,8 @@ export function split(
     kind: 'split',
     inputs: [input],
     open(_, out) {
-      const tests = branches.map(([name, test]) => ({ test, forward: out(name) ?? nobody }))
-      const rest = out('rest') ?? nobody
+      const tests = branches.map(([name, test]) => ({ test, forward: out(name) ?? discard }))
+      const rest = out('rest') ?? discard
       return (key, value, timestampMs) => {
         const branch = tests.find(({ test }) => test(value, key))
         ;(branch?.forward ?? rest)(key, value, timestampMs)
@@ -68,7 +68,7 @@ export function merge(inputs: readonly Edge[]): Node {
 }
 
 function plain(kind: string, input: Edge, make: (forward: Forward) => Forward): Node {
-  return { kind, inputs: [input], open: (_, out) => make(out('results') ?? nobody) }
+  return { kind, inputs: [input], open: (_, out) => make(out('results') ?? discard) }
 }
 
 /** Creates a node that writes to a topic. `keyOf`, if given, replaces the record key. */

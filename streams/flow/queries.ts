@@ -4,17 +4,18 @@ import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import { type Change, decoded } from './cells.ts'
-import type { Store } from './graph.ts'
 import { CLOCK_KEY, PREFIX, timeAt, timeText } from './layout.ts'
-import { isKept, nodeOf, type SessionTable, type Table, type WindowedTable } from './stream.ts'
+import type { Store } from './store.ts'
+import { isTable, nodeOf, type SessionTable, type Table, type WindowedTable } from './stream.ts'
 import type { Windowed } from './windows.ts'
 
+/** A key and its value in a table. */
 export interface Row<K, V> {
   readonly key: K
   readonly value: V
 }
 
-interface Asked<K, V, U> {
+interface Queryable<K, V, U> {
   /** Iterates over the rows in the partitions assigned to this instance. */
   entries(): AsyncIterable<Row<K, V>>
   /**
@@ -24,17 +25,20 @@ interface Asked<K, V, U> {
   watch(): AsyncIterable<Row<K, U>>
 }
 
-export interface TableRows<K, V> extends Asked<K, V, V | null> {
+/** Interactive queries on a table. `watch()` yields a null value for a deleted row. */
+export interface TableRows<K, V> extends Queryable<K, V, V | null> {
   /** Returns the value for a key. Throws if the key's partition is not on this instance. */
   get(key: K): Promise<V | undefined>
 }
 
-export interface WindowRows<K, A> extends Asked<Windowed<K>, A, A> {
+/** Interactive queries on a table of tumbling or hopping windows. */
+export interface WindowRows<K, A> extends Queryable<Windowed<K>, A, A> {
   /** Returns the aggregate of one window. Throws if the key's partition is not on this instance. */
   get(key: K, startMs: number): Promise<A | undefined>
 }
 
-export interface SessionRows<K, A> extends Asked<Windowed<K>, A, A | null> {
+/** Interactive queries on a table of session windows. */
+export interface SessionRows<K, A> extends Queryable<Windowed<K>, A, A | null> {
   /** Returns a key's sessions in time order. Throws if its partition is not on this instance. */
   get(key: K): Promise<Row<Windowed<K>, A>[]>
 }
@@ -82,7 +86,7 @@ export class Queries {
   /** Creates a query interface for each table in the return value of `build`. */
   storesOf<R>(made: R): StoresOf<R> {
     const stores = Object.entries(made ?? {}).flatMap(([name, one]) => {
-      return isKept(one) ? [[name, this.#rows(nodeOf(one).store!)]] : []
+      return isTable(one) ? [[name, this.#rows(nodeOf(one).store!)]] : []
     })
     return Object.fromEntries(stores) as StoresOf<R>
   }
@@ -142,7 +146,9 @@ export class Queries {
     const partition = partitionForKey(bytesOf(key), this.#places.partitionCount(store))
     const home = here.find((one) => one.partition === partition)
     if (home !== undefined) return [home.rows]
-    throw new UserError(`another process has this key of ${store.name} (partition ${partition})`)
+    throw new UserError(
+      `this key of ${store.name} is in partition ${partition}, which another instance owns`,
+    )
   }
 
   async *#entries(store: Store): AsyncGenerator<Row<unknown, unknown>> {

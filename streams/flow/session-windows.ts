@@ -7,9 +7,9 @@ import { Heap } from '../../base/heap.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import type { Kept } from '../state/committed-store.ts'
 import { type Change, clockChange, decoded, type Fold } from './cells.ts'
-import type { Keeper, LoadedStore, TaskContext } from './context.ts'
-import type { Edge, Forward, Node, Outputs, Store } from './graph.ts'
+import type { Edge, Forward, Keeper, LoadedStore, Node, Outputs, TaskContext } from './graph.ts'
 import { PREFIX, timeAt, timeText } from './layout.ts'
+import type { Store } from './store.ts'
 import { forwardAll } from './table.ts'
 import { OperatorTime, type Undoable, type UndoLog } from './undo.ts'
 import type { SessionWindows, Windowed } from './windows.ts'
@@ -43,7 +43,7 @@ interface Before {
 
 const NONE: readonly Session[] = []
 /** Expired sessions are deleted in bulk, in steps of this fraction of the retention period. */
-const DROPPED_AT_ONCE = 1 / 24
+const DROP_STEP = 1 / 24
 
 class Sessions implements Keeper, Undoable {
   readonly #windows: SessionWindows
@@ -153,7 +153,7 @@ class Sessions implements Keeper, Undoable {
       else this.#live.set(id, left)
     }
     const oldestMs = this.#time.nowMs - retentionMs
-    if (oldestMs - this.#oldestMs < retentionMs * DROPPED_AT_ONCE) return
+    if (oldestMs - this.#oldestMs < retentionMs * DROP_STEP) return
     this.#oldestMs = oldestMs
     this.#loaded.committed.dropBefore(timeText(oldestMs))
   }

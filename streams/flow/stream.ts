@@ -7,13 +7,15 @@ import { type Codec, json, type NeedsCodec } from '../codec.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { changelogOf } from '../step.ts'
 import { checkTopicName, type Target, type Topic } from '../topic.ts'
-import type { Edge, Node, Source, Store, StoreKind } from './graph.ts'
+import type { Edge, Node, Source } from './graph.ts'
 import { filter, flatMap, map, merge, sink, source, split } from './operators.ts'
 import { aggregateSessions, type SessionFold } from './session-windows.ts'
+import type { Store, StoreKind } from './store.ts'
 import { aggregate, lookup, tableOf } from './table.ts'
 import { aggregateTimeWindows } from './time-windows.ts'
 import type { Late, SessionWindows, TimeWindows, Windowed } from './windows.ts'
 
+/** An aggregation: a Kafka Streams Initializer together with its Aggregator. */
 export interface Sum<K, V, A> {
   /** Returns the initial aggregate, before the first record of a key. */
   init(): A
@@ -21,6 +23,7 @@ export interface Sum<K, V, A> {
   add(sum: A, value: V, key: K): A
 }
 
+/** An aggregation over session windows, which must also be able to merge two sessions. */
 export interface SessionSum<K, V, A> extends Sum<K, V, A> {
   /** Combines the aggregates of two sessions that a record has merged. */
   merge(a: A, b: A, key: K): A
@@ -29,15 +32,20 @@ export interface SessionSum<K, V, A> extends Sum<K, V, A> {
 /** Makes keyed operators a compile error on a stream that is read without keys. */
 type Keyed<K, T> = [K] extends [null] ? never : T
 
+/** A stream of records, like a KStream. */
 export interface Stream<K, V> {
+  /** Keeps only the records for which `keep` returns true. */
   filter<W extends V>(keep: (value: V, key: K) => value is W): Stream<K, W>
   filter(keep: (value: V, key: K) => boolean): Stream<K, V>
+  /** Transforms each value and keeps its key, like `mapValues` in Kafka Streams. */
   map<W>(change: (value: V, key: K) => W): Stream<K, W>
+  /** Transforms each value into zero or more values with the same key, like `flatMapValues`. */
   flatMap<W>(change: (value: V, key: K) => Iterable<W>): Stream<K, W>
   /** Routes each record to the first branch whose predicate matches, or else to `rest`. */
   split<const B extends Branches<K, V>>(
     branches: B,
   ): { readonly [P in keyof B | 'rest']: Stream<K, V> }
+  /** Combines two streams, which must be co-partitioned. */
   merge(other: Stream<K, V>): Stream<K, V>
   /**
    * Changes the key of each record and repartitions the stream by the new key. `name` is used in
@@ -58,12 +66,15 @@ export interface Stream<K, V> {
     table: Table<K, W>,
     join: (value: V, row: W, key: K) => R,
   ): Stream<K, R>
+  /** A left stream-table join on the record's key. `row` is undefined if there is no match. */
   leftLookup<W, R>(
     this: Keyed<K, Stream<K, V>>,
     table: Table<K, W>,
     join: (value: V, row: W | undefined, key: K) => R,
   ): Stream<K, R>
+  /** Counts the records of each key. `name` identifies the state store. */
   count(this: Keyed<K, Stream<K, V>>, name: string): Table<K, number>
+  /** Combines the values of each key, starting with its first value. */
   reduce(
     this: Keyed<K, Stream<K, V>>,
     name: string,
@@ -77,12 +88,14 @@ export interface Stream<K, V> {
     sum: Sum<K, V, A>,
     ...codec: NeedsCodec<A>
   ): Table<K, A>
+  /** Groups the records of each key into windows, for aggregation. */
   window(this: Keyed<K, Stream<K, V>>, windows: TimeWindows): WindowedStream<K, V>
   window(this: Keyed<K, Stream<K, V>>, windows: SessionWindows): SessionStream<K, V>
 }
 
 type Branches<K, V> = { readonly [name: string]: (value: V, key: K) => boolean }
 
+/** A stream grouped into tumbling or hopping windows. Aggregates are per key and window. */
 export interface WindowedStream<K, V> {
   count(name: string): WindowedTable<K, V, number>
   reduce(
@@ -93,6 +106,7 @@ export interface WindowedStream<K, V> {
   aggregate<A>(name: string, sum: Sum<K, V, A>, ...codec: NeedsCodec<A>): WindowedTable<K, V, A>
 }
 
+/** A stream grouped into session windows. Aggregates are per key and session. */
 export interface SessionStream<K, V> {
   count(name: string): SessionTable<K, V, number>
   reduce(
@@ -128,6 +142,7 @@ interface Windows<K, V, A, U> {
   readonly row?: (key: K) => A
 }
 
+/** The result of aggregating over tumbling or hopping windows. */
 export interface WindowedTable<K, V, A> extends Windows<K, V, A, A> {
   /** Exists only for type inference and is undefined at run time. */
   readonly kind?: 'time'
@@ -181,7 +196,8 @@ export class Flow {
 
   table<K, V>(name: string, topic: Topic<K, V>, options: StreamOptions): Table<K, V> {
     const { key, value } = topic as Topic<unknown, unknown>
-    if (key === undefined) throw new UserError(`${topic.name} is read without keys: it is no table`)
+    if (key === undefined)
+      throw new UserError(`cannot read ${topic.name} as a table: it has no key codec`)
     if (this.#streams.has(topic.name)) throw readTwice(this.#app, topic.name)
     const node = this.#add(
       tableOf(sourceOf(topic as Topic<unknown, unknown>, false, options), {
@@ -207,9 +223,9 @@ export class Flow {
     const same = (made: Node) => this.#streamOf(this.#add(made), key, value)
     const keyed = (what: string): AnyCodec => {
       if (key !== undefined) return key
-      throw new UserError(`${what} is kept by key, and these records are read without keys`)
+      throw new UserError(`${what} aggregates by key, but its input topic has no key codec`)
     }
-    const look = (isLeft: boolean) => (table: Table<unknown, unknown>, join: Join) => {
+    const joinWith = (isLeft: boolean) => (table: Table<unknown, unknown>, join: Join) => {
       return next(lookup(from, nodeOf(table), join, isLeft))
     }
     const stream = {
@@ -239,8 +255,8 @@ export class Flow {
       to: (topic: Topic<unknown, unknown>, keyOf?: Change) => {
         this.#add(sink(from, topic, false, keyOf))
       },
-      lookup: look(false),
-      leftLookup: look(true),
+      lookup: joinWith(false),
+      leftLookup: joinWith(true),
       ...this.#sums((name, fold, codec) => {
         const store = this.#store('table', name, keyed(name), codec)
         return this.#tableOf(this.#add(aggregate(from, store, fold)), store.key, codec)
@@ -300,7 +316,7 @@ export class Flow {
 
   #claim(name: string): void {
     checkTopicName(name)
-    if (this.#names.has(name)) throw new UserError(`${this.#app} has two things called '${name}'`)
+    if (this.#names.has(name)) throw new UserError(`${this.#app} has two operators named '${name}'`)
     this.#names.add(name)
   }
 }
@@ -323,7 +339,7 @@ const kept = new WeakSet<object>()
 function edgeOf(made: object): Edge {
   const edge = edges.get(made)
   if (edge !== undefined) return edge
-  throw new UserError('a stream or a table comes from the t of the same application')
+  throw new UserError('expected a stream or table created by the builder of this application')
 }
 
 /** Returns the topology node of a table, for interactive queries. */
@@ -332,7 +348,7 @@ export function nodeOf(table: object): Node {
 }
 
 /** Whether a value is a queryable table, windowed or not. */
-export function isKept(made: unknown): made is { readonly name: string } {
+export function isTable(made: unknown): made is { readonly name: string } {
   return typeof made === 'object' && made !== null && kept.has(made)
 }
 
@@ -362,8 +378,5 @@ function spanOf(
 }
 
 function readTwice(app: string, topic: string): UserError {
-  return new UserError(
-    `${app} reads ${topic} twice: once is enough, and what comes of it can be used as often as ` +
-      'you like',
-  )
+  return new UserError(`${app} reads ${topic} twice; read it once and reuse the stream or table`)
 }

@@ -1,7 +1,7 @@
 /** Table operators: tables read from a topic, aggregations by key, and stream-table joins. */
 import { Cells, type Change, type Fold, Group } from './cells.ts'
-import type { Keeper, TaskContext } from './context.ts'
-import type { Edge, Forward, Node, Source, Store } from './graph.ts'
+import type { Edge, Forward, Keeper, Node, Source, TaskContext } from './graph.ts'
+import type { Store } from './store.ts'
 
 /** Forwards changes downstream, with a null value (a tombstone) for each deleted row. */
 export function forwardAll(changes: readonly Change[], results: Forward | undefined): void {

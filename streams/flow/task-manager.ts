@@ -12,9 +12,9 @@ import { deadLetter, RecordError, whatToDo } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
-import type { DropReason, LoadedStore } from './context.ts'
-import type { Node, Part, Store } from './graph.ts'
+import type { DropReason, LoadedStore, Node, Part } from './graph.ts'
 import { Input } from './input.ts'
+import type { Store } from './store.ts'
 import { type Failure, type Taken, Task } from './task.ts'
 
 export interface TasksDeps {
@@ -23,7 +23,7 @@ export interface TasksDeps {
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
   /** Logs a message for the user. */
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   /** Called when results may be ready to commit. */
   readonly onFinished: () => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
@@ -38,7 +38,7 @@ export interface TasksDeps {
 const POLL_EVERY_MS = 1000
 /** The processing time allowed in one turn of the event loop. */
 const TURN_MS = 10
-const RECORDS_BETWEEN_LOOKS = 32
+const RECORDS_BETWEEN_CLOCK_READS = 32
 
 /** A sub-topology's input partitions with the same number. They form a task once all are open. */
 interface Slot {
@@ -71,7 +71,7 @@ export class Tasks {
     this.#graph = graph
     this.#deps = deps
     const sources = graph.flatMap((part) => part.sources)
-    if (sources.some(({ source }) => source!.idleMs !== undefined)) this.#look()
+    if (sources.some(({ source }) => source!.idleMs !== undefined)) this.#advanceIdleTasks()
   }
 
   get partitions(): readonly Input[] {
@@ -160,7 +160,7 @@ export class Tasks {
     return {
       outputs,
       positions,
-      isCut: false,
+      hasMore: false,
       committed: (endOf) => this.#onCommitted(taken, endOf),
     }
   }
@@ -200,12 +200,12 @@ export class Tasks {
       const place = { topic, partition: index }
       if (this.partition(place) !== undefined) this.drop(place)
     }
-    this.#tellIdle()
+    this.#notifyIdle()
   }
 
   /** Periodically advances the stream time of idle tasks. */
-  #look(): void {
-    this.#watch = this.#deps.clock.after(POLL_EVERY_MS, () => this.#look())
+  #advanceIdleTasks(): void {
+    this.#watch = this.#deps.clock.after(POLL_EVERY_MS, () => this.#advanceIdleTasks())
     const { clock, onFinished } = this.#deps
     for (const slot of this.#slots.values()) {
       if (slot.task === undefined || slot.state !== 'running' || this.#isPaused) continue
@@ -238,7 +238,7 @@ export class Tasks {
     this.#isScheduled = true
     this.#deps.clock.soon(() => {
       this.#isScheduled = false
-      if (this.#isClosed || this.#turn()) this.#tellIdle()
+      if (this.#isClosed || this.#turn()) this.#notifyIdle()
       else this.#schedule()
     })
   }
@@ -269,7 +269,7 @@ export class Tasks {
       if (done === false) break
       if (done !== true) this.#giveUp(slot, done)
       this.#stepCount++
-      if (this.#stepCount % RECORDS_BETWEEN_LOOKS > 0) continue
+      if (this.#stepCount % RECORDS_BETWEEN_CLOCK_READS > 0) continue
       if (this.#deps.clock.monotonicMs() > untilMs) return false
     }
     return true
@@ -289,7 +289,7 @@ export class Tasks {
       this.#deps.onFailure(new Error(text, { cause }))
       return
     }
-    this.#deps.say(`${error.message}; it is in ${dead} now`)
+    this.#deps.log(`${error.message}; sending it to the dead-letter topic ${dead}`)
     const { topic, record: letter } = deadLetter(dead, record, error)
     slot.task!.send(topic, letter)
     input.shift()
@@ -299,7 +299,7 @@ export class Tasks {
     slot.state = 'broken'
     const reason = cause instanceof Error ? cause.message : String(cause)
     this.#deps.onFailure(
-      new Error(`${this.#app} failed at results that it was about to write: ${reason}`, { cause }),
+      new Error(`${this.#app} failed while preparing a commit: ${reason}`, { cause }),
     )
   }
 
@@ -321,7 +321,7 @@ export class Tasks {
     }
   }
 
-  #tellIdle(): void {
+  #notifyIdle(): void {
     const told = this.#idle
     this.#idle = []
     for (const resolve of told) resolve()

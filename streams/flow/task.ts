@@ -11,11 +11,11 @@ import { bytesOf, type Output } from '../partition.ts'
 import { BadTime } from '../record-error.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
-import type { DropReason, Keeper, LoadedStore, TaskContext } from './context.ts'
 import { formHeaders } from './form.ts'
-import type { Forward, Node, Part, Store } from './graph.ts'
+import type { DropReason, Forward, Keeper, LoadedStore, Node, Part, TaskContext } from './graph.ts'
 import type { Input } from './input.ts'
 import { changelogKey } from './layout.ts'
+import type { Store } from './store.ts'
 import { UndoLog } from './undo.ts'
 
 const HOUR_MS = 3_600_000
@@ -220,13 +220,13 @@ export class Task implements TaskContext {
     if (!input.rules.isKnown) this.#checkRules(input)
     const key = topic.key === undefined ? null : input.key(topic.key)
     const value = input.value(topic.value)
-    if (timestampMs < 0) throw new BadTime('it has no time')
+    if (timestampMs < 0) throw new BadTime('the record has no timestamp')
     if (timestampMs > this.#nowMs + maxAheadMs) {
       this.#nowMs = this.#deps.nowMs()
       const aheadMs = timestampMs - this.#nowMs
       if (aheadMs > maxAheadMs) {
         const hours = Math.floor(aheadMs / HOUR_MS)
-        throw new BadTime(`its time is ${hours} h ahead of the clock of this machine`)
+        throw new BadTime(`the timestamp is ${hours} h ahead of this machine's clock`)
       }
     }
     this.#entrances.get(node)!(key, value, timestampMs)
@@ -236,15 +236,15 @@ export class Task implements TaskContext {
   #checkRules(input: Input): void {
     const key = input.keyBytes
     if (input.source.isOwn || key === null) return
-    input.rules.look(key, this.partition, this.#deps.partitionCount(input.topic))
+    input.rules.sample(key, this.partition, this.#deps.partitionCount(input.topic))
     const other = this.inputs.find((one) => !one.rules.agreesWith(input.rules))
     if (other === undefined) return
     const [one, two] = [other, input].map(({ topic, rules }) => {
-      return `${topic} by ${rules.name ?? 'a rule of its own'}`
+      return `${topic} (${rules.name ?? 'custom'})`
     })
     throw new UserError(
-      `records of one key do not meet: partitions of ${one} and of ${two}. Put a keyBy before ` +
-        'one of them, or let its producer use the partitioner murmur2_random',
+      `topics ${one} and ${two} use different partitioners, so they are not co-partitioned; ` +
+        'repartition one with keyBy, or set partitioner=murmur2_random in its producer',
     )
   }
 }

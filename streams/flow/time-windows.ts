@@ -3,15 +3,15 @@
  * no more records, when stream time passes its end plus the grace period.
  */
 import { Cells, type Change, clockChange, type Fold, Group } from './cells.ts'
-import type { Keeper, LoadedStore, TaskContext } from './context.ts'
-import type { Edge, Forward, Node, Outputs, Store } from './graph.ts'
+import type { Edge, Forward, Keeper, LoadedStore, Node, Outputs, TaskContext } from './graph.ts'
 import { PREFIX, timeAt, timeText } from './layout.ts'
+import type { Store } from './store.ts'
 import { forwardAll } from './table.ts'
 import { OperatorTime } from './undo.ts'
 import { firstStartMs, type TimeWindows, type Windowed } from './windows.ts'
 
 /** Expired windows are deleted in bulk, in steps of this fraction of the retention period. */
-const DROPPED_AT_ONCE = 1 / 24
+const DROP_STEP = 1 / 24
 
 class Windows implements Keeper {
   readonly #windows: TimeWindows
@@ -101,7 +101,7 @@ class Windows implements Keeper {
       this.#cells.forget(group)
     }
     this.#cells.trim(this.#groups.values())
-    if (oldestMs - this.#oldestMs < retentionMs * DROPPED_AT_ONCE) return
+    if (oldestMs - this.#oldestMs < retentionMs * DROP_STEP) return
     this.#oldestMs = oldestMs
     this.#loaded.committed.dropBefore(timeText(oldestMs))
   }

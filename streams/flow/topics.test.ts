@@ -1,4 +1,4 @@
-/** The topics that an application of operators keeps for itself. */
+/** Tests the internal topics (changelog and repartition topics) that operators need. */
 import assert from 'node:assert/strict'
 import { app, string, topic } from '../app.ts'
 import { ownTopics } from './topics.ts'
@@ -6,7 +6,7 @@ import { ownTopics } from './topics.ts'
 const words = topic('words', { key: string, value: string })
 
 describe('streams/flow/topics', () => {
-  it('have as many partitions as what feeds them, also where a part feeds itself', () => {
+  it('match the partition count of their upstream input, even in a cyclic topology', () => {
     const circle = app('circle', (t) => {
       const once = t.stream(words).keyBy('once', (word) => word, string)
       once.merge(once.keyBy('again', (word) => word.slice(1), string)).count('counts')

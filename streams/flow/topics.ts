@@ -4,7 +4,8 @@
  */
 import { UserError } from '../../base/errors.ts'
 import type { Definition } from '../step.ts'
-import type { Part, Store } from './graph.ts'
+import type { Part } from './graph.ts'
+import type { Store } from './store.ts'
 
 /** An internal topic, which the application creates if it does not exist. */
 export interface OwnTopic {
@@ -67,8 +68,8 @@ function checkCounts(
   const odd = names.find((name) => countOf(name) !== partitions)
   if (odd === undefined) return
   throw new UserError(
-    `${app} brings ${names[0]} (${partitions} partitions) and ${odd} (${countOf(odd)}) together ` +
-      'by key: that takes equally many. Put a keyBy before one of them',
+    `${app}: topics ${names[0]} (${partitions} partitions) and ${odd} (${countOf(odd)}) are not ` +
+      'co-partitioned; repartition one of them with keyBy',
   )
 }
 

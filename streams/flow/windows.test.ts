@@ -1,4 +1,4 @@
-/** Windows, as the test driver shows them. */
+/** Tests windowed aggregations through the test driver. */
 import assert from 'node:assert/strict'
 import { app, hopping, json, session, string, topic, tumbling, type Windowed } from '../app.ts'
 import { driver } from '../testing/driver.ts'
@@ -22,7 +22,7 @@ async function all<T>(rows: AsyncIterable<T>): Promise<T[]> {
 }
 
 describe('windows', () => {
-  it('sum by another key, a minute each, and can be asked', async () => {
+  it('aggregate per minute by a new key, and can be queried', async () => {
     const spend = app('spend', (t) => ({
       perUser: t
         .stream(orders)
@@ -48,7 +48,7 @@ describe('windows', () => {
     assert.deepEqual((await all(d.stores.perUser.entries())).length, 3)
   })
 
-  it('give each result once when their time is over, also after a crash', async () => {
+  it('emit each final result once when they close, also after a crash', async () => {
     const counter = app('counter', (t) => {
       const counts = t
         .stream(clicks)
@@ -89,7 +89,7 @@ describe('windows', () => {
     )
   })
 
-  it('end without another record where time may go on, once', async () => {
+  it('close once without a new record if `idle` is set', async () => {
     const quiet = app('quiet', (t) => {
       const stream = t.stream(clicks, { idle: '30s' })
       stream
@@ -117,7 +117,7 @@ describe('windows', () => {
     assert.deepEqual(d.read(sums), [])
   })
 
-  it('may overlap: a record is in each that its time lies in', async () => {
+  it('may overlap: a record is in every window that contains its timestamp', async () => {
     const hops = app('hops', (t) => {
       t.stream(clicks)
         .window(hopping('10s', { every: '5s', grace: 0 }))
@@ -138,7 +138,7 @@ describe('windows', () => {
     )
   })
 
-  it('of a session become one when a record comes between them', async () => {
+  it('merge two sessions when a record falls between them', async () => {
     const visits = app('visits', (t) => {
       const counts = t
         .stream(clicks)
@@ -168,7 +168,7 @@ describe('windows', () => {
     assert.deepEqual(d.read(finals), [{ key, value: 3 }])
   })
 
-  it('can be counted again by window, and asked wherever their keys lie', async () => {
+  it('can be aggregated again by window, and queried in any partition', async () => {
     const changing = app('changing', (t) => ({
       changes: t
         .stream(clicks)

@@ -35,6 +35,7 @@ export interface Late<V> {
   readonly endMs: number
 }
 
+/** The grace period and retention of a window definition. */
 export interface Grace {
   /**
    * How long after its end a window still accepts records, measured in stream time (record
@@ -57,12 +58,10 @@ export function hopping(
   size: Duration,
   options: Grace & { readonly every: Duration },
 ): TimeWindows {
-  const sizeMs = wholeMs('the size of a window', size, 1)
+  const sizeMs = wholeMs('the window size', size, 1)
   const advanceMs = wholeMs('every', options.every, 1)
   if (advanceMs > sizeMs) {
-    throw new UserError(
-      `windows of ${size} that begin every ${options.every} leave gaps in between`,
-    )
+    throw new UserError(`every (${options.every}) must not exceed the window size (${size})`)
   }
   const graceMs = wholeMs('grace', options.grace, 0)
   return { kind: 'time', sizeMs, advanceMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
@@ -70,7 +69,7 @@ export function hopping(
 
 /** Defines session windows, which end when a key has had no records for `gap`. */
 export function session(gap: Duration, options: Grace): SessionWindows {
-  const gapMs = wholeMs('the gap of a session', gap, 1)
+  const gapMs = wholeMs('the session gap', gap, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
   return { kind: 'session', gapMs, graceMs, retentionMs: kept(options, gapMs + graceMs) }
 }
@@ -79,14 +78,14 @@ function kept({ retention }: Grace, leastMs: number): number {
   if (retention === undefined) return Math.max(RETENTION_MS, leastMs)
   const retentionMs = wholeMs('retention', retention, 1)
   if (retentionMs >= leastMs) return retentionMs
-  throw new UserError(`a retention of ${retention} forgets windows that still take records`)
+  throw new UserError(`retention (${retention}) must cover the window and its grace period`)
 }
 
 function wholeMs(what: string, duration: Duration, leastMs: number): number {
   const ms = durationMs(duration)
   if (Number.isSafeInteger(ms) && ms >= leastMs) return ms
   throw new UserError(
-    `${what} is a whole number of milliseconds from ${leastMs} on, not ${duration}`,
+    `${what} must be a whole number of milliseconds, at least ${leastMs}, not ${duration}`,
   )
 }
 

@@ -1,4 +1,4 @@
-/** What each store of committed state promises. */
+/** The contract that every CommittedStore implementation must meet. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -13,7 +13,7 @@ import { DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
 import { MemoryStore } from './memory-store.ts'
 
 const CHANGELOG = 'a-topic'
-/** So small that keys leave memory all the time. */
+/** Small enough that keys are evicted constantly. */
 const MEMORY_BYTES = 2000
 
 const kept = (value: string, timestampMs = 0): Kept => ({ value, timestampMs })
@@ -50,7 +50,7 @@ class Model {
     return this.#random.bytes(1 + this.#random.below(2)).toString('latin1')
   }
 
-  /** One change or drop of many keys, in the store too. */
+  /** Applies one random write or range deletion to both the model and the store. */
   change(store: CommittedStore): void {
     if (this.#random.chance(0.05)) {
       const key = this.key()
@@ -69,7 +69,7 @@ class Model {
     store.write(changes, ++this.offset)
   }
 
-  /** In their order. */
+  /** The entries in key order. */
   entries({ from = '', to }: KeyRange = {}): [string, Kept][] {
     const isWithin = ([key]: [string, Kept]) => key >= from && (to === undefined || key < to)
     return [...this.#kept].filter(isWithin).sort(([a], [b]) => (a < b ? -1 : 1))
@@ -83,7 +83,7 @@ class Model {
     }
     const [from, to] = [this.key(), this.key()].sort() as [string, string]
     const range = this.#random.pick([{}, { from }, { to }, { from, to }])
-    // What is changed while it is read is not in it.
+    // Changes made during the iteration are not visible to it.
     const entries = store.entries(range)[Symbol.asyncIterator]()
     const expected = this.entries(range)
     const expectedLast = this.entries().at(-1)
@@ -100,7 +100,7 @@ class Model {
 
 function committedStoreSuite(name: string, open: () => Promise<CommittedStore>): void {
   describe(`streams/state ${name}`, () => {
-    it('gives what was written at once, in the order of bytes', async () => {
+    it('returns writes immediately, in byte order', async () => {
       const store = await open()
       const changes = [
         ['b', kept('2', 7)],
@@ -119,11 +119,11 @@ function committedStoreSuite(name: string, open: () => Promise<CommittedStore>):
       store.dropBefore('c')
       assert.equal(store.get('b'), undefined)
       assert.deepEqual(await keys(), ['c', '\xff'])
-      await store.room()
+      await store.whenWritable()
       await store.close()
     })
 
-    it('does the same as a map, whatever comes after what', async () => {
+    it('matches a Map under random operations', async () => {
       const store = await open()
       const model = new Model(name)
       for (let round = 0; round < 100; round++) {
@@ -150,7 +150,7 @@ describe('streams/state', () => {
   let stores = 0
   committedStoreSuite('in level', () => openDisk(realKvStores, join(directory, `${stores++}`)))
 
-  it('has on disk what was committed when it closed', async () => {
+  it('flushes committed changes when it closes', async () => {
     const model = new Model('closed')
     for (let round = 0; round < 10; round++) {
       const store = await openDisk(realKvStores, join(directory, 'closed'))
@@ -160,7 +160,7 @@ describe('streams/state', () => {
     }
   })
 
-  it('writes many keys that change at each commit once a second, and when it closes', async () => {
+  it('flushes frequently changing keys once a second, and when it closes', async () => {
     const sim = new SimKvStores(new SimRandom('rest'))
     const [kv, clock] = [await sim.open('/rest'), new VirtualClock(0)]
     const onLost = (error: unknown) => assert.fail(String(error))
@@ -179,13 +179,13 @@ describe('streams/state', () => {
     assert.equal((await readPosition(await sim.open('/rest')))?.offset, 5)
   })
 
-  it('has the changes before an offset on disk and no others, whenever it is killed', async () => {
+  it('has exactly the changes before its checkpoint on disk, whenever it is killed', async () => {
     const random = new SimRandom('killed')
     const sim = new SimKvStores(random)
     for (let round = 0; round < 50; round++) {
       const store = await openDisk(sim, `/${round}`)
       for (let i = 0; i < 20; i++) {
-        // One key a change: the disk has those that it says.
+        // Each change writes one key, so the keys on disk must match the checkpoint.
         store.write(new Map([[`${String(i).padStart(2, '0')}`, kept('')]]), i + 1)
         if (random.chance(0.5)) await new Promise((resolve) => setImmediate(resolve))
       }

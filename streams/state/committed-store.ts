@@ -30,7 +30,7 @@ export interface CommittedStore {
    */
   write(changes: ReadonlyMap<string, Kept | null>, changelogOffset: number): void
   /** Backpressure: resolves when the write backlog is small enough. Await it between commits. */
-  room(): Promise<void>
+  whenWritable(): Promise<void>
   /** Deletes all entries before a key, in order to expire old windows. */
   dropBefore(key: string): void
   close(): Promise<void>

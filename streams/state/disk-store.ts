@@ -93,7 +93,7 @@ export class DiskStore implements CommittedStore {
   /** Keys before this one, on disk or in `#leaving`, have expired and await deletion. */
   #dropTo: string | undefined
   #writing: Promise<void> | undefined
-  #roomy: (() => void)[] = []
+  #writableWaiters: (() => void)[] = []
   #isLost = false
   #isClosing = false
   #rest: Timer | undefined
@@ -215,9 +215,9 @@ export class DiskStore implements CommittedStore {
     this.#start()
   }
 
-  room(): Promise<void> {
-    if (this.#isRoomy) return Promise.resolve()
-    return new Promise((resolve) => this.#roomy.push(resolve))
+  whenWritable(): Promise<void> {
+    if (this.#isWritable) return Promise.resolve()
+    return new Promise((resolve) => this.#writableWaiters.push(resolve))
   }
 
   /** Flushes and closes. Never rejects, because unwritten changes are still in the changelog. */
@@ -251,7 +251,7 @@ export class DiskStore implements CommittedStore {
     })
   }
 
-  get #isRoomy(): boolean {
+  get #isWritable(): boolean {
     return this.#isLost || this.#waitingBytes <= this.#deps.memory.share()
   }
 
@@ -263,7 +263,7 @@ export class DiskStore implements CommittedStore {
   get #isDue(): boolean {
     if (this.#isLost) return false
     if (this.#dropTo !== undefined) return true
-    const mayWait = !this.#isClosing && this.#isRoomy && this.#waitingBytes < REST_BYTES_MAX
+    const mayWait = !this.#isClosing && this.#isWritable && this.#waitingBytes < REST_BYTES_MAX
     return this.#mustWrite && (this.#rest === undefined || !mayWait)
   }
 
@@ -318,20 +318,20 @@ export class DiskStore implements CommittedStore {
     writes.push({ type: 'put', key: POSITION_KEY, value })
     await this.#deps.kv.batch(writes)
     this.#leaving = new Map()
-    this.#tellRoomy()
+    this.#notifyWritable()
   }
 
-  #tellRoomy(): void {
-    if (!this.#isRoomy) return
-    const told = this.#roomy
-    this.#roomy = []
+  #notifyWritable(): void {
+    if (!this.#isWritable) return
+    const told = this.#writableWaiters
+    this.#writableWaiters = []
     for (const resolve of told) resolve()
   }
 
   #lose(error: unknown): void {
     if (this.#isLost) return
     this.#isLost = true
-    this.#tellRoomy()
+    this.#notifyWritable()
     this.#deps.onLost(error)
   }
 }

@@ -41,7 +41,7 @@ export class MemoryStore implements CommittedStore {
     }
   }
 
-  async room(): Promise<void> {}
+  async whenWritable(): Promise<void> {}
 
   dropBefore(key: string): void {
     const keys = this.#keys()

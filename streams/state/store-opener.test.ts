@@ -1,4 +1,4 @@
-/** What is found on disk, what speaks against it, and what becomes of a disk that fails. */
+/** Tests the reuse and validation of local state, and the handling of disk failures. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -24,9 +24,9 @@ class FakeChangelog implements Changelog {
   readonly name = SOURCE.changelog
   id = 'one'
   first = 0
-  /** By offset. */
+  /** The changelog records, indexed by offset. */
   readonly records: (readonly [key: string, kept: Kept | null])[] = []
-  /** Offsets from which somebody has read. */
+  /** The start offset of each read. */
   readonly reads: number[] = []
 
   add(key: string, value: string | null): void {
@@ -49,7 +49,7 @@ class FakeChangelog implements Changelog {
   }
 }
 
-/** An application on a machine that several of them may share. */
+/** An application instance. Several may share one machine. */
 class Process {
   readonly lines: string[] = []
   lost = 0
@@ -66,7 +66,7 @@ class Process {
       kv,
       places: new Places({ disk, clock, random, root, app: 'shop' }),
       changelog: async () => log,
-      say: (line) => this.lines.push(line),
+      log: (line) => this.lines.push(line),
       onLost: () => {
         this.lost++
       },
@@ -112,7 +112,7 @@ describe('streams/state/store-opener', () => {
     return names.filter((name) => /\.(log|ldb)$/.test(name)).map((name) => join(root, name))
   }
 
-  it('reads in the changelog only what the disk does not have', async () => {
+  it('reads only the changelog records that are missing on disk', async () => {
     const first = real()
     const store = await first.open()
     assert.deepEqual(await contentOf(store), expected())
@@ -127,17 +127,17 @@ describe('streams/state/store-opener', () => {
     assert.deepEqual([...first.lines, ...second.lines], [])
   })
 
-  it('believes nothing that its changelog speaks against, and says so', async () => {
+  it('discards local state that contradicts its changelog, and logs why', async () => {
     const cases: [RegExp, () => void][] = [
       [
-        /is that of an earlier topic or form: it is read again from shop-sums-changelog/,
+        /earlier changelog topic.* from shop-sums-changelog/,
         () => {
           log.id = 'another'
         },
       ],
       [/is ahead of its changelog/, () => log.records.splice(50)],
       [
-        /is older than what its changelog still has/,
+        /is older than the start of its changelog/,
         () => {
           for (let i = 0; i < 100; i++) log.add(`later${i}`, '')
           log.first = log.records.length - 20
@@ -145,7 +145,7 @@ describe('streams/state/store-opener', () => {
       ],
       [/is a day old/, () => void clock.step(24 * HOUR_MS)],
     ]
-    for (const [sentence, happen] of cases) {
+    for (const [message, happen] of cases) {
       const before = real()
       await before.open()
       await before.stores.close()
@@ -154,12 +154,12 @@ describe('streams/state/store-opener', () => {
       assert.deepEqual(await contentOf(await after.open()), expected())
       await after.stores.close()
       assert.equal(after.lines.length, 1)
-      assert.match(after.lines[0]!, sentence)
+      assert.match(after.lines[0]!, message)
       assert.equal(log.reads.at(-1), log.first)
     }
   })
 
-  it('is a day old only when its process was gone for a day', async () => {
+  it('treats state as stale only if its process was down for a day', async () => {
     const first = real()
     await first.open()
     while (clock.monotonicMs() < 50 * HOUR_MS) {
@@ -174,7 +174,7 @@ describe('streams/state/store-opener', () => {
     assert.equal(log.reads.at(-1), 101)
   })
 
-  it('reads all again when files were changed, cut or deleted', async () => {
+  it('restores everything when files were modified, truncated or deleted', async () => {
     const harm = [
       (path: string) => {
         const bytes = fs.readFileSync(path)
@@ -185,7 +185,7 @@ describe('streams/state/store-opener', () => {
       (path: string) => fs.rmSync(path),
     ]
     for (const hurt of harm) {
-      // Its second opening makes a table of the log of the first.
+      // Opening the store a second time makes LevelDB convert its log into a table file.
       for (let i = 0; i < 2; i++) {
         const before = real()
         await before.open()
@@ -196,7 +196,7 @@ describe('streams/state/store-opener', () => {
       const after = real()
       assert.deepEqual(await contentOf(await after.open()), expected())
       await after.stores.close()
-      assert.match(after.lines.join(), /^the state of sums on disk is damaged \(.*: it is read ag/)
+      assert.match(after.lines.join(), /^the local state of sums is corrupt \(.*; restoring/)
     }
   })
 
@@ -216,41 +216,38 @@ describe('streams/state/store-opener', () => {
     const third = real()
     await third.open()
     await third.stores.close()
-    assert.equal(log.reads.at(-1), 102, 'it has what the first one left')
+    assert.equal(log.reads.at(-1), 102, 'it reuses the state of the first')
   })
 
-  it('goes on when its directory is deleted under way', async () => {
+  it('continues when its directory is deleted while it runs', async () => {
     const running = real()
     const store = await running.open()
     fs.rmSync(root, { recursive: true })
     const value = 'x'.repeat(100_000)
     for (let i = 0; running.lost === 0; i++) {
-      assert.ok(i < 20_000, 'the disk is missed some time')
+      assert.ok(i < 20_000, 'the deletion must be detected eventually')
       log.add(`k${i % 100}`, value)
       store.write(new Map([log.records.at(-1)!]), log.records.length)
-      await store.room()
+      await store.whenWritable()
       await new Promise((resolve) => setImmediate(resolve))
     }
     await store.close()
-    assert.match(running.lines.join(), /^the state of sums on disk was lost: somebody has deleted/)
+    assert.match(running.lines.join(), /^the local state of sums was lost: .* were deleted/)
     const again = await running.open()
     assert.deepEqual(await contentOf(again), expected())
     assert.ok(levelFiles().length > 0)
     await running.stores.close()
   })
 
-  it('goes on in memory when the disk takes nothing, with what to do', async () => {
+  it('falls back to memory when the disk rejects writes, and logs a remedy', async () => {
     const file = join(root, 'file')
     fs.writeFileSync(file, '')
     const misled = new Process(log, { disk: new RealDisk(), kv: realKvStores, root: file, clock })
     assert.ok((await misled.open()) instanceof MemoryStore)
-    assert.match(misled.lines.join(), /file is no directory: name another.*lies in memory until/)
-    for (const [code, sentence] of [
-      [
-        'EROFS',
-        /can't be written to: allow it, or name another directory \(\{ state: 'DIR.*memory/,
-      ],
-      ['ENOSPC', /the disk of \/state is full: make room, or .*memory until the next start/],
+    assert.match(misled.lines.join(), /file is not a directory.*kept in memory until/)
+    for (const [code, message] of [
+      ['EROFS', /is not writable.* another directory \(\{ state: 'DIR.*memory/],
+      ['ENOSPC', /\/state is full.*memory until the next start/],
     ] as const) {
       const disk = new SimDisk({ random: new SimRandom(code) })
       disk.fault = () => code
@@ -260,11 +257,11 @@ describe('streams/state/store-opener', () => {
       assert.deepEqual(await contentOf(store), expected())
       assert.ok(store instanceof MemoryStore)
       assert.equal(unlucky.lines.length, 1)
-      assert.match(unlucky.lines[0]!, sentence)
+      assert.match(unlucky.lines[0]!, message)
     }
   })
 
-  it('goes on in memory when the disk fails a second time', async () => {
+  it('falls back to memory when the disk fails a second time', async () => {
     const disk = new SimDisk({ random: new SimRandom('full') })
     const kv = new SimKvStores(new SimRandom('full'))
     const unlucky = new Process(log, { disk, kv, root: '/state', clock })
@@ -279,16 +276,16 @@ describe('streams/state/store-opener', () => {
     assert.ok(again instanceof MemoryStore)
     assert.deepEqual(await contentOf(again), expected())
     assert.equal(unlucky.lost, 1)
-    assert.match(unlucky.lines[0]!, /disk was lost: the disk of \/state is full.*read again from/)
-    assert.match(unlucky.lines[1]!, /disk was lost: the disk of \/state is full.*lies in memory/)
+    assert.match(unlucky.lines[0]!, /was lost: .*\/state is full.*Restoring/)
+    assert.match(unlucky.lines[1]!, /was lost: .*\/state is full.*kept in memory/)
   })
 
-  it('keeps state in memory where there is no level', async () => {
+  it('keeps state in memory if the level package is unavailable', async () => {
     const kv = new SimKvStores(new SimRandom('none'))
     kv.lack = 'level has no program for this machine'
     const disk = new SimDisk({ random: new SimRandom('none') })
     const poor = new Process(log, { disk, kv, root: '/state', clock })
     assert.deepEqual(await contentOf(await poor.open()), expected())
-    assert.match(poor.lines.join(), /^level has no program for this machine\. .* lies in memory/)
+    assert.match(poor.lines.join(), /^level has no program for this machine\. .* kept in memory/)
   })
 })

@@ -19,7 +19,7 @@ export interface StoreOpenerDeps {
   readonly places: Places
   readonly changelog: (source: StoreSource, partition: number) => Promise<Changelog>
   /** Logs a message for the user. */
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   /** Called when the disk fails. Uncommitted results based on its contents must be discarded. */
   readonly onLost: () => void
 }
@@ -30,7 +30,7 @@ const MEMORY_BYTES = 32 * 1024 * 1024
 const LOSSES_MAX = 2
 /** Older local state is discarded, because a changelog retains tombstones for only one day. */
 const AGE_MS_MAX = 23 * 3_600_000
-const IN_MEMORY = 'It lies in memory until the next start, and is read from its changelog'
+const IN_MEMORY = 'State is restored from the changelog and kept in memory until the next start'
 
 interface Opening {
   /** The name of the store and its partition number. */
@@ -51,7 +51,7 @@ export class StoreOpener {
   readonly #deps: StoreOpenerDeps
   readonly #memory = new MemoryLimit(MEMORY_BYTES)
   readonly #losses = new Map<string, number>()
-  readonly #said = new Set<string>()
+  readonly #logged = new Set<string>()
   /** The open stores, by name. */
   readonly #open = new Map<string, DiskStore>()
 
@@ -74,8 +74,8 @@ export class StoreOpener {
   }
 
   /** Backpressure: resolves when the write backlog is small enough. Await it between commits. */
-  async room(): Promise<void> {
-    for (const store of this.#open.values()) await store.room()
+  async whenWritable(): Promise<void> {
+    for (const store of this.#open.values()) await store.whenWritable()
   }
 
   /** Resolves when all stores are closed. */
@@ -93,7 +93,7 @@ export class StoreOpener {
   async #onDisk(opening: Opening): Promise<DiskStore | undefined> {
     const lack = this.#deps.kv.missing()
     if (lack !== undefined) {
-      this.#say('lack', `${lack}. State is not kept on disk: ${IN_MEMORY}`)
+      this.#log('lack', `${lack}. ${IN_MEMORY}`)
       return undefined
     }
     while (this.#lossesOf(opening) < LOSSES_MAX) {
@@ -110,7 +110,7 @@ export class StoreOpener {
       return await this.#deps.places.take(name)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#say(error.code, `${this.#reasonOf(error)}. ${IN_MEMORY}`)
+      this.#log(error.code, `${this.#reasonOf(error)}. ${IN_MEMORY}`)
       return undefined
     }
   }
@@ -144,7 +144,7 @@ export class StoreOpener {
         opening.end,
       )) {
         store.write(changes, offset)
-        await store.room()
+        await store.whenWritable()
         if (store.isLost) break
       }
     } catch (error) {
@@ -177,14 +177,14 @@ export class StoreOpener {
         await kv?.close()
         throw error
       }
-      why = `is damaged (${error.message})`
+      why = `is corrupt (${error.message})`
     }
     await kv?.close()
     const { source, changelog } = opening
     if (why !== undefined) {
-      this.#say(
+      this.#log(
         `${source.name} ${why}`,
-        `the state of ${source.name} on disk ${why}: it is read again from ${changelog.name}`,
+        `the local state of ${source.name} ${why}; restoring it from ${changelog.name}`,
       )
     }
     return undefined
@@ -194,11 +194,11 @@ export class StoreOpener {
     { changelog: id, offset, atMs }: DiskPosition,
     { changelog, start, end }: Opening,
   ): string | undefined {
-    if (id !== changelog.id) return 'is that of an earlier topic or form'
+    if (id !== changelog.id) return 'belongs to an earlier changelog topic or kind of store'
     if (offset > end) return 'is ahead of its changelog, which has lost records'
-    if (offset < start) return 'is older than what its changelog still has'
+    if (offset < start) return 'is older than the start of its changelog'
     if (this.#deps.clock.nowMs() - atMs < AGE_MS_MAX) return undefined
-    return 'is a day old, and since then its changelog may have forgotten which keys were deleted'
+    return 'is a day old, so its changelog may no longer have the tombstones that it needs'
   }
 
   async #make(place: Place, { changelog, start: offset }: Opening): Promise<Found> {
@@ -214,32 +214,32 @@ export class StoreOpener {
   #lose(opening: Opening, error: unknown): void {
     const losses = this.#lossesOf(opening) + 1
     this.#losses.set(opening.name, losses)
-    const rest = losses < LOSSES_MAX ? 'It is read again from its changelog' : IN_MEMORY
+    const rest = losses < LOSSES_MAX ? 'Restoring it from its changelog' : IN_MEMORY
     const { name } = opening.source
-    this.#say(
+    this.#log(
       `${name} ${losses}`,
-      `the state of ${name} on disk was lost: ${this.#reasonOf(error)}. ${rest}`,
+      `the local state of ${name} was lost: ${this.#reasonOf(error)}. ${rest}`,
     )
   }
 
   #reasonOf(error: unknown): string {
     const { root } = this.#deps.places
     const code = error instanceof StorageError ? error.code : undefined
-    const orElse = "or name another directory ({ state: 'DIRECTORY' })"
-    if (code === 'ENOSPC') return `the disk of ${root} is full: make room, ${orElse}`
+    const orElse = "or choose another directory ({ state: 'DIRECTORY' })"
+    if (code === 'ENOSPC') return `the disk that holds ${root} is full; free disk space, ${orElse}`
     if (code === 'EACCES' || code === 'EROFS') {
-      return `${root} can't be written to: allow it, ${orElse}`
+      return `${root} is not writable; fix its permissions, ${orElse}`
     }
     if (code === 'ENOTDIR' || code === 'EEXIST')
-      return `${root} is no directory: ${orElse.slice(3)}`
-    if (code === 'ENOENT') return `somebody has deleted what was in ${root}`
+      return `${root} is not a directory; ${orElse.slice(3)}`
+    if (code === 'ENOENT') return `files in ${root} were deleted`
     return error instanceof Error ? error.message : String(error)
   }
 
   /** Logs a message once per process rather than once per partition. */
-  #say(about: string, line: string): void {
-    if (this.#said.has(about)) return
-    this.#said.add(about)
-    this.#deps.say(line)
+  #log(about: string, line: string): void {
+    if (this.#logged.has(about)) return
+    this.#logged.add(about)
+    this.#deps.log(line)
   }
 }

@@ -51,6 +51,7 @@ const PARTITIONS = 3
 const MICROTASKS_MAX = 8
 const NO_HEADERS: ConsumedRecord['headers'] = []
 
+/** Creates a test driver that runs `app` on in-memory topics, in virtual time. */
 export function driver<R>(app: App<R>, options: DriverOptions = {}): Driver<R> {
   return new Driver(app, options)
 }
@@ -144,7 +145,7 @@ export class Driver<R = unknown> {
     const { state } = step ?? {}
     if (step === undefined || state === undefined) {
       const names = this.#app.steps.filter((one) => one.state !== undefined).map((one) => one.name)
-      throw new UserError(`no state is called '${name}'; there is ${names.join(', ') || 'none'}`)
+      throw new UserError(`unknown store '${name}'; available: ${names.join(', ') || 'none'}`)
     }
     const found = new Map<K, S>()
     for (const [key, value] of this.#work.stateOf(name)) {
@@ -186,7 +187,7 @@ export class Driver<R = unknown> {
     return new Work(this.#app, {
       clock: this.#clock,
       isEager: this.#isEager,
-      say: (line) => this.log.push(line),
+      log: (line) => this.log.push(line),
       onFinished: () => {},
       onFailure: (error) => {
         this.#failure ??= error

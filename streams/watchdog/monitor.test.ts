@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { Activity } from './activity.ts'
-import { blockSentence, Monitor, PULSE_MS } from './monitor.ts'
+import { blockMessage, Monitor, PULSE_MS } from './monitor.ts'
 
 const READER = { name: 'work', topic: 'orders' }
 
@@ -13,17 +13,17 @@ class Bench {
     app: 'shop',
     sessionTimeoutMs: 10_000,
     sendHeartbeat: () => this.heartbeats++,
-    say: (line) => this.lines.push(line),
-    onEnded: (block) => this.lines.push(blockSentence('shop', block)),
+    log: (line) => this.lines.push(line),
+    onEnded: (block) => this.lines.push(blockMessage('shop', block)),
   })
 
   turn(): void {
     this.activity.pulse()
-    this.monitor.look(PULSE_MS)
+    this.monitor.check(PULSE_MS)
   }
 
   block(forMs: number): void {
-    for (let ms = 0; ms < forMs; ms += PULSE_MS) this.monitor.look(PULSE_MS)
+    for (let ms = 0; ms < forMs; ms += PULSE_MS) this.monitor.check(PULSE_MS)
   }
 }
 
@@ -34,9 +34,9 @@ describe('streams/watchdog/monitor', () => {
     bench.turn()
   })
 
-  it('blames no function for a process that was stopped', () => {
+  it('does not blame a handler when the whole process was paused', () => {
     bench.activity.enter(bench.reader, 0, 0)
-    bench.monitor.look(60_000)
+    bench.monitor.check(60_000)
     bench.turn()
     assert.deepEqual([bench.lines, bench.heartbeats], [[], 0])
   })
@@ -48,15 +48,15 @@ describe('streams/watchdog/monitor', () => {
     }
     bench.turn()
     assert.equal(bench.lines.length, 1)
-    assert.match(bench.lines[0]!, /^shop was blocked for 2.4 s by work at orders-3 offset 1:/)
+    assert.match(bench.lines[0]!, /^shop was blocked for 2.4 s by work at orders-3 offset 1,/)
   })
 
-  it('names the async functions under way when none was just called', () => {
+  it('names the async handlers in flight when none is running', () => {
     const slots = [7, 8, 9].map((offset) => bench.activity.addAwaited(bench.reader, 0, offset))
     bench.activity.deleteAwaited(slots[1])
     bench.block(4000)
     bench.turn()
-    assert.match(bench.lines[0]!, /for work at orders-0 offset 7, work at orders-0 offset 9:/)
+    assert.match(bench.lines[0]!, /work at orders-0 offset 7, work at orders-0 offset 9,/)
   })
 
   it('sends heartbeats for five minutes, and again at the next block', () => {
@@ -66,7 +66,10 @@ describe('streams/watchdog/monitor', () => {
     assert.ok(heartbeats > 1400)
     bench.block(60_000)
     assert.equal(bench.heartbeats, heartbeats)
-    assert.match(bench.lines.join('\n'), /^.* 10.0 s .* keeps its share.*\n.* gives up its share$/)
+    assert.match(
+      bench.lines.join('\n'),
+      /^.* 10.0 s .* keeping its .*\n.* giving up its partitions$/,
+    )
     bench.turn()
     bench.block(1000)
     assert.ok(bench.heartbeats > heartbeats)

@@ -18,7 +18,7 @@ export interface MonitorOptions {
   readonly sessionTimeoutMs: number
   readonly sendHeartbeat: () => void
   /** Logs a message while the event loop is blocked. */
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   readonly onEnded: (block: Block) => void
 }
 
@@ -26,14 +26,14 @@ export interface MonitorOptions {
 export const PULSE_MS = 200
 /** The equivalent of the Kafka consumer's `max.poll.interval.ms`. */
 const BLOCKED_MS_MAX = 300_000
-const NAMED_MS = 1000
+const REPORT_MS = 1000
 /** The threshold is higher when the cause is unknown, because a busy machine looks the same. */
-const UNCERTAIN_NAMED_MS = 3000
+const UNCERTAIN_REPORT_MS = 3000
 /**
  * A longer gap between checks means that the whole process was paused, not blocked by a handler.
  */
 const STEP_MS_MAX = 500
-const CALLS_SAID_MAX = 16
+const CALLS_LOGGED_MAX = 16
 
 export class Monitor {
   readonly #activity: Activity
@@ -49,7 +49,7 @@ export class Monitor {
   }
 
   /** Checks the event loop. `elapsedMs` is the time since the last check. */
-  look(elapsedMs: number): void {
+  check(elapsedMs: number): void {
     const { pulseCount } = this.#activity
     if (pulseCount !== this.#pulseCount) {
       this.#pulseCount = pulseCount
@@ -57,7 +57,7 @@ export class Monitor {
       this.#end()
       return
     }
-    const { app, sessionTimeoutMs, sendHeartbeat, say } = this.#options
+    const { app, sessionTimeoutMs, sendHeartbeat, log } = this.#options
     const stepMs = Math.min(elapsedMs, STEP_MS_MAX)
     const block = this.#extend(stepMs)
     const beforeMs = this.#silentMs
@@ -66,9 +66,9 @@ export class Monitor {
     if (beforeMs > 0 && this.#silentMs < BLOCKED_MS_MAX) sendHeartbeat()
     const passes = (limitMs: number) => beforeMs < limitMs && this.#silentMs >= limitMs
     const text = `${app} has been blocked for ${seconds(this.#silentMs)} ${causeOf(block)}`
-    if (passes(BLOCKED_MS_MAX)) say(`${text}: it gives up its share`)
+    if (passes(BLOCKED_MS_MAX)) log(`${text}; giving up its partitions`)
     else if (passes(sessionTimeoutMs)) {
-      say(`${text}: it keeps its share for up to ${BLOCKED_MS_MAX / 60_000} minutes`)
+      log(`${text}; keeping its partitions for up to ${BLOCKED_MS_MAX / 60_000} minutes`)
     }
   }
 
@@ -85,25 +85,25 @@ export class Monitor {
     const block = this.#block
     if (block === undefined) return
     this.#block = undefined
-    const namedMs = block.isCertain ? NAMED_MS : UNCERTAIN_NAMED_MS
-    if (block.forMs >= namedMs) this.#options.onEnded(block)
+    const reportMs = block.isCertain ? REPORT_MS : UNCERTAIN_REPORT_MS
+    if (block.forMs >= reportMs) this.#options.onEnded(block)
   }
 }
 
-export function blockSentence(app: string, block: Block): string {
+export function blockMessage(app: string, block: Block): string {
   return (
-    `${app} was blocked for ${seconds(block.forMs)} ${causeOf(block)}: nothing else ran ` +
-    'meanwhile. Use async calls, or a worker thread, for what takes long'
+    `${app} was blocked for ${seconds(block.forMs)} ${causeOf(block)}, which stalled the event ` +
+    'loop. Use async calls or a worker thread for slow work'
   )
 }
 
 function causeOf({ calls, isCertain }: Block): string {
   if (calls.length === 0) return 'between two records'
-  const places = calls.slice(0, CALLS_SAID_MAX).map(({ name, topic, partition, offset }) => {
+  const places = calls.slice(0, CALLS_LOGGED_MAX).map(({ name, topic, partition, offset }) => {
     return `${name} at ${topic}-${partition} offset ${offset}`
   })
   if (calls.length > places.length) places.push('and others')
-  return `${isCertain ? 'by' : 'while it waited for'} ${places.join(', ')}`
+  return `${isCertain ? 'by' : 'while awaiting'} ${places.join(', ')}`
 }
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`

@@ -21,7 +21,7 @@ async function sendHeartbeat(): Promise<void> {
 /**
  * Writes to the file descriptor, because a worker's stderr goes through the blocked main thread.
  */
-function say(line: string): void {
+function log(line: string): void {
   try {
     writeSync(STANDARD_ERROR, `${line}\n`)
   } catch {
@@ -31,7 +31,7 @@ function say(line: string): void {
 
 const monitor = new Monitor(new Activity(options.readers, options.memory), {
   ...options,
-  say,
+  log,
   sendHeartbeat: () => void sendHeartbeat(),
   onEnded: (block) => parentPort!.postMessage(block),
 })
@@ -44,9 +44,9 @@ parentPort!.on('message', async (message: MemberIdentity | 'end') => {
   // In a worker, this ends only the thread.
   process.exit()
 })
-let lookedMs = performance.now()
+let checkedMs = performance.now()
 setInterval(() => {
   const nowMs = performance.now()
-  monitor.look(nowMs - lookedMs)
-  lookedMs = nowMs
+  monitor.check(nowMs - checkedMs)
+  checkedMs = nowMs
 }, PULSE_MS)

@@ -26,14 +26,14 @@ export interface ThreadOptions extends WatchdogOptions {
 
 export class Watchdog {
   readonly #options: WatchdogOptions
-  readonly #say: (line: string) => void
+  readonly #log: (line: string) => void
   #thread: Worker | undefined
   #ended: Promise<unknown> | undefined
   #pulse: NodeJS.Timeout | undefined
 
-  constructor(options: WatchdogOptions, say: (line: string) => void) {
+  constructor(options: WatchdogOptions, log: (line: string) => void) {
     this.#options = options
-    this.#say = say
+    this.#log = log
   }
 
   /** Starts the thread. `onEnded` is called when the event loop resumes after being blocked. */
@@ -66,9 +66,9 @@ export class Watchdog {
 
   /** The application runs without the watchdog if threads are forbidden or its file is missing. */
   #onFailure(error: unknown): void {
-    this.#say(
-      `${this.#options.app} has no thread for heartbeats (${String(error)}): a function that ` +
-        'blocks for longer than sessionTimeout costs it its share',
+    this.#log(
+      `${this.#options.app} could not start its heartbeat thread (${String(error)}); it will ` +
+        'lose its partitions if a handler blocks for longer than sessionTimeout',
     )
   }
 }

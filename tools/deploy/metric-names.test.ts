@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { FAMILIES } from '../../http/metrics/all.ts'
-import { Figures, familiesOf } from '../../streams/metrics.ts'
+import { AppMetrics, familiesOf } from '../../streams/metrics.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
 import { renderDashboard } from '../dashboards/panels.ts'
 
@@ -12,7 +12,7 @@ const FOREIGN = /^(process_|nodejs_)[a-z0-9_]+$|^(up|ALERTS)$/
 const NAME = /\b((?:odradek|process|nodejs)_[a-z0-9_]+)\b(?!:)|(?<![:\w])(up)(?=\{)/g
 
 const known = new Set<string>()
-const ofStreams = familiesOf('app', new Figures(), () => ({ partitions: [], slow: [] }))
+const ofStreams = familiesOf('app', new AppMetrics(), () => ({ partitions: [], slow: [] }))
 for (const { name, type } of [...FAMILIES, ...ofStreams]) {
   if (type !== 'histogram') known.add(name)
   else for (const suffix of ['_bucket', '_sum', '_count']) known.add(`${name}${suffix}`)

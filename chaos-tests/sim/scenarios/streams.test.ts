@@ -90,7 +90,7 @@ describe('chaos-tests/sim: streams', () => {
       await all.cluster.sim.runFor(500)
       all.kill(1)
       await all.cluster.sim.runFor(OUTAGE_MS)
-      assert.match(shop.lines.at(-1)!, /the brokers at .* do not answer .*: trying on/)
+      assert.match(shop.lines.at(-1)!, /the brokers at .* are not responding .*; retrying/)
       await all.start(1)
       await all.cluster.sim.runFor(5000)
       assert.equal(shop.running.size, 2)
@@ -103,7 +103,7 @@ describe('chaos-tests/sim: streams', () => {
       await all.cluster.sim.runFor(500)
       all.kill(1)
       await all.cluster.sim.runFor(330_000)
-      assert.match(shop.lines.at(-1)!, /ended: .* not answered for minutes .*: start again when/)
+      assert.match(shop.lines.at(-1)!, /ended: .* not responded for minutes .* restart when/)
       shop.running.delete(name)
       await all.start(1)
     })
@@ -132,7 +132,7 @@ describe('chaos-tests/sim: streams', () => {
       await all.cluster.sim.runFor(1000)
       assert.ok(seen.has(PARTITIONS + 1))
       const sentence =
-        /shop-1 ended: UserError: numbers has 8 partitions, and the state of count was kept for 6/
+        /shop-1 ended: UserError: numbers has 8 partitions, but the state of count has 6/
       assert.ok(shop.lines.some((line) => sentence.test(line)))
       shop.running.delete(counter)
     })

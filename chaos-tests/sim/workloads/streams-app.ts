@@ -105,7 +105,7 @@ export class Shop {
       guarantee: 'exactly-once',
       commitEveryMs: COMMIT_EVERY_MS,
       sessionTimeoutMs: SESSION_MS,
-      say: (line) => this.lines.push(`${Math.round(this.nowMs)} ${name}: ${line}`),
+      log: (line) => this.lines.push(`${Math.round(this.nowMs)} ${name}: ${line}`),
       disk: { disk, kv, random, root: '/state', host: name },
     })
     this.running.set(name, run)
