@@ -17,7 +17,10 @@ export interface InternalTopic {
     readonly partitions: string
     readonly replicas: string
     readonly segmentBytes: string
-    /** Applies if the topic has three replicas. For other cases, see node/coordination/internal-topics.ts. */
+    /**
+     * Applies if the topic has three replicas. For other cases, see
+     * node/coordination/internal-topics.ts.
+     */
     readonly minInsyncReplicas?: string
   }
   /** Higher than the limit for clients, because a large group is stored as a single record. */
@@ -71,7 +74,7 @@ function find(places: CoordinatorPlaces, key: string, listener: string) {
   const leader =
     partitionCount === 0 ? undefined : places.leader(partitionOf(key, partitionCount), listener)
   if (leader === undefined) {
-    const errorMessage = 'Its coordinator has no leader now.'
+    const errorMessage = 'The coordinator is not available.'
     const errorCode = COORDINATOR_NOT_AVAILABLE
     return { key, nodeId: -1, host: '', port: -1, errorCode, errorMessage }
   }

@@ -61,6 +61,6 @@ export function confirm<Response>(response: Response): Decision<Response, never>
 }
 
 /** An immediate response without records. */
-export function answer<Response>(response: Response): Decision<Response, never> {
+export function response<Response>(response: Response): Decision<Response, never> {
   return { records: NO_RECORDS, response }
 }

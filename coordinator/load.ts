@@ -63,7 +63,7 @@ export async function loadLog(options: LoadOptions): Promise<number> {
   }
   if (table !== undefined) forget()
   const records = await replayFrom(log.logStartOffset, options, false)
-  assert(records !== undefined, 'gaps are what compaction leaves')
+  assert(records !== undefined, 'a full load must tolerate gaps')
   return records
 }
 
@@ -78,7 +78,7 @@ async function replayFrom(
   const endOffset = log.logEndOffset
   let offset = startOffset
   let records = 0
-  assert(offset <= endOffset, 'a log begins before it ends')
+  assert(offset <= endOffset, 'the load must start at or before the log end offset')
   while (offset < endOffset) {
     const bytes = await read(log, offset)
     if (!isWanted()) return records
@@ -93,7 +93,7 @@ async function replayFrom(
     if (isWhole && !isWithoutGaps(bytes, offset)) return undefined
     records += replayBatches(bytes, offset, options)
     const nextOffset = endOf(bytes)
-    assert(nextOffset > offset, 'a read brings the load forward')
+    assert(nextOffset > offset, 'each read must advance the load')
     offset = nextOffset
   }
   return records
@@ -162,7 +162,10 @@ export function isWithoutGaps(bytes: Buffer, offset: number): boolean {
 function endOf(bytes: Buffer): number {
   let end = -1
   for (let at = 0; at + BATCH_HEADER_BYTES <= bytes.length; at += batchSizeAt(bytes, at)) {
-    assert(batchSizeAt(bytes, at) >= BATCH_HEADER_BYTES, 'decoding has checked the sizes')
+    assert(
+      batchSizeAt(bytes, at) >= BATCH_HEADER_BYTES,
+      'the batch size must be valid after decoding',
+    )
     if (at + batchSizeAt(bytes, at) <= bytes.length) end = lastOffsetAt(bytes, at) + 1
   }
   return end

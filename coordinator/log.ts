@@ -48,7 +48,7 @@ export interface CoordinatorLog {
    * Returns 0, or the error that an append would get now: NOT_LEADER_OR_FOLLOWER,
    * NOT_ENOUGH_REPLICAS or KAFKA_STORAGE_ERROR.
    */
-  refusal(): number
+  appendError(): number
   /**
    * Appends one batch. The log assigns its offsets and epoch, and takes ownership of the buffer.
    */

@@ -15,13 +15,16 @@ export class CoordinatorRuntime<S extends StateMachine<R>, R> {
   }
 
   onLeadership(partition: number, log: CoordinatorLog): void {
-    assert(partition >= 0 && log.leaderEpoch >= 0, 'a partition is led in an epoch')
+    assert(
+      partition >= 0 && log.leaderEpoch >= 0,
+      'the partition and leader epoch must not be negative',
+    )
     let shard = this.#shards.get(partition)
     if (shard === undefined) {
       shard = new Shard(partition, this.#deps)
       this.#shards.set(partition, shard)
     }
-    assert(shard.partition === partition, 'a shard stays with its partition')
+    assert(shard.partition === partition, 'the shard must belong to this partition')
     shard.lead(log)
   }
 
@@ -45,7 +48,7 @@ export class CoordinatorRuntime<S extends StateMachine<R>, R> {
 
 /** Maps a key to its partition with Java's String.hashCode, as Kafka's clients and tools expect. */
 export function partitionOf(key: string, partitionCount: number): number {
-  assert(partitionCount > 0, 'there are partitions')
+  assert(partitionCount > 0, 'the partition count must be positive')
   let hash = 0
   for (let i = 0; i < key.length; i++) hash = (Math.imul(31, hash) + key.charCodeAt(i)) | 0
   // As in Kafka, the minimum int32 maps to 0 because it has no positive counterpart.

@@ -34,7 +34,7 @@ class Counters implements StateMachine<[string, number]> {
   }
 }
 
-const refuse = (error: number) => -1000 - error
+const reject = (error: number) => -1000 - error
 
 function setUp() {
   const scheduler = new Scheduler()
@@ -59,44 +59,44 @@ function setUp() {
     shard.lead(log)
     await scheduler.runUntil(() => shard.phase === 'active', 10_000)
   }
-  const add = (name: string) => Promise.resolve(shard.perform((state) => state.add(name), refuse))
+  const add = (name: string) => Promise.resolve(shard.perform((state) => state.add(name), reject))
   const read = (name: string) =>
-    Promise.resolve(shard.read((state) => state.values.get(name) ?? 0, refuse))
+    Promise.resolve(shard.read((state) => state.values.get(name) ?? 0, reject))
   return { scheduler, clock, probe, partition, log, shard, load, add, read }
 }
 
 describe('a coordinator shard', () => {
-  it('refuses with 16 until it leads, with 14 while it loads', async () => {
+  it('returns NOT_COORDINATOR until it leads, and LOAD_IN_PROGRESS while it loads', async () => {
     const { scheduler, shard, log, add } = setUp()
-    assert.equal(await add('a'), refuse(16))
+    assert.equal(await add('a'), reject(16))
     shard.lead(log)
-    assert.equal(await add('a'), refuse(14))
+    assert.equal(await add('a'), reject(14))
     await scheduler.runUntil(() => shard.phase === 'active', 1000)
     assert.equal(await scheduler.complete(add('a')), 1)
     shard.resign()
-    assert.equal(await add('a'), refuse(16))
+    assert.equal(await add('a'), reject(16))
   })
 
-  it('gathers the writes of a turn in one batch, and answers when it is replicated', async () => {
+  it('gathers the writes of an event loop iteration in one batch, and responds once replicated', async () => {
     const { scheduler, log, load, add, shard } = setUp()
     await load()
     log.replicationMs = 20
-    const answers: number[] = []
+    const responses: number[] = []
     const startedMs = scheduler.nowMs
-    for (let i = 0; i < 1000; i++) void add(`c${i % 10}`).then((value) => answers.push(value))
-    assert.equal(shard.state!.values.get('c0'), 100, 'replayed at once')
-    await scheduler.runUntil(() => answers.length === 1000, 1000)
+    for (let i = 0; i < 1000; i++) void add(`c${i % 10}`).then((value) => responses.push(value))
+    assert.equal(shard.state!.values.get('c0'), 100, 'replayed immediately')
+    await scheduler.runUntil(() => responses.length === 1000, 1000)
     assert.equal(log.appends, 1)
     assert.equal(scheduler.nowMs - startedMs, 20)
   })
 
-  it('lets records for which nobody waits go with others, but not for long', async () => {
+  it('lets records that no request waits for linger briefly to share a batch', async () => {
     const { scheduler, log, load, add, read, shard } = setUp()
     await load()
     const change = (name: string) => {
       const records: [string, number][] = [[name, 5]]
       shard.apply({ records, response: undefined, isPatient: true })
-      assert.equal(shard.state!.values.get(name), 5, 'replayed at once')
+      assert.equal(shard.state!.values.get(name), 5, 'replayed immediately')
     }
     change('a')
     await scheduler.runFor(50)
@@ -124,16 +124,16 @@ describe('a coordinator shard', () => {
     for (const batch of partition.batches) assert.ok(batch.length <= 1000)
   })
 
-  it('refuses what can never fit, and a decision that must not be split', async () => {
+  it('rejects an oversized record, and an oversized decision that must not be split', async () => {
     const { scheduler, log, load, shard, add } = setUp()
     await load()
     log.maxBatchBytes = 500
-    assert.equal(await add('x'.repeat(600)), refuse(-1))
+    assert.equal(await add('x'.repeat(600)), reject(-1))
     const many = Array.from({ length: 50 }, (_, i): [string, number] => [`n${i}`, i])
     const decide = () => ({ records: many, response: 7, isAtomic: true })
-    assert.equal(await shard.perform(decide, refuse), refuse(-1))
+    assert.equal(await shard.perform(decide, reject), reject(-1))
     assert.equal(shard.state!.values.size, 0)
-    const split = Promise.resolve(shard.perform(() => ({ records: many, response: 7 }), refuse))
+    const split = Promise.resolve(shard.perform(() => ({ records: many, response: 7 }), reject))
     assert.equal(await scheduler.complete(split), 7)
     assert.ok(log.appends > 1)
   })
@@ -152,7 +152,7 @@ describe('a coordinator shard', () => {
     assert.equal(await scheduler.complete(read('c0')), before.get('c0'))
   })
 
-  it('leaves out records that it does not know', async () => {
+  it('skips unknown records', async () => {
     const { partition, probe, load, shard } = setUp()
     const alien = { timestampMs: 0, key: Buffer.from('alien'), value: null }
     const keyless = { timestampMs: 0, key: null, value: Buffer.from('x') }
@@ -193,34 +193,34 @@ describe('a coordinator shard', () => {
     assert.equal(await scheduler.complete(written), 1)
   })
 
-  it('answers 15 when replication takes too long, and keeps the state', async () => {
+  it('returns COORDINATOR_NOT_AVAILABLE on a replication timeout, and keeps its state', async () => {
     const { scheduler, log, load, add, read, shard } = setUp()
     await load()
     log.hold()
     const startedMs = scheduler.nowMs
-    assert.equal(await scheduler.complete(add('a')), refuse(15))
+    assert.equal(await scheduler.complete(add('a')), reject(15))
     assert.ok(scheduler.nowMs - startedMs >= 5000)
-    assert.equal(await read('a'), refuse(15), 'reads do not wait for ever either')
+    assert.equal(await read('a'), reject(15), 'reads do not wait for ever either')
     log.release()
     await scheduler.runFor(10)
     assert.equal(await scheduler.complete(read('a')), 1)
     assert.equal(shard.phase, 'active')
   })
 
-  it('changes nothing when the log refuses beforehand', async () => {
+  it('changes nothing when the log rejects the write in advance', async () => {
     const { load, add, log, shard, probe } = setUp()
     await load()
-    log.refusalCode = 19
-    assert.equal(await add('a'), refuse(15))
-    log.refusalCode = 56
-    assert.equal(await add('a'), refuse(16))
-    log.refusalCode = 0
+    log.appendErrorCode = 19
+    assert.equal(await add('a'), reject(15))
+    log.appendErrorCode = 56
+    assert.equal(await add('a'), reject(16))
+    log.appendErrorCode = 0
     assert.equal(shard.state!.values.size, 0)
     assert.equal(shard.phase, 'active')
     assert.equal(probe.appendsFailed, 2)
   })
 
-  it('loads again when an append fails that was replayed', async () => {
+  it('reloads when the append of replayed records fails', async () => {
     const { scheduler, load, add, log, shard, read } = setUp()
     await load()
     assert.equal(await scheduler.complete(add('a')), 1)
@@ -228,14 +228,14 @@ describe('a coordinator shard', () => {
     log.nextAppendError = 56
     const lost = [add('a'), add('a')]
     assert.equal(old.values.get('a'), 3)
-    assert.deepEqual(await scheduler.complete(Promise.all(lost)), [refuse(16), refuse(16)])
+    assert.deepEqual(await scheduler.complete(Promise.all(lost)), [reject(16), reject(16)])
     assert.equal(old.deactivatedWith, 16)
-    assert.equal(await add('a'), refuse(14))
+    assert.equal(await add('a'), reject(14))
     await scheduler.runUntil(() => shard.phase === 'active', 1000)
     assert.equal(await scheduler.complete(read('a')), 1)
   })
 
-  it('loads again when records are lost on their way', async () => {
+  it('reloads when records are lost before they are replicated', async () => {
     const { scheduler, load, add, log, shard, read } = setUp()
     await load()
     await scheduler.complete(add('a'))
@@ -243,13 +243,13 @@ describe('a coordinator shard', () => {
     const lost = add('a')
     await scheduler.runFor(10)
     log.lose(56)
-    assert.equal(await scheduler.complete(lost), refuse(16))
+    assert.equal(await scheduler.complete(lost), reject(16))
     log.release()
     await scheduler.runUntil(() => shard.phase === 'active', 1000)
     assert.equal(await scheduler.complete(read('a')), 1)
   })
 
-  it('waits longer each time before it loads again', async () => {
+  it('backs off between reloads', async () => {
     const { scheduler, load, add, log, shard } = setUp()
     await load()
     const waitsMs: number[] = []
@@ -263,14 +263,14 @@ describe('a coordinator shard', () => {
     assert.deepEqual(waitsMs, [100, 200, 400, 800, 1600, 3200, 5000, 5000])
   })
 
-  it('ends with its leadership', async () => {
+  it('unloads when it loses leadership', async () => {
     const { scheduler, load, add, log, shard } = setUp()
     await load()
     log.hold()
     const lost = add('a')
     await scheduler.runFor(1)
     log.depose()
-    assert.equal(await scheduler.complete(lost), refuse(16))
+    assert.equal(await scheduler.complete(lost), reject(16))
     assert.equal(shard.phase, 'unloaded')
     shard.resign()
     await scheduler.runFor(10_000)
@@ -286,7 +286,7 @@ describe('a coordinator shard', () => {
     assert.equal(shard.state, state)
   })
 
-  it('says so when its log can not be read, and tries again', async () => {
+  it('logs an error and retries when its log cannot be read', async () => {
     const { scheduler, log, shard, probe, partition } = setUp()
     const record = { timestampMs: 0, key: Buffer.from('a'), value: Buffer.from('5') }
     partition.batches.push(encodeBatch([record]))
@@ -303,7 +303,7 @@ describe('a coordinator shard', () => {
     assert.equal(shard.state!.values.get('a'), 5)
   })
 
-  it('settles what is not replayed when it is kept, and only then', async () => {
+  it('applies a decision without replay only once its records are persisted', async () => {
     const { scheduler, load, shard, log } = setUp()
     await load()
     const settled: number[] = []
@@ -330,7 +330,7 @@ describe('a coordinator shard', () => {
     assert.equal(shard.state, state, 'nothing was replayed, so nothing is lost')
   })
 
-  it('keeps for later what comes while it loads', async () => {
+  it('defers operations that arrive while it loads', async () => {
     const { scheduler, load, shard, log, read } = setUp()
     shard.lead(log)
     shard.defer((state) => ({ ...state.add('later'), response: undefined }))

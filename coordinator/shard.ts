@@ -35,7 +35,7 @@ import type { Change, Decision, OpenTransaction } from './decision.ts'
 import { LoadError, loadLog } from './load.ts'
 import type { CoordinatorLog } from './log.ts'
 import type { CoordinatorProbe } from './probe.ts'
-import { Deadline, Timers } from './timers.ts'
+import { ScheduledTask, Timers } from './timers.ts'
 
 export interface RecordBytes {
   readonly key: Buffer
@@ -131,8 +131,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #gathered: Batch | undefined
   /** Batches that are appended but not yet replicated, in log order. */
   readonly #inFlight: Batch[] = []
-  #overdue: Deadline
-  #patience: Deadline
+  #overdue: ScheduledTask
+  #linger: ScheduledTask
   readonly #backoff = new Backoff(RELOAD_FIRST_MS, RELOAD_MAX_MS)
   #deferred: ((state: S) => Change<R>)[] = []
 
@@ -140,8 +140,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     this.partition = partition
     this.#deps = deps
     this.#timers = new Timers(deps.clock)
-    this.#overdue = new Deadline(() => this.#expire())
-    this.#patience = new Deadline(() => this.#hurry())
+    this.#overdue = new ScheduledTask(() => this.#expire())
+    this.#linger = new ScheduledTask(() => this.#scheduleAppend())
   }
 
   get phase(): Phase {
@@ -163,7 +163,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   /** Called when this node becomes the leader. Repeating the same epoch does not reload. */
   lead(log: CoordinatorLog): void {
-    assert(log.leaderEpoch >= 0, 'a leader has an epoch')
+    assert(log.leaderEpoch >= 0, 'the leader epoch must not be negative')
     if (this.#log !== undefined) {
       if (log.leaderEpoch < this.#epoch) return
       if (log.leaderEpoch === this.#epoch && this.#phase !== 'failed') return
@@ -183,48 +183,48 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   }
 
   /** 0 if the shard is active, otherwise the error code for requests. */
-  get refusal(): number {
+  get appendError(): number {
     if (this.#phase === 'active') return NONE
     return this.#phase === 'loading' ? COORDINATOR_LOAD_IN_PROGRESS : NOT_COORDINATOR
   }
 
   /** Decides now and responds once the records are replicated, or immediately if there are none. */
-  perform<T>(decide: (state: S) => Decision<T, R>, refuse: (error: number) => T): Promise<T> | T {
-    if (this.#phase !== 'active') return refuse(this.refusal)
+  perform<T>(decide: (state: S) => Decision<T, R>, reject: (error: number) => T): Promise<T> | T {
+    if (this.#phase !== 'active') return reject(this.refusal)
     const decision = decide(this.#state!)
     if (decision.records.length === 0) {
       return decision.isConfirmed === true
-        ? this.read(() => decision.response, refuse)
+        ? this.read(() => decision.response, reject)
         : decision.response
     }
     return new Promise((resolve) => {
-      this.#write(decision, (error) => resolve(error === NONE ? decision.response : refuse(error)))
+      this.#write(decision, (error) => resolve(error === NONE ? decision.response : reject(error)))
     })
   }
 
-  /** Like `perform`, for operations that respond by callback. Calls `refuse` if not active. */
-  change(decide: (state: S) => Change<R>, refuse: (error: number) => void): void {
+  /** Like `perform`, for operations that respond by callback. Calls `reject` if not active. */
+  change(decide: (state: S) => Change<R>, reject: (error: number) => void): void {
     if (this.#phase === 'active') this.apply(decide(this.#state!))
-    else refuse(this.refusal)
+    else reject(this.refusal)
   }
 
   /** Reads the state, and responds once everything that the read could see is replicated. */
-  read<T>(look: (state: S) => T, refuse: (error: number) => T): Promise<T> | T {
-    if (this.#phase !== 'active') return refuse(this.refusal)
-    if (!this.#log!.holdsLease) return refuse(NOT_COORDINATOR)
+  read<T>(look: (state: S) => T, reject: (error: number) => T): Promise<T> | T {
+    if (this.#phase !== 'active') return reject(this.refusal)
+    if (!this.#log!.holdsLease) return reject(NOT_COORDINATOR)
     const response = look(this.#state!)
     const last = this.#gathered ?? this.#inFlight.at(-1)
     if (last === undefined) return response
-    if (last.deadlineMs <= this.#deps.clock.monotonicMs()) return refuse(COORDINATOR_NOT_AVAILABLE)
-    this.#hurry()
+    if (last.deadlineMs <= this.#deps.clock.monotonicMs()) return reject(COORDINATOR_NOT_AVAILABLE)
+    this.#scheduleAppend()
     return new Promise((resolve) => {
-      last.waiting.push({ settle: (error) => resolve(error === NONE ? response : refuse(error)) })
+      last.waiting.push({ settle: (error) => resolve(error === NONE ? response : reject(error)) })
     })
   }
 
   apply(change: Change<R> | undefined): void {
     if (change === undefined || change.records.length === 0) return
-    assert(this.#phase === 'active', 'only an active coordinator changes')
+    assert(this.#phase === 'active', 'the shard must be active to change state')
     this.#write(change, () => {})
   }
 
@@ -238,9 +238,9 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   #write<T>(decision: Decision<T, R>, done: (error: number) => void): void {
     const log = this.#log
-    assert(log !== undefined && decision.records.length > 0, 'there is something to write')
+    assert(log !== undefined && decision.records.length > 0, 'a write requires a log and records')
     const encoded = decision.records.map((record) => this.#deps.codec.encode(record))
-    const refusal = log.refusal() === NONE ? sizeError(decision, encoded, log) : log.refusal()
+    const refusal = log.appendError() === NONE ? sizeError(decision, encoded, log) : log.appendError()
     if (refusal !== NONE) {
       const error = coordinatorError(refusal)
       const isExcess = refusal === MESSAGE_TOO_LARGE || refusal === RECORD_LIST_TOO_LARGE
@@ -257,9 +257,9 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     }
     const isReplayed = decision.isReplayed !== false
     const term = this.#term
-    if (isAtomic(decision)) this.#makeRoom(sum(encoded), log)
+    if (isAtomic(decision)) this.#appendIfFull(sum(encoded), log)
     for (let i = 0; i < encoded.length; i++) {
-      this.#makeRoom(sizeOf(encoded[i]!), log)
+      this.#appendIfFull(sizeOf(encoded[i]!), log)
       // Appending a full batch failed and dropped the state on which this decision was based.
       if (this.#term !== term) {
         done(NOT_COORDINATOR)
@@ -268,8 +268,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       this.#gather(encoded[i]!, nowMs, isReplayed)
       if (isReplayed) this.#state!.replay(decision.records[i]!)
     }
-    if (decision.isPatient !== true) this.#hurry()
-    else if (!this.queued && !this.#patience.isSet) this.#timers.set(this.#patience, WAIT_LIMIT_MS)
+    if (decision.isPatient !== true) this.#scheduleAppend()
+    else if (!this.queued && !this.#linger.isSet) this.#timers.set(this.#linger, WAIT_LIMIT_MS)
     if (decision.replicated !== undefined) this.#gathered!.replicated.push(decision.replicated)
     this.#gathered!.waiting.push({
       settle: (error) => {
@@ -302,7 +302,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
         resolve(this.refusal)
         return
       }
-      const refusal = this.#log!.refusal()
+      const refusal = this.#log!.appendError()
       if (refusal !== NONE) {
         resolve(coordinatorError(refusal))
         return
@@ -351,7 +351,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   }
 
   #gather(record: RecordBytes, nowMs: number, isReplayed: boolean): void {
-    assert(this.#phase === 'active', 'only an active coordinator writes')
+    assert(this.#phase === 'active', 'the shard must be active to write')
     if (this.#gathered === undefined) {
       const deadlineMs = this.#deps.clock.monotonicMs() + this.#deps.appendTimeoutMs
       const counts = { hasReplayed: false, records: 0, bytes: 0 }
@@ -364,7 +364,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   }
 
   /** Appends the accumulated batch if another `bytes` would not fit in it. */
-  #makeRoom(bytes: number, log: CoordinatorLog): void {
+  #appendIfFull(bytes: number, log: CoordinatorLog): void {
     const gathered = this.#gathered
     if (gathered === undefined) return
     const isFull = BATCH_HEADER_BYTES + gathered.bytes + bytes > log.maxBatchBytes
@@ -372,7 +372,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   }
 
   /** Schedules the accumulated batch for the end of this event loop iteration. */
-  #hurry(): void {
+  #scheduleAppend(): void {
     if (this.#gathered !== undefined && !this.queued) this.#deps.turn.stores(this)
   }
 
@@ -383,9 +383,9 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   #append(log: CoordinatorLog): void {
     const batch = this.#gathered!
-    assert(this.#records.length === batch.records, 'the batch has what was gathered')
+    assert(this.#records.length === batch.records, 'the batch must hold all accumulated records')
     const encoded = encodeBatch(this.#records)
-    assert(encoded.length <= log.maxBatchBytes, 'a batch is within its limit')
+    assert(encoded.length <= log.maxBatchBytes, 'the batch must not exceed maxBatchBytes')
     this.#gathered = undefined
     this.#records = []
     const { error, lastOffset } = log.append(encoded)
@@ -394,7 +394,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       this.#lose(batch, error)
       return
     }
-    assert(lastOffset + 1 === log.logEndOffset, 'nobody else appends')
+    assert(lastOffset + 1 === log.logEndOffset, 'the shard must be the only writer of its log')
     const { probe } = this.#deps
     probe.batchesAppended++
     // Mutation test: ack-unreplicated-commit
@@ -413,7 +413,7 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       }
       this.#backoff.reset()
       // Callbacks arrive in order, though a rejected batch may have been removed in between.
-      assert(this.#inFlight[0] === batch, 'batches are replicated in order')
+      assert(this.#inFlight[0] === batch, 'batches must be replicated in order')
       this.#inFlight.shift()
       for (const waiting of batch.waiting.splice(0)) waiting.settle(NONE)
       for (const act of batch.replicated) act()
@@ -436,13 +436,14 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #lose(batch: Batch, error: number): void {
     const { probe, logger } = this.#deps
     probe.appendsFailed++
-    logger.warn('A coordinator lost records before they were replicated.', {
+    logger.warn('Coordinator records were lost before they were replicated', {
+      event: 'coordinator.records_lost',
       partition: this.partition,
       error: errorName(error),
     })
     const isLed = error !== NOT_LEADER_OR_FOLLOWER
     const at = this.#inFlight.indexOf(batch)
-    assert(at >= 0, 'a batch is lost once')
+    assert(at >= 0, 'a lost batch must be in flight')
     if (isLed && !batch.hasReplayed && at === this.#inFlight.length - 1) {
       this.#inFlight.pop()
       for (const waiting of batch.waiting.splice(0)) waiting.settle(coordinatorError(error))
@@ -463,8 +464,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     for (const batch of lost) for (const waiting of batch?.waiting ?? []) waiting.settle(error)
     this.#timers.close()
     this.#timers = new Timers(this.#deps.clock)
-    this.#overdue = new Deadline(() => this.#expire())
-    this.#patience = new Deadline(() => this.#hurry())
+    this.#overdue = new ScheduledTask(() => this.#expire())
+    this.#linger = new ScheduledTask(() => this.#scheduleAppend())
     const state = this.#state
     this.#state = undefined
     state?.deactivate(NOT_COORDINATOR)
@@ -472,11 +473,14 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
 
   /** Reloads with backoff. Otherwise, on a full disk, every commit would reload the whole log. */
   #reload(): void {
-    this.#timers.set(new Deadline(() => this.#startLoad()), this.#backoff.next())
+    this.#timers.set(new ScheduledTask(() => this.#startLoad()), this.#backoff.next())
   }
 
   #startLoad(): void {
-    assert(this.#state === undefined && this.#inFlight.length === 0, 'a load begins from nothing')
+    assert(
+      this.#state === undefined && this.#inFlight.length === 0,
+      'a load must start with no state',
+    )
     this.#phase = 'loading'
     this.#state = this.#deps.makeState(this)
     const term = ++this.#term
@@ -509,7 +513,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
       record = this.#deps.codec.decode(key, value)
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#deps.logger.error('A coordinator record can not be read and is left out.', {
+      this.#deps.logger.error('Skipping a malformed coordinator record', {
+        event: 'coordinator.record_skipped',
         partition: this.partition,
         error: error.message,
       })
@@ -532,19 +537,28 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     log.whenReplicated(log.logEndOffset - 1, (error) => {
       if (this.#term !== term) return
       if (error === NONE) this.#activate(records, startedMs)
-      else this.#failLoad(new LoadError(`its end was not replicated (${errorName(error)})`))
+      else
+        this.#failLoad(new LoadError(`the end of the log was not replicated (${errorName(error)})`))
     })
   }
 
   #activate(records: number, startedMs: number): void {
     const { probe, clock, logger } = this.#deps
     const seconds = (clock.monotonicMs() - startedMs) / 1000
-    assert(this.#phase === 'loading' && this.#state !== undefined, 'it has loaded')
+    assert(
+      this.#phase === 'loading' && this.#state !== undefined,
+      'the shard must have finished loading',
+    )
     this.#phase = 'active'
     probe.loads++
     probe.recordsLoaded += records
     probe.loadSeconds.observe(seconds)
-    logger.debug('A coordinator is loaded.', { partition: this.partition, records, seconds })
+    logger.debug('Finished loading coordinator partition', {
+      event: 'coordinator.loaded',
+      partition: this.partition,
+      records,
+      seconds,
+    })
     this.#deps.onActivated?.(this.partition, this.#state, this.#log!)
     this.#state.activate()
     for (const decide of this.#deferred.splice(0)) this.defer(decide)
@@ -553,7 +567,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   #failLoad(error: unknown): void {
     if (!(error instanceof LoadError)) throw error
     this.#deps.probe.loadsFailed++
-    this.#deps.logger.error('A coordinator could not be loaded.', {
+    this.#deps.logger.error('Failed to load coordinator partition', {
+      event: 'coordinator.load_failed',
       partition: this.partition,
       error: error.message,
     })

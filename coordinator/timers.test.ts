@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SimClock } from '../base/sim/clock.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
-import { Deadline, Timers } from './timers.ts'
+import { ScheduledTask, Timers } from './timers.ts'
 
 describe('timers', () => {
   const setUp = () => {
@@ -14,7 +14,7 @@ describe('timers', () => {
   it('runs each once, in the order of their deadlines', async () => {
     const { scheduler, timers } = setUp()
     const ran: string[] = []
-    const make = (name: string) => new Deadline(() => ran.push(`${name} ${scheduler.nowMs}`))
+    const make = (name: string) => new ScheduledTask(() => ran.push(`${name} ${scheduler.nowMs}`))
     timers.set(make('late'), 300)
     timers.set(make('early'), 100)
     timers.set(make('now'), 0)
@@ -26,8 +26,8 @@ describe('timers', () => {
   it('forgets what is cancelled or set again', async () => {
     const { scheduler, timers } = setUp()
     const ran: number[] = []
-    const moved = new Deadline(() => ran.push(scheduler.nowMs))
-    const cancelled = new Deadline(() => ran.push(-1))
+    const moved = new ScheduledTask(() => ran.push(scheduler.nowMs))
+    const cancelled = new ScheduledTask(() => ran.push(-1))
     timers.set(moved, 100)
     timers.set(cancelled, 50)
     timers.set(moved, 400)
@@ -39,10 +39,10 @@ describe('timers', () => {
     assert.deepEqual(ran, [310])
   })
 
-  it('lets heartbeats of ten thousand members cost one timer', async () => {
+  it('uses one timer for the heartbeats of ten thousand members', async () => {
     const { scheduler, timers } = setUp()
     let expired = 0
-    const members = Array.from({ length: 10_000 }, () => new Deadline(() => expired++))
+    const members = Array.from({ length: 10_000 }, () => new ScheduledTask(() => expired++))
     for (let round = 0; round < 20; round++) {
       for (const member of members) timers.set(member, 45_000)
       await scheduler.run((round + 1) * 3000)
@@ -57,7 +57,7 @@ describe('timers', () => {
 
   it('does nothing after it is closed', async () => {
     const { scheduler, timers } = setUp()
-    const never = new Deadline(() => assert.fail('ran'))
+    const never = new ScheduledTask(() => assert.fail('ran'))
     timers.set(never, 10)
     timers.close()
     timers.set(never, 10)
@@ -73,7 +73,7 @@ describe('timers', () => {
     const deadlines = Array.from(
       { length: 50 },
       (_, i) =>
-        new Deadline(() => {
+        new ScheduledTask(() => {
           const atMs = due.get(i)
           due.delete(i)
           assert.ok(atMs !== undefined && scheduler.nowMs >= atMs, `seed ${seed}`)

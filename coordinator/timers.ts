@@ -13,8 +13,8 @@ const GRAIN_MS = 50
 const COARSE_FROM_MS = 1000
 const UNSET = -1
 
-/** A reusable deadline that can be set and cancelled repeatedly. Belongs to one Timers. */
-export class Deadline {
+/** A reusable task that can be scheduled, postponed and cancelled. Belongs to one Timers. */
+export class ScheduledTask {
   readonly run: () => void
   /** The monotonic time at which `run` is due. */
   atMs = UNSET
@@ -33,7 +33,7 @@ export class Deadline {
 
 export class Timers {
   readonly #clock: Clock
-  readonly #heap: Deadline[] = []
+  readonly #heap: ScheduledTask[] = []
   #timer: Timer | undefined
   #timerMs = 0
   #isClosed = false
@@ -49,12 +49,12 @@ export class Timers {
   }
 
   /** Runs `deadline.run` once after `delayMs`, replacing any earlier schedule. */
-  set(deadline: Deadline, delayMs: number): void {
-    assert(delayMs >= 0, 'a delay is not negative')
+  set(deadline: ScheduledTask, delayMs: number): void {
+    assert(delayMs >= 0, 'the delay must not be negative')
     if (this.#isClosed) return
     let atMs = this.#clock.monotonicMs() + delayMs
     if (delayMs >= COARSE_FROM_MS) atMs = Math.ceil(atMs / GRAIN_MS) * GRAIN_MS
-    assert(Number.isFinite(atMs), 'a deadline is a time')
+    assert(Number.isFinite(atMs), 'the deadline must be finite')
     deadline.atMs = atMs
     if (deadline.place === UNSET) {
       deadline.placedMs = atMs
@@ -67,7 +67,7 @@ export class Timers {
     this.#arm()
   }
 
-  cancel(deadline: Deadline): void {
+  cancel(deadline: ScheduledTask): void {
     deadline.atMs = UNSET
     if (deadline.place !== UNSET) this.#remove(deadline)
   }
@@ -108,7 +108,7 @@ export class Timers {
         this.#down(0)
         continue
       }
-      assert(first.isSet, 'what is in the heap waits')
+      assert(first.isSet, 'a task in the heap must be scheduled')
       this.#remove(first)
       first.atMs = UNSET
       first.run()
@@ -117,10 +117,13 @@ export class Timers {
     this.#arm()
   }
 
-  #remove(deadline: Deadline): void {
+  #remove(deadline: ScheduledTask): void {
     const at = deadline.place
-    assert(this.#heap[at] === deadline, 'an entry lies where it says')
-    assert(deadline.placedMs <= deadline.atMs || !deadline.isSet, 'none lies behind its deadline')
+    assert(this.#heap[at] === deadline, 'the heap index of the task must be current')
+    assert(
+      deadline.placedMs <= deadline.atMs || !deadline.isSet,
+      'the heap key must not be later than the deadline',
+    )
     const last = this.#heap.pop()!
     deadline.place = UNSET
     if (last === deadline) return

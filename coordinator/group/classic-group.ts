@@ -12,7 +12,7 @@ import type { JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
 import type { SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
 import { FENCED_INSTANCE_ID, NONE, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
-import type { Deadline } from '../timers.ts'
+import type { ScheduledTask } from '../timers.ts'
 import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from './consumer-protocol.ts'
 import type { GroupMetadataValue } from './records.ts'
 
@@ -58,9 +58,9 @@ export class ClassicMember {
   joinReply: ((response: JoinGroupResponse) => void) | undefined
   syncReply: ((response: SyncGroupResponse) => void) | undefined
   /** The session timeout, after which the member is removed. */
-  readonly session: Deadline
+  readonly session: ScheduledTask
 
-  constructor(options: MemberOptions, session: Deadline) {
+  constructor(options: MemberOptions, session: ScheduledTask) {
     this.memberId = options.memberId
     this.instanceId = options.instanceId
     this.clientId = options.clientId
@@ -85,7 +85,7 @@ export class ClassicMember {
 
   metadata(protocol: string): Buffer {
     const found = this.protocols.find(({ name }) => name === protocol)
-    assert(found !== undefined, 'a member knows the chosen protocol')
+    assert(found !== undefined, 'the member must support the selected protocol')
     return found.metadata
   }
 
@@ -100,13 +100,13 @@ export class ClassicMember {
     )
   }
 
-  answerJoin(response: JoinGroupResponse): void {
+  respondToJoin(response: JoinGroupResponse): void {
     const reply = this.joinReply
     this.joinReply = undefined
     reply?.(response)
   }
 
-  answerSync(response: SyncGroupResponse): boolean {
+  respondToSync(response: SyncGroupResponse): boolean {
     const reply = this.syncReply
     this.syncReply = undefined
     reply?.(response)
@@ -127,7 +127,7 @@ export class ClassicGroup {
   leaderId: string | undefined
   readonly members = new Map<string, ClassicMember>()
   /** Member IDs that were assigned but have not been used to join yet, with their deadlines. */
-  readonly pendingJoin = new Map<string, Deadline>()
+  readonly pendingJoin = new Map<string, ScheduledTask>()
   readonly pendingSync = new Set<string>()
   /** True if a member has joined during the current initial rebalance delay. */
   hasNewMember = false
@@ -136,10 +136,10 @@ export class ClassicGroup {
   /** Monotonic time at which the current rebalance started. */
   rebalanceStartedMs = 0
   /** Ends the join phase, as `syncDeadline` ends the sync phase. */
-  joinDeadline: Deadline | undefined
+  joinDeadline: ScheduledTask | undefined
   /** True if the join phase must last until its deadline even when all members have joined. */
   isPaused = false
-  syncDeadline: Deadline | undefined
+  syncDeadline: ScheduledTask | undefined
   #awaitingJoin = 0
   readonly #instances = new Map<string, string>()
   readonly #supported = new Map<string, number>()
@@ -185,7 +185,10 @@ export class ClassicGroup {
   /** Returns the group's persistent state. `assignments` are the leader's new assignments. */
   toRecord(assignments?: ReadonlyMap<string, Buffer>): GroupMetadataValue {
     const { protocol } = this
-    assert(protocol !== undefined || this.members.size === 0, 'members have chosen a protocol')
+    assert(
+      protocol !== undefined || this.members.size === 0,
+      'a group with members must have a protocol',
+    )
     return {
       protocolType: this.protocolType ?? '',
       generation: this.generation,
@@ -248,9 +251,9 @@ export class ClassicGroup {
   }
 
   add(member: ClassicMember): void {
-    assert(!this.members.has(member.memberId), 'a member joins once')
+    assert(!this.members.has(member.memberId), 'the member must not be in the group yet')
     if (member.instanceId !== null) {
-      assert(!this.#instances.has(member.instanceId), 'an instance has one member')
+      assert(!this.#instances.has(member.instanceId), 'the instance ID must not be in use')
       this.#instances.set(member.instanceId, member.memberId)
     }
     this.leaderId ??= member.memberId
@@ -261,7 +264,7 @@ export class ClassicGroup {
   }
 
   remove(memberId: string): void {
-    assert(!(this.members.has(memberId) && this.pendingJoin.has(memberId)), 'an id is one or other')
+    assert(!(this.members.has(memberId) && this.pendingJoin.has(memberId)), 'ID is also pending')
     const member = this.members.get(memberId)
     if (member !== undefined) {
       this.members.delete(memberId)
@@ -274,7 +277,7 @@ export class ClassicGroup {
     this.pendingSync.delete(memberId)
     assert(
       this.leaderId === undefined ? this.members.size === 0 : this.members.has(this.leaderId),
-      'the leader is a member',
+      'the leader must be a member',
     )
   }
 
@@ -284,8 +287,14 @@ export class ClassicGroup {
 
   /** Gives a returning static member's assignment and leadership to its new member ID. */
   replace(old: ClassicMember, member: ClassicMember): void {
-    assert(old.instanceId !== null && old.instanceId === member.instanceId, 'the same instance')
-    assert(!old.awaitsJoin && !member.awaitsJoin, 'the one that goes has been answered')
+    assert(
+      old.instanceId !== null && old.instanceId === member.instanceId,
+      'instance IDs must match',
+    )
+    assert(
+      !old.awaitsJoin && !member.awaitsJoin,
+      'a replaced member must have no pending JoinGroup',
+    )
     this.members.delete(old.memberId)
     this.pendingSync.delete(old.memberId)
     this.#count(old, -1)
@@ -310,14 +319,14 @@ export class ClassicGroup {
     if (joinReply !== undefined && !member.awaitsJoin) this.#awaitingJoin++
     if (joinReply === undefined && member.awaitsJoin) this.#awaitingJoin--
     member.joinReply = joinReply
-    assert(this.#awaitingJoin <= this.members.size, 'members wait, nobody else')
+    assert(this.#awaitingJoin <= this.members.size, 'only members can have a pending JoinGroup')
   }
 
-  answerJoin(member: ClassicMember, response: JoinGroupResponse): void {
+  respondToJoin(member: ClassicMember, response: JoinGroupResponse): void {
     if (!member.awaitsJoin) return
     this.#awaitingJoin--
     assert(this.#awaitingJoin >= 0)
-    member.answerJoin(response)
+    member.respondToJoin(response)
   }
 
   /** Ensures that the leader is a member that has rejoined. Returns false if none has. */
@@ -341,13 +350,13 @@ export class ClassicGroup {
 
   /** Each member votes for its first protocol that all members support. The most votes win. */
   selectProtocol(): string {
-    assert(this.members.size > 0, 'somebody votes')
+    assert(this.members.size > 0, 'selecting a protocol requires a member')
     const votes = new Map<string, number>()
     for (const member of this.members.values()) {
       const vote = member.protocols.find(
         ({ name }) => this.#supported.get(name) === this.members.size,
       )
-      assert(vote !== undefined, 'members share a protocol')
+      assert(vote !== undefined, 'members must have a protocol in common')
       votes.set(vote.name, (votes.get(vote.name) ?? 0) + 1)
     }
     let winner = ''
@@ -370,7 +379,10 @@ export class ClassicGroup {
   }
 
   transition(state: ClassicState, nowMs: number): void {
-    assert(PREVIOUS_STATES[state].includes(this.state), `${this.state} goes to ${state}`)
+    assert(
+      PREVIOUS_STATES[state].includes(this.state),
+      `invalid transition from ${this.state} to ${state}`,
+    )
     this.previousState = this.state
     this.state = state
     this.stateTimestampMs = nowMs
@@ -397,7 +409,7 @@ export class ClassicGroup {
     // A client may list a protocol twice.
     for (const name of new Set(member.protocols.map((protocol) => protocol.name))) {
       const count = (this.#supported.get(name) ?? 0) + by
-      assert(count >= 0, 'support is not negative')
+      assert(count >= 0, 'the support count of a protocol must not be negative')
       if (count === 0) this.#supported.delete(name)
       else this.#supported.set(name, count)
     }

@@ -3,8 +3,8 @@ import { SimRandom } from '../../base/sim/random.ts'
 import { assignedTopics, subscribedTopics } from './consumer-protocol.ts'
 import { subscription } from './testing/group-world.ts'
 
-describe('what consumers tell each other', () => {
-  it('is read as far as its first version goes', () => {
+describe('consumer protocol data', () => {
+  it('is parsed up to the fields of version 0', () => {
     assert.deepEqual(subscribedTopics(subscription('a', 'b')), ['a', 'b'])
     const later = Buffer.concat([subscription('a'), Buffer.from('more fields of a later version')])
     later.writeInt16BE(9, 0)
@@ -12,7 +12,7 @@ describe('what consumers tell each other', () => {
     assert.deepEqual(assignedTopics(Buffer.alloc(0)), [])
   })
 
-  it('may be anything: other protocols are not an error', () => {
+  it('of another protocol is not an error', () => {
     assert.equal(subscribedTopics(Buffer.from('ffff', 'hex')), undefined)
     assert.equal(subscribedTopics(Buffer.from('00007fffffff', 'hex')), undefined)
     assert.equal(subscribedTopics(Buffer.alloc(0)), undefined)

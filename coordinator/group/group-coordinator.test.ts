@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { context, GroupWorld } from './testing/group-world.ts'
 
 describe('the group coordinator', () => {
-  it('finds coordinators, and makes their topic when the first group asks', async () => {
+  it('finds coordinators, and creates the offsets topic on first use', async () => {
     const w = new GroupWorld({ partitionCount: 0 })
     const request = { key: '', keyType: 0, coordinatorKeys: ['a', 'b'] }
     const found = await w.complete(w.coordinator.findCoordinator(context(6), request))
@@ -18,7 +18,7 @@ describe('the group coordinator', () => {
     assert.equal(w.partitions.length, 1)
   })
 
-  it('is not there for groups whose partition is led elsewhere', async () => {
+  it('returns NOT_COORDINATOR for groups whose partition is led elsewhere', async () => {
     const w = new GroupWorld({ partitionCount: 2 })
     await w.lead()
     w.coordinator.onResignation(1)
@@ -36,8 +36,8 @@ describe('the group coordinator', () => {
     for (const groupId of ['a', 'b', 'c']) await w.complete(w.commit(1, { groupId }))
     await w.stable(1)
     const list = async (statesFilter: string[], typesFilter: string[] = []) => {
-      const answer = await w.coordinator.listGroups(context(5), { statesFilter, typesFilter })
-      return answer.groups.map(({ groupId }) => groupId).sort()
+      const response = await w.coordinator.listGroups(context(5), { statesFilter, typesFilter })
+      return response.groups.map(({ groupId }) => groupId).sort()
     }
     assert.deepEqual(await list([]), ['a', 'b', 'c', 'group'])
     assert.deepEqual(await list(['stable']), ['group'])
@@ -90,7 +90,7 @@ describe('the group coordinator', () => {
     assert.deepEqual(w.coordinator.shardCounts(), { unloaded: 0, loading: 0, active: 1, failed: 0 })
   })
 
-  it('stops: nobody waits, no timer is left', async () => {
+  it('fails pending requests and cancels all timers when it stops', async () => {
     const w = new GroupWorld()
     await w.lead()
     await w.stable(2)

@@ -193,27 +193,27 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const { apiVersion } = context
     return new Promise((resolve) => {
       const reply = (response: JoinGroupResponse) => resolve(shapeJoin(response, apiVersion))
-      const refuse = (error: number) => reply(joinError(request.memberId, error))
+      const reject = (error: number) => reply(joinError(request.memberId, error))
       const { minSessionTimeoutMs, maxSessionTimeoutMs } = this.#options
       const { groupId, sessionTimeoutMs } = request
-      if (groupId === '') return refuse(INVALID_GROUP_ID)
+      if (groupId === '') return reject(INVALID_GROUP_ID)
       if (sessionTimeoutMs < minSessionTimeoutMs || sessionTimeoutMs > maxSessionTimeoutMs) {
-        return refuse(INVALID_SESSION_TIMEOUT)
+        return reject(INVALID_SESSION_TIMEOUT)
       }
       const shard = this.#shardOf(groupId)
-      if (shard === undefined) return refuse(NOT_COORDINATOR)
+      if (shard === undefined) return reject(NOT_COORDINATOR)
       const client = clientOf(context)
-      return shard.change((groups) => groups.join(request, client, reply), refuse)
+      return shard.change((groups) => groups.join(request, client, reply), reject)
     })
   }
 
   syncGroup(_context: RequestContext, request: SyncGroupRequest): Promise<SyncGroupResponse> {
     return new Promise((resolve) => {
-      const refuse = (error: number) => resolve(syncError(error))
-      if (request.groupId === '') return refuse(INVALID_GROUP_ID)
+      const reject = (error: number) => resolve(syncError(error))
+      if (request.groupId === '') return reject(INVALID_GROUP_ID)
       const shard = this.#shardOf(request.groupId)
-      if (shard === undefined) return refuse(NOT_COORDINATOR)
-      return shard.change((groups) => groups.sync(request, resolve), refuse)
+      if (shard === undefined) return reject(NOT_COORDINATOR)
+      return shard.change((groups) => groups.sync(request, resolve), reject)
     })
   }
 
@@ -241,7 +241,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       (error) => error,
     )
     if (typeof errors === 'number') return fail(errors)
-    assert(errors.length === members.length, 'each who leaves is told')
+    assert(errors.length === members.length, 'each leaving member must have an error code')
     return {
       errorCode: NONE,
       members: members.map(({ memberId, groupInstanceId }, i) => ({
@@ -262,7 +262,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
 
   /** `errors` is one error code for all partitions, or the errors of each topic's partitions. */
   #committed(topics: OffsetCommitRequest['topics'], errors: number | PartitionError[][]) {
-    const answers = topics.map(({ name, topicId, partitions }, i) => ({
+    const responses = topics.map(({ name, topicId, partitions }, i) => ({
       name,
       topicId,
       partitions:
@@ -270,10 +270,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
           ? partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: errors }))
           : errors[i]!,
     }))
-    for (const { partitions } of answers) {
+    for (const { partitions } of responses) {
       for (const { errorCode } of partitions) this.probe.committed(errorCode)
     }
-    return answers
+    return responses
   }
 
   /** Like `offsetCommit`, but the offsets take effect when the transaction commits. */
@@ -350,8 +350,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     request: OffsetFetchRequest,
   ): Promise<OffsetFetchResponse> {
     const { requireStable } = request
-    const answers = request.groups.map((group) => this.#fetch(group, requireStable))
-    const groups = await Promise.all(answers)
+    const responses = request.groups.map((group) => this.#fetch(group, requireStable))
+    const groups = await Promise.all(responses)
     return { topics: [], errorCode: NONE, groups }
   }
 
@@ -360,14 +360,14 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     requireStable: boolean,
   ): FetchedGroup | Promise<FetchedGroup> {
     const { groupId } = group
-    const refuse = (errorCode: number): FetchedGroup => ({ groupId, topics: [], errorCode })
+    const reject = (errorCode: number): FetchedGroup => ({ groupId, topics: [], errorCode })
     const shard = this.#shardOf(groupId)
-    if (shard === undefined) return refuse(NOT_COORDINATOR)
+    if (shard === undefined) return reject(NOT_COORDINATOR)
     return shard.read((groups) => {
       const isUnstable = (topic: string, partition: number) =>
         requireStable && groups.pending.has({ group: groupId, topic, partition })
       return fetchOffsets(group, groups.committed(groupId), this.#topics, isUnstable)
-    }, refuse)
+    }, reject)
   }
 
   async describeGroups(
@@ -447,7 +447,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     { listener }: RequestContext,
     { keyType, coordinatorKeys }: FindCoordinatorRequest,
   ): Promise<FindCoordinatorResponse> {
-    assert(keyType === GROUP_KEY, 'handlers refuse other kinds of coordinators')
+    assert(keyType === GROUP_KEY, 'the handler must reject other key types')
     return findCoordinators(this.#places, coordinatorKeys, listener)
   }
 }

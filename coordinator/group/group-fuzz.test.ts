@@ -5,12 +5,12 @@ import { context, GroupWorld, subscription } from './testing/group-world.ts'
 const ROUNDS = 1500
 
 /** Sends nonsensical requests in random order, reusing the IDs of other members. */
-async function torment(seed: number): Promise<void> {
+async function fuzz(seed: number): Promise<void> {
   const random = new SimRandom(`group fuzz ${seed}`)
   const w = new GroupWorld({ sizeMax: 4, seed: `fuzz ${seed}`, newMemberTimeoutMs: 20_000 })
   await w.lead()
   const ids = new Set([''])
-  const answers: Promise<unknown>[] = []
+  const responses: Promise<unknown>[] = []
   const pick = <T>(from: readonly T[]): T => from[random.below(from.length)]!
   const groupId = () => pick(['group', 'group', 'other', ''])
   const memberId = () => pick([...ids, 'nobody'])
@@ -76,19 +76,19 @@ async function torment(seed: number): Promise<void> {
       }),
   ]
   for (let round = 0; round < ROUNDS; round++) {
-    answers.push(pick(requests)())
+    responses.push(pick(requests)())
     if (random.below(4) === 0) await w.scheduler.runFor(random.below(2000))
     if (random.below(200) === 0) await w.lead()
     if (random.below(100) === 0) w.logs[0]!.nextAppendError = 56
   }
   await w.scheduler.runFor(100_000)
-  await w.scheduler.complete(Promise.all(answers), 1)
+  await w.scheduler.complete(Promise.all(responses), 1)
   const group = w.coordinator.groupSnapshot('group')
-  assert.ok(group === undefined || group.members.length === 0, 'all are timed out')
+  assert.ok(group === undefined || group.members.length === 0, 'all members must have timed out')
 }
 
-describe('a group among clients that do what they like', () => {
+describe('a group with misbehaving clients', () => {
   for (let seed = 1; seed <= 12; seed++) {
-    it(`answers every request, with seed ${seed}`, () => torment(seed))
+    it(`responds to every request, with seed ${seed}`, () => fuzz(seed))
   }
 })

@@ -5,7 +5,7 @@ const SEEDS = 40
 const STEPS = 60
 
 describe('a group under random failures', () => {
-  it(`keeps its promises and becomes stable again, for ${SEEDS} seeds`, async () => {
+  it(`keeps its invariants and becomes stable again, for ${SEEDS} seeds`, async () => {
     let commits = 0
     let restarts = 0
     let generations = 0

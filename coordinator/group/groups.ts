@@ -18,9 +18,15 @@ import {
   REBALANCE_IN_PROGRESS,
   UNKNOWN_MEMBER_ID,
 } from '../../wire/errors.ts'
-import { answer, type Change, type Decision, type OpenTransaction, UNCHANGED } from '../decision.ts'
+import {
+  type Change,
+  type Decision,
+  type OpenTransaction,
+  response,
+  UNCHANGED,
+} from '../decision.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
-import { Deadline } from '../timers.ts'
+import { ScheduledTask } from '../timers.ts'
 import { ClassicGroup } from './classic-group.ts'
 import { Join, type JoinReply } from './join.ts'
 import { type MemberClaim, Membership } from './membership.ts'
@@ -82,11 +88,14 @@ export class Groups implements StateMachine<GroupRecord> {
     if (record.value !== null) this.#getOrMake(record.group)
     this.pending.outdate(record)
     this.offsets.replay(record)
-    assert(record.value === null || this.#groups.has(record.group), 'who commits has a group')
+    assert(
+      record.value === null || this.#groups.has(record.group),
+      'an offset must belong to a group',
+    )
   }
 
   replayPending(record: GroupRecord, transaction: OpenTransaction): void {
-    assert(record.type === 'offset-commit', 'transactions write offsets alone')
+    assert(record.type === 'offset-commit', 'a transaction can write only offset commits')
     this.#getOrMake(record.group)
     this.pending.replay(transaction, record)
   }
@@ -103,7 +112,10 @@ export class Groups implements StateMachine<GroupRecord> {
     const old = this.#groups.get(groupId)
     if (old !== undefined) this.#rebalance.forget(old)
     if (value === null) {
-      assert(old === undefined || old.awaitingJoin === 0, 'nobody waits in a group that goes')
+      assert(
+        old === undefined || old.awaitingJoin === 0,
+        'a replaced group must have no pending JoinGroup',
+      )
       this.#groups.delete(groupId)
       return
     }
@@ -114,10 +126,10 @@ export class Groups implements StateMachine<GroupRecord> {
   }
 
   activate(): void {
-    assert(this.#port.timers.size === 0, 'no deadline runs while records are replayed')
+    assert(this.#port.timers.size === 0, 'no timer may be set during a load')
     for (const group of this.#groups.values()) this.#rebalance.activate(group)
     const everyMs = this.#deps.options.offsetsRetentionCheckMs
-    const sweep = new Deadline(() => {
+    const sweep = new ScheduledTask(() => {
       this.#port.timers.set(sweep, everyMs)
       this.#port.apply(this.expire())
     })
@@ -127,8 +139,8 @@ export class Groups implements StateMachine<GroupRecord> {
   deactivate(error: number): void {
     for (const group of this.#groups.values()) {
       for (const member of group.members.values()) {
-        group.answerJoin(member, joinError(member.memberId, error))
-        member.answerSync(syncError(error))
+        group.respondToJoin(member, joinError(member.memberId, error))
+        member.respondToSync(syncError(error))
       }
     }
   }
@@ -165,7 +177,7 @@ export class Groups implements StateMachine<GroupRecord> {
   /** Responds with an error code for each leaving member. */
   leave(groupId: string, leavers: LeaveGroupRequest['members']): Decision<number[], GroupRecord> {
     const group = this.#groups.get(groupId)
-    if (group === undefined) return answer(leavers.map(() => UNKNOWN_MEMBER_ID))
+    if (group === undefined) return response(leavers.map(() => UNKNOWN_MEMBER_ID))
     const { errors, change } = this.#membership.leave(group, leavers)
     return { ...change, response: errors }
   }
@@ -178,7 +190,7 @@ export class Groups implements StateMachine<GroupRecord> {
   ): Decision<number | PartitionError[][], GroupRecord> {
     const { groupId, retentionTimeMs } = request
     const error = this.#checkCommit(this.#groups.get(groupId), request, apiVersion)
-    if (error !== NONE) return answer(error)
+    if (error !== NONE) return response(error)
     return this.#offsetRules.commit(groupId, topics, retentionTimeMs)
   }
 
@@ -196,8 +208,8 @@ export class Groups implements StateMachine<GroupRecord> {
     const isAnonymous = generationId < 0 && memberId === '' && groupInstanceId === null
     if (group !== undefined && !isAnonymous) {
       const error = this.#membership.checkCommit(group, request)
-      if (error !== NONE && error !== REBALANCE_IN_PROGRESS) return answer(error)
-    } else if (group === undefined && generationId >= 0) return answer(ILLEGAL_GENERATION)
+      if (error !== NONE && error !== REBALANCE_IN_PROGRESS) return response(error)
+    } else if (group === undefined && generationId >= 0) return response(ILLEGAL_GENERATION)
     return { ...this.#offsetRules.commit(groupId, topics, request.retentionTimeMs), transaction }
   }
 
@@ -219,16 +231,16 @@ export class Groups implements StateMachine<GroupRecord> {
     topics: readonly { name: string; partitions: readonly number[] }[],
   ): Decision<number | PartitionError[][], GroupRecord> {
     const group = this.#groups.get(groupId)
-    if (group === undefined) return answer(GROUP_ID_NOT_FOUND)
-    if (group.state !== 'Empty' && !group.usesConsumerProtocol) return answer(NON_EMPTY_GROUP)
+    if (group === undefined) return response(GROUP_ID_NOT_FOUND)
+    if (group.state !== 'Empty' && !group.usesConsumerProtocol) return response(NON_EMPTY_GROUP)
     return this.#offsetRules.delete(group, topics)
   }
 
   deleteGroup(groupId: string): Decision<number, GroupRecord> {
     const group = this.#groups.get(groupId)
-    if (group === undefined) return answer(GROUP_ID_NOT_FOUND)
-    if (group.state !== 'Empty') return answer(NON_EMPTY_GROUP)
-    assert(group.members.size === 0, 'an empty group has no members')
+    if (group === undefined) return response(GROUP_ID_NOT_FOUND)
+    if (group.state !== 'Empty') return response(NON_EMPTY_GROUP)
+    assert(group.members.size === 0, 'an empty group must have no members')
     const records = this.#offsetRules.deleteAll(groupId)
     records.push({ type: 'group-metadata', group: groupId, value: null })
     return { records, response: NONE }

@@ -48,21 +48,21 @@ export class Join {
     reply: JoinReply,
   ): GroupChange {
     const { memberId } = request
-    if (!this.#hasRoom(group, memberId)) {
+    if (!this.#hasCapacity(group, memberId)) {
       const member = group.members.get(memberId)
       if (member !== undefined) this.#rebalance.takeOut(group, member)
       else this.#rebalance.remove(group, memberId)
-      return refuse(reply, '', GROUP_MAX_SIZE_REACHED)
+      return reject(reply, '', GROUP_MAX_SIZE_REACHED)
     }
     if (!group.supports(request.protocolType, request.protocols)) {
-      return refuse(reply, memberId, INCONSISTENT_GROUP_PROTOCOL)
+      return reject(reply, memberId, INCONSISTENT_GROUP_PROTOCOL)
     }
     const attempt = { request, client, reply }
     return memberId === '' ? this.#joinAsNew(group, attempt) : this.#joinAgain(group, attempt)
   }
 
   /** During a rebalance only rejoined members are counted, so that a lowered limit takes effect. */
-  #hasRoom(group: ClassicGroup, memberId: string): boolean {
+  #hasCapacity(group: ClassicGroup, memberId: string): boolean {
     const { sizeMax } = this.#deps.options
     const member = group.members.get(memberId)
     switch (group.state) {
@@ -87,7 +87,7 @@ export class Join {
     if (client.apiVersion < ID_REQUIRED_SINCE) return this.#add(group, memberId, attempt)
     // Assign the ID first. Otherwise each retry after a lost response would leave a stale member.
     this.#rebalance.expectMember(group, memberId, request.sessionTimeoutMs)
-    return refuse(reply, memberId, MEMBER_ID_REQUIRED)
+    return reject(reply, memberId, MEMBER_ID_REQUIRED)
   }
 
   #joinAgain(group: ClassicGroup, attempt: Attempt): GroupChange {
@@ -98,7 +98,7 @@ export class Join {
       return this.#add(group, memberId, attempt)
     }
     const error = group.checkMember(memberId, request.groupInstanceId)
-    if (error !== NONE) return refuse(reply, memberId, error)
+    if (error !== NONE) return reject(reply, memberId, error)
     const member = group.members.get(memberId)!
     if (this.#mustRebalance(group, member, request)) {
       group.update(member, news(request), reply)
@@ -110,7 +110,7 @@ export class Join {
   }
 
   #mustRebalance(group: ClassicGroup, member: ClassicMember, request: JoinGroupRequest): boolean {
-    assert(group.state !== 'Empty', 'an empty group has no members')
+    assert(group.state !== 'Empty', 'an empty group must have no members')
     switch (group.state) {
       case 'PreparingRebalance':
         return true
@@ -128,12 +128,15 @@ export class Join {
       group.hasNewMember = true
     }
     if (group.pendingJoin.has(memberId)) this.#rebalance.remove(group, memberId)
-    assert(!group.members.has(memberId), 'it is new')
+    assert(!group.members.has(memberId), 'the member must not be in the group yet')
     const member = this.#makeMember(group, memberId, request, client)
     member.isNew = true
     member.joinReply = reply
     if (group.members.size === 0) group.protocolType = request.protocolType
-    assert(group.protocolType === request.protocolType, 'a group has one type of protocol')
+    assert(
+      group.protocolType === request.protocolType,
+      'the protocol type must match that of the group',
+    )
     group.add(member)
     this.#rebalance.resetSession(member, this.#deps.options.newMemberTimeoutMs)
     return this.#rebalance.prepareOrComplete(group, 'member-joined')
@@ -144,18 +147,18 @@ export class Join {
     const { request, client, reply } = attempt
     const oldLeader = group.leaderId
     const old = group.members.get(oldId)!
-    assert(old.instanceId === request.groupInstanceId, 'an instance is replaced by itself')
-    group.answerJoin(old, joinError(oldId, FENCED_INSTANCE_ID))
-    old.answerSync(syncError(FENCED_INSTANCE_ID))
+    assert(old.instanceId === request.groupInstanceId, 'instance IDs must match')
+    group.respondToJoin(old, joinError(oldId, FENCED_INSTANCE_ID))
+    old.respondToSync(syncError(FENCED_INSTANCE_ID))
     const member = this.#makeMember(group, memberId, request, client)
-    this.#takePlace(group, old, member)
+    this.#replaceStaticMember(group, old, member)
     group.update(member, news(request), reply)
     switch (group.state) {
       case 'Stable':
         if (group.selectProtocol() !== group.protocol) {
           return this.#rebalance.prepare(group, 'static-member-replaced')
         }
-        return this.#keepReplacement(group, old, member, {
+        return this.#persistReplacement(group, old, member, {
           oldLeader,
           apiVersion: client.apiVersion,
         })
@@ -167,14 +170,14 @@ export class Join {
     }
   }
 
-  #takePlace(group: ClassicGroup, old: ClassicMember, member: ClassicMember): void {
+  #replaceStaticMember(group: ClassicGroup, old: ClassicMember, member: ClassicMember): void {
     this.#rebalance.stopSession(old)
     group.replace(old, member)
     this.#rebalance.resetSession(member)
   }
 
   /** Persists the new member ID and then responds, keeping the current generation. */
-  #keepReplacement(
+  #persistReplacement(
     group: ClassicGroup,
     old: ClassicMember,
     member: ClassicMember,
@@ -187,19 +190,24 @@ export class Join {
       settled: (error) => {
         if (group.members.get(member.memberId) !== member) return undefined
         if (error !== NONE) {
-          group.answerJoin(member, joinError('', error))
-          this.#takePlace(group, member, old)
+          group.respondToJoin(member, joinError('', error))
+          this.#replaceStaticMember(group, member, old)
           return undefined
         }
         if (!member.awaitsJoin || group.state !== 'Stable') return undefined
         const isLeader = group.isLeader(member.memberId)
-        const answer = joined(group, member, isLeader)
-        group.answerJoin(
+        const response = joined(group, member, isLeader)
+        group.respondToJoin(
           member,
           apiVersion >= SKIPS_ASSIGNMENT_SINCE
-            ? answer
+            ? response
             : // Report the old leader ID, so that this client does not compute an assignment.
-              { ...answer, members: [], skipAssignment: false, leader: oldLeader ?? answer.leader },
+              {
+                ...response,
+                members: [],
+                skipAssignment: false,
+                leader: oldLeader ?? response.leader,
+              },
         )
         return undefined
       },
@@ -224,7 +232,7 @@ export class Join {
   /** Generates a member ID in Kafka's format: the instance or client ID, then a random UUID. */
   #makeMemberId(prefix: string): string {
     const bytes = this.#deps.random.bytes(16)
-    assert(bytes.length === 16, 'a UUID has 16 bytes')
+    assert(bytes.length === 16, 'a UUID must have 16 bytes')
     bytes[6] = (bytes[6]! & 0x0f) | 0x40
     bytes[8] = (bytes[8]! & 0x3f) | 0x80
     const hex = bytes.toString('hex')
@@ -233,7 +241,7 @@ export class Join {
   }
 }
 
-function refuse(reply: JoinReply, memberId: string, error: number): GroupChange {
+function reject(reply: JoinReply, memberId: string, error: number): GroupChange {
   reply(joinError(memberId, error))
   return UNCHANGED
 }

@@ -42,7 +42,7 @@ describe('a classic group', () => {
     assert.equal(synced[0]!.protocolName, 'range')
   })
 
-  it('waits for more members at first, and longer while they come', async () => {
+  it('extends the initial rebalance delay while new members join', async () => {
     const w = await world({ initialRebalanceDelayMs: 3000 })
     const joining = [w.enter()]
     await w.scheduler.runFor(2000)
@@ -56,7 +56,7 @@ describe('a classic group', () => {
     assert.equal(w.scheduler.nowMs - startedMs, 5000)
   })
 
-  it('never waits longer at first than the rebalance timeout', async () => {
+  it('limits the initial rebalance delay to the rebalance timeout', async () => {
     const w = await world({ initialRebalanceDelayMs: 3000 })
     const joining = [w.enter({ rebalanceTimeoutMs: 5000 })]
     for (let i = 0; i < 4; i++) {
@@ -68,7 +68,7 @@ describe('a classic group', () => {
     assert.equal(joined.length, 5)
   })
 
-  it('refuses what does not fit, in this order: 24, 26, 25, 81, 23', async () => {
+  it('validates group ID, session timeout, member ID, size and protocol, in that order', async () => {
     const w = await world({ sizeMax: 1 })
     assert.equal((await w.join({ groupId: '', sessionTimeoutMs: 1 })).errorCode, 24)
     assert.equal((await w.join({ sessionTimeoutMs: 5999, memberId: 'x' })).errorCode, 26)
@@ -76,7 +76,7 @@ describe('a classic group', () => {
     assert.equal((await w.join({ memberId: 'x', protocolType: '' })).errorCode, 25)
     assert.equal((await w.join({ protocolType: '' })).errorCode, 23)
     assert.equal((await w.join({ protocols: [] })).errorCode, 23)
-    assert.equal(w.coordinator.groupSnapshot('group'), undefined, 'nothing was made')
+    assert.equal(w.coordinator.groupSnapshot('group'), undefined, 'no group was created')
     await w.stable(1)
     assert.equal((await w.join({ protocols: other })).errorCode, 81)
     const single = await world()
@@ -85,7 +85,7 @@ describe('a classic group', () => {
     assert.equal((await single.join({ protocolType: 'connect' })).errorCode, 23)
   })
 
-  it('refuses members beyond its size', async () => {
+  it('rejects members beyond group.max.size', async () => {
     const w = await world({ sizeMax: 2 })
     await w.stable(2)
     const late = await w.join()
@@ -93,7 +93,7 @@ describe('a classic group', () => {
     assert.equal(await w.state(), 'Stable')
   })
 
-  it('answers old versions with an empty protocol name where newer ones have null', async () => {
+  it('responds to old versions with an empty protocol name where newer ones have null', async () => {
     const w = await world()
     assert.equal((await w.join({ apiVersion: 6 })).protocolName, '')
     assert.equal((await w.join({ apiVersion: 7 })).protocolName, null)
@@ -107,7 +107,7 @@ describe('a classic group', () => {
     assert.equal((await w.join({ protocols: other })).errorCode, 23)
   })
 
-  it('selects the protocol that all know and most prefer', async () => {
+  it('selects the protocol that all members support and most prefer', async () => {
     const w = await world()
     const a = { name: 'a', metadata: subscription() }
     const b = { name: 'b', metadata: subscription() }
@@ -123,7 +123,7 @@ describe('a classic group', () => {
     assert.ok(joined.every(({ protocolName }) => protocolName === 'a'))
   })
 
-  it('tells members of a rebalance by their heartbeats, and takes them along', async () => {
+  it('signals a rebalance in heartbeat responses, and lets members rejoin', async () => {
     const w = await world()
     const [one, two] = await w.stable(2)
     assert.equal(await w.heartbeat(one!), 0)
@@ -141,7 +141,7 @@ describe('a classic group', () => {
     assert.equal(w.coordinator.probe.rebalances['member-joined'], 2)
   })
 
-  it('goes on without members that do not join in time', async () => {
+  it('completes a rebalance without members that do not join in time', async () => {
     const w = await world()
     const [one, two] = await w.stable(2, { rebalanceTimeoutMs: 7000 })
     const startedMs = w.scheduler.nowMs
@@ -163,7 +163,7 @@ describe('a classic group', () => {
     assert.equal(await w.heartbeat(leader!), 25)
   })
 
-  it('removes members that go silent', async () => {
+  it('removes members whose session times out', async () => {
     const w = await world()
     const [one, two] = await w.stable(2)
     for (let i = 0; i < 4; i++) {
@@ -193,7 +193,7 @@ describe('a classic group', () => {
     assert.ok(joined.every(({ errorCode }) => errorCode === 0))
   })
 
-  it('forgets ids whose owners never came back', async () => {
+  it('expires pending member IDs that are never used to join', async () => {
     const w = await world()
     const [one] = await w.stable(1)
     const { memberId } = await w.join()
@@ -205,7 +205,7 @@ describe('a classic group', () => {
     assert.equal((await w.join({ memberId })).errorCode, 25)
   })
 
-  it('takes back an id whose owner waits while all members leave', async () => {
+  it('handles a pending member ID when all other members leave', async () => {
     const w = await world()
     const [one] = await w.stable(1)
     const { memberId } = await w.join()
@@ -248,7 +248,7 @@ describe('a classic group', () => {
     assert.deepEqual([unknown.errorCode, unknown.members![0]!.errorCode], [0, 25])
   })
 
-  it('lets those leave that have only an id, or wait for their join', async () => {
+  it('lets members leave that are pending or awaiting a JoinGroup response', async () => {
     const w = await world()
     const [one] = await w.stable(1)
     const { memberId } = await w.join()
@@ -260,7 +260,7 @@ describe('a classic group', () => {
     assert.equal((await w.complete(entering)).errorCode, 25)
   })
 
-  it('answers a follower that asks again with the same, without a rebalance', async () => {
+  it('repeats the response for a follower that rejoins unchanged, without a rebalance', async () => {
     const w = await world()
     const [leader, follower] = await w.stable(2)
     const again = await w.join({ memberId: follower!.memberId })
@@ -291,7 +291,7 @@ describe('a classic group', () => {
     assert.equal((await w.complete(again)).generationId, 3)
   })
 
-  it('checks who syncs and with what', async () => {
+  it('validates SyncGroup requests', async () => {
     const w = await world()
     const joined = await w.complete(Promise.all([w.enter(), w.enter()]))
     assert.equal((await w.sync({ memberId: 'x', generationId: 1 })).errorCode, 25)
@@ -304,23 +304,23 @@ describe('a classic group', () => {
     assert.equal((await w.complete(second)).assignment.toString(), 'all')
   })
 
-  it('rebalances anew when an assignment could not be kept', async () => {
+  it('rebalances again when an assignment could not be persisted', async () => {
     const w = await world()
     const joined = await w.complete(Promise.all([w.enter(), w.enter()]))
-    w.logs[0]!.refusalCode = 19
+    w.logs[0]!.appendErrorCode = 19
     const syncs = await w.complete(Promise.all(joined.map((each) => w.sync(each))))
     assert.deepEqual(
       syncs.map(({ errorCode }) => errorCode),
       [15, 27],
     )
-    w.logs[0]!.refusalCode = 0
+    w.logs[0]!.appendErrorCode = 0
     assert.equal(await w.state(), 'PreparingRebalance')
     const again = await w.complete(Promise.all(joined.map(({ memberId }) => w.join({ memberId }))))
     await w.syncAll(again)
     assert.equal(await w.state(), 'Stable')
   })
 
-  it('goes on after a restart of its coordinator', async () => {
+  it('continues after a restart of its coordinator', async () => {
     const w = await world()
     const joined = await w.stable(3)
     await w.lead()
@@ -342,7 +342,7 @@ describe('a classic group', () => {
     assert.equal(w.coordinator.groupSnapshot('group')!.generation, 2)
   })
 
-  it('tells whoever waits when its coordinator goes', async () => {
+  it('fails pending requests when its coordinator is unloaded', async () => {
     const w = await world()
     await w.stable(1)
     const entering = w.enter()
@@ -365,7 +365,7 @@ describe('a classic group', () => {
     assert.equal(await w.heartbeat(joined[0]!), 16)
   })
 
-  it('answers heartbeats while it loads', async () => {
+  it('responds to heartbeats while it loads', async () => {
     const w = await world()
     const [one] = await w.stable(1)
     const leading = w.lead()
@@ -392,7 +392,7 @@ describe('a classic group', () => {
     )
   })
 
-  it('pauses when its record is too large for its topic, and says so', async () => {
+  it('pauses when its record is too large for its topic, and logs it', async () => {
     const lines: SimLogLine[] = []
     const w = await world({ logger: new SimLogger(() => 0, {}, lines) })
     w.logs[0]!.maxBatchBytes = 500

@@ -56,16 +56,16 @@ export class Membership {
       reply(synced(group, member))
       return UNCHANGED
     }
-    assert(group.state === 'CompletingRebalance', 'a sync is due')
+    assert(group.state === 'CompletingRebalance', 'the group must be awaiting SyncGroup')
     // A client that sends another SyncGroup has given up on the previous one.
-    member.answerSync(syncError(REBALANCE_IN_PROGRESS))
+    member.respondToSync(syncError(REBALANCE_IN_PROGRESS))
     member.syncReply = reply
     if (!group.isLeader(member.memberId)) return UNCHANGED
     const assignments = new Map<string, Buffer>()
     for (const { memberId, assignment } of request.assignments) {
       assignments.set(memberId, Buffer.from(assignment))
     }
-    return this.#rebalance.keepAssignments(group, assignments)
+    return this.#rebalance.persistAssignments(group, assignments)
   }
 
   heartbeat(group: ClassicGroup, request: HeartbeatRequest): number {

@@ -48,7 +48,7 @@ export class OffsetRules {
         if (metadata.length > offsetMetadataMax) {
           return { partitionIndex, errorCode: OFFSET_METADATA_TOO_LARGE }
         }
-        assert(partitionIndex >= 0 && name !== '', 'handlers let existing partitions pass only')
+        assert(partitionIndex >= 0 && name !== '', 'the handler must reject unknown partitions')
         records.push({
           type: 'offset-commit',
           group,
@@ -138,7 +138,7 @@ export class OffsetRules {
     if (offsets.size === 0) return { records: [], isAll: true }
     if (basis === undefined) return { records: [], isAll: false }
     const nowMs = expiryMs()
-    assert(options.offsetsRetentionMs > 0, 'offsets are kept for a while')
+    assert(options.offsetsRetentionMs > 0, 'the offset retention must be positive')
     const records: GroupRecord[] = []
     let isAll = true
     for (const [topic, partitions] of offsets) {

@@ -32,14 +32,14 @@ describe('committed offsets', () => {
     assert.equal(await w.state(), 'Empty')
   })
 
-  it('may go back when the committer says so', async () => {
+  it('may be moved backwards by a commit', async () => {
     const w = await world()
     await w.complete(w.commit(42))
     await w.complete(w.commit(5))
     assert.deepEqual(await w.complete(w.offsets()), { 'orders/0': 5 })
   })
 
-  it('are taken from members of the generation only', async () => {
+  it('are accepted from members of the current generation only', async () => {
     const w = await world()
     const joined = await w.complete(Promise.all([w.enter(), w.enter()]))
     const [one] = joined
@@ -57,14 +57,14 @@ describe('committed offsets', () => {
     assert.equal((await w.complete(entering)).errorCode, 16)
   })
 
-  it('in a group that does not exist are refused: 69, or 22 before version 9', async () => {
+  it('of an unknown group get GROUP_ID_NOT_FOUND, or ILLEGAL_GENERATION before v9', async () => {
     const w = await world()
     const ghost = { memberId: 'x', generationIdOrMemberEpoch: 4 }
     assert.equal(await w.commit(1, { ...ghost, apiVersion: 9 }), 69)
     assert.equal(await w.commit(1, { ...ghost, apiVersion: 8 }), 22)
   })
 
-  it('count as a sign of life', async () => {
+  it('count as a heartbeat', async () => {
     const w = await world()
     const [one] = await w.stable(1)
     for (let i = 0; i < 5; i++) {
@@ -110,7 +110,7 @@ describe('committed offsets', () => {
     assert.deepEqual(groups![1], { groupId: 'nobody', topics: [], errorCode: 0 })
   })
 
-  it('are not those of a topic that was made anew under the same name', async () => {
+  it('do not carry over to a topic that was recreated under the same name', async () => {
     const w = await world()
     await w.complete(w.commit(9))
     w.topics.delete('orders')
@@ -120,7 +120,7 @@ describe('committed offsets', () => {
     assert.deepEqual(await w.complete(w.offsets()), {})
   })
 
-  it('go with their topic, also when the coordinator is loading at that time', async () => {
+  it('are deleted with their topic, also when the coordinator is loading at that time', async () => {
     const w = await world()
     const topicId = w.topics.get('orders')!.id
     await w.complete(w.commit(9))
@@ -147,7 +147,7 @@ describe('committed offsets', () => {
     assert.deepEqual(await w.complete(w.offsets()), { 'orders/0': 1 })
   })
 
-  it('cost one batch for all that come in a turn', async () => {
+  it('share one batch per event loop iteration', async () => {
     const w = await world()
     const commits = Array.from({ length: 5000 }, (_, i) =>
       w.commit(i, { groupId: `group-${i % 100}`, partition: i }),
@@ -165,8 +165,8 @@ describe('deleting', () => {
     await w.complete(w.commit(3, member(one!)))
     const remove = (...groupsNames: string[]) =>
       w.complete(w.coordinator.deleteGroups(context(2), { groupsNames }))
-    const codes = (answer: Awaited<ReturnType<typeof remove>>) =>
-      answer.results.map(({ errorCode }) => errorCode)
+    const codes = (response: Awaited<ReturnType<typeof remove>>) =>
+      response.results.map(({ errorCode }) => errorCode)
     assert.deepEqual(codes(await remove('group', 'nobody')), [68, 69])
     await w.complete(w.leave(one!))
     assert.deepEqual(codes(await remove('group')), [0])
@@ -179,7 +179,7 @@ describe('deleting', () => {
     assert.deepEqual(codes(await remove('nobody', 'nobody')), [69])
   })
 
-  it('offsets: not of topics that the group reads', async () => {
+  it('offsets: not of topics that the group is subscribed to', async () => {
     const w = await world()
     const [one] = await w.stable(1)
     await w.complete(w.commit(3, member(one!)))
@@ -194,8 +194,8 @@ describe('deleting', () => {
           })),
         }),
       )
-    const errors = (answer: Awaited<ReturnType<typeof remove>>) =>
-      answer.topics.map(({ partitions }) => partitions.map(({ errorCode }) => errorCode))
+    const errors = (response: Awaited<ReturnType<typeof remove>>) =>
+      response.topics.map(({ partitions }) => partitions.map(({ errorCode }) => errorCode))
     assert.deepEqual(errors(await remove()), [
       [86, 86],
       [0, 0],
@@ -211,7 +211,7 @@ describe('deleting', () => {
     assert.equal((await remove('')).errorCode, 24)
   })
 
-  it('offsets of a group that does not speak of topics: 68 while it has members', async () => {
+  it('offsets of a group with another protocol: NON_EMPTY_GROUP while it has members', async () => {
     const w = await world()
     const joining = w.enter({ groupId: 'workers', protocolType: 'connect' })
     assert.equal((await w.complete(joining)).errorCode, 0)
@@ -250,7 +250,7 @@ describe('expiry of offsets', () => {
     assert.deepEqual(await w.complete(w.offsets()), {})
   })
 
-  it('takes topics that a group at work does not read any more', async () => {
+  it('applies to topics that an active group is no longer subscribed to', async () => {
     const w = await world({ offsetsRetentionMs: 60_000, offsetsRetentionCheckMs: 1000 })
     const [one] = await w.stable(1, { sessionTimeoutMs: 1_800_000 })
     await w.complete(w.commit(1, member(one!)))
@@ -259,7 +259,7 @@ describe('expiry of offsets', () => {
     assert.deepEqual(await w.complete(w.offsets()), { 'orders/0': 1 })
   })
 
-  it('follows the time that an old client gave', async () => {
+  it('honors the retention time that an old client sent', async () => {
     const w = await world({ offsetsRetentionCheckMs: 1000 })
     await w.complete(w.commit(1, { retentionTimeMs: 30_000, apiVersion: 4 }))
     await w.lead()

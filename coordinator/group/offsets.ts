@@ -51,7 +51,7 @@ export class Offsets {
       this.#remove(group, topic, partition)
       return
     }
-    assert(Number.isSafeInteger(value.offset), 'offsets are safe numbers')
+    assert(Number.isSafeInteger(value.offset), 'the offset must be a safe integer')
     const topics = this.#groups.get(group) ?? new Map<string, Map<number, CommittedOffset>>()
     const partitions = topics.get(topic) ?? new Map<number, CommittedOffset>()
     if (topics.size === 0) this.#groups.set(group, topics)
@@ -72,7 +72,7 @@ export class Offsets {
     const partitions = topics?.get(topic)
     if (topics === undefined || partitions?.delete(partition) !== true) return
     this.#size--
-    assert(this.#size >= 0, 'what is removed was counted')
+    assert(this.#size >= 0, 'the offset count must not be negative')
     if (partitions.size === 0) topics.delete(topic)
     if (topics.size === 0) this.#groups.delete(group)
   }

@@ -13,7 +13,7 @@ import { EMPTY_BYTES } from '../../wire/reader.ts'
 import { type Change, type Excess, UNCHANGED } from '../decision.ts'
 import type { RebalanceReason } from '../probe.ts'
 import type { ShardPort } from '../shard.ts'
-import { Deadline } from '../timers.ts'
+import { ScheduledTask } from '../timers.ts'
 import { type ClassicGroup, ClassicMember, type MemberOptions } from './classic-group.ts'
 import type { GroupDeps } from './options.ts'
 import { type GroupRecord, OFFSETS_TOPIC } from './records.ts'
@@ -36,7 +36,7 @@ export class Rebalance {
 
   makeMember(group: ClassicGroup, options: MemberOptions): ClassicMember {
     const expire = () => this.#port.apply(this.#expireSession(group, options.memberId))
-    return new ClassicMember(options, new Deadline(expire))
+    return new ClassicMember(options, new ScheduledTask(expire))
   }
 
   /** Restarts a member's session timeout. */
@@ -51,8 +51,8 @@ export class Rebalance {
 
   /** Registers a pending member ID (KIP-394), which must join within one session timeout. */
   expectMember(group: ClassicGroup, memberId: string, sessionTimeoutMs: number): void {
-    assert(!group.members.has(memberId), 'a new id is not in use')
-    const deadline = new Deadline(() => {
+    assert(!group.members.has(memberId), 'a new member ID must not be in use')
+    const deadline = new ScheduledTask(() => {
       group.dropPendingJoin(memberId)
       this.#port.apply(this.#completeIfAllJoined(group))
     })
@@ -63,8 +63,11 @@ export class Rebalance {
   /** Removes a member or a pending member ID. Its JoinGroup must already have had a response. */
   remove(group: ClassicGroup, memberId: string): void {
     const member = group.members.get(memberId)
-    assert(member === undefined || !member.awaitsJoin, 'a join is answered before its member goes')
-    member?.answerSync(syncError(UNKNOWN_MEMBER_ID))
+    assert(
+      member === undefined || !member.awaitsJoin,
+      'a removed member must have no pending JoinGroup',
+    )
+    member?.respondToSync(syncError(UNKNOWN_MEMBER_ID))
     if (member !== undefined) this.#port.timers.cancel(member.session)
     const pending = group.pendingJoin.get(memberId)
     if (pending !== undefined) this.#port.timers.cancel(pending)
@@ -80,7 +83,10 @@ export class Rebalance {
 
   /** Starts a full session timeout for each member of a loaded group. */
   activate(group: ClassicGroup): void {
-    assert(group.state === 'Stable' || group.state === 'Empty', 'a loaded group is at rest')
+    assert(
+      group.state === 'Stable' || group.state === 'Empty',
+      'a loaded group must be Stable or Empty',
+    )
     for (const member of group.members.values()) this.resetSession(member)
     if (group.members.size > this.#deps.options.sizeMax) {
       this.#port.apply(this.prepare(group, 'over-capacity'))
@@ -100,7 +106,7 @@ export class Rebalance {
     if (group.state === 'CompletingRebalance') {
       this.#assign(group, new Map(), REBALANCE_IN_PROGRESS)
     }
-    assert(group.state !== 'PreparingRebalance', 'one join phase at a time')
+    assert(group.state !== 'PreparingRebalance', 'a join phase is already in progress')
     group.pendingSync.clear()
     this.#cancelPhase(group)
     const isFirst = group.state === 'Empty'
@@ -108,7 +114,8 @@ export class Rebalance {
     group.hasNewMember = false
     group.rebalanceStartedMs = clock.monotonicMs()
     probe.rebalances[reason]++
-    logger.info('A group prepares to rebalance.', {
+    logger.info('Preparing to rebalance group', {
+      event: 'group.rebalance_started',
       group: group.groupId,
       generation: group.generation,
       members: group.members.size,
@@ -151,7 +158,7 @@ export class Rebalance {
 
   /** Starts the next generation with the members that rejoined, plus all static members. */
   complete(group: ClassicGroup): GroupChange {
-    assert(group.state === 'PreparingRebalance', 'a join phase ends')
+    assert(group.state === 'PreparingRebalance', 'the group must be in its join phase')
     this.#cancelPhase(group)
     for (const member of [...group.members.values()]) {
       if (!member.awaitsJoin && !member.isStatic) this.remove(group, member.memberId)
@@ -167,7 +174,10 @@ export class Rebalance {
   }
 
   #becomeEmpty(group: ClassicGroup): GroupChange {
-    assert(group.state === 'Empty' && group.leaderId === undefined, 'nobody is left')
+    assert(
+      group.state === 'Empty' && group.leaderId === undefined,
+      'the group must be empty and have no leader',
+    )
     const { groupId, generation } = group
     return {
       records: [{ type: 'group-metadata', group: groupId, value: group.toRecord() }],
@@ -177,7 +187,8 @@ export class Rebalance {
         // After a restart the previous generation would return, and its members would time out
         // again.
         if (error !== NONE) {
-          this.#deps.logger.warn('That a group is empty could not be kept.', {
+          this.#deps.logger.warn('Failed to persist the empty state of a group', {
+            event: 'group.empty_state_write_failed',
             group: groupId,
             generation,
             error: errorName(error),
@@ -190,21 +201,23 @@ export class Rebalance {
 
   #beginSync(group: ClassicGroup): GroupChange {
     for (const member of group.members.values()) {
-      group.answerJoin(member, joined(group, member))
+      group.respondToJoin(member, joined(group, member))
       this.resetSession(member)
       member.isNew = false
       group.pendingSync.add(member.memberId)
     }
-    assert(group.awaitingJoin === 0, 'all joins are answered')
+    assert(group.awaitingJoin === 0, 'every JoinGroup must have had a response')
     const { generation } = group
-    group.syncDeadline = new Deadline(() => this.#port.apply(this.#expireSync(group, generation)))
+    group.syncDeadline = new ScheduledTask(() =>
+      this.#port.apply(this.#expireSync(group, generation)),
+    )
     this.#port.timers.set(group.syncDeadline, group.rebalanceTimeoutMs)
     return UNCHANGED
   }
 
   /** Persists the leader's assignment, then sends it in the SyncGroup responses. */
-  keepAssignments(group: ClassicGroup, assignments: ReadonlyMap<string, Buffer>): GroupChange {
-    assert(group.state === 'CompletingRebalance', 'the leader has been asked to assign')
+  persistAssignments(group: ClassicGroup, assignments: ReadonlyMap<string, Buffer>): GroupChange {
+    assert(group.state === 'CompletingRebalance', 'the group must be awaiting an assignment')
     const { generation } = group
     return {
       records: [
@@ -220,7 +233,7 @@ export class Rebalance {
         if (excess !== undefined) return this.#pause(group, excess)
         if (error !== NONE) return this.prepare(group, 'assignment-lost')
         group.transition('Stable', this.#deps.clock.nowMs())
-        assert(group.awaitingJoin === 0, 'nobody joins a group that is stable')
+        assert(group.awaitingJoin === 0, 'a stable group must have no pending JoinGroup')
         const tookMs = this.#deps.clock.monotonicMs() - group.rebalanceStartedMs
         this.#deps.probe.rebalanceSeconds.observe(tookMs / 1000)
         return undefined
@@ -233,7 +246,8 @@ export class Rebalance {
    */
   #pause(group: ClassicGroup, excess: Excess): GroupChange {
     const pauseMs = Math.min(EXCESS_PAUSE_MS, group.rebalanceTimeoutMs / 2)
-    this.#deps.logger.warn('A group is too large to be kept: make the setting larger.', {
+    this.#deps.logger.warn('Group metadata is too large to persist; raise max.message.bytes', {
+      event: 'group.metadata_too_large',
       group: group.groupId,
       members: group.members.size,
       ...excess,
@@ -255,7 +269,7 @@ export class Rebalance {
       member.assignment = assignments.get(member.memberId) ?? EMPTY_BYTES
       if (error !== NONE) member.assignment = EMPTY_BYTES
       // Sessions do not expire during a pending request, so restart the timeout now.
-      if (member.answerSync(synced(group, member, error))) this.resetSession(member)
+      if (member.respondToSync(synced(group, member, error))) this.resetSession(member)
     }
   }
 
@@ -269,7 +283,10 @@ export class Rebalance {
 
   #expireSync(group: ClassicGroup, generation: number): GroupChange {
     if (group.generation !== generation || group.pendingSync.size === 0) return UNCHANGED
-    assert(group.state === 'CompletingRebalance' || group.state === 'Stable', 'syncs are due')
+    assert(
+      group.state === 'CompletingRebalance' || group.state === 'Stable',
+      'the join phase must be over',
+    )
     for (const memberId of [...group.pendingSync]) this.remove(group, memberId)
     return this.prepare(group, 'sync-expired')
   }
@@ -280,7 +297,8 @@ export class Rebalance {
     // A member with a pending request cannot send heartbeats, and its session restarts with the
     // response. New members do expire, because they may have abandoned their first join.
     if (!member.isNew && (member.awaitsJoin || member.awaitsSync)) return UNCHANGED
-    this.#deps.logger.info('A member of a group has gone silent and is removed.', {
+    this.#deps.logger.info('Removing a group member whose session timed out', {
+      event: 'group.member_expired',
       group: group.groupId,
       member: memberId,
     })
@@ -290,7 +308,7 @@ export class Rebalance {
 
   /** Removes a member, first failing any pending JoinGroup request. */
   takeOut(group: ClassicGroup, member: ClassicMember): void {
-    group.answerJoin(member, joinError('', UNKNOWN_MEMBER_ID))
+    group.respondToJoin(member, joinError('', UNKNOWN_MEMBER_ID))
     this.remove(group, member.memberId)
   }
 
@@ -303,9 +321,9 @@ export class Rebalance {
   }
 
   #setJoinDeadline(group: ClassicGroup, delayMs: number, due: () => GroupChange): void {
-    assert(group.state === 'PreparingRebalance', 'a join phase is to end')
+    assert(group.state === 'PreparingRebalance', 'the group must be in its join phase')
     if (group.joinDeadline !== undefined) this.#port.timers.cancel(group.joinDeadline)
-    group.joinDeadline = new Deadline(() => this.#port.apply(due()))
+    group.joinDeadline = new ScheduledTask(() => this.#port.apply(due()))
     this.#port.timers.set(group.joinDeadline, delayMs)
   }
 
@@ -325,7 +343,10 @@ export function joined(
   skipAssignment = false,
 ): JoinGroupResponse {
   const { protocol } = group
-  assert(protocol !== undefined && group.leaderId !== undefined, 'there is a generation')
+  assert(
+    protocol !== undefined && group.leaderId !== undefined,
+    'the group must have a protocol and a leader',
+  )
   return {
     errorCode: NONE,
     generationId: group.generation,

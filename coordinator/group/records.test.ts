@@ -56,7 +56,7 @@ function plain(value: unknown, like: unknown): unknown {
 }
 
 describe('records of __consumer_offsets', () => {
-  it('are all that is in the golden file', () => {
+  it('cover every entry of the golden file', () => {
     assert.ok(golden.length >= 40)
     assert.deepEqual(new Set(golden.map(({ record }) => record)).size, 3)
   })
@@ -128,7 +128,7 @@ describe('records of __consumer_offsets', () => {
     assert.deepEqual(groupRecords.decode(key, value), record)
   })
 
-  it('of other types and later versions are left alone', () => {
+  it('of other types and later versions are skipped', () => {
     const key = Buffer.from(KEYS['GroupMetadata']!, 'hex')
     assert.equal(groupRecords.decode(Buffer.from('0003000161', 'hex'), null), undefined)
     assert.equal(groupRecords.decode(key, Buffer.from('0005ff', 'hex')), undefined)

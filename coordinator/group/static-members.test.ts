@@ -7,7 +7,7 @@ async function world() {
   return made
 }
 
-/** Static members get their ids with their first join. */
+/** Static members get their member IDs in their first JoinGroup response. */
 async function stableStatic(w: GroupWorld, names: readonly string[], options: JoinOptions = {}) {
   const joining = names.map((groupInstanceId) => w.join({ ...options, groupInstanceId }))
   const joined = await w.complete(Promise.all(joining))
@@ -16,7 +16,7 @@ async function stableStatic(w: GroupWorld, names: readonly string[], options: Jo
 }
 
 describe('static members (KIP-345)', () => {
-  it('join at once, under ids that begin with their instance', async () => {
+  it('join in one step, with a member ID prefixed by their instance ID', async () => {
     const w = await world()
     const [one] = await stableStatic(w, ['a', 'b'])
     assert.match(one!.memberId, /^a-/)
@@ -52,7 +52,7 @@ describe('static members (KIP-345)', () => {
     assert.equal(synced.assignment.toString(), `work of ${leader!.memberId}`)
   })
 
-  it('tell an old client that its former self leads, so that it does not assign', async () => {
+  it('report the old member ID as leader to an old client, so that it does not assign', async () => {
     const w = await world()
     const [leader] = await stableStatic(w, ['a', 'b'])
     const again = await w.complete(w.join({ groupInstanceId: 'a', apiVersion: 8 }))
@@ -71,10 +71,10 @@ describe('static members (KIP-345)', () => {
     assert.equal(await w.heartbeat(follower!, 'b'), 82)
   })
 
-  it('stay who they were when the replacement could not be kept', async () => {
+  it('keep their old member ID when the replacement could not be persisted', async () => {
     const w = await world()
     const [, follower] = await stableStatic(w, ['a', 'b'])
-    w.logs[0]!.refusalCode = 19
+    w.logs[0]!.appendErrorCode = 19
     const again = await w.complete(w.join({ groupInstanceId: 'b' }))
     assert.deepEqual([again.errorCode, again.memberId], [15, ''])
     assert.equal(await w.heartbeat(follower!, 'b'), 0)
@@ -94,7 +94,7 @@ describe('static members (KIP-345)', () => {
     assert.ok(joined.every(({ protocolName }) => protocolName === 'sticky'))
   })
 
-  it('end the wait of their former selves with 82', async () => {
+  it('fail the pending requests of the replaced member with FENCED_INSTANCE_ID', async () => {
     const w = await world()
     const joined = await w.complete(
       Promise.all(['a', 'b'].map((groupInstanceId) => w.join({ groupInstanceId }))),
@@ -123,7 +123,7 @@ describe('static members (KIP-345)', () => {
     assert.deepEqual([back.errorCode, back.generationId], [0, 2])
   })
 
-  it('wait for sessions when none of them joins', async () => {
+  it('wait for the session timeout when none of them rejoins', async () => {
     const w = await world()
     const options = { sessionTimeoutMs: 20_000, rebalanceTimeoutMs: 1000 }
     const [one] = await stableStatic(w, ['a', 'b'], options)

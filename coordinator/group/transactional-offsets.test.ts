@@ -61,7 +61,7 @@ function setUp() {
 }
 
 describe('offsets in transactions', () => {
-  it('count when the transaction is committed; who wants stable ones is told to wait', async () => {
+  it('take effect on commit; until then, a fetch of stable offsets must retry', async () => {
     const { w, commit, end, fetch } = setUp()
     await w.lead()
     await w.complete(w.commit(3))
@@ -105,7 +105,7 @@ describe('offsets in transactions', () => {
     assert.equal(await fetch(true), 8)
   })
 
-  it('are refused when the group takes no part in the transaction', async () => {
+  it('are rejected when the group is not part of the transaction', async () => {
     const { w, commit, end, fetch } = setUp()
     await w.lead()
     const asked: boolean[] = []
@@ -136,7 +136,7 @@ describe('offsets in transactions', () => {
     assert.equal(await end(true), 0)
   })
 
-  it('of the next transaction do not count with the one that is ending', async () => {
+  it('of the next transaction do not commit with the one that is ending', async () => {
     const { w, commit, end, fetch } = setUp()
     await w.lead()
     assert.equal(await commit(5, { version: 5 }), 0)
@@ -150,7 +150,7 @@ describe('offsets in transactions', () => {
     assert.equal(await fetch(true), 5)
   })
 
-  it('are taken while transactions of others end', async () => {
+  it('are accepted while other transactions end', async () => {
     const { w, commit, end, fetch } = setUp()
     await w.lead()
     const marker = { producerEpoch: 0, coordinatorEpoch: 1, timestampMs: 0, isAbort: false }
@@ -160,7 +160,7 @@ describe('offsets in transactions', () => {
     assert.equal(await fetch(true), 5)
   })
 
-  it('keep their group, and go with it', async () => {
+  it('keep their group from expiring, and are deleted with it', async () => {
     const { w, commit, end, fetch } = setUp()
     await w.lead()
     await commit(5)

@@ -128,7 +128,7 @@ describe('coordinator/snapshots/log-table', () => {
     replica.append(['b', null], ['d', 'new'])
     assert.deepEqual(await load(tables), { records: 4, state: { a: '49', d: 'new' } })
     await scheduler.runFor(POLL_MS)
-    assert.equal((await load(tables)).records, 4, 'it rests ten times as long as it worked')
+    assert.equal((await load(tables)).records, 4, 'it pauses for ten times the update time')
     await scheduler.runFor(3 * POLL_MS)
     assert.deepEqual(await load(tables), { records: 2, state: { a: '49', d: 'new' } })
     await scheduler.complete(tables.close())
@@ -138,7 +138,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.complete(next.close())
   })
 
-  it('is not made for a log that is read at once, nor where there are to be none', async () => {
+  it('is not built for a small log, or if tables are disabled', async () => {
     const { scheduler, stores, replica, open, load } = setUp()
     for (const minBytes of [10_000, -1]) {
       const tables = open(minBytes)
@@ -150,7 +150,7 @@ describe('coordinator/snapshots/log-table', () => {
     }
   })
 
-  it('is missed by nobody where a machine can have no store, and one line says so', async () => {
+  it('is skipped, with one log line, on a platform without a key-value store', async () => {
     const { scheduler, stores, logger, replica, open, load } = setUp()
     stores.lack = 'level has no program for linux on riscv64'
     stores.fault = () => assert.fail('it is not opened')
@@ -159,7 +159,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.runFor(10 * POLL_MS)
     assert.deepEqual(await load(tables), { records: 1, state: { a: '1' } })
     assert.equal(logger.lines.length, 1)
-    assert.match(logger.lines[0]!.message, /reads all of its log/)
+    assert.equal(logger.lines[0]!.fields['event'], 'coordinator.snapshots_unavailable')
     await scheduler.complete(tables.close())
   })
 
@@ -185,21 +185,21 @@ describe('coordinator/snapshots/log-table', () => {
   const mismatches: readonly [reason: string, title: string, act: (replica: Replica) => void][] = [
     [
       'topic',
-      'of an earlier topic of that name',
+      'if built for an earlier topic of that name',
       (replica) => {
         replica.topicId = 'B'.repeat(22)
       },
     ],
     [
       'start',
-      'that knows nothing of records that came back with a crash',
+      'if deleted records reappeared after a crash',
       (replica) => {
         replica.logStartOffset = 0
       },
     ],
     [
       'start',
-      'of which nothing is left in the log',
+      'if the log now starts after its end',
       (replica) => {
         replica.append(['a', 'last'])
         replica.logStartOffset = replica.logEndOffset - 1
@@ -207,14 +207,14 @@ describe('coordinator/snapshots/log-table', () => {
     ],
     [
       'history',
-      'that goes further than the log',
+      'if it extends past the end of the log',
       (replica) => {
         replica.batches.pop()
       },
     ],
     [
       'history',
-      'whose last batch is another one now, in the same epoch',
+      'if its last batch was replaced within the same epoch',
       (replica) => {
         replica.batches.pop()
         replica.append(['b', 'other'])
@@ -223,7 +223,7 @@ describe('coordinator/snapshots/log-table', () => {
     ],
     [
       'history',
-      'whose last batch another leader has written',
+      'if its last batch was replaced by another leader',
       (replica) => {
         replica.batches.pop()
         replica.epoch++
@@ -232,7 +232,7 @@ describe('coordinator/snapshots/log-table', () => {
     ],
     [
       'compacted',
-      'when a tombstone behind its end may have been compacted away',
+      'when a tombstone after its end may have been compacted away',
       (replica) => {
         replica.append(['a', null])
         replica.append(['d', '1'])
@@ -242,7 +242,7 @@ describe('coordinator/snapshots/log-table', () => {
     ],
     [
       'compacted',
-      'when all behind its end was compacted away',
+      'when everything after its end was compacted away',
       (replica) => {
         replica.append(['a', null])
         const end = replica.logEndOffset
@@ -253,7 +253,7 @@ describe('coordinator/snapshots/log-table', () => {
     ],
   ]
   for (const [reason, title, act] of mismatches) {
-    it(`is not believed ${title}`, async () => {
+    it(`is discarded ${title}`, async () => {
       const { scheduler, replica, open, load, logger } = setUp()
       const tables = open()
       replica.append(['deleted', '1'])
@@ -282,7 +282,7 @@ describe('coordinator/snapshots/log-table', () => {
     })
   }
 
-  it('does not give back what DeleteRecords took', async () => {
+  it('does not restore records that DeleteRecords removed', async () => {
     const { scheduler, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', '1'])
@@ -294,7 +294,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.complete(tables.close())
   })
 
-  it('is not believed when a row is gone, or fails its checksum', async () => {
+  it('is discarded when a row is missing, or fails its checksum', async () => {
     const { scheduler, stores, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', '1'], ['b', '2'], ['c', '3'])
@@ -309,11 +309,11 @@ describe('coordinator/snapshots/log-table', () => {
     }
     await scheduler.runFor(POLL_MS)
     await load(tables)
-    assert.equal(tables.probe.loads, 1, 'it was made anew')
+    assert.equal(tables.probe.loads, 1, 'it was rebuilt')
     await scheduler.complete(tables.close())
   })
 
-  it('is made anew when the very first value of the store is damaged', async () => {
+  it('is rebuilt when the very first value of the store is corrupt', async () => {
     const { scheduler, stores, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', '1'])
@@ -328,7 +328,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.complete(next.close())
   })
 
-  it('is begun again when it is so far behind that compaction has passed it', async () => {
+  it('is rebuilt when it is so far behind that compaction has passed it', async () => {
     const { scheduler, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', 'old'])
@@ -344,7 +344,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.complete(tables.close())
   })
 
-  it('has nothing of one that was not finished', async () => {
+  it('keeps no rows from an unfinished build', async () => {
     const { scheduler, stores, replica, open, load } = setUp()
     const kv = await scheduler.complete(stores.open(STATE))
     const value = encodeRow(0, Buffer.from('1'))
@@ -359,7 +359,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.complete(tables.close())
   })
 
-  it('is begun again when compaction changes the log while it is made', async () => {
+  it('is rebuilt when compaction changes the log during the build', async () => {
     const { scheduler, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', 'old'])
@@ -380,7 +380,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.complete(tables.close())
   })
 
-  it('is begun again when another history takes the place of what was read', async () => {
+  it('is rebuilt when the log diverges from what was read', async () => {
     const { scheduler, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', 'lost'])
@@ -398,7 +398,7 @@ describe('coordinator/snapshots/log-table', () => {
     await scheduler.complete(tables.close())
   })
 
-  it('is given up for a while when its store fails, and holds up no load that gets no answer', async () => {
+  it('is suspended when its store fails, and a stalled store does not block a load', async () => {
     const { scheduler, stores, replica, open, load } = setUp()
     const tables = open()
     replica.append(['a', '1'])
@@ -413,14 +413,14 @@ describe('coordinator/snapshots/log-table', () => {
     replica.append(['a', '2'])
     await scheduler.runFor(POLL_MS)
     stores.fault = () => undefined
-    assert.deepEqual(stores.keys(STATE), [], 'a full disk gets its room back')
+    assert.deepEqual(stores.keys(STATE), [], 'its disk space is freed')
     assert.deepEqual((await load(tables)).state, { a: '2' })
     await scheduler.runFor(61_000)
     assert.ok(stores.keys(STATE).length > 0, 'it is tried again')
     await scheduler.complete(tables.close())
   })
 
-  it('goes when its log has gone from this node', async () => {
+  it('is deleted when its log is removed from this node', async () => {
     const { scheduler, stores, replica, logs, open } = setUp()
     const other = new Replica()
     other.name = 'offsets-1'
@@ -441,7 +441,7 @@ describe('coordinator/snapshots/log-table', () => {
     third.append(['a', '1'])
     logs.push(third)
     await scheduler.runFor(POLL_MS)
-    assert.equal(stores.keys(STATE).length, 2, 'also when that was in an earlier life')
+    assert.equal(stores.keys(STATE).length, 2, 'also when that was before a restart')
     await scheduler.complete(next.close())
     assert.deepEqual(stores.openDirectories(), [])
   })

@@ -243,7 +243,7 @@ export class TableUpdate {
     let at = 0
     while (at + batchSizeAt(bytes, at) < bytes.length) at += batchSizeAt(bytes, at)
     const next = lastOffsetAt(bytes, at) + 1
-    assert(next > this.#offset, 'a slice brings the table forward')
+    assert(next > this.#offset, 'each slice must advance the table')
     this.#offset = next
     this.#epoch = leaderEpochAt(bytes, at)
     this.#crc = crcAt(bytes, at)

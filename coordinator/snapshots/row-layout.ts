@@ -79,7 +79,7 @@ export function rowKey(name: string, recordKey: Buffer): Buffer {
 }
 
 export function recordKeyOf(name: string, key: Buffer): Buffer {
-  assert(key[name.length] === ROW, 'a row follows the header')
+  assert(key[name.length] === ROW, 'expected a row key after the header')
   return key.subarray(name.length + 1)
 }
 

@@ -17,7 +17,7 @@ import { headerKey, nameOfKey, tableRange } from './row-layout.ts'
 
 const POLL_MS = 1000
 /** A load gives up on a store that makes no progress for this long. Opening one can be slow. */
-const SILENCE_MS = 10_000
+const STALL_TIMEOUT_MS = 10_000
 /** The pause after a table update, as a multiple of the time that the update took. */
 const REST_FACTOR = 10
 /** Exponential backoff after a store failure. */
@@ -79,7 +79,11 @@ export class Tables {
     if (minBytes < 0) return
     const reason = stores.missing()
     if (reason === undefined) this.#schedule()
-    else logger.info('A coordinator that begins here reads all of its log.', { reason })
+    else
+      logger.info('Coordinator snapshots are unavailable, so each load reads the whole log', {
+        event: 'coordinator.snapshots_unavailable',
+        reason,
+      })
   }
 
   /** Returns the table from which a load of this log starts. */
@@ -106,7 +110,7 @@ export class Tables {
 
   #schedule(): void {
     this.#timer = this.#deps.clock.after(POLL_MS, () => {
-      void this.#change(() => this.#look()).then(() => {
+      void this.#change(() => this.#poll()).then(() => {
         if (!this.#isClosed) this.#schedule()
       })
     })
@@ -128,7 +132,7 @@ export class Tables {
     return !this.#isClosed && minBytes >= 0 && clock.monotonicMs() >= this.#pausedUntilMs
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const names = new Set<string>()
     for (const log of [...this.#deps.logs()]) {
       names.add(log.name)
@@ -153,7 +157,7 @@ export class Tables {
     if (!this.#isLarge(log, known.endOffset)) return
     const result = await this.#update(log)
     if (typeof result === 'string') {
-      await this.#distrust(name, result)
+      await this.#discard(name, result)
       return
     }
     const nowMs = this.#deps.clock.monotonicMs()
@@ -203,14 +207,17 @@ export class Tables {
   }
 
   #onMismatch(name: string, mismatch: Mismatch): void {
-    void this.#change(() => this.#distrust(name, mismatch))
+    void this.#change(() => this.#discard(name, mismatch))
   }
 
-  async #distrust(name: string, reason: Mismatch): Promise<void> {
+  async #discard(name: string, reason: Mismatch): Promise<void> {
     this.#known.delete(name)
     this.#count(reason)
-    const message = 'The table of a coordinator is not believed: it is made anew.'
-    this.#deps.logger.info(message, { log: name, reason })
+    this.#deps.logger.info('Discarding an invalid coordinator snapshot; it will be rebuilt', {
+      event: 'coordinator.snapshot_discarded',
+      log: name,
+      reason,
+    })
     await this.#remove(name)
   }
 
@@ -222,7 +229,7 @@ export class Tables {
   async #load(log: TableLog, { isWanted, replay }: TableLoad): Promise<LoadedRows | undefined> {
     if (!this.#isUsable || !this.#isLarge(log, log.logStartOffset)) return undefined
     const { error, value } = await attempt(() => {
-      return this.#patiently(async (isAwaited) => {
+      return this.#withStallTimeout(async (isAwaited) => {
         const kv = await this.#open()
         return loadRows(kv, log, { isWanted: () => isAwaited() && isWanted(), replay })
       })
@@ -234,28 +241,33 @@ export class Tables {
     if (value === undefined || typeof value === 'string') return undefined
     this.probe.loads++
     const { records } = value
-    const message = 'A coordinator begins with the table of its log.'
-    this.#deps.logger.debug(message, { log: log.name, records })
+    this.#deps.logger.debug('Loaded coordinator state from a snapshot', {
+      event: 'coordinator.snapshot_loaded',
+      log: log.name,
+      records,
+    })
     return value
   }
 
-  /** Resolves to undefined if `run` stalls, which means no call to `isAwaited` for SILENCE_MS. */
-  async #patiently<T>(run: (isAwaited: () => boolean) => Promise<T>): Promise<T | undefined> {
+  /** Resolves to undefined if `run` stalls, which means no call to `isAwaited` for STALL_TIMEOUT_MS. */
+  async #withStallTimeout<T>(run: (isAwaited: () => boolean) => Promise<T>): Promise<T | undefined> {
     const { clock, logger } = this.#deps
     let heardMs = clock.monotonicMs()
     let isOver = false
     let timer: Timer | undefined
     const silence = new Promise<undefined>((resolve) => {
       const look = () => {
-        if (clock.monotonicMs() - heardMs < SILENCE_MS) {
-          timer = clock.after(SILENCE_MS, look)
+        if (clock.monotonicMs() - heardMs < STALL_TIMEOUT_MS) {
+          timer = clock.after(STALL_TIMEOUT_MS, look)
           return
         }
-        logger.warn('The store of tables does not answer: a log is read in its place.')
+        logger.warn('Coordinator snapshot store is not responding; reading the log instead', {
+          event: 'coordinator.snapshot_store_stalled',
+        })
         this.#count('storage')
         resolve(undefined)
       }
-      timer = clock.after(SILENCE_MS, look)
+      timer = clock.after(STALL_TIMEOUT_MS, look)
     })
     const isAwaited = () => {
       heardMs = clock.monotonicMs()
@@ -280,7 +292,8 @@ export class Tables {
     this.#pausedUntilMs = clock.monotonicMs() + pauseMs
     this.#known.clear()
     this.#count(isFailed ? 'storage' : 'damaged')
-    logger.warn('The tables of coordinators are given up: their store failed, or is damaged.', {
+    logger.warn('Deleting the coordinator snapshots because their store failed or is corrupt', {
+      event: 'coordinator.snapshot_store_failed',
       directory,
       pauseMs,
       error: error.message,
@@ -302,7 +315,8 @@ export class Tables {
     if (error instanceof StorageError) throw error
     if (error !== undefined) {
       this.#count('damaged')
-      logger.warn('The tables of coordinators are damaged: they are made anew.', {
+      logger.warn('Coordinator snapshot store is corrupt; recreating it', {
+        event: 'coordinator.snapshot_store_corrupt',
         directory,
         error: error.message,
       })

@@ -36,9 +36,9 @@ export class MemoryLog implements CoordinatorLog {
   maxBatchBytes = 1024 * 1024
   /** How long replication takes. */
   replicationMs = 1
-  /** The error that `refusal` reports, or 0. */
-  refusalCode = 0
-  /** An error for the next append, which `refusal` does not predict. */
+  /** The error that `appendError` reports, or 0. */
+  appendErrorCode = 0
+  /** An error for the next append, which `appendError` does not predict. */
   nextAppendError = 0
   appends = 0
   #isLost = false
@@ -61,12 +61,12 @@ export class MemoryLog implements CoordinatorLog {
     return this.#partition.endOffset
   }
 
-  refusal(): number {
-    return this.refusalCode
+  appendError(): number {
+    return this.appendErrorCode
   }
 
   append(batch: Buffer): AppendResult {
-    assert(batch.length <= this.maxBatchBytes, 'a batch within the limit')
+    assert(batch.length <= this.maxBatchBytes, 'the batch must not exceed maxBatchBytes')
     const error = this.#isLost ? 6 : this.nextAppendError
     this.nextAppendError = 0
     if (error !== 0) return { error, lastOffset: -1 }
@@ -82,7 +82,7 @@ export class MemoryLog implements CoordinatorLog {
 
   whenReplicated(lastOffset: number, callback: (error: number) => void): void {
     this.#waiting.push({ lastOffset, callback })
-    this.#clock.soon(() => this.#answer())
+    this.#clock.soon(() => this.#respond())
   }
 
   /** Pauses replication until `release`. */
@@ -133,10 +133,10 @@ export class MemoryLog implements CoordinatorLog {
       partition.highWatermark,
       Math.min(lastOffset + 1, partition.endOffset),
     )
-    this.#answer()
+    this.#respond()
   }
 
-  #answer(): void {
+  #respond(): void {
     if (this.#isLost) return
     for (;;) {
       const first = this.#waiting[0]

@@ -37,7 +37,7 @@ describe('records of __transaction_state', () => {
     })
   }
 
-  it('come back as they were written, without what only a producer at work needs', () => {
+  it('round-trip, except for the fields that are not persisted', () => {
     const value = {
       producerId: 7,
       previousProducerId: 5,
@@ -60,7 +60,7 @@ describe('records of __transaction_state', () => {
     assert.deepEqual(key, KEY)
   })
 
-  it('of other types, versions and states are left alone', () => {
+  it('of other types, versions and states are skipped', () => {
     assert.equal(transactionRecords.decode(Buffer.from('0001000174', 'hex'), null), undefined)
     assert.equal(transactionRecords.decode(KEY, Buffer.from('0002ff', 'hex')), undefined)
     assert.throws(() => transactionRecords.decode(KEY, Buffer.from('0001ff', 'hex')), WireError)

@@ -20,7 +20,7 @@ async function begun(world: TransactionWorld) {
   return producer
 }
 
-/** The next epoch is the last that a producer is given. */
+/** The next epoch is the highest that a producer can be given. */
 async function leadNearLastEpoch(w: TransactionWorld): Promise<void> {
   const value = {
     producerId: 5,
@@ -42,7 +42,7 @@ async function leadNearLastEpoch(w: TransactionWorld): Promise<void> {
 }
 
 describe('the transaction coordinator', () => {
-  it('commits and aborts, and tells the partitions', async () => {
+  it('commits and aborts, and writes the markers', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const producer = await begun(w)
@@ -63,26 +63,26 @@ describe('the transaction coordinator', () => {
     )
   })
 
-  it('tells no partition before the end is replicated, and all after a failover', async () => {
+  it('writes no marker before the outcome is replicated, and all after a failover', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const producer = await begun(w)
-    w.log!.replicationMs = 8000 // longer than the client is let wait
+    w.log!.replicationMs = 8000 // longer than the append timeout
     assert.equal((await w.end(producer, true)).errorCode, 15)
     assert.equal(w.ends.length, 0)
     await w.scheduler.runFor(5000)
     assert.equal(w.ends.length, 1, 'however late')
     await w.lead()
-    assert.equal(w.ends.length, 2, 'the completion was not replicated: they are told again')
+    assert.equal(w.ends.length, 2, 'the completion was not replicated: markers are resent')
     assert.equal(w.ends[1]!.coordinatorEpoch, 2)
     assert.equal(w.state()?.state, 'CompleteCommit')
   })
 
-  it('begins no transaction while partitions have to hear of the one before', async () => {
+  it('begins no transaction while markers of the previous one are pending', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const producer = await begun(w)
-    w.tellsAtOnce = false
+    w.completesImmediately = false
     assert.equal((await w.end(producer, true)).errorCode, 0)
     assert.equal(await w.add(producer), errors.CONCURRENT)
     assert.equal((await w.end(producer, true)).errorCode, errors.CONCURRENT)
@@ -93,11 +93,11 @@ describe('the transaction coordinator', () => {
     assert.equal(await waiting, 0, 'it waits a while')
     assert.equal((await w.end(producer, true)).errorCode, 0)
     w.ends[1]!.done()
-    assert.equal((await w.end(producer, true)).errorCode, 0, 'the answer may have been lost')
+    assert.equal((await w.end(producer, true)).errorCode, 0, 'the response may have been lost')
     assert.equal(await w.add(producer), 0)
   })
 
-  it('fences whoever had the id before, and aborts what it had open', async () => {
+  it('fences the previous producer of the ID, and aborts its open transaction', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const old = await begun(w)
@@ -112,7 +112,7 @@ describe('the transaction coordinator', () => {
     assert.equal((await w.init({ ...old, version: 3 })).errorCode, errors.INVALID_EPOCH)
   })
 
-  it('aborts what stays open for longer than its producer said, also after a failover', async () => {
+  it('aborts a transaction that exceeds its timeout, also after a failover', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const producer = await begun(w)
@@ -126,7 +126,7 @@ describe('the transaction coordinator', () => {
   })
 
   for (const hasFailover of [false, true]) {
-    it(`lets a producer abort and continue after a timeout (failover: ${hasFailover})`, async () => {
+    it(`lets a timed-out producer abort and continue (failover: ${hasFailover})`, async () => {
       const w = new TransactionWorld()
       await w.lead()
       const producer = await begun(w)
@@ -162,7 +162,7 @@ describe('the transaction coordinator', () => {
   })
 
   for (const api of ['EndTxn', 'InitProducerId']) {
-    it(`gives a new producer ID through ${api} after a timeout in the last epoch`, async () => {
+    it(`rotates the producer ID in ${api} after a timeout in the last epoch`, async () => {
       const w = new TransactionWorld()
       await leadNearLastEpoch(w)
       const last = await begun(w)
@@ -175,14 +175,14 @@ describe('the transaction coordinator', () => {
     })
   }
 
-  it('aborts in time though its log took nothing when the time was up', async () => {
+  it('retries the abort of a timed-out transaction if the log rejected it', async () => {
     const w = new TransactionWorld()
     await w.lead()
     await begun(w)
-    w.log!.refusalCode = 19
+    w.log!.appendErrorCode = 19
     await w.scheduler.runFor(61_000)
     assert.equal(w.state()?.state, 'Ongoing')
-    w.log!.refusalCode = 0
+    w.log!.appendErrorCode = 0
     await w.scheduler.runFor(1000)
     assert.equal(w.state()?.state, 'CompleteAbort')
   })
@@ -196,11 +196,11 @@ describe('the transaction coordinator', () => {
     assert.deepEqual([first.producerId, first.producerEpoch], [1000, 0])
   })
 
-  it('does not end a transaction by a request that was delayed on an older connection', async () => {
+  it('does not end a transaction for a request delayed on an older connection', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const producer = await begun(w)
-    // The producer gave up a connection on which its request was stuck, and asked on another.
+    // The producer abandoned a connection with a stuck request, and retried on another.
     assert.equal((await w.end(producer, true, { connectionId: 2 })).errorCode, 0)
     assert.equal(await w.add(producer, { connectionId: 2 }), 0)
     const late = await w.end(producer, true, { connectionId: 1 })
@@ -209,7 +209,7 @@ describe('the transaction coordinator', () => {
     assert.equal((await w.end(producer, false, { connectionId: 2 })).errorCode, 0)
   })
 
-  it('gives the next epoch at each end to producers of version 2', async () => {
+  it('bumps the epoch at every commit or abort in transaction version 2', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const { producerId, producerEpoch } = await w.init()
@@ -219,7 +219,7 @@ describe('the transaction coordinator', () => {
     assert.deepEqual([ended.errorCode, ended.producerEpoch], [0, 1])
     assert.equal(w.ends[0]!.producerEpoch, 1)
     const again = await w.end(first, true, { version: 5 })
-    assert.deepEqual([again.errorCode, again.producerEpoch], [0, 1], 'the answer may be lost')
+    assert.deepEqual([again.errorCode, again.producerEpoch], [0, 1], 'the response may be lost')
     assert.equal((await w.end(first, false, { version: 5 })).errorCode, errors.INVALID_STATE)
     const second = { ...first, producerEpoch: 1 }
     assert.equal(await w.add(second, { version: 5 }), 0)
@@ -231,11 +231,11 @@ describe('the transaction coordinator', () => {
     assert.equal((await w.end(empty, false, { version: 5 })).producerEpoch, 3)
   })
 
-  it('lets a producer of version 2 wait that goes on while its last end is on its way', async () => {
+  it('holds the next request of a version 2 producer until its markers are written', async () => {
     const w = new TransactionWorld()
     await w.lead()
     const first = await begun(w)
-    w.tellsAtOnce = false
+    w.completesImmediately = false
     assert.equal((await w.end(first, true, { version: 5 })).errorCode, 0)
     const second = { ...first, producerEpoch: 1 }
     assert.equal((await w.end(second, false, { version: 5 })).errorCode, errors.CONCURRENT)
@@ -244,11 +244,11 @@ describe('the transaction coordinator', () => {
     assert.equal((await waiting).producerEpoch, 2)
   })
 
-  it('lets it wait under its new id too, when the epochs are used up', async () => {
+  it('holds that request under a new producer ID too, when the epochs are used up', async () => {
     const w = new TransactionWorld()
     await leadNearLastEpoch(w)
     const last = await begun(w)
-    w.tellsAtOnce = false
+    w.completesImmediately = false
     const { producerId, producerEpoch } = await w.end(last, true, { version: 5 })
     assert.deepEqual([producerId, producerEpoch], [1000, 0])
     const next = { producerId: 1000, producerEpoch: 0 }
@@ -259,7 +259,7 @@ describe('the transaction coordinator', () => {
     assert.equal(await waiting, 0)
   })
 
-  it('begins nothing in the epoch that no producer is given', async () => {
+  it('starts no transaction in the epoch that is reserved for fencing', async () => {
     const w = new TransactionWorld()
     await leadNearLastEpoch(w)
     const last = await begun(w)
@@ -271,7 +271,7 @@ describe('the transaction coordinator', () => {
     assert.equal((await w.init()).producerId, 1000)
   })
 
-  it("refuses bad input with Kafka's errors", async () => {
+  it("rejects bad input with Kafka's errors", async () => {
     const w = new TransactionWorld()
     assert.equal((await w.init()).errorCode, errors.NOT_COORDINATOR)
     await w.lead()
@@ -290,7 +290,7 @@ describe('the transaction coordinator', () => {
     assert.notEqual(await w.verify(producer), 0, 'after the end')
   })
 
-  it('forgets ids that nobody uses', async () => {
+  it('expires unused transactional IDs', async () => {
     const w = new TransactionWorld({ idExpirationMs: 100_000, idExpirationCheckMs: 10_000 })
     await w.lead()
     await w.init({ id: 'idle' })

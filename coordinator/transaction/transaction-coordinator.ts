@@ -189,11 +189,11 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       return refusal(INVALID_TRANSACTION_TIMEOUT)
     }
     const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)
-    const answer = await this.#withProducerId(transactionalId, (transactions, freshId) =>
+    const response = await this.#withProducerId(transactionalId, (transactions, freshId) =>
       transactions.init(claim, transactionTimeoutMs, freshId),
     )
     const isKnown = context.apiVersion >= FENCED_SINCE.init
-    return { ...answer, errorCode: fencedAs(answer.errorCode, isKnown) }
+    return { ...response, errorCode: fencedAs(response.errorCode, isKnown) }
   }
 
   async addPartitions(
@@ -243,10 +243,13 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     const version = apiVersion >= BUMP_SINCE ? 2 : 0
     const producer = { transactionalId, producerId, producerEpoch }
     const claim = version === 2 ? producer : this.#guarded(producer, context)
-    const answer = await this.#withProducerId(transactionalId, (transactions, freshId) =>
+    const response = await this.#withProducerId(transactionalId, (transactions, freshId) =>
       transactions.end(claim, committed, version, freshId),
     )
-    return { ...answer, errorCode: fencedAs(answer.errorCode, apiVersion >= FENCED_SINCE.others) }
+    return {
+      ...response,
+      errorCode: fencedAs(response.errorCode, apiVersion >= FENCED_SINCE.others),
+    }
   }
 
   /** Called for a local partition. The transaction's coordinator may be on another node. */
@@ -363,8 +366,8 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     const first = await ask(undefined)
     const isEnding = first !== NEEDS_PRODUCER_ID && first.errorCode === CONCURRENT_TRANSACTIONS
     const isFree = isEnding && (await this.#isFree(transactionalId, first.errorCode))
-    const answer = isFree ? await ask(undefined) : first
-    if (answer !== NEEDS_PRODUCER_ID) return answer
+    const response = isFree ? await ask(undefined) : first
+    if (response !== NEEDS_PRODUCER_ID) return response
     const freshId = await this.#deps.producerId()
     if (freshId === undefined) return refusal(COORDINATOR_NOT_AVAILABLE)
     const second = await ask(freshId)

@@ -9,8 +9,8 @@ const ALL = {
   transactionalIdPattern: null,
 }
 
-describe('what tools ask of transactions', () => {
-  it('describes one, and says which are not known', async () => {
+describe('DescribeTransactions and ListTransactions', () => {
+  it('describes a transaction, and reports unknown IDs', async () => {
     const w = new TransactionWorld()
     assert.deepEqual(await described(w, 't'), ['t', 16, ''])
     await w.lead()
@@ -29,8 +29,8 @@ describe('what tools ask of transactions', () => {
     const open = await w.init({ id: 'shop-1' })
     await w.init({ id: 'other' })
     const ids = async (filters: Partial<typeof ALL>) => {
-      const answer = await w.coordinator.list({}, { ...ALL, ...filters } as never)
-      return [...answer.transactionStates].map(({ transactionalId }) => transactionalId)
+      const response = await w.coordinator.list({}, { ...ALL, ...filters } as never)
+      return [...response.transactionStates].map(({ transactionalId }) => transactionalId)
     }
     assert.deepEqual(await ids({}), ['shop-1', 'other'])
     assert.deepEqual(await ids({ transactionalIdPattern: 'shop-\\d' as never }), ['shop-1'])

@@ -18,9 +18,9 @@ import {
   PRODUCER_FENCED,
   TRANSACTION_ABORTABLE,
 } from '../../wire/errors.ts'
-import { answer, type Change, confirm, type Decision, UNCHANGED } from '../decision.ts'
+import { type Change, confirm, type Decision, response, UNCHANGED } from '../decision.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
-import { Deadline } from '../timers.ts'
+import { ScheduledTask } from '../timers.ts'
 import type { AbortReason, TransactionDeps } from './options.ts'
 import type { Partitions, Transaction, TransactionRecord, TransactionState } from './records.ts'
 
@@ -57,7 +57,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
   readonly #deps: TransactionDeps
   readonly #port: ShardPort<TransactionRecord>
   /** Timeouts of open transactions, by transactional ID. */
-  readonly #deadlines = new Map<string, Deadline>()
+  readonly #deadlines = new Map<string, ScheduledTask>()
   /** Requests that wait for the markers of an ID's previous transaction. */
   readonly #waiting = new Map<string, Set<() => void>>()
   #isActive = false
@@ -94,10 +94,10 @@ export class Transactions implements StateMachine<TransactionRecord> {
     this.#isActive = true
     for (const [id, transaction] of this.#byId) {
       this.#watch(id, transaction)
-      if (isEnding(transaction.state)) this.#tellPartitions(id)
+      if (isEnding(transaction.state)) this.#writeMarkers(id)
     }
     const everyMs = this.#deps.options.idExpirationCheckMs
-    const sweep = new Deadline(() => {
+    const sweep = new ScheduledTask(() => {
       this.#port.timers.set(sweep, everyMs)
       this.#port.apply(this.expireIds())
     })
@@ -118,7 +118,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     }
     const waiting = this.#waiting.get(transactionalId) ?? new Set<() => void>()
     this.#waiting.set(transactionalId, waiting)
-    const deadline = new Deadline(() => {
+    const deadline = new ScheduledTask(() => {
       waiting.delete(release)
       callback()
     })
@@ -151,14 +151,14 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const isClaimed = producerId !== NONE_GIVEN
     const isCurrent = producerId === found?.producerId && producerEpoch === found.epoch
     // A late request would fence the producer that sent it.
-    if ((!isClaimed || isCurrent) && claim.isLate?.() === true) return refuse(NOT_COORDINATOR)
+    if ((!isClaimed || isCurrent) && claim.isLate?.() === true) return reject(NOT_COORDINATOR)
     if (found === undefined) {
-      if (freshId === undefined) return answer(NEEDS_PRODUCER_ID)
+      if (freshId === undefined) return response(NEEDS_PRODUCER_ID)
       return this.#give(transactionalId, { ...this.#fresh(freshId), timeoutMs })
     }
-    if (isEnding(found.state)) return refuse(CONCURRENT_TRANSACTIONS)
+    if (isEnding(found.state)) return reject(CONCURRENT_TRANSACTIONS)
     if (found.state === 'Ongoing') {
-      if (isClaimed && !isCurrent) return refuse(PRODUCER_FENCED)
+      if (isClaimed && !isCurrent) return reject(PRODUCER_FENCED)
       // The producer retries, and then gets the epoch after the one used for the abort.
       const reason = isClaimed ? 'client' : 'fenced'
       // Mutation test: forget-open-transaction
@@ -167,7 +167,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     if (isClaimed && !isCurrent) {
       const isOwn = producerId === found.producerId || producerId === found.previousProducerId
       const hasMissedBump = (isOwn && producerEpoch === found.lastEpoch) || isRetryOf(claim, found)
-      if (!hasMissedBump) return refuse(PRODUCER_FENCED)
+      if (!hasMissedBump) return reject(PRODUCER_FENCED)
       if (found.epoch < EPOCH_MAX) return confirm(accepted(found))
     }
     const lastEpoch = isClaimed ? producerEpoch : NONE_GIVEN
@@ -175,7 +175,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     if (found.epoch < EPOCH_MAX - 1) {
       return this.#give(transactionalId, { ...next, epoch: found.epoch + 1 })
     }
-    if (freshId === undefined) return answer(NEEDS_PRODUCER_ID)
+    if (freshId === undefined) return response(NEEDS_PRODUCER_ID)
     const rotated = { previousProducerId: found.producerId, producerId: freshId, epoch: 0 }
     return this.#give(transactionalId, { ...next, ...rotated })
   }
@@ -197,7 +197,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
   }
 
   #give(transactionalId: string, next: Transaction): Decided<MaybeProducer> {
-    assert(next.epoch >= 0 && next.epoch < EPOCH_MAX, 'a producer is given an epoch it can use')
+    assert(next.epoch >= 0 && next.epoch < EPOCH_MAX, 'the new producer epoch must be usable')
     const updatedMs = this.#deps.clock.nowMs()
     const value: Transaction = {
       ...next,
@@ -214,8 +214,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const { transactionalId } = claim
     const found = this.#byId.get(transactionalId)
     const error = this.#errorOf(claim, found)
-    if (found === undefined || error !== NONE) return answer(error)
-    if (isEnding(found.state)) return answer(CONCURRENT_TRANSACTIONS)
+    if (found === undefined || error !== NONE) return response(error)
+    if (isEnding(found.state)) return response(CONCURRENT_TRANSACTIONS)
     const isOpen = found.state === 'Ongoing'
     if (isOpen && hasAll(found, partitions)) return confirm(NONE)
     const nowMs = this.#deps.clock.nowMs()
@@ -234,10 +234,10 @@ export class Transactions implements StateMachine<TransactionRecord> {
   verify(claim: ProducerClaim, partitions: Partitions): Decided<number> {
     const found = this.#byId.get(claim.transactionalId)
     const error = this.#errorOf(claim, found)
-    if (found === undefined || error !== NONE) return answer(error)
-    if (isEnding(found.state)) return answer(CONCURRENT_TRANSACTIONS)
+    if (found === undefined || error !== NONE) return response(error)
+    if (isEnding(found.state)) return response(CONCURRENT_TRANSACTIONS)
     const isIn = found.state === 'Ongoing' && hasAll(found, partitions)
-    return isIn ? confirm(NONE) : answer(TRANSACTION_ABORTABLE)
+    return isIn ? confirm(NONE) : response(TRANSACTION_ABORTABLE)
   }
 
   /** Handles EndTxn. In version 2 the response carries the next epoch, which may need `freshId`. */
@@ -248,10 +248,10 @@ export class Transactions implements StateMachine<TransactionRecord> {
     freshId: number | undefined,
   ): Decided<MaybeProducer> {
     const found = this.#byId.get(claim.transactionalId)
-    if (found === undefined) return refuse(INVALID_PRODUCER_ID_MAPPING)
+    if (found === undefined) return reject(INVALID_PRODUCER_ID_MAPPING)
     if (version >= 2) return this.#endAndBump(claim, found, isCommit, freshId)
     const error = this.#errorOf(claim, found)
-    if (error !== NONE) return refuse(error)
+    if (error !== NONE) return reject(error)
     if (found.state === 'Ongoing') return this.#end(claim.transactionalId, found, { isCommit })
     return this.#endAgain(found, isCommit)
   }
@@ -264,18 +264,18 @@ export class Transactions implements StateMachine<TransactionRecord> {
   ): Decided<MaybeProducer> {
     if (isRetryOf(claim, found)) {
       // INVALID_TXN_STATE would stop a Kafka Streams thread, which survives this (KAFKA-20785).
-      if (isCommit && found.isForcedAbort === true) return refuse(PRODUCER_FENCED)
+      if (isCommit && found.isForcedAbort === true) return reject(PRODUCER_FENCED)
       const needsNewId = found.state === 'CompleteAbort' && found.epoch === EPOCH_MAX
       if (isCommit || !needsNewId) return this.#endAgain(found, isCommit)
       return this.#rotate(claim.transactionalId, found, freshId)
     }
     const error = this.#errorOf(claim, found)
-    if (error !== NONE) return refuse(error)
-    if (isEnding(found.state)) return refuse(CONCURRENT_TRANSACTIONS)
+    if (error !== NONE) return reject(error)
+    if (isEnding(found.state)) return reject(CONCURRENT_TRANSACTIONS)
     // A producer may abort before any of its records has reached a partition.
-    if (found.state !== 'Ongoing' && isCommit) return refuse(INVALID_TXN_STATE)
+    if (found.state !== 'Ongoing' && isCommit) return reject(INVALID_TXN_STATE)
     const isExhausted = found.epoch >= EPOCH_MAX - 1
-    if (isExhausted && freshId === undefined) return answer(NEEDS_PRODUCER_ID)
+    if (isExhausted && freshId === undefined) return response(NEEDS_PRODUCER_ID)
     const nextProducerId = isExhausted ? freshId! : -1
     return this.#end(claim.transactionalId, found, { isCommit, bumps: true, nextProducerId })
   }
@@ -286,7 +286,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     found: Transaction,
     freshId: number | undefined,
   ): Decided<MaybeProducer> {
-    if (freshId === undefined) return answer(NEEDS_PRODUCER_ID)
+    if (freshId === undefined) return response(NEEDS_PRODUCER_ID)
     const value = { ...found, previousProducerId: found.producerId, producerId: freshId, epoch: 0 }
     return { records: [{ transactionalId, value }], response: accepted(value) }
   }
@@ -295,15 +295,15 @@ export class Transactions implements StateMachine<TransactionRecord> {
   #endAgain(found: Transaction, isCommit: boolean): Decided<MaybeProducer> {
     switch (found.state) {
       case 'PrepareCommit':
-        return refuse(isCommit ? CONCURRENT_TRANSACTIONS : INVALID_TXN_STATE)
+        return reject(isCommit ? CONCURRENT_TRANSACTIONS : INVALID_TXN_STATE)
       case 'PrepareAbort':
-        return refuse(isCommit ? INVALID_TXN_STATE : CONCURRENT_TRANSACTIONS)
+        return reject(isCommit ? INVALID_TXN_STATE : CONCURRENT_TRANSACTIONS)
       case 'CompleteCommit':
-        return isCommit ? confirm(accepted(found)) : refuse(INVALID_TXN_STATE)
+        return isCommit ? confirm(accepted(found)) : reject(INVALID_TXN_STATE)
       case 'CompleteAbort':
-        return isCommit ? refuse(INVALID_TXN_STATE) : confirm(accepted(found))
+        return isCommit ? reject(INVALID_TXN_STATE) : confirm(accepted(found))
       default:
-        return refuse(INVALID_TXN_STATE)
+        return reject(INVALID_TXN_STATE)
     }
   }
 
@@ -333,7 +333,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return {
       records: [{ transactionalId, value }],
       response,
-      replicated: () => this.#tellPartitions(transactionalId),
+      replicated: () => this.#writeMarkers(transactionalId),
     }
   }
 
@@ -347,7 +347,10 @@ export class Transactions implements StateMachine<TransactionRecord> {
     found: Transaction,
     reason: AbortReason,
   ): Change<TransactionRecord> {
-    assert(found.state === 'Ongoing' && found.epoch < EPOCH_MAX, 'there is something to abort')
+    assert(
+      found.state === 'Ongoing' && found.epoch < EPOCH_MAX,
+      'an abort requires an open transaction and a spare epoch',
+    )
     this.#deps.probe.aborted[reason]++
     const value: Transaction = {
       ...found,
@@ -360,11 +363,11 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return {
       records: [{ transactionalId, value }],
       response: undefined,
-      replicated: () => this.#tellPartitions(transactionalId),
+      replicated: () => this.#writeMarkers(transactionalId),
     }
   }
 
-  #tellPartitions(transactionalId: string): void {
+  #writeMarkers(transactionalId: string): void {
     const ending = this.#byId.get(transactionalId)
     if (!this.#isActive || ending === undefined || !isEnding(ending.state)) return
     const { producerId, epoch, partitions, version } = ending
@@ -410,7 +413,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
       // If the log rejected the record, retry later. The markers are already written.
       settled: () => {
         if (this.#byId.get(transactionalId) === ending) {
-          const again = new Deadline(() => {
+          const again = new ScheduledTask(() => {
             if (this.#byId.get(transactionalId) !== ending) return
             this.#port.apply(this.#complete(transactionalId, ending))
           })
@@ -445,13 +448,13 @@ export class Transactions implements StateMachine<TransactionRecord> {
       return
     }
     if (old !== undefined) return
-    const deadline = new Deadline(() => this.#timeOut(transactionalId, deadline))
+    const deadline = new ScheduledTask(() => this.#timeOut(transactionalId, deadline))
     this.#deadlines.set(transactionalId, deadline)
     const openMs = Math.max(0, this.#deps.clock.nowMs() - value.startedMs)
     timers.set(deadline, Math.max(0, value.timeoutMs - openMs))
   }
 
-  #timeOut(transactionalId: string, deadline: Deadline): void {
+  #timeOut(transactionalId: string, deadline: ScheduledTask): void {
     const found = this.#byId.get(transactionalId)
     if (found?.state !== 'Ongoing') return
     const change = this.#fence(transactionalId, found, 'timeout')
@@ -521,6 +524,6 @@ function refusal(errorCode: number): ProducerResult {
 
 const CONCURRENT = refusal(CONCURRENT_TRANSACTIONS)
 
-function refuse(errorCode: number): Decision<MaybeProducer, never> {
-  return answer(refusal(errorCode))
+function reject(errorCode: number): Decision<MaybeProducer, never> {
+  return response(refusal(errorCode))
 }

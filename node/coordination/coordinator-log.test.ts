@@ -26,11 +26,11 @@ describe('node/coordination/coordinator-log', () => {
   it('takes nothing in another epoch, even where the same node leads in it', async () => {
     const cluster = await TestCluster.start({ seed: 2 })
     const log = new PartitionCoordinatorLog(cluster.leaderOf()!)
-    assert.equal(log.refusal(), 0)
+    assert.equal(log.appendError(), 0)
     assert.equal(log.holdsLease, true)
     cluster.controller.move(0, 0)
     await cluster.world.runUntil(() => cluster.leaderOf()?.leaderEpoch === 1, 1000)
-    assert.equal(log.refusal(), 6)
+    assert.equal(log.appendError(), 6)
     assert.equal(log.append(batchOf(['a'])).error, 6)
     assert.equal(log.holdsLease, false)
     assert.equal(cluster.leaderOf()!.logEndOffset, 0)
@@ -59,7 +59,7 @@ describe('node/coordination/coordinator-log', () => {
       const { lastOffset } = log.append(batchOf([name]))
       log.whenReplicated(lastOffset, (code) => told.push(`${name} ${code}`))
     }
-    await cluster.world.runUntil(() => log.refusal() === 19, 5000)
+    await cluster.world.runUntil(() => log.appendError() === 19, 5000)
     await cluster.run(1000)
     assert.deepEqual(told, [])
     cluster.world.links.healAll()

@@ -53,7 +53,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
     return this.#partition.leaderEpoch === this.leaderEpoch && this.#partition.holdsLease
   }
 
-  refusal(): number {
+  appendError(): number {
     if (this.#partition.leaderEpoch !== this.leaderEpoch) return NOT_LEADER_OR_FOLLOWER
     return this.#partition.refusal(-1)
   }

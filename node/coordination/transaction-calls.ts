@@ -13,7 +13,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
 import { partitionOf } from '../../coordinator/runtime.ts'
-import { Deadline, Timers } from '../../coordinator/timers.ts'
+import { ScheduledTask, Timers } from '../../coordinator/timers.ts'
 import type { MarkerWriter, TransactionEnd } from '../../coordinator/transaction/options.ts'
 import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
 import {
@@ -240,7 +240,7 @@ export class TransactionCalls implements MarkerWriter {
       })
     }
     telling.backoff ??= new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
-    const again = new Deadline(() => {
+    const again = new ScheduledTask(() => {
       if (this.#isWanted(telling)) this.#tell(telling)
     })
     this.#timers.set(again, telling.backoff.next())

@@ -59,7 +59,7 @@ class Checker {
     for (const [partition, offset] of atLeast) {
       const shown = found[`orders/${partition}`]
       assert.ok(shown !== undefined && shown >= offset, `offset ${offset} was lost: ${shown}`)
-      assert.ok(shown <= this.#sent.get(partition)!, 'nobody committed this')
+      assert.ok(shown <= this.#sent.get(partition)!, 'the fetched offset was never committed')
     }
   }
 }
@@ -190,7 +190,7 @@ export class GroupSimulation {
   readonly random: SimRandom
   readonly checker = new Checker()
   readonly #consumers: Consumer[] = []
-  readonly #lives: Promise<void>[] = []
+  readonly #consumerRuns: Promise<void>[] = []
   readonly #failures: unknown[] = []
   #started = 0
   /** If false, consumers no longer hang. */
@@ -233,7 +233,7 @@ export class GroupSimulation {
     const life = consumer.live().catch((error: unknown) => {
       this.#failures.push(error)
     })
-    this.#lives.push(life)
+    this.#consumerRuns.push(life)
   }
 
   get #alive(): Consumer[] {
@@ -260,9 +260,9 @@ export class GroupSimulation {
         await world.lead()
         break
       case 5:
-        log.refusalCode = [19, 56][random.below(2)]!
+        log.appendErrorCode = [19, 56][random.below(2)]!
         await world.scheduler.runFor(random.below(8000))
-        log.refusalCode = 0
+        log.appendErrorCode = 0
         break
       case 6:
         log.nextAppendError = 56
@@ -305,14 +305,14 @@ export class GroupSimulation {
     await world.scheduler.runUntil(() => this.#isConverged(), 60_000)
     const before = checker.generations
     await world.scheduler.runFor(30_000)
-    assert.ok(this.#isConverged(), 'it stays as it is')
+    assert.ok(this.#isConverged(), 'the group must remain stable')
     assert.equal(checker.generations, before)
     assert.equal(await world.state(), 'Stable')
     const atLeast = checker.atLeast()
     await world.lead()
     checker.read(await world.scheduler.complete(world.offsets()), atLeast)
     for (const consumer of this.#alive) consumer.isAlive = false
-    await world.scheduler.complete(Promise.all(this.#lives), 100_000)
+    await world.scheduler.complete(Promise.all(this.#consumerRuns), 100_000)
     world.coordinator.close()
   }
 

@@ -124,7 +124,7 @@ export class GroupWorld {
   /** Joins a dynamic member in two steps: first to get a member ID, then with that ID. */
   async enter(options: JoinOptions = {}): Promise<JoinGroupResponse> {
     const { memberId, errorCode } = await this.join(options)
-    if (errorCode !== 79) throw new Error(`an id was expected, not error ${errorCode}`)
+    if (errorCode !== 79) throw new Error(`expected MEMBER_ID_REQUIRED, not error ${errorCode}`)
     return this.join({ ...options, memberId })
   }
 

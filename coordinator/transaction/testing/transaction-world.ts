@@ -8,7 +8,7 @@ import { MemoryLog, MemoryPartition } from '../../testing/memory-log.ts'
 import { DEFAULT_TRANSACTION_OPTIONS, type TransactionEnd } from '../options.ts'
 import { TransactionCoordinator } from '../transaction-coordinator.ts'
 
-export interface ToldEnd extends TransactionEnd {
+export interface PendingMarkers extends TransactionEnd {
   /** Signals that all partitions have the marker. */
   done(): void
   isWanted(): boolean
@@ -24,9 +24,9 @@ export class TransactionWorld {
   readonly clock = new SimClock(this.scheduler)
   readonly partition = new MemoryPartition()
   readonly coordinator: TransactionCoordinator
-  readonly ends: ToldEnd[] = []
+  readonly ends: PendingMarkers[] = []
   /** If true, markers complete immediately. */
-  tellsAtOnce = true
+  completesImmediately = true
   log: MemoryLog | undefined
   #epoch = 0
   nextProducerId = 1000
@@ -47,7 +47,7 @@ export class TransactionWorld {
         failed: 0,
         write: (end, isWanted, done) => {
           this.ends.push({ ...end, isWanted, done })
-          if (this.tellsAtOnce) done()
+          if (this.completesImmediately) done()
         },
       },
       admit: async () => 0,
