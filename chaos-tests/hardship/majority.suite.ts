@@ -59,7 +59,7 @@ describe('hardship/majority', () => {
     assert.match(careless.stderr, /would be lost.*--accept-loss/)
     const forced = run('cluster', 'recover', file, '--accept-loss')
     assert.equal(forced.status, 0, forced.stderr)
-    assert.match(forced.stderr, /node 1 is the only voter now; before: 1, 2, 3/)
+    assert.match(forced.stderr, /node 1 is now the only voter; previous voters: 1, 2, 3/)
     await survivor!.start()
     assert.match(run('topic', 'list', ...at).stdout, /kept/)
 

@@ -145,7 +145,7 @@ describe('hardship/operated: three voters and two more brokers', function () {
       const file = join(first!.directory, 'server.properties')
       const forced = operator.run('cluster', 'recover', file, '--accept-loss')
       assert.equal(forced.status, 0, forced.stderr)
-      assert.match(forced.stderr, /until these nodes run too, and say what they have: 4,5/)
+      assert.match(forced.stderr, /once these nodes are running too: 4,5/)
       await Promise.all([first, fourth, fifth].map((node) => node!.start()))
       assert.deepEqual(operator.read('moved'), ['one', 'two'])
       assert.deepEqual(operator.read('behind'), ['one', 'two'])

@@ -172,7 +172,8 @@ async function whenGone(cluster: Cluster, node: number): Promise<void> {
       )
     }
     const [first] = left
-    const text = `${left.length} remaining; ${first!.topic}:${first!.partition} ${progressOf(first!)}`
+    const name = `${first!.topic}:${first!.partition}`
+    const text = `${left.length} remaining; ${name} ${progressOf(first!)}`
     if (text !== last) printStatus(text)
     last = text
     await cluster.pause(POLL_MS)

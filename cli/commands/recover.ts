@@ -84,7 +84,7 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
     })
     const meta = readMetaProperties(disk, directory)
     if (meta === undefined) {
-      throw new UserError(`${directory} is new: there is nothing in it to recover from`)
+      throw new UserError(`${directory} contains no metadata to recover from`)
     }
     if (options.acceptLoss !== true) {
       throw new UserError(lossOf(nodeId, await readStored({ ...deps, directory })))
@@ -97,34 +97,33 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
       directoryId: meta.directoryId,
       ...(options.lost !== undefined && { lostIds: parseNodes(options.lost) }),
     })
-    printStatus(`node ${nodeId} is the only voter now; before: ${votersBefore.join(', ')}`)
-    printStatus(`its metadata ends at ${endOffset}: what was decided behind that is lost`)
+    printStatus(`node ${nodeId} is now the only voter; previous voters: ${votersBefore.join(', ')}`)
+    printStatus(`its metadata log ends at offset ${endOffset}; any later changes are lost`)
     if (awaitedIds.length > 0) {
-      printStatus(
-        `partitions have no leader until these nodes run too, and say what they have: ${awaitedIds}`,
-      )
+      printStatus(`partition leaders are elected once these nodes are running too: ${awaitedIds}`)
     }
     if (!votersBefore.includes(nodeId)) {
-      printStatus(
-        'it did not vote before: it needs process.roles=broker,controller, and on all nodes',
-      )
-      printStatus('controller.quorum.voters has to name it')
+      printStatus('it was not a voter before, so set process.roles=broker,controller on it,')
+      printStatus('and add it to controller.quorum.voters on all nodes')
     }
-    printStatus(
-      'start it; start each other voter with an empty directory, and a controller.quorum.voters',
-    )
-    printStatus('of this node and itself; then odradek cluster add-voter NODE')
+    printStatus(NEXT_STEPS)
   } finally {
     for (const lock of locks) lock?.release()
   }
 }
 
+const NEXT_STEPS = `next steps:
+  1. start this node
+  2. start each other voter with an empty directory, listing only this node and itself in
+     controller.quorum.voters
+  3. run \`odradek cluster add-voter NODE\` for each of them`
+
 const lossOf = (nodeId: number, { term, endOffset }: Stored): string =>
-  `the metadata of node ${nodeId} end at ${endOffset}, in epoch ${term}: of the nodes that are left, ` +
-  'take the one with the highest epoch, then the highest end. It would be the only voter, and changes ' +
-  'of topics, leaders and settings that it has not heard of would be lost. Only when the disks of most ' +
-  'voters are gone for good: say so with --accept-loss'
+  `the metadata log of node ${nodeId} ends at offset ${endOffset} in epoch ${term}. Recover from ` +
+  'the surviving node with the highest epoch, then the highest offset. It would become the only ' +
+  'voter, and changes to topics, leaders and settings that it has not replicated would be lost. ' +
+  'If a majority of voters have permanently lost their disks, confirm with --accept-loss'
 
 function parseNodes(text: string): number[] {
-  return text.split(',').map((one) => wholeNumber(one.trim(), 'a node'))
+  return text.split(',').map((one) => wholeNumber(one.trim(), 'a node ID'))
 }

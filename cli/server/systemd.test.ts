@@ -16,7 +16,7 @@ describe('cli/server/systemd', () => {
     sent.length = 0
   })
 
-  it('reports readiness after a timeout, so that the first node does not block startup', async () => {
+  it('reports readiness after a timeout, so the first node does not block boot', async () => {
     const world = new SimWorld(SEED)
     const notice = new SystemdNotice(world.host('a').boot().clock, send)
     await world.runFor(4000)
