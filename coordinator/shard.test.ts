@@ -77,7 +77,7 @@ describe('a coordinator shard', () => {
     assert.equal(await add('a'), reject(16))
   })
 
-  it('gathers the writes of an event loop iteration in one batch, and responds once replicated', async () => {
+  it('batches the writes of one event loop iteration, and responds once replicated', async () => {
     const { scheduler, log, load, add, shard } = setUp()
     await load()
     log.replicationMs = 20
@@ -193,7 +193,7 @@ describe('a coordinator shard', () => {
     assert.equal(await scheduler.complete(written), 1)
   })
 
-  it('returns COORDINATOR_NOT_AVAILABLE on a replication timeout, and keeps its state', async () => {
+  it('returns COORDINATOR_NOT_AVAILABLE on a replication timeout, but keeps state', async () => {
     const { scheduler, log, load, add, read, shard } = setUp()
     await load()
     log.hold()
@@ -297,7 +297,7 @@ describe('a coordinator shard', () => {
       fails-- > 0 ? Promise.reject(new Error('EIO')) : read(offset, limit)
     shard.lead(log)
     await scheduler.runUntil(() => shard.phase === 'failed', 1000)
-    assert.equal(shard.refusal, 16)
+    assert.equal(shard.errorCode, 16)
     await scheduler.runUntil(() => shard.phase === 'active', 1000)
     assert.equal(probe.loadsFailed, 2)
     assert.equal(shard.state!.values.get('a'), 5)

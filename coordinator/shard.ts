@@ -183,14 +183,14 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   }
 
   /** 0 if the shard is active, otherwise the error code for requests. */
-  get appendError(): number {
+  get errorCode(): number {
     if (this.#phase === 'active') return NONE
     return this.#phase === 'loading' ? COORDINATOR_LOAD_IN_PROGRESS : NOT_COORDINATOR
   }
 
   /** Decides now and responds once the records are replicated, or immediately if there are none. */
   perform<T>(decide: (state: S) => Decision<T, R>, reject: (error: number) => T): Promise<T> | T {
-    if (this.#phase !== 'active') return reject(this.refusal)
+    if (this.#phase !== 'active') return reject(this.errorCode)
     const decision = decide(this.#state!)
     if (decision.records.length === 0) {
       return decision.isConfirmed === true
@@ -205,12 +205,12 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   /** Like `perform`, for operations that respond by callback. Calls `reject` if not active. */
   change(decide: (state: S) => Change<R>, reject: (error: number) => void): void {
     if (this.#phase === 'active') this.apply(decide(this.#state!))
-    else reject(this.refusal)
+    else reject(this.errorCode)
   }
 
   /** Reads the state, and responds once everything that the read could see is replicated. */
   read<T>(look: (state: S) => T, reject: (error: number) => T): Promise<T> | T {
-    if (this.#phase !== 'active') return reject(this.refusal)
+    if (this.#phase !== 'active') return reject(this.errorCode)
     if (!this.#log!.holdsLease) return reject(NOT_COORDINATOR)
     const response = look(this.#state!)
     const last = this.#gathered ?? this.#inFlight.at(-1)
@@ -240,10 +240,11 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
     const log = this.#log
     assert(log !== undefined && decision.records.length > 0, 'a write requires a log and records')
     const encoded = decision.records.map((record) => this.#deps.codec.encode(record))
-    const refusal = log.appendError() === NONE ? sizeError(decision, encoded, log) : log.appendError()
-    if (refusal !== NONE) {
-      const error = coordinatorError(refusal)
-      const isExcess = refusal === MESSAGE_TOO_LARGE || refusal === RECORD_LIST_TOO_LARGE
+    const logError =
+      log.appendError() === NONE ? sizeError(decision, encoded, log) : log.appendError()
+    if (logError !== NONE) {
+      const error = coordinatorError(logError)
+      const isExcess = logError === MESSAGE_TOO_LARGE || logError === RECORD_LIST_TOO_LARGE
       const excess = { bytes: BATCH_HEADER_BYTES + sum(encoded), limitBytes: log.maxBatchBytes }
       this.#deps.probe.appendsFailed++
       this.apply(decision.settled?.(error, isExcess ? excess : undefined))
@@ -299,12 +300,12 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
   endTransaction(marker: Marker): Promise<number> {
     return new Promise((resolve) => {
       if (this.#phase !== 'active') {
-        resolve(this.refusal)
+        resolve(this.errorCode)
         return
       }
-      const refusal = this.#log!.appendError()
-      if (refusal !== NONE) {
-        resolve(coordinatorError(refusal))
+      const logError = this.#log!.appendError()
+      if (logError !== NONE) {
+        resolve(coordinatorError(logError))
         return
       }
       const replay = (state: S) => state.endTransaction?.(marker.producerId, !marker.isAbort)

@@ -113,7 +113,7 @@ describe('streams/engine', () => {
     bench.engine.close()
   })
 
-  it('commits ten thousand records of a partition at a time, and the rest immediately after', async () => {
+  it('commits ten thousand records of a partition at a time, and then the rest', async () => {
     const bench = new Bench(() => {})
     for (let offset = 0; offset < 10_500; offset++) bench.add(offset, 'k')
     await turn()

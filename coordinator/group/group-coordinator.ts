@@ -222,8 +222,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shard = this.#shardOf(request.groupId)
     if (shard === undefined) return { errorCode: NOT_COORDINATOR }
     // Sessions do not expire while the shard is loading, so the heartbeat can succeed.
-    if (shard.refusal === COORDINATOR_LOAD_IN_PROGRESS) return { errorCode: NONE }
-    if (shard.refusal !== NONE) return { errorCode: shard.refusal }
+    if (shard.errorCode === COORDINATOR_LOAD_IN_PROGRESS) return { errorCode: NONE }
+    if (shard.errorCode !== NONE) return { errorCode: shard.errorCode }
     return { errorCode: shard.state!.heartbeat(request) }
   }
 
@@ -307,7 +307,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     for (let tries = 0; tries < ADMISSIONS_MAX; tries++) {
       const shard = this.#shardOf(groupId)
       if (shard === undefined) return NOT_COORDINATOR
-      if (shard.refusal !== NONE) return shard.refusal
+      if (shard.errorCode !== NONE) return shard.errorCode
       const groups = shard.state!
       if (!groups.pending.isOpen(transaction)) {
         groups.asked.add(transaction)
@@ -379,7 +379,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
         const shard = this.#shardOf(groupId)
         const groups = shard?.state
         if (groups !== undefined) return describe(groups, groupId)
-        return describeError(groupId, shard?.refusal ?? NOT_COORDINATOR)
+        return describeError(groupId, shard?.errorCode ?? NOT_COORDINATOR)
       }),
     }
   }

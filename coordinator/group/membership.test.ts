@@ -68,7 +68,7 @@ describe('a classic group', () => {
     assert.equal(joined.length, 5)
   })
 
-  it('validates group ID, session timeout, member ID, size and protocol, in that order', async () => {
+  it('validates group ID, session timeout, member ID, size and protocol, in order', async () => {
     const w = await world({ sizeMax: 1 })
     assert.equal((await w.join({ groupId: '', sessionTimeoutMs: 1 })).errorCode, 24)
     assert.equal((await w.join({ sessionTimeoutMs: 5999, memberId: 'x' })).errorCode, 26)
@@ -93,7 +93,7 @@ describe('a classic group', () => {
     assert.equal(await w.state(), 'Stable')
   })
 
-  it('responds to old versions with an empty protocol name where newer ones have null', async () => {
+  it('gives old versions an empty protocol name where newer ones have null', async () => {
     const w = await world()
     assert.equal((await w.join({ apiVersion: 6 })).protocolName, '')
     assert.equal((await w.join({ apiVersion: 7 })).protocolName, null)
@@ -260,7 +260,7 @@ describe('a classic group', () => {
     assert.equal((await w.complete(entering)).errorCode, 25)
   })
 
-  it('repeats the response for a follower that rejoins unchanged, without a rebalance', async () => {
+  it('does not rebalance for a follower that rejoins unchanged', async () => {
     const w = await world()
     const [leader, follower] = await w.stable(2)
     const again = await w.join({ memberId: follower!.memberId })

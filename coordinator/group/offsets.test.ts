@@ -120,7 +120,7 @@ describe('committed offsets', () => {
     assert.deepEqual(await w.complete(w.offsets()), {})
   })
 
-  it('are deleted with their topic, also when the coordinator is loading at that time', async () => {
+  it('are deleted with their topic, also when the coordinator is loading', async () => {
     const w = await world()
     const topicId = w.topics.get('orders')!.id
     await w.complete(w.commit(9))

@@ -52,7 +52,7 @@ describe('static members (KIP-345)', () => {
     assert.equal(synced.assignment.toString(), `work of ${leader!.memberId}`)
   })
 
-  it('report the old member ID as leader to an old client, so that it does not assign', async () => {
+  it('report the old member ID as leader to an old client, so it does not assign', async () => {
     const w = await world()
     const [leader] = await stableStatic(w, ['a', 'b'])
     const again = await w.complete(w.join({ groupInstanceId: 'a', apiVersion: 8 }))

@@ -249,8 +249,10 @@ export class Tables {
     return value
   }
 
-  /** Resolves to undefined if `run` stalls, which means no call to `isAwaited` for STALL_TIMEOUT_MS. */
-  async #withStallTimeout<T>(run: (isAwaited: () => boolean) => Promise<T>): Promise<T | undefined> {
+  /** Resolves to undefined if `run` does not call `isAwaited` for STALL_TIMEOUT_MS. */
+  async #withStallTimeout<T>(
+    run: (isAwaited: () => boolean) => Promise<T>,
+  ): Promise<T | undefined> {
     const { clock, logger } = this.#deps
     let heardMs = clock.monotonicMs()
     let isOver = false

@@ -184,9 +184,9 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   ): Promise<InitProducerIdResponse> {
     const { transactionalId, transactionTimeoutMs, producerId, producerEpoch } = request
     const disabled = this.#deps.disabled?.()
-    if (disabled !== undefined) return refusal(disabled.errorCode)
+    if (disabled !== undefined) return errorResult(disabled.errorCode)
     if (transactionTimeoutMs <= 0 || transactionTimeoutMs > this.#deps.options.timeoutMaxMs) {
-      return refusal(INVALID_TRANSACTION_TIMEOUT)
+      return errorResult(INVALID_TRANSACTION_TIMEOUT)
     }
     const claim = this.#guarded({ transactionalId, producerId, producerEpoch }, context)
     const response = await this.#withProducerId(transactionalId, (transactions, freshId) =>
@@ -238,7 +238,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
 
   async endTxn(context: RequestContext, request: EndTxnRequest): Promise<EndTxnResponse> {
     const { transactionalId, producerId, producerEpoch, committed } = request
-    if (transactionalId === '') return refusal(INVALID_REQUEST)
+    if (transactionalId === '') return errorResult(INVALID_REQUEST)
     const { apiVersion } = context
     const version = apiVersion >= BUMP_SINCE ? 2 : 0
     const producer = { transactionalId, producerId, producerEpoch }
@@ -269,7 +269,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       const shard = this.#shardOf(id)
       const state = shard?.state
       return state === undefined
-        ? undescribed(id, shard?.refusal ?? NOT_COORDINATOR)
+        ? undescribed(id, shard?.errorCode ?? NOT_COORDINATOR)
         : describedTransaction(id, state.get(id))
     })
     return { transactionStates }
@@ -293,7 +293,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       transactionStates.push({ transactionalId, producerId, transactionState })
     }
     const isLoading = [...this.#runtime.shards()].some(
-      ({ refusal }) => refusal === COORDINATOR_LOAD_IN_PROGRESS,
+      ({ errorCode }) => errorCode === COORDINATOR_LOAD_IN_PROGRESS,
     )
     return {
       errorCode: isLoading ? COORDINATOR_LOAD_IN_PROGRESS : NONE,
@@ -360,8 +360,8 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   ): Promise<ProducerResult> {
     const ask = (freshId: number | undefined): MaybeProducer | Promise<MaybeProducer> => {
       const shard = this.#shardOf(transactionalId)
-      if (shard === undefined) return refusal(NOT_COORDINATOR)
-      return shard.perform((transactions) => decide(transactions, freshId), refusal)
+      if (shard === undefined) return errorResult(NOT_COORDINATOR)
+      return shard.perform((transactions) => decide(transactions, freshId), errorResult)
     }
     const first = await ask(undefined)
     const isEnding = first !== NEEDS_PRODUCER_ID && first.errorCode === CONCURRENT_TRANSACTIONS
@@ -369,13 +369,13 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     const response = isFree ? await ask(undefined) : first
     if (response !== NEEDS_PRODUCER_ID) return response
     const freshId = await this.#deps.producerId()
-    if (freshId === undefined) return refusal(COORDINATOR_NOT_AVAILABLE)
+    if (freshId === undefined) return errorResult(COORDINATOR_NOT_AVAILABLE)
     const second = await ask(freshId)
-    return second === NEEDS_PRODUCER_ID ? refusal(COORDINATOR_NOT_AVAILABLE) : second
+    return second === NEEDS_PRODUCER_ID ? errorResult(COORDINATOR_NOT_AVAILABLE) : second
   }
 }
 
-function refusal(errorCode: number): ProducerResult {
+function errorResult(errorCode: number): ProducerResult {
   return { errorCode, producerId: -1, producerEpoch: -1 }
 }
 

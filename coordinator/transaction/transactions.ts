@@ -518,12 +518,12 @@ function accepted({ producerId, epoch }: Transaction): ProducerResult {
   return { errorCode: NONE, producerId, producerEpoch: epoch }
 }
 
-function refusal(errorCode: number): ProducerResult {
+function errorResult(errorCode: number): ProducerResult {
   return { errorCode, producerId: -1, producerEpoch: -1 }
 }
 
-const CONCURRENT = refusal(CONCURRENT_TRANSACTIONS)
+const CONCURRENT = errorResult(CONCURRENT_TRANSACTIONS)
 
 function reject(errorCode: number): Decision<MaybeProducer, never> {
-  return response(refusal(errorCode))
+  return response(errorResult(errorCode))
 }
