@@ -167,7 +167,7 @@ describe('hardship/full-disk', () => {
     await server!.kill()
     await server!.launch()
     await until('the node is ready or has exited with an error', async () => {
-      if (/is full: make room/.test(server!.logTail())) return true
+      if (/is full; free disk space/.test(server!.logTail())) return true
       return await fetch(`http://127.0.0.1:${server!.ports.http}/readyz`).then(
         (response) => response.status === 200,
         () => false,

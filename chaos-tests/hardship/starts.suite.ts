@@ -126,7 +126,7 @@ describe('hardship/starts', () => {
   it('directories: one in use by another node, and a file instead of a directory', async () => {
     const server = await startServer({ peer: 'odradek' })
     const taken = await messageOf(await propertiesOf(server.dataDirectory))
-    assert.match(taken, /is in use by another node: .* It is the node of \S+, process \d+/)
+    assert.match(taken, /is in use by another node: .* process \d+, the node configured by \S+/)
     await server.remove()
     const file = join(root, 'a-file')
     writeFileSync(file, '')
@@ -153,7 +153,7 @@ describe('hardship/starts', () => {
       stderr = (await failedStart(properties, { openFiles })).stderr
     }
     assert.match(stderr, ONE_LINE)
-    assert.match(stderr, /too many files are open \(.*: raise the limit \(ulimit -n\)/)
+    assert.match(stderr, /too many open files \(.*ulimit -n/)
     const nowhere = { ...properties, 'log.dirs': '/proc/odradek' }
     const warned = await failedStart(nowhere, { logLevel: 'warn', openFiles: 1000 })
     assert.match(warned.stderr, /open_file_limit_too_low.*the limit is 1000/)

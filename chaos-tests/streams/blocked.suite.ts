@@ -50,7 +50,7 @@ describe('chaos-tests/streams: a blocked process', function () {
       assert.match(stderr, new RegExp(`has been blocked for .*${place}`))
       assert.match(stderr, new RegExp(`was blocked for .*${place}`))
       assert.match(stderr, new RegExp(`blocked_seconds.*"${name}".*offset="${BRIEF.length}"`))
-      assert.doesNotMatch(stderr, /do not answer/)
+      assert.doesNotMatch(stderr, /not responding/)
     })
   }
 

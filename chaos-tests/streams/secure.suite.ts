@@ -60,7 +60,7 @@ describe('chaos-tests/streams: a secured cluster', () => {
   })
 
   it('reports missing TLS, CA or credentials, and a wrong password', async () => {
-    await refuses({ login }, /hang up.*tls: .*login: /)
+    await refuses({ login }, /closed the connection.*tls: .*login: /)
     await refuses({ login, tls: true }, /certificate.*tls: \{ ca/)
     await refuses({ tls, login: { ...login, password: 'wrong' } }, /authentication as \S+ failed/)
     await refuses(
@@ -71,8 +71,8 @@ describe('chaos-tests/streams: a secured cluster', () => {
   })
 
   it('rejects invalid options', async () => {
-    await refuses({ tls: { ca: 'ca.pem' } }, /tls.ca takes certificates in PEM/)
-    await refuses({ login: { user: 'ann', password: '' } }, /one is missing/)
-    await refuses({ login: { ...login, mechanism: 'GSSAPI' as never } }, /is one of SCRAM/)
+    await refuses({ tls: { ca: 'ca.pem' } }, /tls.ca must contain PEM/)
+    await refuses({ login: { user: 'ann', password: '' } }, /both a user and a password/)
+    await refuses({ login: { ...login, mechanism: 'GSSAPI' as never } }, /must be one of SCRAM/)
   })
 })

@@ -127,7 +127,7 @@ describe('cli/commands/chaos of a running odradek dev', () => {
       }
       const first = (await quorumOf(1)).leader
       const other = first === 1 ? 2 : 1
-      const withOutput = (condition: string) => () => `${condition}:\n${said}`
+      const withOutput = (condition: string) => () => `${condition}:\n${output}`
       const wait = { timeoutMs: 50_000 }
       assert.equal(chaos('cut', String(first), '--data', data).status, 0)
       await until(
