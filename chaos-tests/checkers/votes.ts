@@ -29,7 +29,8 @@ export function leadersWithoutVotes(history: History): Violation[] {
   return entriesOf(history, 'elected').flatMap(({ term, node, voters, backers, atMs }) => {
     if (backers.length > voters / 2) return []
     const on = `${backers.length} of ${voters} voters (nodes [${backers.join(', ')}])`
-    const message = `node ${node} leads term ${term} at ${atMs} ms, but its votes are durable on only ${on}`
+    const claim = `node ${node} leads term ${term} at ${atMs} ms`
+    const message = `${claim}, but its votes are durable on only ${on}`
     return [{ checker: 'vote-not-durable', message }]
   })
 }

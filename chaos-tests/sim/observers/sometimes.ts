@@ -1,7 +1,6 @@
 /**
- * Rare events that a set of seeds has to reach, each at least once: tests that never come to a
- * branch prove nothing about it. They are told by the lines that nodes write about themselves, and by
- * the history.
+ * Coverage goals: rare events that a series of seeds must reach at least once, because a test that
+ * never takes a branch proves nothing about it. They are detected in the logs and in the history.
  */
 import { entriesOf, type History } from '../../checkers/history.ts'
 import { SPARED } from '../faults/faults.ts'
@@ -41,7 +40,7 @@ const SOMETIMES: readonly Sometimes[] = [
   of('a controller is waited for', 'The controller did not answer a change of in-sync sets.'),
 ]
 
-/** What a history has to show at least once: its faults by name, and what became of groups. */
+/** Goals that are detected in the history: every fault, and some client outcomes. */
 const HAPPENED: readonly string[] = [
   ...FAULT_NAMES,
   'down for good',
@@ -49,15 +48,15 @@ const HAPPENED: readonly string[] = [
   'cut off for good',
   'add-voter',
   'remove-voter',
-  'static member again',
+  'static member rejoined',
   'retention',
-  'topic made again',
+  'topic recreated',
   'transaction committed',
   'transaction aborted',
   'producer fenced',
 ]
 
-/** Places of the product that ask `world.maybe`: each has to be told yes at least once. */
+/** The product's `world.maybe` points, each of which must return true at least once. */
 const MAYBES: readonly string[] = [
   'log.roll',
   'log.snapshot',
@@ -74,7 +73,7 @@ const MAYBES: readonly string[] = [
   'isr.lag',
 ]
 
-/** Which of them the lines of one run show, and where it was told yes. */
+/** Returns the coverage goals that one run reached. */
 export function reachedIn(run: {
   readonly logs: ReadonlyMap<string, string>
   readonly maybes: readonly string[]
@@ -95,7 +94,7 @@ function happenedIn(history: History): string[] {
   if (entriesOf(history, 'trim').some(({ retentionMs }) => retentionMs !== undefined)) {
     names.push('retention')
   }
-  if (entriesOf(history, 'remade').length > 1) names.push('topic made again')
+  if (entriesOf(history, 'remade').length > 1) names.push('topic recreated')
   for (const { outcome, isFenced } of entriesOf(history, 'transacted')) {
     if (outcome !== 'unknown') names.push(`transaction ${outcome}`)
     if (isFenced) names.push('producer fenced')
@@ -105,14 +104,14 @@ function happenedIn(history: History): string[] {
     const key = `${group}/${generation}/${instance}`
     const before = ids.get(key)
     if (instance !== undefined && before !== undefined && before !== member) {
-      names.push('static member again')
+      names.push('static member rejoined')
     }
     ids.set(key, member)
   }
   return names
 }
 
-/** What a set of seeds should have reached, and has not. */
+/** Returns the coverage goals that have not been reached. */
 export function missedIn(reached: ReadonlySet<string>): string[] {
   return [...SOMETIMES.map(({ name }) => name), ...HAPPENED, ...MAYBES].filter(
     (name) => !reached.has(name),

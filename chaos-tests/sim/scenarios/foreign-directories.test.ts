@@ -149,7 +149,7 @@ describe('chaos-tests/sim: foreign directories', () => {
     })
   })
 
-  it('accepts a directory inside a Kafka data directory if a node has already used it', async () => {
+  it('accepts a directory inside a Kafka data directory if it was used before', async () => {
     await withFiles({ ...KAFKA, 'odradek/last-run': '' }, {}, (all) =>
       all.onDisk(1, async (disk) => rejectForeignDirectories(disk, ['/disks/other/odradek'])),
     )

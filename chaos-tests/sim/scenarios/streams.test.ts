@@ -64,7 +64,7 @@ describe('chaos-tests/sim: streams', () => {
     })
   })
 
-  it('regain their partitions after a restart without waiting for the session timeout', async () => {
+  it('regain their partitions after a restart without a session timeout', async () => {
     await play({ seed: 'restarts', isEven: true }, async (shop, all) => {
       const names = [await shop.start(), await shop.start(), await shop.start()]
       await all.cluster.sim.runFor(1000)
