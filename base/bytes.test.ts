@@ -54,7 +54,7 @@ describe('base/bytes', () => {
     const buffer = Buffer.alloc(16)
     const cursor = new Cursor()
     for (const magnitude of samples()) {
-      let end = writeUnsignedVarint(buffer, magnitude, 2)
+      let end = writeUnsignedVarint(buffer, 2, magnitude)
       assert.equal(buffer.subarray(2, end).toString('hex'), leb128(BigInt(magnitude)))
       assert.equal(end - 2, unsignedVarintBytes(magnitude))
       cursor.at = 2
@@ -62,7 +62,7 @@ describe('base/bytes', () => {
       assert.equal(cursor.at, end)
       for (const value of [magnitude, -magnitude]) {
         const big = BigInt(value)
-        end = writeVarint(buffer, value, 2)
+        end = writeVarint(buffer, 2, value)
         const expected = leb128(big < 0n ? -2n * big - 1n : 2n * big)
         assert.equal(buffer.subarray(2, end).toString('hex'), expected, String(value))
         assert.equal(end - 2, varintBytes(value))

@@ -54,29 +54,16 @@ export function readVarint(source: Uint8Array, cursor: Cursor, end: number): num
   return (first & 1) === 1 ? -magnitude - 1 : magnitude
 }
 
-/** Writes an unsigned varint and returns its end position. */
-export function writeUnsignedVarint(target: Uint8Array, value: number, at: number): number {
+/** Writes an unsigned varint, and returns the position after it. */
+export function writeUnsignedVarint(target: Uint8Array, position: number, value: number): number {
   let rest = value
-  let position = at
+  let at = position
   while (rest >= 0x80) {
-    target[position++] = (rest % 0x80) | 0x80
+    target[at++] = (rest & 0x7f) | 0x80
     rest = Math.floor(rest / 0x80)
   }
-  target[position++] = rest
-  return position
-}
-
-/** Writes a zigzag varint and returns its end position. */
-export function writeVarint(target: Uint8Array, value: number, at: number): number {
-  const sign = value < 0 ? 1 : 0
-  const magnitude = value < 0 ? -(value + 1) : value
-  const low = ((magnitude % 0x40) << 1) | sign
-  if (magnitude < 0x40) {
-    target[at] = low
-    return at + 1
-  }
-  target[at] = low | 0x80
-  return writeUnsignedVarint(target, Math.floor(magnitude / 0x40), at + 1)
+  target[at++] = rest
+  return at
 }
 
 export function unsignedVarintBytes(value: number): number {
@@ -85,9 +72,48 @@ export function unsignedVarintBytes(value: number): number {
   return count
 }
 
+// A zigzag varint encodes v as 2v if v >= 0, and otherwise as -2v - 1. Doubling a large safe
+// integer would lose precision, so the first byte is built separately from the sign and six bits of
+// the magnitude. Large values use arithmetic, because shifts work on only 32 bits.
+
+/** Returns the size of the zigzag varint of `value`, which must be a safe integer. */
 export function varintBytes(value: number): number {
-  const magnitude = value < 0 ? -(value + 1) : value
-  return magnitude < 0x40 ? 1 : 1 + unsignedVarintBytes(Math.floor(magnitude / 0x40))
+  // Fast path: nearly all values are small.
+  if (value >= -0x40 && value < 0x40) return 1
+  if (value >= -0x2000 && value < 0x2000) return 2
+  let rest = Math.floor((value >= 0 ? value : -value - 1) / 0x40)
+  let bytes = 1
+  while (rest > 0) {
+    rest = Math.floor(rest / 0x80)
+    bytes++
+  }
+  return bytes
+}
+
+/** Writes a safe integer as a zigzag varint or varlong, and returns the position after it. */
+export function writeVarint(target: Uint8Array, position: number, value: number): number {
+  if (value >= -0x2000 && value < 0x2000) {
+    const zigzag = (value << 1) ^ (value >> 31)
+    if (zigzag < 0x80) {
+      target[position] = zigzag
+      return position + 1
+    }
+    target[position] = (zigzag & 0x7f) | 0x80
+    target[position + 1] = zigzag >> 7
+    return position + 2
+  }
+  const half = value >= 0 ? value : -value - 1
+  let rest = Math.floor(half / 0x40)
+  let bits = (half - rest * 0x40) * 2 + (value >= 0 ? 0 : 1)
+  let at = position
+  while (rest > 0) {
+    target[at++] = bits | 0x80
+    const high = Math.floor(rest / 0x80)
+    bits = rest - high * 0x80
+    rest = high
+  }
+  target[at++] = bits
+  return at
 }
 
 /** Reads 16 bytes as 22 characters of base64url, which is how Kafka prints UUIDs. */

@@ -14,7 +14,7 @@ const NAMED_MAX = 20
 
 interface Gathered {
   readonly timer: Timer
-  readonly say: () => void
+  readonly summarize: () => void
   readonly names: string[]
 }
 
@@ -51,9 +51,9 @@ export class PartitionLines implements Logger {
 
   /** Flushes the pending summaries. */
   close(): void {
-    for (const { timer, say } of [...this.#gathered.values()]) {
+    for (const { timer, summarize } of [...this.#gathered.values()]) {
       timer.cancel()
-      say()
+      summarize()
     }
   }
 
@@ -72,13 +72,13 @@ export class PartitionLines implements Logger {
     }
     this.#logger[level](message, fields)
     const names: string[] = []
-    const say = () => {
+    const summarize = () => {
       this.#gathered.delete(key)
       if (names.length === 0) return
       const others = { others: names.length, partitions: names.slice(0, NAMED_MAX) }
       const { event } = fields
       this.#logger[level](message, event === undefined ? others : { event, ...others })
     }
-    this.#gathered.set(key, { timer: this.#clock.after(GATHER_MS, say), say, names })
+    this.#gathered.set(key, { timer: this.#clock.after(GATHER_MS, summarize), summarize, names })
   }
 }

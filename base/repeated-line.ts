@@ -8,16 +8,16 @@ export class RepeatedLine {
   #leftOut = 0
 
   /**
-   * Calls `write` with the number of lines suppressed since the last one, or suppresses this one.
+   * Calls `log` with the number of lines suppressed since the last one, or suppresses this one.
    */
-  say(clock: Clock, write: (leftOut: number) => void): void {
+  write(clock: Clock, log: (leftOut: number) => void): void {
     const nowMs = clock.monotonicMs()
     if (nowMs < this.#dueMs) {
       this.#leftOut++
       return
     }
     this.#dueMs = nowMs + EVERY_MS
-    write(this.#leftOut)
+    log(this.#leftOut)
     this.#leftOut = 0
   }
 }

@@ -27,7 +27,7 @@ export interface AppendContext {
 }
 
 /** Fills in the outcome of a rejected append. `logStartOffset` is -1 if no log was involved. */
-export function refuse(outcome: AppendOutcome, error: number, logStartOffset = -1): void {
+export function rejectAppend(outcome: AppendOutcome, error: number, logStartOffset = -1): void {
   outcome.error = error
   outcome.message = undefined
   outcome.recordErrors = []

@@ -37,7 +37,7 @@ import { RELATIVE_OFFSET_MAX } from './segment/segment.ts'
 import { isFull, makeFile, writeSnapshot } from './segment/segment-files.ts'
 import { saveGaps } from './segment/segment-indexes.ts'
 import { TIME_ENTRY_BYTES } from './segment/time-index.ts'
-import { BufferPool } from './store/shared-resources.ts'
+import { GatherBufferPool } from './store/shared-resources.ts'
 
 /** From this size on, copying a batch into the gather buffer costs more than a separate write. */
 const DIRECT_BYTES = 32_768
@@ -136,7 +136,7 @@ export class Appender {
     outcome.lastOffset = -1
     outcome.logAppendTimeMs = -1
     if (verdict.error !== NONE) {
-      state.deps.probe.refusedBatches++
+      state.deps.probe.rejectedBatches++
       return
     }
     const bytes = verdict.rewritten ?? source
@@ -151,7 +151,7 @@ export class Appender {
     const size = verdict.sizeBytes
     const lastOffsetDelta = verdict.lastOffsetDelta
     if (this.#mustRoll(size, lastOffsetDelta, verdict.maxTimestampMs, context.nowMs)) {
-      this.#withRoom(() => this.roll(context.nowMs))
+      this.#withFreedSpace(() => this.roll(context.nowMs))
     }
     const firstOffset = state.logEndOffset
     const lastOffset = firstOffset + lastOffsetDelta
@@ -188,7 +188,7 @@ export class Appender {
       return false
     }
     outcome.error = producers.check(batch, isClient)
-    if (outcome.error !== NONE) deps.probe.refusedBatches++
+    if (outcome.error !== NONE) deps.probe.rejectedBatches++
     return outcome.error === NONE
   }
 
@@ -233,7 +233,7 @@ export class Appender {
       const maxTimestampMs = maxTimestampAt(source, at)
       const reach = lastOffset - state.logEndOffset
       if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
-        this.#withRoom(() => this.roll(nowMs))
+        this.#withFreedSpace(() => this.roll(nowMs))
       }
       if (firstOffset > state.logEndOffset) this.#noteGap()
       const epoch = leaderEpochAt(source, at)
@@ -251,7 +251,7 @@ export class Appender {
   #noteGap(): void {
     const { active, deps } = this.#state
     active.hasGaps = true
-    if (active.areGapsSaid) return
+    if (active.areGapsSaved) return
     saveGaps(active, deps.disk)
     this.#state.isDirectoryDirty = true
   }
@@ -271,7 +271,7 @@ export class Appender {
     assert(firstOffset >= state.logEndOffset && lastOffset >= firstOffset, 'offsets increase')
     assert(leaderEpoch >= state.epochs.latest, 'leader epochs never decrease')
     const isDirect = size >= DIRECT_BYTES
-    if (isDirect || this.#gathered + size > BufferPool.largestBytes) this.write()
+    if (isDirect || this.#gathered + size > GatherBufferPool.largestBytes) this.write()
     const position = active.sizeBytes
     if (isDirect) {
       writeInt64(source, at + BASE_OFFSET_AT, firstOffset)
@@ -344,11 +344,11 @@ export class Appender {
   #writeFile(source: Buffer, start: number, end: number): void {
     const { active, deps } = this.#state
     if (active.writtenBytes === 0 && active.file.open === undefined) {
-      this.#withRoom(() => makeFile(this.#state, active))
+      this.#withFreedSpace(() => makeFile(this.#state, active))
     }
     try {
       // A retry writes the whole range again, overwriting the previous attempt.
-      this.#withRoom(() => active.file.use().write(source, start, end, active.writtenBytes))
+      this.#withFreedSpace(() => active.file.use().write(source, start, end, active.writtenBytes))
     } catch (error) {
       this.isTorn = true
       throw error
@@ -360,13 +360,13 @@ export class Appender {
   }
 
   /** Retries `run` on a full disk for as long as the log's owner can free space. */
-  #withRoom(run: () => void): void {
+  #withFreedSpace(run: () => void): void {
     for (;;) {
       try {
         run()
         return
       } catch (error) {
-        if (!isFull(error) || this.#state.deps.makeRoom?.() !== true) throw error
+        if (!isFull(error) || this.#state.deps.freeSpace?.() !== true) throw error
       }
     }
   }

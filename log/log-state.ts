@@ -31,7 +31,7 @@ export interface LogDeps {
   /** See `World.spendYoung`. */
   spendYoung?(bytes: number): void
   /** Called when the disk is full. Returns true if the write can be retried immediately. */
-  makeRoom?(): boolean
+  freeSpace?(): boolean
   /** Shared by the logs of one log directory. The metadata log has none. */
   readonly gate?: FullDiskGate
   /** Resources shared between logs. A standalone log creates its own. */

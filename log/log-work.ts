@@ -82,7 +82,7 @@ export class LogWork {
     const appender = this.#writer()
     const { gate, probe } = this.#state.deps
     if (!appender.needsRepair && gate?.isFull !== true) return appender
-    probe.fullDiskRefusals++
+    probe.fullDiskRejections++
     this.#startRepair()
     return undefined
   }
@@ -132,7 +132,7 @@ export class LogWork {
     const { gate, probe } = this.#state.deps
     this.#shortage = error
     if (error.code !== 'ENOSPC') return true
-    probe.fullDiskRefusals++
+    probe.fullDiskRejections++
     gate?.onFull()
     return true
   }
@@ -255,7 +255,7 @@ export class LogWork {
       if (!this.#survives(error)) throw error
     }
     if (this.#syncer.isDue()) await this.#trySync().catch(tolerate)
-    await this.#keepHouse(async () => {
+    await this.#runHousekeeping(async () => {
       try {
         this.#housekeeping.rollIfOld(nowMs)
       } catch (error) {
@@ -268,7 +268,7 @@ export class LogWork {
 
   /** Closes the segment if it is still the active one. Rejects with StorageError. */
   roll(segment: Segment): Promise<void> {
-    return this.#keepHouse(async () => {
+    return this.#runHousekeeping(async () => {
       const appender = this.#writer()
       // Gathered batches are left to the log's owner, which has to learn of a failed write.
       const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
@@ -283,7 +283,7 @@ export class LogWork {
   }
 
   async #rebuildIndexes(): Promise<void> {
-    await this.#keepHouse(async () => {
+    await this.#runHousekeeping(async () => {
       await this.#trySync()
       await this.#housekeeping.rebuildIndexes()
     })
@@ -292,10 +292,10 @@ export class LogWork {
   /** See `PartitionLog.checkpoint`. */
   async checkpoint(): Promise<void> {
     if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
-    await this.#keepHouse(() => this.#housekeeping.checkpoint())
+    await this.#runHousekeeping(() => this.#housekeeping.checkpoint())
   }
 
-  #keepHouse(run: () => Promise<void>): Promise<void> {
+  #runHousekeeping(run: () => Promise<void>): Promise<void> {
     return this.#lock.run(async () => {
       if (this.#isClosed || this.#isClosing) return
       if (this.#isEndChanging || this.#copying !== undefined) return

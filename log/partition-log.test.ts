@@ -323,7 +323,11 @@ describe('log/partition-log', () => {
     bench.disk.flip(`${DIRECTORY}/00000000000000000000.log`, 100)
     bench.disk.killProcess()
     await bench.open()
-    assert.deepEqual([bench.log.damage.length, bench.log.cutBytes], [1, 0], 'the epochs are known')
+    assert.deepEqual(
+      [bench.log.corruptRanges.length, bench.log.cutBytes],
+      [1, 0],
+      'the epochs are known',
+    )
     bench.disk.flip(`${DIRECTORY}/leader-epoch-checkpoint`, 0)
     bench.disk.killProcess()
     await bench.open()

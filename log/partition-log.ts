@@ -8,7 +8,7 @@
 import { assert } from '../base/assert.ts'
 import { isShortage, StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
-import { type AppendContext, type AppendOutcome, refuse } from './append-outcome.ts'
+import { type AppendContext, type AppendOutcome, rejectAppend } from './append-outcome.ts'
 import { storageErrorCode } from './appender.ts'
 import type { AbortedRange, LastOfProducer } from './compaction/batch-cleaner.ts'
 import type { CleanableLog, CleanableSegment, CleanedSegment } from './compaction/cleaner.ts'
@@ -162,7 +162,7 @@ export class PartitionLog implements CleanableLog {
       if (isSaved && !this.isEndChanging) this.logStartSaved(logStartOffset)
     } catch (error) {
       // Report the shortage: deleting the segments below the log start offset would free space.
-      if (isShortage(error)) this.#state.deps.probe.fullDiskRefusals++
+      if (isShortage(error)) this.#state.deps.probe.fullDiskRejections++
       throw error
     }
   }
@@ -233,7 +233,7 @@ export class PartitionLog implements CleanableLog {
   }
 
   /** The offset ranges that are known to be corrupt or missing. They are not served. */
-  get damage(): readonly CorruptRange[] {
+  get corruptRanges(): readonly CorruptRange[] {
     return this.#state.corruption.ranges
   }
 
@@ -307,14 +307,14 @@ export class PartitionLog implements CleanableLog {
   ): void {
     const appender = this.#work.writable()
     if (appender === undefined) {
-      refuse(outcome, KAFKA_STORAGE_ERROR, this.#state.logStartOffset)
+      rejectAppend(outcome, KAFKA_STORAGE_ERROR, this.#state.logStartOffset)
       return
     }
     const endOffset = this.#state.logEndOffset
     try {
       appender.append(source, start, end, context, outcome)
     } catch (error) {
-      refuse(outcome, storageErrorCode(error), this.#state.logStartOffset)
+      rejectAppend(outcome, storageErrorCode(error), this.#state.logStartOffset)
       if (this.#state.logEndOffset < endOffset) this.#work.onAppendError(error)
       this.#work.onWriteError(error)
     }

@@ -8,7 +8,7 @@ export class LogProbe {
   appendedBytes = 0
   /** Retried batches of idempotent producers that were recognised as duplicates. */
   duplicateBatches = 0
-  refusedBatches = 0
+  rejectedBatches = 0
   /** Calls of `write` that reached the disk. */
   writes = 0
   writtenBytes = 0
@@ -40,13 +40,13 @@ export class LogProbe {
   rebuiltSnapshots = 0
   rebuiltCheckpoints = 0
   /** Corrupt log directory checkpoints and topic IDs, which cannot be rebuilt. */
-  damagedCheckpoints = 0
+  corruptCheckpoints = 0
   /** Invalid index entries that lookups skipped. */
   distrustedIndexEntries = 0
   /** Logs taken offline by a failed write or fsync. */
   failedLogs = 0
   /** Appends rejected because the disk was full. */
-  fullDiskRefusals = 0
+  fullDiskRejections = 0
   /** Compaction passes that completed, and those that were aborted. */
   cleanings = 0
   abandonedCleanings = 0

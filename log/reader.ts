@@ -42,7 +42,7 @@ export class ReadPlan {
 }
 
 const HINTS = 8
-const SAID_MAX = 100
+const LOGGED_MAX = 100
 /** A read this far behind the log end is likely to miss the page cache. */
 const COLD_BYTES = 67_108_864
 
@@ -59,7 +59,7 @@ export class LogReader {
   #nextHint = 0
   #found: Found | undefined = undefined
   /** Corrupt positions that have already been logged. Allocated lazily. */
-  #said: Set<string> | undefined = undefined
+  #logged: Set<string> | undefined = undefined
 
   constructor(state: LogState) {
     this.#state = state
@@ -127,14 +127,18 @@ export class LogReader {
       if (nextOffset >= limit && hasGaps) return
       if (!hasGaps && nextOffset > fromOffset) {
         plan.error = CORRUPT_MESSAGE
-        this.#say(segments[i]!, writtenBytes, 'the segment ends before its last offset')
+        this.#reportCorruption(
+          segments[i]!,
+          writtenBytes,
+          'the segment ends before its last offset',
+        )
         return
       }
       segments[++i]!.find(fromOffset, found)
     }
     if (found.outcome === 'damaged') {
       plan.error = CORRUPT_MESSAGE
-      this.#say(segments[i]!, found.position, 'no valid batch header was found')
+      this.#reportCorruption(segments[i]!, found.position, 'no valid batch header was found')
       return
     }
     if (found.outcome === 'beyond' || found.baseOffset >= limit) return
@@ -256,7 +260,7 @@ export class LogReader {
     )
       return
     const fault = 'the file is shorter than what was written to it'
-    this.#say(segment, plan.position, fault)
+    this.#reportCorruption(segment, plan.position, fault)
     throw new CorruptionError(segment.file.path, fault)
   }
 
@@ -312,7 +316,7 @@ export class LogReader {
         ? this.#fault(segment, target, at, size, position, expected, at === start && isFirst)
         : 'a batch has an invalid length'
       if (fault !== undefined) {
-        this.#say(segment, position, fault)
+        this.#reportCorruption(segment, position, fault)
         if (at === start && isFirst) throw new CorruptionError(segment.file.path, fault)
         break
       }
@@ -332,14 +336,14 @@ export class LogReader {
   }
 
   /** Reports corruption. Each position is logged only once, because readers will retry. */
-  #say(segment: Segment, position: number, fault: string): void {
+  #reportCorruption(segment: Segment, position: number, fault: string): void {
     const { probe, logger } = this.#state.deps
     probe.corruptReads++
     this.#state.corruption.suspect(segment)
     const place = `${segment.baseOffset}/${position}`
-    this.#said ??= new Set()
-    if (this.#said.has(place) || this.#said.size === SAID_MAX) return
-    this.#said.add(place)
+    this.#logged ??= new Set()
+    if (this.#logged.has(place) || this.#logged.size === LOGGED_MAX) return
+    this.#logged.add(place)
     const { baseOffset } = segment
     const fields = { ...this.#state.fields(), baseOffset, position, fault }
     logger.error('A read found a corrupt batch', { event: 'log.corrupt_read', ...fields })

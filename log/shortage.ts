@@ -16,7 +16,7 @@ interface RetryDeps {
   readonly clock: Clock
   readonly logger: Logger
   /** Releases reserved disk space. Returns true if the step can be repeated immediately. */
-  makeRoom?(): boolean
+  freeSpace?(): boolean
 }
 
 export class ShortageRetries {
@@ -45,7 +45,7 @@ export class ShortageRetries {
         return result
       } catch (error) {
         if (!isShortage(error) || this.#isStopped) throw error
-        if (error.code === 'ENOSPC' && this.#deps.makeRoom?.() === true) continue
+        if (error.code === 'ENOSPC' && this.#deps.freeSpace?.() === true) continue
         if (backoff === undefined) {
           logger.warn(`Storage operation is waiting for ${shortageOf(error)}`, {
             event: 'storage.shortage_wait',

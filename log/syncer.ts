@@ -91,8 +91,8 @@ export class Syncer {
         const segment = state.segments[i]!
         if (segment.writtenBytes > segment.syncedBytes) {
           work.push(syncSegment(segment))
-          const areGapsNews = segment.hasGaps && !segment.areGapsDurable
-          if (areGapsNews) work.push(makeGapsDurable(state, segment))
+          const areGapsUnsaved = segment.hasGaps && !segment.areGapsDurable
+          if (areGapsUnsaved) work.push(makeGapsDurable(state, segment))
         } else if (segment.nextOffset <= state.syncedOffset) break
       }
       // Mutation test: skip-directory-fsync

@@ -154,7 +154,10 @@ export function identityIn(names: string | undefined): RpcIdentity | undefined {
 }
 
 /** Returns the reason to reject a peer authenticated as `other`, or undefined to accept it. */
-export function refusalOf(own: RpcIdentity, other: RpcIdentity | undefined): string | undefined {
+export function rejectionReason(
+  own: RpcIdentity,
+  other: RpcIdentity | undefined,
+): string | undefined {
   if (other === undefined) return 'the certificate of the peer does not identify a node'
   if (other.clusterId === own.clusterId) return undefined
   return (

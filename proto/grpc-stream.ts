@@ -2,7 +2,7 @@
  * One end of a gRPC stream of opaque messages, with backpressure based on the unsent bytes.
  *
  * grpc-js gives a server the same event whether its client ended the stream or was disconnected. A
- * client that ends cleanly therefore sends a reserved message (FAREWELL) first, and an end without
+ * client that ends cleanly therefore sends the reserved END_MARKER message first, and an end without
  * that message is treated as a lost connection.
  */
 import type { Clock } from '../base/clock.ts'
@@ -12,7 +12,7 @@ import { RpcError, type RpcIdentity, type RpcStream, type RpcStreamHandler } fro
 /** `send` signals backpressure at this many unsent bytes, until half of them have been sent. */
 const WINDOW_BYTES = 1024 * 1024
 
-const FAREWELL = Buffer.from('5b0f7c1de2a94f63b8d4917e3ac06f25', 'hex')
+const END_MARKER = Buffer.from('5b0f7c1de2a94f63b8d4917e3ac06f25', 'hex')
 
 /** The methods that client-side and server-side calls have in common. */
 export interface DuplexCall {
@@ -44,7 +44,7 @@ export class GrpcStream implements RpcStream {
   #queuedBytes = 0
   #needsDrain = false
   #isEnded = false
-  #hasFarewell = false
+  #hasEndMarker = false
   #isClosed = false
 
   /** `abort` signals an error to both ends. The stream stays in `parts.owner` while it is open. */
@@ -86,14 +86,14 @@ export class GrpcStream implements RpcStream {
   end(): void {
     if (this.#isClosed || this.#isEnded) return
     this.#isEnded = true
-    if (this.#side === 'client') this.#call.write(FAREWELL, () => {})
+    if (this.#side === 'client') this.#call.write(END_MARKER, () => {})
     this.#call.end()
   }
 
   /** Called on the server when the client has half-closed the stream. */
   otherEnded(): void {
     if (this.#isEnded) return
-    if (this.#hasFarewell) this.end()
+    if (this.#hasEndMarker) this.end()
     else this.close(new RpcError('cancelled', this.remote))
   }
 
@@ -110,7 +110,7 @@ export class GrpcStream implements RpcStream {
   received(message: Buffer): void {
     if (this.#isClosed) return
     spendYoung(2 * message.length) // allocated once by the socket and once for reassembly
-    if (this.#side === 'server' && message.equals(FAREWELL)) this.#hasFarewell = true
+    if (this.#side === 'server' && message.equals(END_MARKER)) this.#hasEndMarker = true
     else this.#handler.onMessage(message)
   }
 

@@ -20,13 +20,13 @@ export class LinkCertificates implements experimental.CertificateProvider {
 
   renew(certificates: NodeCertificates): void {
     this.current = certificates
-    for (const listener of this.#onAuthorities) this.#tellAuthorities(listener)
-    for (const listener of this.#onIdentity) this.#tellIdentity(listener)
+    for (const listener of this.#onAuthorities) this.#publishCas(listener)
+    for (const listener of this.#onIdentity) this.#publishIdentity(listener)
   }
 
   addCaCertificateListener(listener: OnAuthorities): void {
     this.#onAuthorities.add(listener)
-    queueMicrotask(() => this.#tellAuthorities(listener))
+    queueMicrotask(() => this.#publishCas(listener))
   }
 
   removeCaCertificateListener(listener: OnAuthorities): void {
@@ -35,18 +35,18 @@ export class LinkCertificates implements experimental.CertificateProvider {
 
   addIdentityCertificateListener(listener: OnIdentity): void {
     this.#onIdentity.add(listener)
-    queueMicrotask(() => this.#tellIdentity(listener))
+    queueMicrotask(() => this.#publishIdentity(listener))
   }
 
   removeIdentityCertificateListener(listener: OnIdentity): void {
     this.#onIdentity.delete(listener)
   }
 
-  #tellAuthorities(listener: OnAuthorities): void {
+  #publishCas(listener: OnAuthorities): void {
     listener({ caCertificate: Buffer.from(this.current.authorities) })
   }
 
-  #tellIdentity(listener: OnIdentity): void {
+  #publishIdentity(listener: OnIdentity): void {
     const { chain, key } = this.current
     listener({ certificate: Buffer.from(chain), privateKey: Buffer.from(key) })
   }

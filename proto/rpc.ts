@@ -21,7 +21,7 @@ import {
   type RpcStreamHandler,
 } from '../base/rpc.ts'
 import { RPC_REQUEST_BYTES_MAX, RPC_RESPONSE_BYTES_MAX } from '../base/size-limits.ts'
-import { identityIn, type NodeCertificates, refusalOf } from './certificates.ts'
+import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
 import { asBuffer, GrpcStream } from './grpc-stream.ts'
 import { LinkCertificates } from './link-certificates.ts'
 import { grpcPath, METHODS, type RpcMethod } from './methods.ts'
@@ -288,7 +288,7 @@ class GrpcPeer implements RpcPeer {
           timer?.cancel()
           this.#calls.delete(call)
           if (error === null && response !== undefined) resolve(response)
-          else reject(error === null ? noAnswer(method) : this.#errorOf(error))
+          else reject(error === null ? noResponse(method) : this.#errorOf(error))
         },
       )
       this.#calls.add(call)
@@ -403,7 +403,7 @@ function channelCredentials(certificates: LinkCertificates | undefined): {
   const credentials = make(certificates, certificates, {
     checkServerIdentity(_host, certificate) {
       const { identity } = certificates.current
-      refusal = refusalOf(identity, identityIn(certificate.subjectaltname))
+      refusal = rejectionReason(identity, identityIn(certificate.subjectaltname))
       return refusal === undefined ? undefined : new Error(refusal)
     },
   })
@@ -445,7 +445,7 @@ function messageOf(details: string): string {
     return 'the peer does not use TLS, but this node does: correct listener.security.protocol.map'
   }
   if (ENDED.test(details)) return 'the connection was closed'
-  if (!TLS_REFUSAL.test(details)) return details
+  if (!TLS_FAILURE.test(details)) return details
   const reason = details.split(':').findLast((part) => /[a-z]/.test(part) && !part.includes('/'))
   return `the TLS handshake failed (${reason?.trim()}): check the ssl settings of both nodes`
 }
@@ -453,7 +453,7 @@ function messageOf(details: string): string {
 /** Matches a closed connection, whichever layer reported it. */
 const ENDED = /RST_STREAM|ECONNRESET|Connection dropped|socket hang up/
 
-const TLS_REFUSAL = /SSL routines|certificate|SSL alert/
+const TLS_FAILURE = /SSL routines|certificate|SSL alert/
 
 function codeOf(status: Status): RpcError['code'] {
   switch (status.code) {
@@ -468,11 +468,11 @@ function codeOf(status: Status): RpcError['code'] {
       return 'cancelled'
     default:
       if (status.details.includes('ECONNREFUSED')) return 'refused'
-      return TLS_REFUSAL.test(status.details) ? 'denied' : 'unavailable'
+      return TLS_FAILURE.test(status.details) ? 'denied' : 'unavailable'
   }
 }
 
-function noAnswer(method: string): RpcError {
+function noResponse(method: string): RpcError {
   return new RpcError('unavailable', `${method}: no response was received`)
 }
 

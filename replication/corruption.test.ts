@@ -98,7 +98,7 @@ describe('replication of corrupt logs', () => {
       await cluster.boot(1)
       await cluster.world.runUntil(() => cluster.node(1).partitions[0] !== undefined, 1000)
       const { log } = cluster.node(1).partition()
-      assert.deepEqual([log.cutBytes > 0, log.damage.length], [false, 1])
+      assert.deepEqual([log.cutBytes > 0, log.corruptRanges.length], [false, 1])
       await cluster.settled()
       checkWhole(cluster, isTail ? 15 : 10)
       assert.equal(log.cutBytes, 0, 'nothing is left to tell')

@@ -42,7 +42,7 @@ export class Impairment {
   sayDamaged(error: Error): void {
     const { logger, clock } = this.#deps
     const { topic, index: partition } = this.#of
-    this.#damageLine.say(clock, (leftOut) => {
+    this.#damageLine.write(clock, (leftOut) => {
       const fields = { topic, partition, error: error.message, leftOut }
       if (isShortage(error)) {
         const message = `Failed to read records because the node is out of ${shortageOf(error)}`
@@ -56,7 +56,7 @@ export class Impairment {
     const { logger, clock } = this.#deps
     const { topic, index: partition } = this.#of
     const line = cause?.code === 'EMFILE' ? this.#descriptorsLine : this.#fullLine
-    line.say(clock, (leftOut) => {
+    line.write(clock, (leftOut) => {
       const lacking = cause === undefined ? 'disk space' : shortageOf(cause)
       logger.warn(`Rejected records because the node is out of ${lacking}`, {
         event: 'replica.append_rejected',

@@ -35,7 +35,7 @@ import {
   checkEpochs,
   endOfEpoch,
 } from './leader/admission.ts'
-import { FORGOTTEN_AFTER_MS, Hold } from './leader/former-leaders.ts'
+import { Hold, LEASE_GRACE_MS } from './leader/former-leaders.ts'
 import { type Yielder, Yielding } from './leader/handover.ts'
 import { Leader, type Led } from './leader/leader.ts'
 import type { Feed, RemoteReplica } from './leader/remote-replica.ts'
@@ -166,13 +166,13 @@ export class Partition
   }
 
   /** Whether this replica, as a follower, has to refetch records from the leader. */
-  get isToBeMended(): boolean {
+  get needsRefetch(): boolean {
     return !this.#impairment.isNone
   }
 
   /** Whether this follower is waiting for disk space. See objection.ts. */
-  get isWithoutRoom(): boolean {
-    return this.end.isWithoutRoom
+  get isWaitingForSpace(): boolean {
+    return this.end.isWaitingForSpace
   }
 
   get leaderId(): number {
@@ -230,7 +230,7 @@ export class Partition
       this.#leader.update(replicas, isr, partitionEpoch, NOT_LEADER_OR_FOLLOWER)
       this.#deps.onRole(this, this.leaderEpoch)
     } else this.#deps.onRole(this, -1)
-    if (this.#impairment.corruptFrom !== undefined) this.#onDamage()
+    if (this.#impairment.corruptFrom !== undefined) this.#handleCorruption()
     this.#repair.start()
   }
 
@@ -256,8 +256,8 @@ export class Partition
     // Committed records missing here were lost to an unclean election or to corruption.
     // Mutation test: new-leader-exposes-tail
     this.watermark.lead(this.log.logEndOffset)
-    const isUnfit = this.log.latestEpoch > leaderEpoch
-    if (isUnfit) this.#impairment.note(this.log.endOffsetForEpoch(leaderEpoch).endOffset)
+    const hasFutureEpochs = this.log.latestEpoch > leaderEpoch
+    if (hasFutureEpochs) this.#impairment.note(this.log.endOffsetForEpoch(leaderEpoch).endOffset)
     const term = {
       nodeId: this.#nodeId,
       epoch: leaderEpoch,
@@ -265,7 +265,7 @@ export class Partition
       replicas,
       isr,
       partitionEpoch,
-      isUnfit,
+      hasFutureEpochs,
     }
     this.#leader = new Leader(term, this, this.#deps)
     if (this.#deps.hasCrashed === true) {
@@ -311,9 +311,9 @@ export class Partition
   /** Decides whether a follower may resume fetching from the end of its log. */
   admit(followerId: number, subscribe: Subscribe): Admission {
     // Followers must not truncate to match a log with corrupt epochs.
-    const canServe = this.state !== 'failed' && this.#leader?.isUnfit === false
+    const canServe = this.state !== 'failed' && this.#leader?.hasFutureEpochs === false
     if (subscribe.leaderEpoch === this.leaderEpoch) {
-      this.#yielding.onShown(followerId)
+      this.#yielding.onEndReported(followerId)
       if (this.hold.forget(followerId)) this.wake()
     }
     const admission = admit({ ...this.#roleAs(), canServe }, followerId, subscribe)
@@ -328,7 +328,7 @@ export class Partition
     return this.#deps.onYield(this, nodeId)
   }
 
-  onYieldRefused(): void {
+  onYieldRejected(): void {
     this.#deps.onRole(this, this.leaderEpoch)
   }
 
@@ -370,21 +370,21 @@ export class Partition
   }
 
   /** The error code with which a client's append would be rejected now, or 0. */
-  override refusal(acks: number): number {
-    const refusal = this.#refusal(acks)
-    if (refusal !== 0 || !this.#isForgotten) return refusal
+  override appendError(acks: number): number {
+    const error = this.#replicaError(acks)
+    if (error !== 0 || !this.#isLeaseLongExpired) return error
     // acks=all is safe while followers are connected, because they would know of a newer epoch.
-    return acks !== -1 || this.#isDeserted ? NOT_LEADER_OR_FOLLOWER : 0
+    return acks !== -1 || this.#hasNoConnectedFollower ? NOT_LEADER_OR_FOLLOWER : 0
   }
 
-  protected override refusalOfCoordinator(): number {
+  protected override coordinatorAppendError(): number {
     // Skip the lease check: NOT_LEADER_OR_FOLLOWER would stop a coordinator that may continue.
-    return this.#refusal(-1)
+    return this.#replicaError(-1)
   }
 
-  #refusal(acks: number): number {
+  #replicaError(acks: number): number {
     if (this.#leader === undefined) return NOT_LEADER_OR_FOLLOWER
-    if (this.state === 'failed' || this.#leader.isUnfit) return KAFKA_STORAGE_ERROR
+    if (this.state === 'failed' || this.#leader.hasFutureEpochs) return KAFKA_STORAGE_ERROR
     if (this.#yielding.holdsWrites(this.#deps.clock)) return NOT_ENOUGH_REPLICAS
     if (acks === -1 && this.#leader.isr.committed.length < this.minIsr) {
       this.#deps.probe.rejectedNotEnoughReplicas++
@@ -394,17 +394,17 @@ export class Partition
   }
 
   /** This node's lease expired so long ago (a pause or a partition) that another node may lead. */
-  get #isForgotten(): boolean {
+  get #isLeaseLongExpired(): boolean {
     const { leaseUntilMs, clock } = this.#deps
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return false
-    return clock.monotonicMs() > leaseUntilMs() + FORGOTTEN_AFTER_MS
+    return clock.monotonicMs() > leaseUntilMs() + LEASE_GRACE_MS
   }
 
   /**
    * No in-sync follower is connected. This is false for a leader that is alone in its ISR, because
    * no other replica is elected then.
    */
-  get #isDeserted(): boolean {
+  get #hasNoConnectedFollower(): boolean {
     return this.#leader !== undefined && this.isr.length > 1 && !this.#leader.isFollowed
   }
 
@@ -499,12 +499,12 @@ export class Partition
   }
 
   #releaseDeletions(): void {
-    if (this.#deletions.waiting === 0 || !this.#isDeletionSure) return
+    if (this.#deletions.waiting === 0 || !this.#isDeletionFinal) return
     this.#deletions.release(this.lowWatermark)
   }
 
   /** Deleted records can neither be read from a former leader nor reappear under a new one. */
-  get #isDeletionSure(): boolean {
+  get #isDeletionFinal(): boolean {
     const isEnough = this.#leader === undefined || this.#leader.isr.committed.length >= this.minIsr
     return isEnough && !this.hold.mayBeRead
   }
@@ -563,7 +563,7 @@ export class Partition
     if (this.#leader === undefined && this.leaderId === this.#nodeId) {
       this.#startLeading()
       this.#deps.onRole(this, -1)
-    } else this.#following.link?.onCut()
+    } else this.#following.link?.onTruncated()
   }
 
   /** Times out delayed produce and DeleteRecords requests. Returns true if some still wait. */
@@ -572,7 +572,8 @@ export class Partition
     this.replicated.expire(monotonicMs, REQUEST_TIMED_OUT)
     this.#deps.probe.producesExpired += before - this.replicated.size
     // This error makes clients refresh metadata. After a timeout they would retry this node.
-    if (this.#isForgotten && this.#isDeserted) this.replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
+    if (this.#isLeaseLongExpired && this.#hasNoConnectedFollower)
+      this.replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
     if (this.#leader !== undefined) this.#releaseDeletions()
     this.#deletions.expire(monotonicMs, REQUEST_TIMED_OUT)
     return this.replicated.size > 0 || this.#deletions.waiting > 0
@@ -586,14 +587,14 @@ export class Partition
     }
     if (this.#leader !== undefined) {
       // A new leader may already have acknowledged the deletion of records that are still here.
-      return this.#isForgotten && !this.#leader.isr.isSole ? NOT_LEADER_OR_FOLLOWER : 0
+      return this.#isLeaseLongExpired && !this.#leader.isr.isSole ? NOT_LEADER_OR_FOLLOWER : 0
     }
     // A follower that is refetching lacks some records that consumers have already seen.
     const { isWhole, shown } = this.watermark
-    const isWell = this.state === 'following' && isWhole && shown <= this.log.writtenOffset
+    const isHealthy = this.state === 'following' && isWhole && shown <= this.log.writtenOffset
     // It also must not serve records that the leader deleted while this node was disconnected.
     const isHeard = this.#following.link?.isHeard === true && this.holdsLease
-    return mayFollow && isWell && isHeard ? 0 : NOT_LEADER_OR_FOLLOWER
+    return mayFollow && isHealthy && isHeard ? 0 : NOT_LEADER_OR_FOLLOWER
   }
 
   readLimit(isolation: Isolation): number {
@@ -648,7 +649,7 @@ export class Partition
    */
   deleted(offset: number, timeoutMs: number): Promise<number> {
     // Offset 0 need not wait for followers, whose start offsets are unknown until they subscribe.
-    const isDeleted = this.lowWatermark >= offset && this.#isDeletionSure
+    const isDeleted = this.lowWatermark >= offset && this.#isDeletionFinal
     if (offset === 0 || isDeleted) return Promise.resolve(0)
     this.#deletions.save()
     const deleted = this.#deletions.wait(offset, this.#deps.clock.monotonicMs() + timeoutMs)
@@ -686,7 +687,7 @@ export class Partition
   refetchFrom(offset: number): void {
     const isNews = this.#impairment.corruptFrom === undefined
     this.#impairment.note(offset)
-    if (isNews) this.#onDamage()
+    if (isNews) this.#handleCorruption()
   }
 
   onRepaired(): void {
@@ -699,9 +700,9 @@ export class Partition
   }
 
   /** On corruption, a leader asks for a successor, and a follower leaves the ISR to refetch. */
-  #onDamage(): void {
+  #handleCorruption(): void {
     if (this.state === 'closed' || this.state === 'failed') return
-    if (this.#leader === undefined) this.#following.link?.onDamage()
+    if (this.#leader === undefined) this.#following.link?.onCorruption()
     else if (this.isr.length > 1) this.handOver()
   }
 

@@ -22,7 +22,7 @@ export class ReplicationProbe {
   /** Leaders that were reported to the controller since they lack committed records. */
   objections = 0
   /** Quarantine copies made before committed records were truncated. */
-  copiesAside = 0
+  quarantineCopies = 0
   /** Corrupt segments that were replaced, and logs that were truncated to be fetched again. */
   repairs = 0
   fetchErrors = 0

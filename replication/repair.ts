@@ -136,7 +136,8 @@ export class Repair {
   /** Typically a full disk. Another replica can serve the range until there is space. */
   #onStorageError(error: StorageError): void {
     if (!this.#isWanted) return
-    if (this.#owner.state === 'leading' && this.#owner.log.damage.length > 0) this.#handOver()
+    if (this.#owner.state === 'leading' && this.#owner.log.corruptRanges.length > 0)
+      this.#handOver()
     if (this.#hasLoggedFailure) return
     this.#hasLoggedFailure = true
     const { topic, index: partition } = this.#owner

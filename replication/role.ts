@@ -37,11 +37,11 @@ export interface FollowLink {
   /** The position or the log start offset has changed. */
   onProgress(): void
   /** A truncation has finished. */
-  onCut(): void
+  onTruncated(): void
   /** The disk is full, and the log end offset was rolled back to the written offset. */
   onSetBack(): void
   /** Records are corrupt. The replica leaves the ISR and then refetches them. */
-  onDamage(): void
+  onCorruption(): void
   onFailed(): void
 }
 

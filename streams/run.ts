@@ -363,7 +363,7 @@ export class Run implements Holder {
         failingSinceMs ??= nowMs
         const isOver = this.#isClosed || nowMs - failingSinceMs > OUTAGE_MS_MAX
         if (isOver || !isTransient(error)) throw error
-        this.#outageLine.say(this.#cluster.clock, () => {
+        this.#outageLine.write(this.#cluster.clock, () => {
           this.#options.log(outageMessage(this.#cluster, error))
         })
         await this.#cluster.pause(FULL_PAUSE_MS)

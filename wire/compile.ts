@@ -72,7 +72,7 @@ export function compile<S extends Struct>(
   }
   return {
     decode(buffer, start = 0, end = buffer.length) {
-      return readWhole(program(), new Reader(buffer, start, end), refuseTrailing) as Infer<S>
+      return readWhole(program(), new Reader(buffer, start, end), rejectTrailing) as Infer<S>
     },
     decodeRequest(buffer, start = 0, end = buffer.length) {
       const reader = new Reader(buffer, start, end)
@@ -80,7 +80,7 @@ export function compile<S extends Struct>(
       return readWhole(program(), reader, acceptTrailing) as Infer<S>
     },
     decodeLazily(buffer, start = 0, end = buffer.length) {
-      return readLazily(program(), new Reader(buffer, start, end), refuseTrailing) as Infer<S>
+      return readLazily(program(), new Reader(buffer, start, end), rejectTrailing) as Infer<S>
     },
     encode(value) {
       const writer = new Writer()
@@ -94,7 +94,7 @@ export function compile<S extends Struct>(
       const reader = new Reader(buffer, start, end)
       if (options.isTrusted === true) reader.trust()
       program().skip(reader)
-      refuseTrailing(reader)
+      rejectTrailing(reader)
     },
   }
 }
@@ -124,7 +124,7 @@ function readLazily(program: Program, reader: Reader, checkEnd: CheckEnd): unkno
   return value
 }
 
-function refuseTrailing(reader: Reader): void {
+function rejectTrailing(reader: Reader): void {
   const left = reader.end - reader.position
   if (left !== 0) throw new WireError(`${left} trailing bytes after the message`)
 }

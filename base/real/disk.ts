@@ -201,7 +201,7 @@ export class RealDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    attempt(from, 'rename', () => patiently(process.platform, () => fs.renameSync(from, to)))
+    attempt(from, 'rename', () => withRetries(process.platform, () => fs.renameSync(from, to)))
   }
 
   async remove(path: string, options?: RemovalOptions): Promise<void> {
@@ -294,7 +294,7 @@ const PAUSES_MS = [1, 5, 10, 25, 50, 100, 200, 400]
 const HELD = new Set(['EPERM', 'EACCES', 'EBUSY'])
 
 /** Retries on Windows, where a rename fails while a virus scanner or the like has the file open. */
-export function patiently(platform: NodeJS.Platform, run: () => void): void {
+export function withRetries(platform: NodeJS.Platform, run: () => void): void {
   for (const pauseMs of platform === 'win32' ? PAUSES_MS : []) {
     try {
       run()

@@ -11,7 +11,7 @@ import type { Level } from 'level'
 import { crc32c } from '../crc32c.ts'
 import { CorruptionError, type StorageCode, StorageError } from '../errors.ts'
 import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
-import { damageIn } from './level-files.ts'
+import { corruptionIn } from './level-files.ts'
 
 const CRC_BYTES = 4
 /** The number of keys processed per event loop turn. */
@@ -169,7 +169,7 @@ export const realKvStores: KvStores = {
     const { Level } = await loadLevel(directory)
     try {
       await mkdir(directory, { recursive: true })
-      const damage = isChecked ? await damageIn(directory) : undefined
+      const damage = isChecked ? await corruptionIn(directory) : undefined
       if (damage !== undefined) throw new CorruptionError(directory, damage)
       // Construct the store only after the check, because the constructor starts opening it.
       const store: Store = new Level(directory, {

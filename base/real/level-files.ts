@@ -24,10 +24,10 @@ const TABLE_MAGIC = 0xdb4775248b80fb57n
 const CRC_MASK = 0xa282ead8
 const TABLES_AT_ONCE = 4
 
-class Damage extends Error {}
+class Corruption extends Error {}
 
 /** Describes the corruption in a store. Returns undefined if the store is intact or absent. */
-export async function damageIn(directory: string): Promise<string | undefined> {
+export async function corruptionIn(directory: string): Promise<string | undefined> {
   const names = await readdir(directory)
   if (!names.includes('CURRENT')) {
     // LevelDB would create a new store and replay any logs that it finds into it.
@@ -35,7 +35,7 @@ export async function damageIn(directory: string): Promise<string | undefined> {
   }
   try {
     const current = await readFile(join(directory, 'CURRENT'), 'latin1')
-    if (!/^MANIFEST-\d+\n$/.test(current)) throw new Damage('CURRENT does not name a manifest')
+    if (!/^MANIFEST-\d+\n$/.test(current)) throw new Corruption('CURRENT does not name a manifest')
     const manifest = await readFile(join(directory, current.trimEnd()))
     const { logNumber, tables } = readVersions(manifest)
     await checkLogs(directory, names, logNumber)
@@ -45,7 +45,7 @@ export async function damageIn(directory: string): Promise<string | undefined> {
     return undefined
   } catch (error) {
     // A corrupt length can point anywhere, so a RangeError also means corruption.
-    if (error instanceof Damage || error instanceof RangeError) return error.message
+    if (error instanceof Corruption || error instanceof RangeError) return error.message
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return error.message
     throw error
   }
@@ -83,7 +83,7 @@ class Reader {
   }
 }
 
-/** Yields the records of a log, up to its end or a torn final record. Throws `Damage`. */
+/** Yields the records of a log, up to its end or a torn final record. Throws `Corruption`. */
 function* logRecords(log: Buffer): Generator<Buffer> {
   let pieces: Buffer[] = []
   for (let at = 0; at + LOG_HEADER_BYTES <= log.length; ) {
@@ -96,9 +96,9 @@ function* logRecords(log: Buffer): Generator<Buffer> {
     const end = at + LOG_HEADER_BYTES + log.readUInt16LE(at + 4)
     if (end > log.length && end - at <= left) return
     if (type < FULL || type > LAST || end - at > left)
-      throw new Damage('a write-ahead log has an invalid record header')
+      throw new Corruption('a write-ahead log has an invalid record header')
     if (log.readUInt32LE(at) !== masked(crc32c(log, at + 6, end))) {
-      throw new Damage('a write-ahead log record fails its checksum')
+      throw new Corruption('a write-ahead log record fails its checksum')
     }
     pieces.push(log.subarray(at + LOG_HEADER_BYTES, end))
     at = end
@@ -133,7 +133,7 @@ function readVersions(manifest: Buffer) {
         tables.set(edit.varint(), edit.varint())
         edit.skip()
         edit.skip()
-      } else throw new Damage(`the manifest has an unknown tag ${tag}`)
+      } else throw new Corruption(`the manifest has an unknown tag ${tag}`)
     }
   }
   return { logNumber, tables }
@@ -149,10 +149,10 @@ async function checkLogs(directory: string, names: readonly string[], first: num
     const isFirst = Number.parseInt(name, 10) === first
     for (const record of logRecords(await readFile(join(directory, name)))) {
       if (record.length < WRITES_HEADER_BYTES)
-        throw new Damage('a write batch has no sequence number')
+        throw new Corruption('a write batch has no sequence number')
       const number = Number(record.readBigUInt64LE(0))
       if (next === undefined ? !isFirst : number !== next)
-        throw new Damage('the sequence numbers have a gap')
+        throw new Corruption('the sequence numbers have a gap')
       next = number + record.readUInt32LE(8)
     }
   }
@@ -166,22 +166,22 @@ async function checkTable(
 ): Promise<void> {
   const digits = String(number).padStart(6, '0')
   const name = names.find((one) => one === `${digits}.ldb` || one === `${digits}.sst`)
-  if (name === undefined) throw new Damage(`the table ${digits} is missing`)
+  if (name === undefined) throw new Corruption(`the table ${digits} is missing`)
   const path = join(directory, name)
   // Check the size first, to avoid reading an oversized file.
   if ((await stat(path)).size !== size)
-    throw new Damage(`the size of ${name} differs from the manifest`)
+    throw new Corruption(`the size of ${name} differs from the manifest`)
   const table = await readFile(path)
   const footer = table.length - TABLE_FOOTER_BYTES
   if (footer < 0 || table.readBigUInt64LE(table.length - 8) !== TABLE_MAGIC) {
-    throw new Damage(`${name} is not a table file`)
+    throw new Corruption(`${name} is not a table file`)
   }
   const reader = new Reader(table, footer)
   for (const what of ['filter', 'index']) {
     const block = { start: reader.varint(), size: reader.varint() }
     checkBlock(table, block, name)
     if (table[block.start + block.size] !== 0)
-      throw new Damage(`${name} has a compressed ${what} block`)
+      throw new Corruption(`${name} has a compressed ${what} block`)
     for (const one of handlesIn(table, block)) checkBlock(table, one, name)
   }
 }
@@ -194,10 +194,10 @@ interface Block {
 function checkBlock(table: Buffer, { start, size }: Block, name: string): void {
   const end = start + size
   if (end + BLOCK_TRAILER_BYTES > table.length)
-    throw new Damage(`a block of ${name} is out of bounds`)
+    throw new Corruption(`a block of ${name} is out of bounds`)
   // The checksum also covers the compression type byte that follows the block.
   if (table.readUInt32LE(end + 1) === masked(crc32c(table, start, end + 1))) return
-  throw new Damage(`a block of ${name} fails its checksum`)
+  throw new Corruption(`a block of ${name} fails its checksum`)
 }
 
 /** Yields the blocks that an index block points to. */

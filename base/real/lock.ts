@@ -27,9 +27,9 @@ import {
 import { constants } from 'node:os'
 import type { DiskLock } from '../disk.ts'
 
-const DAMAGED = 'damaged'
+const CORRUPT = 'damaged'
 /** The timeout for external programs that report on a process. */
-const ASKED_MS = 5000
+const COMMAND_TIMEOUT_MS = 5000
 
 interface Holder {
   readonly pid: number
@@ -66,8 +66,8 @@ export function lockFile(path: string): DiskLock | undefined {
 function removeDead(path: string): boolean {
   const holder = read(path)
   if (holder === undefined) return true
-  if (holder !== DAMAGED && isAlive(holder)) return false
-  const nonce = holder === DAMAGED ? DAMAGED : holder.nonce
+  if (holder !== CORRUPT && isAlive(holder)) return false
+  const nonce = holder === CORRUPT ? CORRUPT : holder.nonce
   const guard = lockFile(`${path}.${nonce}`)
   if (guard === undefined) return false
   try {
@@ -81,13 +81,13 @@ function removeDead(path: string): boolean {
 function removeIfHeldBy(path: string, nonce: string): void {
   const holder = read(path)
   if (holder === undefined) return
-  if ((holder === DAMAGED ? DAMAGED : holder.nonce) === nonce) unlinkSync(path)
+  if ((holder === CORRUPT ? CORRUPT : holder.nonce) === nonce) unlinkSync(path)
 }
 
 /** Returns the holder's PID only if its identity is verified, so that it is safe to signal. */
 export function holderOf(path: string): number | undefined {
   const holder = read(path)
-  if (holder === undefined || holder === DAMAGED || holder.started === '') return undefined
+  if (holder === undefined || holder === CORRUPT || holder.started === '') return undefined
   return isAlive(holder) ? holder.pid : undefined
 }
 
@@ -96,10 +96,10 @@ function targetOf({ pid, started, nonce }: Holder): string {
   return `${pid},${nonce},${started.slice(started.indexOf('/') + 1)}`
 }
 
-function readTarget(path: string): Holder | typeof DAMAGED | undefined {
+function readTarget(path: string): Holder | typeof CORRUPT | undefined {
   try {
     const match = /^(\d+),(\w+),(.*)$/.exec(readlinkSync(path))
-    if (match === null) return DAMAGED
+    if (match === null) return CORRUPT
     const started = match[3] === '' ? '' : `/${match[3]}`
     return { pid: Number(match[1]), nonce: match[2]!, started }
   } catch (error) {
@@ -125,18 +125,18 @@ function link(create: () => void): boolean {
 }
 
 /**
- * Returns undefined if there is no lock. A file torn by a power failure is DAMAGED and has no
+ * Returns undefined if there is no lock. A file torn by a power failure is CORRUPT and has no
  * holder.
  */
-function read(path: string): Holder | typeof DAMAGED | undefined {
+function read(path: string): Holder | typeof CORRUPT | undefined {
   try {
     const { pid, started, nonce } = JSON.parse(readFileSync(path, 'utf8')) as Partial<Holder>
     const isWhole =
       Number.isInteger(pid) && typeof started === 'string' && /^\w+$/.test(nonce ?? '')
-    return isWhole ? ({ pid, started, nonce } as Holder) : DAMAGED
+    return isWhole ? ({ pid, started, nonce } as Holder) : CORRUPT
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return readTarget(path)
-    if (error instanceof SyntaxError) return DAMAGED
+    if (error instanceof SyntaxError) return CORRUPT
     throw error
   }
 }
@@ -211,7 +211,7 @@ function askPowershell(command: string): string {
 
 function ask(program: string, args: readonly string[], environment = {}): string {
   const env = { ...process.env, ...environment }
-  const options = { encoding: 'utf8', timeout: ASKED_MS, windowsHide: true, env } as const
+  const options = { encoding: 'utf8', timeout: COMMAND_TIMEOUT_MS, windowsHide: true, env } as const
   return spawnSync(program, args, options).stdout?.trim() ?? ''
 }
 

@@ -13,7 +13,7 @@ import { SimRandom } from '../sim/random.ts'
 import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
 import { skip } from '../testing/skip.ts'
-import { asStorageError, patiently, RealDisk } from './disk.ts'
+import { asStorageError, withRetries, RealDisk } from './disk.ts'
 import { realKvStores } from './kv.ts'
 import { isSameStart, startBySystem } from './lock.ts'
 import { realLogger } from './logger.ts'
@@ -83,10 +83,10 @@ describe('base/real', () => {
       const held = (times: number, code: string) => () => {
         if (times-- > 0) throw Object.assign(new Error(code), { code, syscall: 'rename' })
       }
-      patiently('win32', held(3, 'EPERM'))
-      assert.throws(() => patiently('win32', held(100, 'EBUSY')), { code: 'EBUSY' })
-      assert.throws(() => patiently('win32', held(1, 'ENOSPC')), { code: 'ENOSPC' })
-      assert.throws(() => patiently('linux', held(1, 'EPERM')), { code: 'EPERM' })
+      withRetries('win32', held(3, 'EPERM'))
+      assert.throws(() => withRetries('win32', held(100, 'EBUSY')), { code: 'EBUSY' })
+      assert.throws(() => withRetries('win32', held(1, 'ENOSPC')), { code: 'ENOSPC' })
+      assert.throws(() => withRetries('linux', held(1, 'EPERM')), { code: 'EPERM' })
     })
 
     it('recognises a process on macOS after a time zone change', function () {

@@ -79,9 +79,9 @@ export class TlsListeners {
     server.on('connection', (socket: net.Socket) => this.#count(socket))
     server.on('secureConnection', (socket) => {
       this.#beginning.delete(remoteOf(socket))
-      const refusal = asks === 'none' ? undefined : refusalOf(socket, asks)
-      if (refusal === undefined) return accept(socket)
-      this.#options.onRefused(remoteOf(socket), refusal)
+      const reason = asks === 'none' ? undefined : rejectionReason(socket, asks)
+      if (reason === undefined) return accept(socket)
+      this.#options.onRefused(remoteOf(socket), reason)
       socket.on('error', () => {})
       socket.destroy()
     })
@@ -160,7 +160,7 @@ export function certificateOf(socket: net.Socket): Buffer | undefined {
 }
 
 /** Returns the reason to reject a client, if any. With 'requested', a certificate is optional. */
-function refusalOf(socket: tls.TLSSocket, asks: CertificateDemand): string | undefined {
+function rejectionReason(socket: tls.TLSSocket, asks: CertificateDemand): string | undefined {
   if (socket.getPeerX509Certificate() === undefined) {
     if (asks === 'requested') return undefined
     return 'the client presented no certificate, but ssl.client.auth is required'

@@ -83,7 +83,7 @@ class Leader implements RpcStreamHandler {
 
   #onCredit(bytes: number): void {
     this.#processedBytes = bytes
-    this.#buffers.dealtWith(bytes)
+    this.#buffers.onProcessed(bytes)
     this.#send()
   }
 

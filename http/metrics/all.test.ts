@@ -92,7 +92,7 @@ function partition(index: number): ScrapedPartition {
     index,
     isLeader: index % 4 !== 3,
     state: index % 4 === 3 ? 'following' : 'leading',
-    isWithoutRoom: false,
+    isWaitingForSpace: false,
     leaderEpoch: 5,
     isr: [1, 2, 3],
     minIsr: 2,

@@ -82,7 +82,7 @@ const TROUBLE: readonly Family[] = [
         probe.rebuiltIndexes + probe.rebuiltSnapshots + probe.rebuiltCheckpoints,
       )
       emit({ action: 'distrusted' }, probe.distrustedIndexEntries)
-      emit({ action: 'lost' }, probe.damagedCheckpoints)
+      emit({ action: 'lost' }, probe.corruptCheckpoints)
     },
   },
   single(
@@ -112,7 +112,7 @@ const TROUBLE: readonly Family[] = [
     'odradek_log_full_disk_refusals_total',
     'counter',
     'Appends rejected because the disk was full.',
-    ({ node }) => node.store.probe.fullDiskRefusals,
+    ({ node }) => node.store.probe.fullDiskRejections,
   ),
 ]
 

@@ -80,7 +80,7 @@ const REPLICAS: readonly Family[] = [
     'counter',
     'Truncations on this node that removed committed records missing from the leader. A ' +
       'copy of the records is quarantined first.',
-    ({ node }) => node.replicationProbe.copiesAside,
+    ({ node }) => node.replicationProbe.quarantineCopies,
   ),
   single(
     'odradek_replicas_without_room',
@@ -89,7 +89,7 @@ const REPLICAS: readonly Family[] = [
       'quarantine committed records before truncation.',
     ({ node }) => {
       let count = 0
-      for (const { isWithoutRoom } of node.partitions.all()) if (isWithoutRoom) count++
+      for (const { isWaitingForSpace } of node.partitions.all()) if (isWaitingForSpace) count++
       return count
     },
   ),

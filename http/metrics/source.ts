@@ -44,7 +44,7 @@ export type ScrapedPartition = Pick<
   | 'index'
   | 'isLeader'
   | 'state'
-  | 'isWithoutRoom'
+  | 'isWaitingForSpace'
   | 'leaderEpoch'
   | 'isr'
   | 'recordsIn'

@@ -8,7 +8,7 @@ import type { Reader } from '../../wire/reader.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import type { SlowRequests } from './api-dispatch.ts'
 import type { FetchHandler } from './fetch/fetch.ts'
-import type { BufferPool, MemoryAccountant } from './memory.ts'
+import type { ConnectionBufferPool, MemoryAccountant } from './memory.ts'
 import type { Misdirected } from './misdirected.ts'
 import type { ServerOptions } from './options.ts'
 import type { ServerProbe } from './probe.ts'
@@ -21,7 +21,7 @@ export interface ServerDeps {
   readonly logger: Logger
   readonly options: ServerOptions
   readonly memory: MemoryAccountant
-  readonly pool: BufferPool
+  readonly pool: ConnectionBufferPool
   readonly probe: ServerProbe
   readonly misdirected: Misdirected
   readonly produce: ProduceHandler

@@ -7,7 +7,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import { readInt32 } from '../../log/format/batch-layout.ts'
-import type { BufferPool } from './memory.ts'
+import type { ConnectionBufferPool } from './memory.ts'
 
 export interface FrameOwner {
   /** Returns false to hold back further frames until `proceed` is called. */
@@ -32,7 +32,7 @@ const GROWTH = 4
 
 export class FrameCutter {
   readonly #owner: FrameOwner
-  readonly #pool: BufferPool
+  readonly #pool: ConnectionBufferPool
   readonly #limits: FrameLimits
   #isClosed = false
   /** True while a frame is being delivered, during which its buffer must not be released. */
@@ -41,7 +41,7 @@ export class FrameCutter {
   #head = 0
   #tail = 0
 
-  constructor(owner: FrameOwner, pool: BufferPool, limits: FrameLimits) {
+  constructor(owner: FrameOwner, pool: ConnectionBufferPool, limits: FrameLimits) {
     this.#owner = owner
     this.#pool = pool
     this.#limits = limits

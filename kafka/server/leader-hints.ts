@@ -2,8 +2,10 @@
  * Adds the current leader and its endpoint to a response when a client has contacted the wrong
  * broker, so that it can switch without a Metadata request (KIP-951).
  */
+
+import { unsignedVarintBytes } from '../../base/bytes.ts'
 import type { DataPort, NodeEndpoint, TopicPort } from '../broker.ts'
-import { type ResponseWriter, uvarintBytes } from './response-writer.ts'
+import type { ResponseWriter } from './response-writer.ts'
 
 /** Leader ID (int32), leader epoch (int32) and an empty tagged field section. */
 const LEADER_BYTES = 9
@@ -52,7 +54,7 @@ export class LeaderHints {
       writer.int8(0)
       return
     }
-    let sizeBytes = uvarintBytes(endpoints.length + 1)
+    let sizeBytes = unsignedVarintBytes(endpoints.length + 1)
     for (const endpoint of endpoints) sizeBytes += endpointBytes(endpoint)
     writer.int8(1)
     writer.int8(0)
@@ -74,5 +76,5 @@ function endpointBytes({ host, rack }: NodeEndpoint): number {
 
 function textBytes(text: string): number {
   const length = Buffer.byteLength(text)
-  return uvarintBytes(length + 1) + length
+  return unsignedVarintBytes(length + 1) + length
 }

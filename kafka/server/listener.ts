@@ -40,7 +40,7 @@ import { FetchHandler } from './fetch/fetch.ts'
 import { FetchSessionCache } from './fetch/fetch-session.ts'
 import { SharedReads } from './fetch/shared-reads.ts'
 import type { ManagedConnection } from './managed-connection.ts'
-import { BufferPool, MemoryAccountant } from './memory.ts'
+import { ConnectionBufferPool, MemoryAccountant } from './memory.ts'
 import { Misdirected } from './misdirected.ts'
 import { DEFAULT_SERVER_OPTIONS, type ServerOptions } from './options.ts'
 import { ServerProbe } from './probe.ts'
@@ -98,7 +98,7 @@ const OPEN: ListenerSecurity = { isEncrypted: false, mechanisms: [] }
 export class KafkaServer {
   readonly probe = new ServerProbe()
   readonly memory: MemoryAccountant
-  readonly pool: BufferPool
+  readonly pool: ConnectionBufferPool
   readonly sessions: FetchSessionCache
   readonly quotas: ClientQuotas
   readonly counts: ConnectionCounts
@@ -135,7 +135,7 @@ export class KafkaServer {
     this.#world = deps
     this.#broker = broker
     this.memory = new MemoryAccountant(turn, this.options.memoryBytes)
-    this.pool = new BufferPool(this.memory, { poisons: this.options.poisonsBuffers })
+    this.pool = new ConnectionBufferPool(this.memory, { poisons: this.options.poisonsBuffers })
     this.sessions = new FetchSessionCache({
       sessionsMax: this.options.fetchSessionsMax,
       partitionsMax: SESSION_PARTITIONS_MAX,
@@ -305,7 +305,7 @@ export class KafkaServer {
     this.probe.onRefused(listener, reason === 'descriptors' ? 'limit' : reason)
     if (reason === 'descriptors') {
       const { clock, logger } = this.#world
-      this.#descriptorsLine.say(clock, (leftOut) => {
+      this.#descriptorsLine.write(clock, (leftOut) => {
         logger.warn(
           'Rejected a connection to keep file descriptors for the logs; raise ulimit -n',
           {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { Turn } from '../../base/turn.ts'
-import { BufferPool, MemoryAccountant, roundUp } from './memory.ts'
+import { ConnectionBufferPool, MemoryAccountant, roundUp } from './memory.ts'
 import { FakeClock } from './testing/fake-clock.ts'
 
 const MB = 1024 * 1024
@@ -8,7 +8,7 @@ const MB = 1024 * 1024
 function harness(budgetBytes: number) {
   const clock = new FakeClock()
   const memory = new MemoryAccountant(new Turn(clock), budgetBytes)
-  const pool = new BufferPool(memory, { poisons: true })
+  const pool = new ConnectionBufferPool(memory, { poisons: true })
   const endTurn = () => clock.endTurn()
   return { memory, pool, endTurn }
 }

@@ -127,7 +127,7 @@ const POISON = 0xdb
  * Invariant: lent and free buffers together stay within the budget, unless the lent ones alone
  * exceed it.
  */
-export class BufferPool {
+export class ConnectionBufferPool {
   readonly memory: MemoryAccountant
   /** Size of the pooled free buffers, which is not included in `usedBytes`. */
   freeBytes = 0

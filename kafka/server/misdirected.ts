@@ -30,7 +30,7 @@ export class Misdirected {
       error === FENCED_LEADER_EPOCH ||
       error === UNKNOWN_LEADER_EPOCH
     if (!isMisdirected) return
-    this.#line.say(this.#clock, (leftOut) => {
+    this.#line.write(this.#clock, (leftOut) => {
       const message = 'Rejected a request for a partition with another leader or leader epoch'
       this.#logger.info(message, {
         event: 'request.misdirected',

@@ -5,9 +5,11 @@
  * Invariant: a response is contiguous and does not move after `finish`, so its fields can be
  * patched until it is sent.
  */
+
 import { assert } from '../../base/assert.ts'
+import { writeUnsignedVarint } from '../../base/bytes.ts'
 import { writeInt16, writeInt32, writeInt64 } from '../../log/format/batch-layout.ts'
-import type { BufferPool } from './memory.ts'
+import type { ConnectionBufferPool } from './memory.ts'
 
 /** The fields of a ticket that locate its response. */
 interface ResponseHolder {
@@ -25,9 +27,9 @@ export class Chunk {
   readonly buffer: Buffer
   uses = 1
   /** Undefined if the buffer is not pooled. */
-  readonly #pool: BufferPool | undefined
+  readonly #pool: ConnectionBufferPool | undefined
 
-  constructor(buffer: Buffer, pool: BufferPool | undefined) {
+  constructor(buffer: Buffer, pool: ConnectionBufferPool | undefined) {
     this.buffer = buffer
     this.#pool = pool
   }
@@ -47,14 +49,14 @@ export class ResponseTooLarge extends Error {
 export class ResponseWriter {
   buffer: Buffer
   position = 0
-  readonly #pool: BufferPool
+  readonly #pool: ConnectionBufferPool
   readonly #responseBytesMax: number
   #chunk: Chunk
   #start = 0
   /** True if the current chunk was allocated for one oversized response. */
   #isGrown = false
 
-  constructor(pool: BufferPool, responseBytesMax: number, firstChunkBytes = CHUNK_BYTES) {
+  constructor(pool: ConnectionBufferPool, responseBytesMax: number, firstChunkBytes = CHUNK_BYTES) {
     this.#pool = pool
     this.#responseBytesMax = responseBytesMax
     this.#chunk = new Chunk(pool.lend(firstChunkBytes), pool)
@@ -158,7 +160,7 @@ export class ResponseWriter {
 
   uvarint(value: number): void {
     this.reserve(5)
-    this.position = putUvarint(this.buffer, this.position, value)
+    this.position = writeUnsignedVarint(this.buffer, this.position, value)
   }
 
   /** Writes an array or byte length, or -1 for null. */
@@ -185,22 +187,4 @@ export class ResponseWriter {
     this.reserve(end - start)
     for (let i = start; i < end; i++) this.buffer[this.position++] = source[i]!
   }
-}
-
-export function uvarintBytes(value: number): number {
-  let bytes = 1
-  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) bytes++
-  return bytes
-}
-
-/** Returns the position after the varint. */
-export function putUvarint(target: Uint8Array, position: number, value: number): number {
-  let rest = value
-  let at = position
-  while (rest >= 0x80) {
-    target[at++] = (rest & 0x7f) | 0x80
-    rest = Math.floor(rest / 0x80)
-  }
-  target[at++] = rest
-  return at
 }

@@ -8,6 +8,7 @@
  * not change.
  */
 import { assert } from '../../base/assert.ts'
+import { varintBytes, writeVarint } from '../../base/bytes.ts'
 import { CorruptionError } from '../../base/errors.ts'
 import {
   ATTRIBUTES_AT,
@@ -38,11 +39,9 @@ import {
   readInt16,
   recordCountAt,
   sealBatch,
-  varintBytes,
   writeInt16,
   writeInt32,
   writeInt64,
-  writeVarint,
 } from '../format/batch-layout.ts'
 import { CODECS, type Codec, canCompress, compress } from '../format/compression.ts'
 import { RecordCursor } from '../format/record-cursor.ts'
@@ -50,7 +49,7 @@ import { DECODED_BYTES_MAX, recordBytes } from '../format/records.ts'
 import type { KeyMap } from './key-map.ts'
 
 /** Number of records between checks of the time slice. */
-const RECORDS_PER_LOOK = 64
+const RECORDS_PER_SLICE_CHECK = 64
 
 export interface CleaningTally {
   readBytes: number
@@ -100,7 +99,7 @@ export class BatchCleaner {
     const baseOffset = baseOffsetAt(source, position)
     const records = this.#open(source, position)
     for (let index = recordCountAt(source, position); index > 0; index--) {
-      if (index % RECORDS_PER_LOOK === 0 && slices.isOver()) await slices.rest()
+      if (index % RECORDS_PER_SLICE_CHECK === 0 && slices.isOver()) await slices.rest()
       this.#step(position)
       const cursor = this.#cursor
       const offset = baseOffset + cursor.offsetDelta
@@ -138,7 +137,7 @@ export class BatchCleaner {
     let hasTombstone = false
     for (let index = 0; index < count; index++) {
       // Check at the first record too, because decompression may have used up the slice.
-      if (index % RECORDS_PER_LOOK === 0 && slices.isOver()) await slices.rest()
+      if (index % RECORDS_PER_SLICE_CHECK === 0 && slices.isOver()) await slices.rest()
       this.#step(position)
       if (!isControl && !this.#stays(records, source, position)) continue
       kept[index] = 1

@@ -430,11 +430,11 @@ class Pass {
       filePosition += used
       held -= used
     }
-    if (held > 0) throw this.#damage(segment, 'its last batch is truncated')
+    if (held > 0) throw this.#corruption(segment, 'its last batch is truncated')
   }
 
   /** Reports corruption, unless the segment was truncated or removed during the read. */
-  #damage(segment: CleanableSegment, what: string, cause?: Error): Error {
+  #corruption(segment: CleanableSegment, what: string, cause?: Error): Error {
     if (!this.#isThere(segment)) return new LogChanged()
     this.#log.reportCorrupt(segment)
     const path = `${this.#log.directory}, segment ${segment.baseOffset}`
@@ -469,7 +469,7 @@ class Pass {
       }
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error
-      throw this.#damage(segment, error.message, error)
+      throw this.#corruption(segment, error.message, error)
     }
   }
 

@@ -127,7 +127,7 @@ export class Cleaning {
   #needOf(log: PartitionLog): CleaningNeed | undefined {
     const nowMs = this.#deps.expiryTimeMs()
     if (nowMs === undefined || !log.config.isCompacted || log.isFailed) return undefined
-    if (this.#isLeftAlone(log)) return undefined
+    if (this.#isSkipped(log)) return undefined
     log.noteHighWatermark(this.#deps.watermarkOf(log))
     try {
       return this.#cleaner.need(log, nowMs)
@@ -137,7 +137,7 @@ export class Cleaning {
     }
   }
 
-  #isLeftAlone(log: PartitionLog): boolean {
+  #isSkipped(log: PartitionLog): boolean {
     const segments = this.#uncleanable.get(log)
     if (segments === undefined) return false
     const present = new Set(log.closedSegments())

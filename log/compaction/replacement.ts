@@ -178,7 +178,7 @@ export async function swapIn(
     for (const { stem } of old) {
       if (slices.isOver()) await slices.rest()
       await retries.run(() => {
-        for (const suffix of FILE_SUFFIXES) renameAway(state, stem + suffix, remove)
+        for (const suffix of FILE_SUFFIXES) renameToDeleted(state, stem + suffix, remove)
       })
     }
     await retries.run(() => state.syncNames())
@@ -222,9 +222,9 @@ export async function setAside(
   remove: (path: string) => void,
 ): Promise<void> {
   letGo(segment)
-  renameAway(state, segment.stem + LOG_SUFFIX, remove)
+  renameToDeleted(state, segment.stem + LOG_SUFFIX, remove)
   await state.syncNames()
-  for (const suffix of INDEX_SUFFIXES) renameAway(state, segment.stem + suffix, remove)
+  for (const suffix of INDEX_SUFFIXES) renameToDeleted(state, segment.stem + suffix, remove)
 }
 
 function letGo(segment: Segment): void {
@@ -233,7 +233,7 @@ function letGo(segment: Segment): void {
   segment.file.close()
 }
 
-function renameAway(state: LogState, path: string, remove: (path: string) => void): void {
+function renameToDeleted(state: LogState, path: string, remove: (path: string) => void): void {
   const { disk } = state.deps
   if (!disk.exists(path)) return
   disk.rename(path, path + DELETED_SUFFIX)

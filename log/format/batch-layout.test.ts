@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { varintBytes, writeVarint } from '../../base/bytes.ts'
 import {
   readInt16,
   readInt32,
   readInt64,
   readUint32,
-  varintBytes,
   writeInt16,
   writeInt32,
   writeInt64,
-  writeVarint,
 } from './batch-layout.ts'
 import { RecordCursor } from './record-cursor.ts'
 

@@ -155,31 +155,31 @@ export function checkFrame(
   assert(start >= 0 && start <= end && end <= source.length, 'the range is within the source')
   reset(verdict)
   const size = nextBatchBytes(source, start, end)
-  if (size < 0) return refuse(verdict, -size === 1 ? UNKNOWN_SERVER_ERROR : CORRUPT_MESSAGE, FRAME)
+  if (size < 0) return reject(verdict, -size === 1 ? UNKNOWN_SERVER_ERROR : CORRUPT_MESSAGE, FRAME)
   if (size === 0)
-    return refuse(
+    return reject(
       verdict,
       INVALID_RECORD,
       'Produce requests must have at least one complete record batch per partition',
     )
   if (magicAt(source, start) !== MAGIC) {
-    return refuse(
+    return reject(
       verdict,
       INVALID_RECORD,
       'Produce requests are only allowed to contain record batches with magic version 2',
     )
   }
   if (!allowsZstd && (attributesAt(source, start) & CODEC_MASK) === ZSTD_ID) {
-    return refuse(
+    return reject(
       verdict,
       UNSUPPORTED_COMPRESSION_TYPE,
       'Produce requests below version 7 are not allowed to use ZStandard compression',
     )
   }
   const second = nextBatchBytes(source, start + size, end)
-  if (second < 0) return refuse(verdict, CORRUPT_MESSAGE, FRAME)
+  if (second < 0) return reject(verdict, CORRUPT_MESSAGE, FRAME)
   if (second > 0)
-    return refuse(
+    return reject(
       verdict,
       INVALID_RECORD,
       'Produce requests are only allowed to contain exactly one record batch per partition',
@@ -196,16 +196,16 @@ export function isTransactionalBatch(source: Buffer, start: number, end: number)
 
 const FRAME = 'The record batch has an invalid length or magic byte'
 const OVERFLOW = -1
-const DAMAGED = -2
+const CORRUPT = -2
 
 /** Returns the size of the batch at `at`, 0 if it is incomplete, or OVERFLOW or CORRUPT. */
 function nextBatchBytes(source: Buffer, at: number, end: number): number {
   if (end - at < LOG_OVERHEAD_BYTES) return 0
   const length = batchSizeAt(source, at) - LOG_OVERHEAD_BYTES
-  if (length < BATCH_LENGTH_MIN) return DAMAGED
+  if (length < BATCH_LENGTH_MIN) return CORRUPT
   if (end - at < HEADER_TO_MAGIC_BYTES) return 0
   const magic = magicAt(source, at)
-  if (magic < 0 || magic > MAGIC) return DAMAGED
+  if (magic < 0 || magic > MAGIC) return CORRUPT
   if (length > BATCH_LENGTH_MAX) return OVERFLOW
   return end - at < length + LOG_OVERHEAD_BYTES ? 0 : length + LOG_OVERHEAD_BYTES
 }
@@ -228,16 +228,16 @@ function reset(verdict: BatchVerdict): void {
   verdict.inflatedBytes = 0
 }
 
-function refuse(verdict: BatchVerdict, error: number, message: string): false {
+function reject(verdict: BatchVerdict, error: number, message: string): false {
   verdict.error = error
   verdict.message = message
   return false
 }
 
-function refuseSize(verdict: BatchVerdict, sizeBytes: number, rules: AppendRules): false {
+function rejectSize(verdict: BatchVerdict, sizeBytes: number, rules: AppendRules): false {
   const limit = rules.maxMessageBytes
   const message = `The record batch of ${sizeBytes} bytes exceeds max.message.bytes (${limit})`
-  return refuse(verdict, MESSAGE_TOO_LARGE, message)
+  return reject(verdict, MESSAGE_TOO_LARGE, message)
 }
 
 function codecOf(rules: AppendRules, sent: Codec): Codec {
@@ -294,18 +294,18 @@ class BatchChecker {
     const verdict = this.#verdict
     const size = verdict.sizeBytes
     if (rules.isClient && baseOffsetAt(source, start) !== 0) {
-      return refuse(verdict, INVALID_RECORD, 'The base offset of a produced record batch must be 0')
+      return reject(verdict, INVALID_RECORD, 'The base offset of a produced record batch must be 0')
     }
-    if (size > rules.maxMessageBytes) return refuseSize(verdict, size, rules)
+    if (size > rules.maxMessageBytes) return rejectSize(verdict, size, rules)
     if (size < BATCH_HEADER_BYTES) {
-      return refuse(verdict, CORRUPT_MESSAGE, 'The record batch is shorter than its header')
+      return reject(verdict, CORRUPT_MESSAGE, 'The record batch is shorter than its header')
     }
     if (crc32c(source, start + ATTRIBUTES_AT, start + size) !== crcAt(source, start)) {
-      return refuse(verdict, CORRUPT_MESSAGE, 'The record batch is corrupt: its CRC does not match')
+      return reject(verdict, CORRUPT_MESSAGE, 'The record batch is corrupt: its CRC does not match')
     }
     const attributes = attributesAt(source, start)
     if (CODECS[attributes & CODEC_MASK] === undefined) {
-      return refuse(
+      return reject(
         verdict,
         UNKNOWN_SERVER_ERROR,
         'The record batch has an unknown compression type',
@@ -319,14 +319,14 @@ class BatchChecker {
     verdict.isTransactional = (attributes & TRANSACTIONAL_BIT) !== 0
     verdict.isControl = (attributes & CONTROL_BIT) !== 0
     if (verdict.lastOffsetDelta < 0 || verdict.recordCount <= 0) {
-      return refuse(
+      return reject(
         verdict,
         INVALID_RECORD,
         'The record batch has an invalid record count or offset range',
       )
     }
     if (verdict.lastOffsetDelta + 1 !== verdict.recordCount) {
-      return refuse(
+      return reject(
         verdict,
         INVALID_RECORD,
         'The record count of the batch is inconsistent with its offset range',
@@ -342,23 +342,23 @@ class BatchChecker {
     const verdict = this.#verdict
     const isClient = this.#rules.isClient
     if (isClient && verdict.isControl) {
-      return refuse(verdict, INVALID_RECORD, 'Clients are not allowed to write control records')
+      return reject(verdict, INVALID_RECORD, 'Clients are not allowed to write control records')
     }
     const hasProducer = verdict.producerId > NO_PRODUCER_ID
     if (isClient && hasProducer && verdict.baseSequence < 0) {
-      return refuse(
+      return reject(
         verdict,
         INVALID_RECORD,
         'A record batch with a producer ID must have a sequence number',
       )
     }
     if (!Number.isSafeInteger(verdict.producerId)) {
-      return refuse(verdict, INVALID_RECORD, 'The producer ID of the record batch is out of range')
+      return reject(verdict, INVALID_RECORD, 'The producer ID of the record batch is out of range')
     }
     if (Math.abs(baseTimestampAt(this.#source, this.#start)) > TIMESTAMP_MAX) {
       const message = 'The base timestamp of the record batch is out of range'
       verdict.recordErrors.push({ batchIndex: 0, message })
-      return refuse(verdict, INVALID_TIMESTAMP, message)
+      return reject(verdict, INVALID_TIMESTAMP, message)
     }
     return true
   }
@@ -372,7 +372,7 @@ class BatchChecker {
     if (codec === 'none') {
       if (!this.#walk(source, recordsAt, end)) return
       if (!this.#isInOrder) {
-        refuse(
+        reject(
           verdict,
           INVALID_RECORD,
           'The offset deltas of the records must be consecutive, starting at 0',
@@ -402,7 +402,7 @@ class BatchChecker {
       const records = decompress(codec, bytes, Math.min(most, INFLATED_BYTES_MAX))
       this.#verdict.inflatedBytes = records.length
       if (isReadableByAll(codec, bytes)) return records
-      refuse(
+      reject(
         this.#verdict,
         UNKNOWN_SERVER_ERROR,
         `${codec}: the records must be a single frame of independent blocks`,
@@ -411,7 +411,7 @@ class BatchChecker {
       if (!(error instanceof DecompressionError)) throw error
       // In Kafka a decompression failure is an IOException, which has no specific error code.
       const code = error.fault === 'corrupt' ? UNKNOWN_SERVER_ERROR : INVALID_RECORD
-      refuse(this.#verdict, code, error.message)
+      reject(this.#verdict, code, error.message)
     }
     return undefined
   }
@@ -428,7 +428,7 @@ class BatchChecker {
     let misplaced = 0
     cursor.reset(records, from, to)
     for (let index = 0; index < count; index++) {
-      if (!cursor.next()) return this.#refuseRecord()
+      if (!cursor.next()) return this.#rejectRecord()
       if (cursor.offsetDelta !== index) misplaced++
       if (cursor.keyLength < 0) keyless++
       const delta = cursor.timestampDelta
@@ -439,7 +439,7 @@ class BatchChecker {
       }
     }
     if (!cursor.isAtEnd()) {
-      return refuse(
+      return reject(
         verdict,
         INVALID_RECORD,
         'The batch contains more records than its header declares',
@@ -465,7 +465,7 @@ class BatchChecker {
       : baseTimestampAt(this.#source, this.#start) + delta
   }
 
-  #refusesTimestamp(timestamp: number): boolean {
+  #rejectsTimestamp(timestamp: number): boolean {
     if (this.#rules.timestampType === 'LogAppendTime' || timestamp === NO_TIMESTAMP) {
       return isLogAppendTimeAt(this.#source, this.#start)
     }
@@ -488,7 +488,7 @@ class BatchChecker {
       const timestamp = this.#timestampOf(cursor.timestampDelta)
       if (cursor.keyLength < 0 && this.#rules.requiresKey) {
         this.#addError(index, INVALID_RECORD, 'Compacted topic cannot accept message without key')
-      } else if (this.#refusesTimestamp(timestamp)) {
+      } else if (this.#rejectsTimestamp(timestamp)) {
         const hasAppendTime = isLogAppendTimeAt(this.#source, this.#start)
         const what = hasAppendTime
           ? 'is marked as LogAppendTime, which only the broker may set'
@@ -498,13 +498,13 @@ class BatchChecker {
     }
     if (verdict.error === NONE) return true
     const shown = verdict.recordErrors[0]!
-    return refuse(verdict, verdict.error, `Record ${shown.batchIndex}: ${shown.message}`)
+    return reject(verdict, verdict.error, `Record ${shown.batchIndex}: ${shown.message}`)
   }
 
-  #refuseRecord(): false {
+  #rejectRecord(): false {
     const cursor = this.#cursor
     const error = cursor.isLengthUnending ? UNKNOWN_SERVER_ERROR : INVALID_RECORD
-    return refuse(this.#verdict, error, cursor.fault ?? 'a record is corrupt')
+    return reject(this.#verdict, error, cursor.fault ?? 'a record is corrupt')
   }
 
   #addError(batchIndex: number, error: number, message: string): void {
@@ -551,7 +551,7 @@ class BatchChecker {
     verdict.rewritten = batch
     if (batch.length <= this.#rules.maxMessageBytes) return
     verdict.rewritten = undefined
-    refuseSize(verdict, batch.length, this.#rules)
+    rejectSize(verdict, batch.length, this.#rules)
   }
 }
 

@@ -250,7 +250,7 @@ function uncompressSnappy(block: Buffer): Buffer {
 let lz4Scratch: Buffer | undefined
 const LZ4_SCRATCH_BYTES = 4 + 64 * 1024
 
-function sizedRoom(sizeBytes: number): Buffer {
+function sizedScratch(sizeBytes: number): Buffer {
   if (sizeBytes > LZ4_SCRATCH_BYTES) return Buffer.allocUnsafe(sizeBytes)
   lz4Scratch ??= Buffer.allocUnsafeSlow(LZ4_SCRATCH_BYTES)
   return lz4Scratch.subarray(0, sizeBytes)
@@ -258,9 +258,9 @@ function sizedRoom(sizeBytes: number): Buffer {
 
 const lz4Blocks: Lz4Blocks = {
   encode: (bytes) => lz4().compressSync(asBuffer(bytes)).subarray(4),
-  decode(block, roomBytes, history) {
-    const sized = sizedRoom(4 + block.length)
-    sized.writeUInt32LE(roomBytes)
+  decode(block, capacityBytes, history) {
+    const sized = sizedScratch(4 + block.length)
+    sized.writeUInt32LE(capacityBytes)
     sized.set(block, 4)
     return history === undefined
       ? lz4().uncompressSync(sized)

@@ -13,7 +13,7 @@ export interface Lz4Blocks {
   /**
    * Returns at most `capacityBytes`, or throws. `history` is the earlier output for linked blocks.
    */
-  decode(block: Uint8Array, roomBytes: number, history: Uint8Array | undefined): Uint8Array
+  decode(block: Uint8Array, capacityBytes: number, history: Uint8Array | undefined): Uint8Array
 }
 
 const MAGIC = 0x184d2204

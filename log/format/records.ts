@@ -6,6 +6,7 @@
  * decompresses. It never allocates according to a declared count or length.
  */
 import { assert } from '../../base/assert.ts'
+import { varintBytes, writeVarint } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { CorruptionError } from '../../base/errors.ts'
 import {
@@ -50,11 +51,9 @@ import {
   recordCountAt,
   sealBatch,
   TRANSACTIONAL_BIT,
-  varintBytes,
   writeInt16,
   writeInt32,
   writeInt64,
-  writeVarint,
 } from './batch-layout.ts'
 import { CODECS, type Codec, compress, DecompressionError, decompress } from './compression.ts'
 import { RecordCursor } from './record-cursor.ts'

@@ -204,7 +204,7 @@ class Bench {
       probe.rebuiltSnapshots,
       probe.rebuiltCheckpoints,
       probe.distrustedIndexEntries,
-      probe.damagedCheckpoints,
+      probe.corruptCheckpoints,
     ]
     const isCounted = counters.some((count) => count > 0)
     return isCounted ? lines.map(({ message }) => message) : []

@@ -281,7 +281,7 @@ async function rebuildMissing(state: LogState, listing: Listing): Promise<void> 
     } catch (error) {
       // If the indexes are in memory and only the files are missing, maintenance writes them.
       const isKept = segment.isIndexLoaded() && segment.needsRebuild
-      const areGapsLost = segment.hasGaps && !segment.areGapsSaid
+      const areGapsLost = segment.hasGaps && !segment.areGapsSaved
       if (!isFull(error) || !isKept || areGapsLost) throw error
       sayFull(state, error)
     }

@@ -52,7 +52,7 @@ function intactCopy(log: PartitionLog, records: Buffer, nextOffset: number): Ran
 
 /** The extent of a fault that was only just found is unknown until the segment is verified. */
 function corruptCopy(log: PartitionLog, offset: number): RangeCopy {
-  const hole = log.damage.find(({ toOffset }) => toOffset > offset)
+  const hole = log.corruptRanges.find(({ toOffset }) => toOffset > offset)
   if (hole === undefined) return noCopy('UNAVAILABLE')
   return noCopy(log.isPossibleGap(hole.fromOffset) ? 'UNPROVEN' : 'CORRUPT', hole.toOffset)
 }

@@ -23,7 +23,7 @@ export interface IndexedSegment {
   maxTimestampOffset: number
   bytesSinceIndexEntry: number
   hasGaps: boolean
-  areGapsSaid: boolean
+  areGapsSaved: boolean
   areGapsDurable: boolean
   areIndexesDurable: boolean
   needsRebuild: boolean

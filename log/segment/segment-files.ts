@@ -62,7 +62,7 @@ export async function removeIndexes(state: LogState, segment: Segment): Promise<
   for (const suffix of INDEX_SUFFIXES) {
     if (suffix !== SUMS_SUFFIX || !keepsSums) await removeIfThere(state, segment.stem + suffix)
   }
-  segment.areGapsSaid = keepsSums
+  segment.areGapsSaved = keepsSums
   segment.areGapsDurable = false
 }
 

@@ -101,12 +101,12 @@ function writeSums(segment: IndexedSegment, disk: Disk, sums: Sums, suffix = '')
   } finally {
     file.close()
   }
-  segment.areGapsSaid = sums.gaps === 1
+  segment.areGapsSaved = sums.gaps === 1
 }
 
 /** Sets the gaps flag in the `.sums` file, keeping its other fields. Does not fsync. */
 export function saveGaps(segment: IndexedSegment, disk: Disk): void {
-  if (segment.areGapsSaid) return
+  if (segment.areGapsSaved) return
   const before = readSums(segment, disk)
   writeSums(segment, disk, before === undefined ? SUMS_OF_NOTHING : { ...before, gaps: 1 })
 }
@@ -273,7 +273,7 @@ export function forgetSaved(segment: IndexedSegment): void {
   saved.indexCrc = saved.timeCrc = saved.abortedCrc = 0
   saved.logBytes = -1
   segment.areIndexesDurable = false
-  segment.areGapsSaid = segment.areGapsDurable = false
+  segment.areGapsSaved = segment.areGapsDurable = false
 }
 
 const MARK = 0x6f647261

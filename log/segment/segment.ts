@@ -73,7 +73,7 @@ export class Segment implements IndexedSegment {
   /** Offsets may be missing between batches, because this replica or the leader compacted them. */
   hasGaps = false
   /** The `.sums` file records that there may be gaps, so recovery does not truncate at one. */
-  areGapsSaid = false
+  areGapsSaved = false
   areGapsDurable = false
   /** The segment is closed and accepts no more appends. */
   isSealed = false

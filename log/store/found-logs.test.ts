@@ -127,7 +127,7 @@ describe('log/store/found-logs: missing logs', () => {
     for (let seed = 0; seed < 80; seed++) {
       const bench = await filled(seed)
       await bench.scheduler.runFor(6000) // its recovery point is saved
-      const deletion = seed % 2 === 0 ? bench.store.delete('t', 0) : bench.store.setAside('t', 0)
+      const deletion = seed % 2 === 0 ? bench.store.delete('t', 0) : bench.store.quarantine('t', 0)
       void deletion.catch(() => undefined)
       await bench.scheduler.runFor(bench.random.unit() * 12)
       bench.disk.powerLoss()
@@ -175,7 +175,7 @@ describe('log/store/found-logs: missing logs', () => {
     await bench.start()
     const log = bench.store.get('t', 0)!
     assert.equal(log.logEndOffset, 10)
-    assert.equal(log.damage.length, 1)
+    assert.equal(log.corruptRanges.length, 1)
     await bench.stop()
   })
 

@@ -78,7 +78,7 @@ export class LogDirectory {
     this.#lock = lock
     this.#names = new SharedWork(() => disk.syncDirectory(path))
     this.#startsKept = new SharedWork(async () => {
-      await this.withRoom(() => disk.replaceFile(`${path}/${STARTS_KEPT}`, KEPT))
+      await this.withFreedSpace(() => disk.replaceFile(`${path}/${STARTS_KEPT}`, KEPT))
       this.areStartsKept = true
     })
     this.path = path
@@ -120,7 +120,7 @@ export class LogDirectory {
   }
 
   /** Runs `run`, retrying with reserved space while the disk is full. Rejects with StorageError. */
-  async withRoom<T>(run: () => Promise<T>): Promise<T> {
+  async withFreedSpace<T>(run: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         return await run()
@@ -135,7 +135,7 @@ export class LogDirectory {
   /** See `LogStore.makeRecoveryPoints`. */
   async makeRecoveryPoints(): Promise<void> {
     try {
-      await this.withRoom(() => this.recoveryPoints.make())
+      await this.withFreedSpace(() => this.recoveryPoints.make())
     } catch (error) {
       // Without the file, the next startup recovers every log in full, which is safe.
       if (!isShortage(error)) throw error
@@ -152,7 +152,7 @@ export class LogDirectory {
   }
 
   /** The checkpoints that were corrupt or missing. */
-  damagedTables(): CheckpointTable[] {
+  corruptTables(): CheckpointTable[] {
     return this.#tables.filter(({ wasIntact }) => !wasIntact)
   }
 
@@ -186,14 +186,14 @@ export class LogDirectory {
   /** Saves all checkpoints, ending with the recovery points. Rejects with StorageError. */
   async save(): Promise<void> {
     const forgotten = [...this.#forgotten]
-    for (const table of this.#tables) await this.withRoom(() => table.save())
+    for (const table of this.#tables) await this.withFreedSpace(() => table.save())
     for (const name of forgotten) this.#forgotten.delete(name)
     if (!this.areStartsKept) await this.#startsKept.request()
   }
 
   /** Resolves when no durable checkpoint of a log is above `offset`. */
   async lower(name: string, offset: number): Promise<void> {
-    for (const table of this.#tables) await this.withRoom(() => table.lower(name, offset))
+    for (const table of this.#tables) await this.withFreedSpace(() => table.lower(name, offset))
   }
 
   /** Durably records that a log is empty and starts at `offset`. */
@@ -202,14 +202,14 @@ export class LogDirectory {
     this.logStarts.set(name, offset)
     this.recoveryPoints.set(name, offset)
     for (const table of [this.cleaned, this.logStarts, this.recoveryPoints]) {
-      await this.withRoom(() => table.save())
+      await this.withFreedSpace(() => table.save())
     }
   }
 
   /** Rejects with StorageError. */
   async saveExpiryTime(expiryTimeMs: number): Promise<void> {
     const path = `${this.path}/${EXPIRY_TIME}`
-    await this.withRoom(() => writeChecked(this.#disk, path, String(expiryTimeMs)))
+    await this.withFreedSpace(() => writeChecked(this.#disk, path, String(expiryTimeMs)))
     this.expiryTimeMs = expiryTimeMs
   }
 

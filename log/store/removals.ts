@@ -119,7 +119,7 @@ export class Removals {
     const { disk, random } = this.#deps
     const id = random.bytes(16).toString('hex')
     const away = `${parent.path}/${removedStem(name)}.${id}-${suffix}`
-    await parent.withRoom(async () => disk.rename(`${parent.path}/${name}`, away))
+    await parent.withFreedSpace(async () => disk.rename(`${parent.path}/${name}`, away))
     try {
       await parent.syncNames()
     } catch (error) {

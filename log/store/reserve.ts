@@ -107,7 +107,7 @@ export class Reserve {
       if (this.#isClosed || this.#empty !== undefined) return
       await this.#makeEmpty(start + EMPTY)
     } catch (error) {
-      this.#say('refill', error)
+      this.#logFailure('refill', error)
     }
   }
 
@@ -145,12 +145,12 @@ export class Reserve {
       run()
       return true
     } catch (error) {
-      this.#say(action, error)
+      this.#logFailure(action, error)
       return false
     }
   }
 
-  #say(action: string, error: unknown): void {
+  #logFailure(action: string, error: unknown): void {
     if (!(error instanceof StorageError)) throw error
     const { logger, directory } = this.#options
     logger.warn('Failed to maintain the reserved disk space', {

@@ -15,7 +15,7 @@ import type { FlushSchedule } from './flush-schedule.ts'
 
 export const OPEN_FILES_MAX = 2000
 /** After a failed eviction, this fraction of the limit is opened before the next attempt. */
-const LOOK_AGAIN_AFTER = 1 / 32
+const EVICT_AGAIN_AFTER = 1 / 32
 const WINDOW_BYTES = 16_384
 const WINDOW_READ_BYTES = 8192
 /** Memory limit for the indexes of closed segments. */
@@ -74,7 +74,7 @@ export class FileCache {
   readonly #open: LogFile[] = []
   #hand = 0
   /** Eviction is not attempted while fewer files than this are open. */
-  #lookFrom = 0
+  #evictFrom = 0
 
   constructor(disk: Disk, probe: LogProbe, limit = OPEN_FILES_MAX) {
     assert(limit > 0)
@@ -88,10 +88,10 @@ export class FileCache {
   }
 
   openFile(file: LogFile): DiskFile {
-    if (this.#open.length >= Math.max(this.#limit, this.#lookFrom)) {
-      this.#lookFrom = this.#evict()
+    if (this.#open.length >= Math.max(this.#limit, this.#evictFrom)) {
+      this.#evictFrom = this.#evict()
         ? 0
-        : this.#open.length + Math.floor(this.#limit * LOOK_AGAIN_AFTER)
+        : this.#open.length + Math.floor(this.#limit * EVICT_AGAIN_AFTER)
     }
     let opened: DiskFile
     try {
@@ -156,8 +156,11 @@ export class FileCache {
 const POOL_CLASSES = [4096, 16_384, 65_536, 262_144]
 const POOL_BYTES_MAX = 16_777_216
 
-/** A pool of gather buffers. A log holds one from its first small append until the write. */
-export class BufferPool {
+/**
+ * A pool of buffers that gather small batches into one write. A log holds one from its first small
+ * append until the write. These buffers do not count against the memory budget of the connections.
+ */
+export class GatherBufferPool {
   readonly #free: Buffer[][] = POOL_CLASSES.map(() => [])
   #freeBytes = 0
 
@@ -257,7 +260,7 @@ export interface SharedOptions {
 /** Bytes between snapshots of the active segment, which bounds the scan in crash recovery. */
 const SNAPSHOT_BYTES = 16_777_216
 /** Half of the thread pool's 16 threads. */
-const UPKEEP_SYNCS = 8
+const MAINTENANCE_SYNCS = 8
 /** High enough for many fsyncs to share each device flush. */
 const FIRST_SYNCS = 64
 /** With more logs than this being fsynced, the thread pool has no capacity for maintenance. */
@@ -265,11 +268,11 @@ const CROWDED_SYNCS = 16
 
 export class LogShared {
   readonly files: FileCache
-  readonly buffers = new BufferPool()
+  readonly buffers = new GatherBufferPool()
   readonly window = new HeaderWindow()
   readonly verdict = new BatchVerdict()
   /** Limits the maintenance fsyncs, which no request waits for. */
-  readonly upkeepSyncs = new Slots(UPKEEP_SYNCS)
+  readonly upkeepSyncs = new Slots(MAINTENANCE_SYNCS)
   /** Limits each log's first fsync, so that thousands of new logs do not delay active ones. */
   readonly firstSyncs = new Slots(FIRST_SYNCS)
   /** Number of logs with an fsync queued or in flight. */

@@ -158,7 +158,7 @@ describe('log/store/store', () => {
   it('saves the log start offset in a quarantined log', async () => {
     const bench = await filled(1)
     bench.log.advanceLogStart(7)
-    await bench.complete(bench.store.setAside('t', 0))
+    await bench.complete(bench.store.quarantine('t', 0))
     const stray = bench.disk.list(ROOT).find(({ name }) => name.endsWith('-stray'))
     const saved = bench.disk.readFile(`${ROOT}/${stray?.name}/log-start-offset-checkpoint`)
     assert.equal(String(saved), '0\n1\nt 0 7\n')
@@ -339,7 +339,7 @@ describe('log/store/store', () => {
       bench.append('new', 'v')
       await bench.sync()
       await bench.restart('power loss')
-      assert.deepEqual(bench.log.damage, [], `seed ${seed}`)
+      assert.deepEqual(bench.log.corruptRanges, [], `seed ${seed}`)
       assert.deepEqual(bench.records(), [['new', 'v']], `seed ${seed}`)
       await bench.complete(bench.store.close())
     }
@@ -364,7 +364,7 @@ describe('log/store/store', () => {
     const bench = new Bench(5, DEFAULT_LOG_CONFIG)
     await bench.open()
     const topic = 'n'.repeat(249)
-    for (const takeOut of ['delete', 'setAside'] as const) {
+    for (const takeOut of ['delete', 'quarantine'] as const) {
       bench.append('k', 'v', await bench.create(topic))
       await bench.complete(bench.store[takeOut](topic, 0))
     }
@@ -458,7 +458,7 @@ describe('log/store/store', () => {
       ['error', { event: 'log.topic_id_corrupt', path: `${ROOT}/lasting-0/partition.metadata` }],
       ['info', { event: 'log.unsynced_recreated', partitions: 2 }],
     ])
-    assert.equal(bench.store.probe.damagedCheckpoints, 2)
+    assert.equal(bench.store.probe.corruptCheckpoints, 2)
     assert.deepEqual(bench.records(bench.store.get('lasting', 0)), [['k', 'synced']])
     const again = await bench.create('empty')
     assert.deepEqual([again.logEndOffset, again.cutBytes > 0], [0, true], 'its end is in doubt')
@@ -522,7 +522,7 @@ describe('log/store/store', () => {
     assert.ok(bench.log.logStartOffset > 0, 'retention has deleted segments')
     bench.disk.killProcess()
     await bench.open()
-    assert.deepEqual([bench.log.isFrontLost, bench.log.damage], [false, []])
+    assert.deepEqual([bench.log.isFrontLost, bench.log.corruptRanges], [false, []])
     await fill()
     bench.disk.killProcess()
     const [first] = bench.disk.list(`${ROOT}/t-0`).filter(({ name }) => name.endsWith('.log'))
@@ -530,7 +530,7 @@ describe('log/store/store', () => {
     for (let starts = 0; starts < 2; starts++) {
       await bench.open()
       assert.ok(bench.store.isShort('t', 0), `after ${starts + 1} starts`)
-      assert.equal(bench.log.damage[0]?.fromOffset, Number(first!.name.slice(0, 20)))
+      assert.equal(bench.log.corruptRanges[0]?.fromOffset, Number(first!.name.slice(0, 20)))
       await bench.scheduler.runFor(6000)
       bench.disk.killProcess()
     }
@@ -557,13 +557,13 @@ describe('log/store/store', () => {
     await bench.scheduler.runFor(400_000)
     assert.ok(bench.store.probe.cleanings > 0, 'it was compacted')
     await bench.restart('process end')
-    assert.deepEqual([bench.log.isFrontLost, bench.log.damage], [false, []])
+    assert.deepEqual([bench.log.isFrontLost, bench.log.corruptRanges], [false, []])
     bench.disk.killProcess()
     const [first] = bench.disk.list(`${ROOT}/t-0`).filter(({ name }) => name.endsWith('.log'))
     await bench.complete(bench.disk.remove(`${ROOT}/t-0/${first!.name}`))
     await bench.open()
     assert.ok(bench.store.isShort('t', 0))
-    assert.equal(bench.log.damage[0]?.fromOffset, 0)
+    assert.equal(bench.log.corruptRanges[0]?.fromOffset, 0)
   })
 
   it('keeps the previous high watermark if a startup ends early', async () => {

@@ -84,8 +84,8 @@ const SAVE_TIME_MS = 600_000
 /** A time at which nothing has expired yet. */
 const LONG_AGO_MS = 0
 const CLOSE_PARALLEL = 32
-/** Together with `UPKEEP_SYNCS`, this leaves threads in the pool for I/O that requests wait for. */
-const UPKEEP_PARALLEL = 4
+/** With `MAINTENANCE_SYNCS`, this leaves threads in the pool for I/O that requests wait for. */
+const MAINTENANCE_PARALLEL = 4
 /** Number of small logs that each checkpoint saves regardless of the fsync load. */
 const SMALL_SAVES_MIN = 100
 const CROWDED_MS = 20
@@ -106,7 +106,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #retired = new Map<string, PartitionLog>()
   readonly #openings: Openings
   /** Corrupt topic ID files that have already been logged. */
-  readonly #damagedIds = new Set<string>()
+  readonly #corruptIds = new Set<string>()
   readonly #foreign: ForeignDirectories
   /** Topic IDs of the logs found at startup, keyed by directory. */
   readonly #topicIds = new Map<string, string>()
@@ -126,10 +126,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #onOpened: (log: PartitionLog) => void = () => {}
   #scrubber: Scrubber | undefined
   #timer: Timer | undefined
-  #upkeep: Promise<void> = Promise.resolve()
+  #maintenance: Promise<void> = Promise.resolve()
   #lastMaintenanceMs = 0
   /** The count of full-disk rejections at the last maintenance check. */
-  #refusals = 0
+  #fullDiskRejections = 0
   /** The last checkpoint skipped some logs. */
   #areSavesLeft = false
   /** The logs found at startup have been opened. */
@@ -192,13 +192,13 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       throw error
     }
     const store = new LogStore(options, directories)
-    store.#sayDamage()
+    store.#logCorruptCheckpoints()
     return store
   }
 
-  #sayDamage(): void {
-    for (const { path } of this.#directories.flatMap((one) => one.damagedTables())) {
-      this.probe.damagedCheckpoints++
+  #logCorruptCheckpoints(): void {
+    for (const { path } of this.#directories.flatMap((one) => one.corruptTables())) {
+      this.probe.corruptCheckpoints++
       this.#deps.logger.error('Ignoring a corrupt or missing checkpoint file', {
         event: 'log.checkpoint_corrupt',
         path,
@@ -238,7 +238,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const away = this.#takenOut()
     this.#missing.look(this.#directories, newest, new Set(away.map(({ name }) => name)))
     for (const { directory, path } of away) this.#out.removeLater(directory, path)
-    await this.#setAsideCopies(older)
+    await this.#quarantineCopies(older)
     await this.#openings.openAll(newest, configOf)
     this.#areOpened = true
   }
@@ -256,10 +256,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /** Quarantines older copies of logs. A copy that cannot be renamed is left unopened. */
-  async #setAsideCopies(copies: readonly ListedLog[]): Promise<void> {
+  async #quarantineCopies(copies: readonly ListedLog[]): Promise<void> {
     const { logger } = this.#deps
     const counts = new Map<string, number>()
-    const setAside = async ({ topic, partition, parent: path }: ListedLog) => {
+    const quarantine = async ({ topic, partition, parent: path }: ListedLog) => {
       const name = `${topic}-${partition}`
       counts.set(path, (counts.get(path) ?? 0) + 1)
       try {
@@ -273,7 +273,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         })
       }
     }
-    await Promise.all(copies.map(setAside))
+    await Promise.all(copies.map(quarantine))
     for (const [directory, count] of counts) {
       const message = 'Found logs in two directories; quarantining the older copies as *-stray'
       logger.warn(message, { event: 'log.duplicates_quarantined', directory, count })
@@ -346,16 +346,16 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#logs.set(name, log)
     const { parent } = this.#placeOf(log.directory)
     parent.logCount++
-    const { logEndOffset, damage } = log
-    const isEndLost = damage.some(({ toOffset }) => toOffset === logEndOffset)
-    if (log.isFrontLost) this.#sayFrontLost(log)
+    const { logEndOffset, corruptRanges } = log
+    const isEndLost = corruptRanges.some(({ toOffset }) => toOffset === logEndOffset)
+    if (log.isFrontLost) this.#logFrontLost(log)
     const isFrontLost = log.isFrontLost || log.isFirstSegmentMissing
     if (isFrontLost || isEndLost || logEndOffset < (parent.watermarks.get(name) ?? 0))
       this.#short.add(name)
     this.#onOpened(log)
   }
 
-  #sayFrontLost({ topic, partition, logStartOffset }: PartitionLog): void {
+  #logFrontLost({ topic, partition, logStartOffset }: PartitionLog): void {
     const message = 'The first records of a log are lost because a segment file is missing'
     this.#deps.logger.error(message, {
       event: 'log.first_segment_missing',
@@ -392,7 +392,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       if (!isNamed) first!.recoveryPoints.set(name, 0)
     }
     // Without missing logs there is nothing to record, and a full disk must not prevent a start.
-    const saving = first!.withRoom(() => first!.recoveryPoints.save())
+    const saving = first!.withFreedSpace(() => first!.recoveryPoints.save())
     await saving.catch((error: unknown) => {
       if (names.size > 0 || !isShortage(error)) throw error
     })
@@ -448,10 +448,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const path = `${pathOf(place)}/${PARTITION_METADATA}`
     const text = readIfThere(disk, path)?.toString('utf8')
     const topicId = text === undefined ? undefined : parseTopicId(text)
-    if (text === undefined || topicId !== undefined || this.#damagedIds.has(path)) return topicId
+    if (text === undefined || topicId !== undefined || this.#corruptIds.has(path)) return topicId
     if (isNeverSynced(disk, this.#directoryAt(place.parent), place)) return undefined
-    this.#damagedIds.add(path)
-    this.probe.damagedCheckpoints++
+    this.#corruptIds.add(path)
+    this.probe.corruptCheckpoints++
     logger.error('The topic ID file of a log is corrupt', { event: 'log.topic_id_corrupt', path })
     return undefined
   }
@@ -592,7 +592,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
    * Quarantines a log that is not assigned to this node. Its directory gets the suffix `-stray`, so
    * no records are lost if the metadata turns out to be wrong. Rejects with StorageError.
    */
-  setAside(topic: string, partition: number): Promise<void> {
+  quarantine(topic: string, partition: number): Promise<void> {
     return this.#takeOut(topic, partition, true)
   }
 
@@ -643,7 +643,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     if (this.#isClosed) return
     this.#timer = this.#deps.clock.after(this.#areSavesLeft ? 0 : this.#checkpointMs, () => {
       this.#areSavesLeft = false
-      this.#upkeep = this.#tick().finally(() => this.#schedule())
+      this.#maintenance = this.#tick().finally(() => this.#schedule())
     })
   }
 
@@ -656,9 +656,9 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const isDue = clock.monotonicMs() - this.#lastMaintenanceMs >= this.#maintenanceMs
       // On a full disk, run retention early: it may be the only way to free space.
       const isFull =
-        this.probe.fullDiskRefusals > this.#refusals ||
+        this.probe.fullDiskRejections > this.#fullDiskRejections ||
         this.#directories.some(({ gate }) => gate.isFull)
-      this.#refusals = this.probe.fullDiskRefusals
+      this.#fullDiskRejections = this.probe.fullDiskRejections
       if (isDue || isFull) {
         this.#lastMaintenanceMs = clock.monotonicMs()
         const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
@@ -687,7 +687,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const { clock, logger } = this.#deps
     const slices = new Slices(clock)
     const logs = this.#logs.values()
-    await forEachConcurrently(logs, UPKEEP_PARALLEL, async (log) => {
+    await forEachConcurrently(logs, MAINTENANCE_PARALLEL, async (log) => {
       // Closing the logs saves everything anyway, and with more concurrency.
       if (this.#isClosed) return
       try {
@@ -742,7 +742,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
           return
         }
       }
-      await this.#placeOf(log.directory).parent.withRoom(() => log.checkpoint())
+      await this.#placeOf(log.directory).parent.withFreedSpace(() => log.checkpoint())
     })
     await Promise.all(this.#directories.map((directory) => this.#save(directory)))
   }
@@ -807,7 +807,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     if (!isOurs()) return false
     const { logStarts } = parent
     if ((logStarts.get(name) ?? 0) < offset) logStarts.set(name, offset)
-    await parent.withRoom(() => logStarts.save())
+    await parent.withFreedSpace(() => logStarts.save())
     return isOurs() && (logStarts.get(name) ?? 0) >= offset
   }
 
@@ -868,7 +868,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await this.#cleaning?.stop()
     await this.#scrubber?.stop()
     const hadFailures = await this.#openings.close()
-    await this.#upkeep
+    await this.#maintenance
     await this.#out.close()
     const haveAllClosed = await this.#closeLogs()
     const isClean = haveAllClosed && !hadFailures

@@ -307,7 +307,7 @@ export class StoreModel {
       return
     }
     this.#note(`${topic} is ${log.logStartOffset}..${log.logEndOffset}`)
-    assert.deepEqual(log.damage, [], topic)
+    assert.deepEqual(log.corruptRanges, [], topic)
     const isShort = this.#store.isShort(topic, 0)
     expected.isStartUnsure = isShort && (expected.isEmptying || expected.isStartUnsure)
     assert.ok(!isShort || expected.isStartUnsure, `${topic} has what was committed`)

@@ -113,8 +113,8 @@ export class RaftLog implements RaftStorage {
   static async open(options: RaftLogOptions): Promise<RaftLog> {
     const { disk, clock, logger, probe, directory, maybe } = options
     const reserve = new Reserve({ disk, clock, logger, directory: `${directory}/reserve` })
-    const makeRoom = () => reserve.giveUp()
-    const retries = new ShortageRetries({ clock, logger, makeRoom })
+    const freeSpace = () => reserve.giveUp()
+    const retries = new ShortageRetries({ clock, logger, freeSpace })
     // Raft cannot wait for a read, so the few segments of this log stay open.
     const shared = new LogShared(disk, probe, { openFilesMax: Number.POSITIVE_INFINITY })
     let quorumState: QuorumState | undefined
@@ -133,7 +133,7 @@ export class RaftLog implements RaftStorage {
         logStartOffset: 0,
         isCleanShutdown: false,
         isContinuous: true,
-        deps: { disk, clock, logger, probe, maybe, makeRoom, shared },
+        deps: { disk, clock, logger, probe, maybe, freeSpace, shared },
       })
       const checkpoints = new Checkpoints(disk, log.directory, logger, retries)
       const loaded = await checkpoints.open()
@@ -365,7 +365,7 @@ async function checkLog(
 ): Promise<void> {
   const covered = snapshot?.endOffset ?? 0
   // Corruption past the known durable offset is a write torn by a power loss, and is truncated.
-  const hurt = log.damage[0]?.fromOffset
+  const hurt = log.corruptRanges[0]?.fromOffset
   if (hurt !== undefined && hurt < quorumState.logEnd) {
     throw new CorruptionError(log.directory, `records from offset ${hurt} on are damaged`)
   }

@@ -55,7 +55,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
 
   appendError(): number {
     if (this.#partition.leaderEpoch !== this.leaderEpoch) return NOT_LEADER_OR_FOLLOWER
-    return this.#partition.refusal(-1)
+    return this.#partition.appendError(-1)
   }
 
   append(batch: Buffer): AppendResult {

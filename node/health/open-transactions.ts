@@ -68,7 +68,7 @@ export class OpenTransactions {
       const offset = replica.lastStableOffset
       if (offset >= replica.highWatermark) continue
       // The marker may be in a corrupt range, which has its own finding. An abort would be wrong.
-      if (replica.log.damage.some(({ toOffset }) => toOffset > offset)) continue
+      if (replica.log.corruptRanges.some(({ toOffset }) => toOffset > offset)) continue
       let blocked = before.get(replica)
       if (blocked?.offset !== offset) {
         blocked = { replica, offset, sinceMs: clock.monotonicMs(), owner: undefined }

@@ -28,8 +28,8 @@ export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
         yield notOpen(sources, name, index)
         continue
       }
-      if (replica.log.damage.length > 0) yield* corruption(replica)
-      if (replica.state === 'failed' || replica.isWithoutRoom) yield offline(replica)
+      if (replica.log.corruptRanges.length > 0) yield* corruption(replica)
+      if (replica.state === 'failed' || replica.isWaitingForSpace) yield offline(replica)
       if (leader !== nodeId) continue
       const blocked = blockedWrites(replica)
       if (blocked !== undefined) yield blocked
@@ -85,7 +85,7 @@ function offline(replica: Partition): Symptom {
 
 function* corruption(replica: Partition): Generator<Symptom> {
   const { topic, index, log } = replica
-  const ranges = log.damage.filter(({ toOffset }) => toOffset > log.logStartOffset)
+  const ranges = log.corruptRanges.filter(({ toOffset }) => toOffset > log.logStartOffset)
   if (ranges.length === 0) return
   const explain = (): Explanation => {
     const listed = ranges.slice(0, LISTED_RANGES_MAX).map(({ fromOffset, toOffset }) => {
@@ -116,7 +116,7 @@ function blockedWrites(replica: Partition): Symptom | undefined {
     })
     return { kind, resource: nameOf(replica), graceMs: 0, explain }
   }
-  const error = replica.refusal(ACKS_ALL)
+  const error = replica.appendError(ACKS_ALL)
   if (error !== NONE) {
     const explain = () => ({
       evidence: `The metadata names this node as the leader, but it rejects acks=all with ${errorName(error)} (replica state: ${replica.state}).`,

@@ -18,7 +18,7 @@ export interface ShortagesDeps {
   readonly disk: Disk
   /** The log directories and the metadata directory. */
   readonly directories: readonly string[]
-  readonly probe: Pick<LogProbe, 'fullDiskRefusals'>
+  readonly probe: Pick<LogProbe, 'fullDiskRejections'>
   /** Whether clients have used up their share of the descriptors, so that new ones are rejected. */
   isRejectingClients(): boolean
 }
@@ -41,8 +41,8 @@ export class Shortages {
     const { clock, directories, probe } = this.#deps
     for (const directory of directories) void this.#measure(directory)
     if (this.#deps.isRejectingClients()) this.#rejectingAtMs = clock.monotonicMs()
-    if (probe.fullDiskRefusals === this.#rejectedWrites) return
-    this.#rejectedWrites = probe.fullDiskRefusals
+    if (probe.fullDiskRejections === this.#rejectedWrites) return
+    this.#rejectedWrites = probe.fullDiskRejections
     // The counter also includes some writes that were rejected after EMFILE.
     this.checkDescriptors()
     if (!this.#isRecent(this.#noDescriptorAtMs)) this.#noSpaceAtMs = clock.monotonicMs()

@@ -248,7 +248,7 @@ export class DisownedLogs {
       const message =
         'A log with records that its leader lacks is set aside (*-stray): see odradek topic restore.'
       logger.error(message, { topic, partition, endOffset, leader: leaderId })
-      await this.#letGo(topic, partition, this.#deps.store.setAside(topic, partition))
+      await this.#letGo(topic, partition, this.#deps.store.quarantine(topic, partition))
     }
   }
 
@@ -290,7 +290,7 @@ export class DisownedLogs {
     const message =
       'A log whose topic is not known is set aside (*-stray): odradek topic restore has more.'
     logger.warn(message, { topic, partition })
-    return this.#letGo(topic, partition, store.setAside(topic, partition))
+    return this.#letGo(topic, partition, store.quarantine(topic, partition))
   }
 
   /** A storage error is not fatal here: the next start removes what is left of the log. */

@@ -92,7 +92,7 @@ export function endOfReplica(partition: Partition, epoch: number): LogEnd {
 
 /** Returns the end of the log's intact prefix. */
 export function endOfLog(log: PartitionLog): LogEnd {
-  const endOffset = Math.min(log.damage[0]?.fromOffset ?? log.logEndOffset, log.logEndOffset)
+  const endOffset = Math.min(log.corruptRanges[0]?.fromOffset ?? log.logEndOffset, log.logEndOffset)
   const isEmpty = endOffset <= log.logStartOffset
   const epoch = isEmpty ? -1 : log.epochForOffset(endOffset - 1)
   return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt: log.needsRepair }

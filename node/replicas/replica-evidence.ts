@@ -186,7 +186,7 @@ export class ReplicaEvidence {
       isOld: directories.isOld(path),
       wasAway: directories.wasAway(path),
       isShort: store.isShort(topic, index),
-      isCut: log.cutBytes > 0 || log.damage.length > 0,
+      isCut: log.cutBytes > 0 || log.corruptRanges.length > 0,
     })
   }
 

@@ -12,7 +12,7 @@ import {
   type IsrChange,
   type IsrPort,
   type IsrVerdict,
-  sayLeaving,
+  logIsrShrinks,
 } from '../../replication/leader/isr.ts'
 import { REQUEST_TIMED_OUT } from '../../wire/errors.ts'
 
@@ -65,7 +65,7 @@ export class ControllerIsr implements IsrPort {
     this.#isAsking = true
     const changes = asked.map(({ change }) => change)
     const verdicts = await this.#verdicts(changes)
-    sayLeaving(this.#deps.logger, changes, verdicts)
+    logIsrShrinks(this.#deps.logger, changes, verdicts)
     this.#isAsking = false
     asked.forEach(({ resolve }, i) => {
       resolve(verdicts[i]!)

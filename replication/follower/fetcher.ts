@@ -74,9 +74,9 @@ export class Fetcher implements LeaderSink, Flushable {
   #stream: FetchStream | undefined
   #streamCount = 0
   #nextHandle = 1
-  #dealtWithBytes = 0
-  #toldBytes = 0
-  #toldBrokerEpoch = -1
+  #processedBytes = 0
+  #creditedBytes = 0
+  #sentBrokerEpoch = -1
   readonly #backoff = new Backoff(RECONNECT_MS, RECONNECT_MAX_MS)
   #timer: Timer | undefined
   readonly #retries = new Set<Followed>()
@@ -173,8 +173,8 @@ export class Fetcher implements LeaderSink, Flushable {
   #connect(): void {
     if (this.#isClosed || this.#timer !== undefined || this.#stream !== undefined) return
     if (this.#followed.size === 0) return
-    this.#dealtWithBytes = 0
-    this.#toldBytes = 0
+    this.#processedBytes = 0
+    this.#creditedBytes = 0
     // Without a broker epoch, the leader could not tell this process from its predecessor.
     const isKnown = this.#deps.brokerEpoch() >= 0
     const handler = new FetchStream(this)
@@ -186,14 +186,14 @@ export class Fetcher implements LeaderSink, Flushable {
     assert(this.#byHandle.size === 0, 'no handle is left from the previous stream')
     this.#stream = handler
     this.#streamCount++
-    this.#sayHello()
+    this.#sendHello()
     for (const followed of this.#followed.values()) this.list(followed)
     this.#wake()
   }
 
-  #sayHello(): void {
+  #sendHello(): void {
     const brokerEpoch = this.#deps.brokerEpoch()
-    this.#toldBrokerEpoch = brokerEpoch
+    this.#sentBrokerEpoch = brokerEpoch
     this.#writer.hello(this.#deps.nodeId, brokerEpoch, this.#streamCount)
   }
 
@@ -253,8 +253,8 @@ export class Fetcher implements LeaderSink, Flushable {
       stream.stream?.cancel()
       return
     }
-    this.#dealtWithBytes += message.length
-    if (this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES) this.#wake()
+    this.#processedBytes += message.length
+    if (this.#processedBytes - this.#creditedBytes >= CREDIT_BYTES) this.#wake()
   }
 
   onData(
@@ -271,7 +271,7 @@ export class Fetcher implements LeaderSink, Flushable {
     assert(start <= end && end <= source.length, 'the records are within the message')
     assert(partition.leaderEpoch === followed.epoch, 'a subscription ends with its epoch')
     try {
-      if (partition.isToBeMended) {
+      if (partition.needsRefetch) {
         // The leader found no divergence, so the replica can now leave the ISR and refetch.
         followed.heardHandle = handle
         this.unsubscribe(followed, true)
@@ -346,7 +346,7 @@ export class Fetcher implements LeaderSink, Flushable {
     if (stream === undefined || this.#isClosed) return
     // There is no broker epoch while an unregistered broker is registering again.
     const brokerEpoch = this.#deps.brokerEpoch()
-    if (brokerEpoch >= 0 && brokerEpoch !== this.#toldBrokerEpoch) this.#sayHello()
+    if (brokerEpoch >= 0 && brokerEpoch !== this.#sentBrokerEpoch) this.#sendHello()
     let subscriptionsLeft = SUBSCRIPTIONS_PER_MESSAGE
     for (const followed of listed) {
       const { partition } = followed
@@ -356,11 +356,11 @@ export class Fetcher implements LeaderSink, Flushable {
         this.#listed.push(followed)
         continue
       }
-      const { isToBeMended } = partition
+      const { needsRefetch } = partition
       // Mutation test: repair-before-comparing
-      if (isToBeMended && followed.isCompared) this.#leave(followed)
+      if (needsRefetch && followed.isCompared) this.#leave(followed)
       else if (followed.handle === 0) this.#subscribe(followed)
-      else if (!isToBeMended) {
+      else if (!needsRefetch) {
         const { position, log } = partition
         this.#deps.probe.acknowledgements++
         this.#writer.position(followed.handle, position, log.savedLogStart)
@@ -368,12 +368,12 @@ export class Fetcher implements LeaderSink, Flushable {
     }
     // Send the rest later, so that the event loops of both nodes get a turn in between.
     if (this.#listed.length > 0) this.#deps.clock.soon(() => this.#wake())
-    const isDue = this.#dealtWithBytes - this.#toldBytes >= CREDIT_BYTES
+    const isDue = this.#processedBytes - this.#creditedBytes >= CREDIT_BYTES
     if (this.#writer.isEmpty && !isDue) return
-    assert(this.#dealtWithBytes >= this.#toldBytes, 'credit covers only processed bytes')
-    if (this.#dealtWithBytes > this.#toldBytes) {
-      this.#toldBytes = this.#dealtWithBytes
-      this.#writer.credit(this.#toldBytes)
+    assert(this.#processedBytes >= this.#creditedBytes, 'credit covers only processed bytes')
+    if (this.#processedBytes > this.#creditedBytes) {
+      this.#creditedBytes = this.#processedBytes
+      this.#writer.credit(this.#creditedBytes)
     }
     stream.send(this.#writer.take())
   }

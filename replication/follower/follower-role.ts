@@ -9,8 +9,8 @@ import type { FollowLink } from '../role.ts'
 
 export class FollowerRole {
   #link: FollowLink | undefined
-  #toldPosition = -1
-  #toldLogStart = -1
+  #reportedPosition = -1
+  #reportedLogStart = -1
   #leaderWatermark = 0
 
   /** The subscription that delivers records and receives progress reports. */
@@ -21,8 +21,8 @@ export class FollowerRole {
   begin(link: FollowLink, position: number, logStartOffset: number): void {
     assert(position >= 0 && logStartOffset >= 0, 'offsets are not negative')
     this.#link = link
-    this.#toldPosition = position
-    this.#toldLogStart = logStartOffset
+    this.#reportedPosition = position
+    this.#reportedLogStart = logStartOffset
   }
 
   end(link: FollowLink | undefined): void {
@@ -51,9 +51,9 @@ export class FollowerRole {
   /** Reports any progress to the leader. Called at the end of a turn. */
   tell(position: number, logStartOffset: number): void {
     if (this.#link === undefined) return
-    if (position === this.#toldPosition && logStartOffset === this.#toldLogStart) return
-    this.#toldPosition = position
-    this.#toldLogStart = logStartOffset
+    if (position === this.#reportedPosition && logStartOffset === this.#reportedLogStart) return
+    this.#reportedPosition = position
+    this.#reportedLogStart = logStartOffset
     this.#link.onProgress()
   }
 }

@@ -42,9 +42,9 @@ export class Followed implements FollowLink {
   }
 
   subscription(handle: number): Subscribe {
-    const { topicId, index, log, isToBeMended } = this.partition
+    const { topicId, index, log, needsRefetch } = this.partition
     // Records that will be refetched must not count as replicated.
-    const position = isToBeMended ? 0 : this.partition.position
+    const position = needsRefetch ? 0 : this.partition.position
     assert(position <= log.logEndOffset, 'a position is within the log')
     return {
       handle,
@@ -77,7 +77,7 @@ export class Followed implements FollowLink {
   }
 
   /** Leaves the ISR because of corruption. The replica rejoins after the repair. */
-  onDamage(): void {
+  onCorruption(): void {
     if (this.isLeaving) return
     this.#stream.unsubscribe(this, true)
     this.#stream.list(this)
@@ -90,7 +90,7 @@ export class Followed implements FollowLink {
       this.#stream.retryLater(this)
       return
     }
-    this.#retryUnless(this.partition.end.mend(this.epoch))
+    this.#retryUnless(this.partition.end.dropForRefetch(this.epoch))
   }
 
   onFailed(): void {
@@ -106,7 +106,7 @@ export class Followed implements FollowLink {
     const own = log.endOffsetForEpoch(epoch)
     const target = own.epoch < 0 ? log.logStartOffset : Math.min(own.endOffset, endOffset)
     // Mutation test: truncate-to-watermark
-    this.#cut(() => this.partition.end.cut(target))
+    this.#truncate(() => this.partition.end.cut(target))
   }
 
   /**
@@ -122,18 +122,18 @@ export class Followed implements FollowLink {
     // Mutation test: resume-past-tombstones
     if (log.logEndOffset >= from || log.tombstonesFrom >= from) return
     this.#stream.unsubscribe(this, true)
-    this.#cut(() => end.beginAnew())
+    this.#truncate(() => end.refetchAll())
   }
 
   /** Handles a fetch offset that is outside the leader's log. */
   onOutOfRange(logStartOffset: number, logEndOffset: number): void {
     const { partition } = this
     if (partition.logEndOffset < logStartOffset) {
-      this.#cut(() => partition.end.restartAt(logStartOffset))
+      this.#truncate(() => partition.end.restartAt(logStartOffset))
     } else if (logEndOffset < partition.logStartOffset) {
-      this.#cut(() => partition.end.startOver(logStartOffset, logEndOffset))
+      this.#truncate(() => partition.end.startOver(logStartOffset, logEndOffset))
     } else if (partition.logEndOffset > logEndOffset) {
-      this.#cut(() => partition.end.cut(logEndOffset))
+      this.#truncate(() => partition.end.cut(logEndOffset))
     } else this.#stream.retryLater(this)
   }
 
@@ -151,7 +151,7 @@ export class Followed implements FollowLink {
     if (!isWithin || baseOffset + lastOffsetDeltaAt(source, start) < logEndOffset) return false
     const isEmpty = log.logStartOffset === logEndOffset
     this.#stream.unsubscribe(this, true)
-    this.#cut(() => {
+    this.#truncate(() => {
       if (isEmpty || baseOffset < log.logStartOffset) return partition.end.restartAt(baseOffset)
       return partition.end.dropFrom(baseOffset)
     })
@@ -159,12 +159,12 @@ export class Followed implements FollowLink {
   }
 
   /** Resubscribes after a truncation, which an earlier leader may have requested. */
-  onCut(): void {
+  onTruncated(): void {
     if (this.handle === 0) this.#stream.list(this)
   }
 
   /** Runs a truncation. `change` resolves with false if it has to be retried later. */
-  #cut(change: () => Promise<boolean>): void {
+  #truncate(change: () => Promise<boolean>): void {
     assert(this.handle === 0, 'there is no subscription during a truncation')
     this.#retryUnless(change())
   }

@@ -140,7 +140,7 @@ describe('a leader that lacks committed records', () => {
         copiesOn(node),
         [20, 21, 22].map((offset) => [offset, `value ${offset}`]),
       )
-      assert.deepEqual([node.probe.objections, node.probe.copiesAside], [1, 1])
+      assert.deepEqual([node.probe.objections, node.probe.quarantineCopies], [1, 1])
     }
     for (const { nodeId } of cluster.nodes) {
       cluster.node(nodeId).kill()
@@ -161,13 +161,13 @@ describe('a leader that lacks committed records', () => {
     cluster.world.links.healAll()
     await cluster.run(60_000)
     const follower = cluster.node(1).partition()
-    assert.deepEqual([follower.isWithoutRoom, follower.logEndOffset], [true, 23])
+    assert.deepEqual([follower.isWaitingForSpace, follower.logEndOffset], [true, 23])
     assert.deepEqual([...cluster.leaderOf()!.isr].sort(), [0, 2])
     const lines = host.logLines.filter(({ message }) => message.includes('Make room'))
     assert.equal(lines.length, 1)
     host.disk.quotaBytes = 2 ** 40
     await cluster.settled()
-    assert.deepEqual([follower.isWithoutRoom, probe.copiesAside], [false, 1])
+    assert.deepEqual([follower.isWaitingForSpace, probe.quarantineCopies], [false, 1])
     checkSame(cluster, values(0, 20))
   })
 

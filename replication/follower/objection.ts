@@ -33,7 +33,7 @@ export class Objection {
   }
 
   /** The records could not be copied, so the replica stays offline. */
-  get isWithoutRoom(): boolean {
+  get isWaitingForSpace(): boolean {
     return this.#fullEpoch === this.#owner.leaderEpoch && this.#fullEpoch >= 0
   }
 
@@ -85,7 +85,7 @@ export class Objection {
       if (copy === undefined) return false
       this.#fullEpoch = -1
       this.#copyAtMs = Number.NEGATIVE_INFINITY
-      this.#deps.probe.copiesAside++
+      this.#deps.probe.quarantineCopies++
       const message = 'Committed records that the leader lacks are cut here; a copy is set aside.'
       this.#deps.logger.error(message, { ...fields, folder: copy.directory })
       return this.#isStill(leaderEpoch)
@@ -98,7 +98,7 @@ export class Objection {
   }
 
   #sayWithoutRoom(fields: object, error: StorageError): void {
-    if (this.isWithoutRoom) return
+    if (this.isWaitingForSpace) return
     this.#fullEpoch = this.#owner.leaderEpoch
     const message =
       'A replica is out of service: committed records that its leader lacks can not be copied ' +

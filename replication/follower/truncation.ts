@@ -38,8 +38,8 @@ export class LogEnd {
   }
 
   /** Truncation is blocked, because there is no disk space to quarantine committed records. */
-  get isWithoutRoom(): boolean {
-    return this.#objection.isWithoutRoom
+  get isWaitingForSpace(): boolean {
+    return this.#objection.isWaitingForSpace
   }
 
   /** A truncation is in progress, so the log end offset is not reliable. */
@@ -64,9 +64,13 @@ export class LogEnd {
     if (isCommitted && !(await this.#objection.allowsCut(from))) return false
     if (isAllOutdated) return this.restartAt(from)
     if (offset < log.logEndOffset) {
-      this.#say('Truncating the log where it diverges from the leader', 'replica.truncated', offset)
+      this.#logTruncation(
+        'Truncating the log where it diverges from the leader',
+        'replica.truncated',
+        offset,
+      )
     }
-    await this.#cutAt(offset)
+    await this.#truncateAt(offset)
     return true
   }
 
@@ -83,12 +87,12 @@ export class LogEnd {
    */
   async dropFrom(offset: number): Promise<boolean> {
     assert(offset >= 0, 'the offset is not negative')
-    await this.#cutAt(offset)
+    await this.#truncateAt(offset)
     return true
   }
 
   /** Empties the log, because the replica may have missed tombstones while it was offline. */
-  beginAnew(): Promise<boolean> {
+  refetchAll(): Promise<boolean> {
     const { topic, index: partition, log } = this.#owner
     const message = 'Refetching the whole log, because the replica missed tombstones while offline'
     this.#deps.logger.info(message, {
@@ -104,7 +108,7 @@ export class LogEnd {
   async restartAt(offset: number): Promise<boolean> {
     assert(offset >= 0, 'the offset is not negative')
     this.#deps.probe.truncations++
-    this.#say(
+    this.#logTruncation(
       'Truncating the log fully to fetch it from the leader',
       'replica.truncated_fully',
       offset,
@@ -114,14 +118,14 @@ export class LogEnd {
     return true
   }
 
-  #cutAt(offset: number): Promise<void> {
+  #truncateAt(offset: number): Promise<void> {
     const { log, watermark } = this.#owner
     this.#deps.probe.truncations++
     watermark.cut(offset)
     return this.#change(() => log.truncateTo(Math.max(offset, log.logStartOffset)))
   }
 
-  #say(message: string, event: string, offset: number): void {
+  #logTruncation(message: string, event: string, offset: number): void {
     const { topic, index: partition, leaderEpoch, log } = this.#owner
     const { logEndOffset: endOffset } = log
     this.#deps.logger.info(message, { event, topic, partition, endOffset, offset, leaderEpoch })
@@ -165,7 +169,7 @@ export class LogEnd {
    * its own copy, and the controller must know not to elect this replica. Returns false if the
    * caller has to retry later.
    */
-  async mend(epoch: number): Promise<boolean> {
+  async dropForRefetch(epoch: number): Promise<boolean> {
     assert(epoch >= 0, 'the leader epoch is known')
     const owner = this.#owner
     const impairment = this.#impairment
@@ -206,7 +210,7 @@ export class LogEnd {
   async #dropFrom(offset: number): Promise<void> {
     const impairment = this.#impairment
     const { log, watermark } = this.#owner
-    if (impairment.corruptFrom !== undefined) this.#sayMended(impairment.corruptFrom)
+    if (impairment.corruptFrom !== undefined) this.#logRefetch(impairment.corruptFrom)
     await log.truncateTo(Math.max(offset, log.logStartOffset))
     watermark.cut(log.logEndOffset)
     impairment.corruptFrom = undefined
@@ -217,7 +221,7 @@ export class LogEnd {
   /** Refetches the whole log from the leader, because no part of it can be kept. */
   async #fetchAll(): Promise<void> {
     const { log, watermark } = this.#owner
-    this.#sayMended(0)
+    this.#logRefetch(0)
     await log.truncateFullyAndStartAt(0)
     log.acceptStart()
     watermark.cut(0)
@@ -227,7 +231,7 @@ export class LogEnd {
     await log.forgetCut()
   }
 
-  #sayMended(offset: number): void {
+  #logRefetch(offset: number): void {
     const { topic, index: partition, leaderId: leader } = this.#owner
     const message = 'Truncating a corrupt log to fetch it from the leader again'
     this.#deps.logger.warn(message, { event: 'replica.refetch', topic, partition, leader, offset })

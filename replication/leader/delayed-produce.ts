@@ -37,13 +37,13 @@ export class AckWaiters {
 
   /** Completes waiters in order, for as long as their last offset is below `limit`. */
   release(limit: number): void {
-    while (this.#size > 0 && this.#offsets[this.#head]! < limit) this.#answerFirst(0)
+    while (this.#size > 0 && this.#offsets[this.#head]! < limit) this.#completeFirst(0)
   }
 
   /** Fails all waiters with `error`. */
   failAll(error: number): void {
     assert(error !== 0, 'a failure has an error code')
-    for (let left = this.#size; left > 0; left--) this.#answerFirst(error)
+    for (let left = this.#size; left > 0; left--) this.#completeFirst(error)
   }
 
   /** Fails the waiters at or above `offset` with `error`, and keeps the others in order. */
@@ -67,7 +67,7 @@ export class AckWaiters {
       const at = this.#head
       const error = verdict(at)
       if (error !== 0) {
-        this.#answerFirst(error)
+        this.#completeFirst(error)
         continue
       }
       const waiter = this.#waiters[at]!
@@ -77,7 +77,7 @@ export class AckWaiters {
     }
   }
 
-  #answerFirst(error: number): void {
+  #completeFirst(error: number): void {
     const waiter = this.#waiters[this.#head]
     const slot = this.#slots[this.#head]!
     assert(waiter !== undefined, 'a used entry has a waiter')

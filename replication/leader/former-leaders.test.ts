@@ -10,8 +10,8 @@ describe('replication/leader/former-leaders', () => {
     predecessors.add(1, 100)
     predecessors.add(2, 200)
     predecessors.add(1, 150)
-    assert.equal(predecessors.mayAnswer(199, everybody), true)
-    assert.equal(predecessors.mayAnswer(200, everybody), false)
+    assert.equal(predecessors.mayServe(199, everybody), true)
+    assert.equal(predecessors.mayServe(200, everybody), false)
   })
 
   it('stop serving once each knows the new epoch or was fenced', () => {
@@ -19,22 +19,22 @@ describe('replication/leader/former-leaders', () => {
     predecessors.add(1, 100)
     predecessors.add(2, 100)
     predecessors.remove(1)
-    assert.equal(predecessors.mayAnswer(50, everybody), true)
+    assert.equal(predecessors.mayServe(50, everybody), true)
     assert.equal(
-      predecessors.mayAnswer(51, (id) => id !== 2),
+      predecessors.mayServe(51, (id) => id !== 2),
       false,
     )
-    assert.equal(predecessors.mayAnswer(52, everybody), false)
+    assert.equal(predecessors.mayServe(52, everybody), false)
   })
 
   it('waits for the lease of an unknown leader, which may not be fenced', () => {
     const predecessors = new FormerLeaders()
     predecessors.add(UNKNOWN_LEADER, 100)
     assert.equal(
-      predecessors.mayAnswer(99, () => false),
+      predecessors.mayServe(99, () => false),
       true,
     )
-    assert.equal(predecessors.mayAnswer(100, everybody), false)
+    assert.equal(predecessors.mayServe(100, everybody), false)
   })
 
   it('adds no unknown leader if the leaders of skipped epochs are known', () => {

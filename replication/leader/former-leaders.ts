@@ -18,9 +18,9 @@ export const UNKNOWN_LEADER = -1
  * How long a leader keeps serving reads and writes after its lease expires. Heartbeats go
  * unanswered during a controller failover, which does not mean that another node leads.
  */
-export const FORGOTTEN_AFTER_MS = 3000
-/** FORGOTTEN_AFTER_MS with a 5% allowance for clock drift between nodes. */
-const SURELY_FORGOTTEN_MS = 1.05 * FORGOTTEN_AFTER_MS
+export const LEASE_GRACE_MS = 3000
+/** LEASE_GRACE_MS with a 5% allowance for clock drift between nodes. */
+const LEASE_GRACE_WITH_DRIFT_MS = 1.05 * LEASE_GRACE_MS
 
 export class FormerLeaders {
   /** Maps each node ID to the monotonic time at which its lease expires. */
@@ -38,7 +38,7 @@ export class FormerLeaders {
   }
 
   /** Whether any former leader may still serve requests. A fenced one's lease has expired. */
-  mayAnswer(nowMs: number, isServing: (nodeId: number) => boolean): boolean {
+  mayServe(nowMs: number, isServing: (nodeId: number) => boolean): boolean {
     for (const [nodeId, untilMs] of this.#untilMs) {
       const isGone = nodeId !== UNKNOWN_LEADER && !isServing(nodeId)
       if (isGone || untilMs <= nowMs) this.#untilMs.delete(nodeId)
@@ -67,7 +67,7 @@ export class Hold {
   /** Former leaders that may still serve deleted records, and until when. */
   #sources: FormerLeaders | undefined
   /** The same deadline, in monotonic time, for leaders from before this process started. */
-  #strangersUntilMs = Number.NEGATIVE_INFINITY
+  #earlierLeadersUntilMs = Number.NEGATIVE_INFINITY
   /** The last epoch whose leader this replica knows but in which it had no role. */
   #passedOver = -1
 
@@ -108,14 +108,14 @@ export class Hold {
     this.#predecessors ??= new FormerLeaders()
     this.#predecessors.add(nodeId, untilMs)
     this.#sources ??= new FormerLeaders()
-    this.#sources.add(nodeId, untilMs + SURELY_FORGOTTEN_MS)
+    this.#sources.add(nodeId, untilMs + LEASE_GRACE_WITH_DRIFT_MS)
   }
 
   /** Called when this process first learns of the partition. */
   begin({ leaderEpoch, replicas }: Pick<Leadership, 'leaderEpoch' | 'replicas'>): void {
     const { leaseMs, clock } = this.#deps
     if (leaseMs === undefined || leaderEpoch === 0 || replicas.length === 1) return
-    this.#strangersUntilMs = clock.monotonicMs() + leaseMs() + SURELY_FORGOTTEN_MS
+    this.#earlierLeadersUntilMs = clock.monotonicMs() + leaseMs() + LEASE_GRACE_WITH_DRIFT_MS
   }
 
   /** Forgets a node that now follows in the current epoch. Returns true if it was awaited. */
@@ -130,8 +130,8 @@ export class Hold {
    */
   get mayBeRead(): boolean {
     const nowMs = this.#deps.clock.monotonicMs()
-    if (nowMs < this.#strangersUntilMs) return true
-    if (this.#sources?.mayAnswer(nowMs, () => true) === true) return true
+    if (nowMs < this.#earlierLeadersUntilMs) return true
+    if (this.#sources?.mayServe(nowMs, () => true) === true) return true
     this.#sources = undefined
     return false
   }
@@ -141,7 +141,7 @@ export class Hold {
     const predecessors = this.#predecessors
     if (predecessors === undefined) return false
     const isServing = (id: number) => id !== this.#nodeId && this.#deps.isServing?.(id) === true
-    if (predecessors.mayAnswer(this.#deps.clock.monotonicMs(), isServing)) return true
+    if (predecessors.mayServe(this.#deps.clock.monotonicMs(), isServing)) return true
     this.#predecessors = undefined
     return false
   }

@@ -12,7 +12,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { Leadership } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
 
-const SHOWN_WITHIN_MS = 5000
+const REPORT_TIMEOUT_MS = 5000
 
 /** The replica, as Yielding sees it. */
 export interface Yielder {
@@ -21,7 +21,7 @@ export interface Yielder {
   /** Transfers leadership if the node's log contains all of this one. Returns false otherwise. */
   yieldTo(nodeId: number): Promise<boolean>
   /** This replica remains the leader, so the parked subscriptions can proceed. */
-  onYieldRefused(): void
+  onYieldRejected(): void
 }
 
 /** The replicas that have not reported their log end since a crash, and their deadline. */
@@ -38,7 +38,7 @@ export class Yielding {
   /** The epoch in which the nodes in `#asked` were offered the leadership. */
   #epoch = -1
   readonly #asked = new Set<number>()
-  #isUnderWay = false
+  #isInProgress = false
   /** The epoch in which a consumer first asked for an offset past the log end. */
   #questionedEpoch = -1
   #questionedMs = 0
@@ -49,8 +49,8 @@ export class Yielding {
     this.#owner = owner
   }
 
-  get isUnderWay(): boolean {
-    return this.#isUnderWay && this.#epoch === this.#owner.leaderEpoch
+  get isInProgress(): boolean {
+    return this.#isInProgress && this.#epoch === this.#owner.leaderEpoch
   }
 
   /**
@@ -65,7 +65,7 @@ export class Yielding {
       this.#questionedEpoch = leaderEpoch
       this.#questionedMs = nowMs
     }
-    return !this.isUnderWay && nowMs - this.#questionedMs >= SHOWN_WITHIN_MS
+    return !this.isInProgress && nowMs - this.#questionedMs >= REPORT_TIMEOUT_MS
   }
 
   /** Starts waiting for other replicas, since a crash may have lost the latest records here. */
@@ -77,11 +77,11 @@ export class Yielding {
     // With min.insync.replicas=1, the metadata does not record which replicas have everything.
     const isOneEnough = minIsr > 1
     const ids = new Set(isOneEnough ? eligible : replicas.filter((id) => id !== leaderId))
-    this.#awaited = { ids, isOneEnough, untilMs: clock.monotonicMs() + SHOWN_WITHIN_MS }
+    this.#awaited = { ids, isOneEnough, untilMs: clock.monotonicMs() + REPORT_TIMEOUT_MS }
   }
 
   /** Called on the leader when a follower reports its log end offset. */
-  onShown(followerId: number): void {
+  onEndReported(followerId: number): void {
     const awaited = this.#awaited
     if (awaited?.ids.delete(followerId) === true && awaited.isOneEnough) this.#awaited = undefined
   }
@@ -94,7 +94,7 @@ export class Yielding {
       if (awaited.ids.size > 0 && clock.monotonicMs() < awaited.untilMs) return true
       this.#awaited = undefined
     }
-    return this.isUnderWay
+    return this.isInProgress
   }
 
   /** Called once this replica's log has been checked against a leader's. */
@@ -106,7 +106,7 @@ export class Yielding {
   /** Returns true if the follower has to wait because it may become the leader. */
   mustWait(followerId: number, { leaderEpoch, position, fetchOffset }: Subscribe): boolean {
     assert(leaderEpoch === this.#owner.leaderEpoch, 'the follower is in the current leader epoch')
-    if (this.isUnderWay) return true
+    if (this.isInProgress) return true
     const { log } = this.#owner
     // A follower that truncated its log at startup reports position 0, but may have the longest
     // log.
@@ -118,11 +118,11 @@ export class Yielding {
     this.#epoch = leaderEpoch
     if (this.#asked.has(followerId)) return false
     this.#asked.add(followerId)
-    this.#isUnderWay = true
+    this.#isInProgress = true
     void this.#owner.yieldTo(followerId).then((isDone) => {
       if (isDone || this.#epoch !== leaderEpoch) return
-      this.#isUnderWay = false
-      if (this.#owner.leaderEpoch === leaderEpoch) this.#owner.onYieldRefused()
+      this.#isInProgress = false
+      if (this.#owner.leaderEpoch === leaderEpoch) this.#owner.onYieldRejected()
     })
     return true
   }

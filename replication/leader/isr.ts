@@ -53,7 +53,7 @@ export interface IsrPort {
 /**
  * Logs ISR shrinks in one line, because a slow follower leaves many partitions at the same time.
  */
-export function sayLeaving(
+export function logIsrShrinks(
   logger: Logger,
   changes: readonly IsrChange[],
   verdicts: readonly IsrVerdict[],

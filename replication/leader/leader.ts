@@ -22,7 +22,7 @@ const PROPOSE_AGAIN_MS = 200
  * broken link to a follower whose controller session is still alive. It is longer than a reconnect
  * takes, and much shorter than replica.lag.time.max.ms.
  */
-const AWAY_MAX_MS = 1500
+const DISCONNECTED_MAX_MS = 1500
 /** Minimum ISR after removing disconnected followers: the leader and one more copy. */
 const TWO = 2
 
@@ -61,14 +61,14 @@ export interface LeaderTerm {
   readonly isr: readonly number[]
   readonly partitionEpoch: number
   /** The log has records with epochs later than this one, so their headers are corrupt. */
-  readonly isUnfit: boolean
+  readonly hasFutureEpochs: boolean
 }
 
 export class Leader {
   readonly epoch: number
   readonly startOffset: number
   readonly isr: Isr
-  readonly isUnfit: boolean
+  readonly hasFutureEpochs: boolean
   /** The ISR was below the minimum at the end of the last turn. */
   isUnderMin = false
   readonly #nodeId: number
@@ -79,7 +79,7 @@ export class Leader {
   /** The earliest monotonic time for the next proposal or retry. */
   #proposeAtMs = 0
   /** An AlterPartition request is in flight. */
-  #isAsking = false
+  #isAltering = false
   #isWatched = false
   #leavers: { readonly nodeId: number; readonly tell: () => void }[] = []
 
@@ -89,7 +89,7 @@ export class Leader {
     assert(term.epoch >= 0 && term.startOffset >= 0, 'the epoch and start offset are valid')
     this.epoch = term.epoch
     this.startOffset = term.startOffset
-    this.isUnfit = term.isUnfit
+    this.hasFutureEpochs = term.hasFutureEpochs
     this.isr = new Isr(term.isr, term.partitionEpoch)
     this.#nodeId = term.nodeId
     this.#led = led
@@ -126,7 +126,7 @@ export class Leader {
       if (!this.#remotes.includes(remote)) remote.feed?.end(endError)
     }
     if (this.isr.decided(isr, partitionEpoch)) this.#proposeAtMs = 0
-    this.#tellLeavers()
+    this.#notifyLeavers()
     this.#watchIfNeeded()
     this.#led.onIsrOrPosition()
   }
@@ -207,10 +207,10 @@ export class Leader {
       this.#watchIfNeeded()
     }
     this.#leavers.push({ nodeId, tell })
-    this.#tellLeavers()
+    this.#notifyLeavers()
   }
 
-  #tellLeavers(): void {
+  #notifyLeavers(): void {
     if (this.#leavers.length === 0) return
     const gone = this.#leavers.filter(({ nodeId }) => !this.isr.counts(nodeId))
     this.#leavers = this.#leavers.filter((one) => !gone.includes(one))
@@ -283,14 +283,14 @@ export class Leader {
   /** Shrinks or expands the ISR as needed. Called periodically for as long as it returns true. */
   watch(nowMs: number): boolean {
     if (this.#isOver) return false
-    this.#tellStart()
+    this.#resendLogStart()
     this.#propose(nowMs)
     this.#isWatched = this.#needsWatch()
     return this.#isWatched
   }
 
   /** Resends the log start offset to lagging non-members, which need it to join the ISR. */
-  #tellStart(): void {
+  #resendLogStart(): void {
     for (const remote of this.#remotes) {
       if (this.isr.counts(remote.nodeId)) continue
       if (remote.logStartOffset < this.#led.logStartOffset) remote.feed?.onWatermark()
@@ -298,7 +298,7 @@ export class Leader {
   }
 
   #propose(nowMs: number): void {
-    if (this.#isOver || this.#isAsking || nowMs < this.#proposeAtMs) return
+    if (this.#isOver || this.#isAltering || nowMs < this.#proposeAtMs) return
     if (this.isr.canPropose) {
       const wanted = this.#wanted(nowMs)
       if (wanted === undefined) return
@@ -315,7 +315,7 @@ export class Leader {
       const remote = this.remote(nodeId)
       return nodeId === this.#nodeId || (remote?.isOutOfSync(nowMs, lagMaxMs) ?? true) === false
     })
-    const kept = this.#withoutAway(inSync, nowMs)
+    const kept = this.#withoutDisconnected(inSync, nowMs)
     const joining = this.#remotes
       .filter((remote) => !committed.includes(remote.nodeId) && this.#mayJoin(remote))
       .map(({ nodeId }) => nodeId)
@@ -339,19 +339,19 @@ export class Leader {
   }
 
   /** Removes disconnected members if writes are waiting for them and enough others remain. */
-  #withoutAway(inSync: readonly number[], nowMs: number): readonly number[] {
+  #withoutDisconnected(inSync: readonly number[], nowMs: number): readonly number[] {
     const { highWatermark, logEndOffset, minIsr } = this.#led
     if (highWatermark === logEndOffset) return inSync
     const present = inSync.filter((nodeId) => {
-      return this.remote(nodeId)?.isAway(nowMs, AWAY_MAX_MS) !== true
+      return this.remote(nodeId)?.isDisconnected(nowMs, DISCONNECTED_MAX_MS) !== true
     })
     return present.length >= Math.max(TWO, minIsr) ? present : inSync
   }
 
   #ask(isr: readonly number[]): void {
-    assert(!this.#isAsking, 'one AlterPartition request at a time')
+    assert(!this.#isAltering, 'one AlterPartition request at a time')
     assert(isr.includes(this.#nodeId), 'a proposed ISR includes the leader')
-    this.#isAsking = true
+    this.#isAltering = true
     const { partitionEpoch, committed } = this.isr
     const asked = this.#deps.isr.alterPartition({
       topicId: this.#led.topicId,
@@ -363,7 +363,7 @@ export class Leader {
     })
     // `alterPartition` never rejects.
     void asked.then((verdict) => {
-      this.#isAsking = false
+      this.#isAltering = false
       if (!this.#isOver) this.#onVerdict(verdict, partitionEpoch)
     })
   }
@@ -382,7 +382,7 @@ export class Leader {
       // Ignore a result for a later leader epoch; the metadata image will deliver it.
       if (verdict.leaderEpoch === this.epoch) {
         this.isr.decided(verdict.isr, verdict.partitionEpoch)
-        this.#tellLeavers()
+        this.#notifyLeavers()
       }
       this.#led.onIsrOrPosition()
       this.#watchIfNeeded()
@@ -393,7 +393,7 @@ export class Leader {
     const next = this.isr.refused(error)
     if (next === 'image') this.#proposeAtMs = Number.POSITIVE_INFINITY
     if (next === 'dropped') {
-      this.#tellLeavers()
+      this.#notifyLeavers()
       this.#led.onIsrOrPosition()
     }
     this.#watchIfNeeded()

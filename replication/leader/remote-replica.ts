@@ -105,8 +105,8 @@ export class RemoteReplica {
     return !this.#isAtEnd && nowMs - this.#caughtUpMs > lagMaxMs
   }
 
-  /** Whether the follower has been disconnected for longer than `awayMaxMs`. */
-  isAway(nowMs: number, awayMaxMs: number): boolean {
-    return this.#detachedMs !== undefined && nowMs - this.#detachedMs > awayMaxMs
+  /** Whether the follower has been disconnected for longer than `disconnectedMaxMs`. */
+  isDisconnected(nowMs: number, disconnectedMaxMs: number): boolean {
+    return this.#detachedMs !== undefined && nowMs - this.#detachedMs > disconnectedMaxMs
   }
 }

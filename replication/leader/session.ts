@@ -34,7 +34,7 @@ import {
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
-import { type FeedStream, Row, Subscription } from './subscription.ts'
+import { type FeedStream, SendQueue, Subscription } from './subscription.ts'
 import type { Throttle } from './throttle.ts'
 
 /** Maximum bytes in flight to one follower. */
@@ -101,16 +101,16 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #sequence = 0
   readonly #subscriptions = new Map<number, Subscription>()
   readonly #parked = new Map<number, Parked>()
-  readonly #live = new Row()
-  readonly #behind = new Row()
-  readonly #watermarks = new Row()
+  readonly #live = new SendQueue()
+  readonly #behind = new SendQueue()
+  readonly #watermarks = new SendQueue()
   readonly #writer = new MessageWriter()
   readonly #buffers = new MessageBuffers()
   /** The subscriptions chosen for the message being built. */
   readonly #chosen: Subscription[] = []
   readonly #wanted: number[] = []
   #sentBytes = 0
-  #dealtWithBytes = 0
+  #processedBytes = 0
   /** When a producer last waited for this follower. */
   #liveMs = Number.NEGATIVE_INFINITY
   /** The stream position after the last message sent while no producer was waiting. */
@@ -195,12 +195,12 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   onCredit(receivedBytes: number): void {
-    if (receivedBytes < this.#dealtWithBytes || receivedBytes > this.#sentBytes) {
+    if (receivedBytes < this.#processedBytes || receivedBytes > this.#sentBytes) {
       throw new RangeError(`credit for ${receivedBytes} bytes, but ${this.#sentBytes} were sent`)
     }
-    this.#dealtWithBytes = receivedBytes
+    this.#processedBytes = receivedBytes
     this.#service.recent.clear()
-    this.#buffers.dealtWith(receivedBytes)
+    this.#buffers.onProcessed(receivedBytes)
     this.#wake()
   }
 
@@ -238,7 +238,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
           stream: this,
         })
         this.#subscriptions.set(subscribe.handle, subscription)
-        this.#tellTombstones(subscription)
+        this.#sendTombstones(subscription)
         partition!.attach(admission.remote, subscription, subscribe, this.#brokerEpoch)
         subscription.onWritten()
         subscription.onWatermark()
@@ -248,10 +248,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   /** Sends `tombstonesFrom`, since the follower may hold records whose tombstones are gone. */
-  #tellTombstones(subscription: Subscription): void {
+  #sendTombstones(subscription: Subscription): void {
     const { tombstonesFrom } = subscription.partition.log
-    if (tombstonesFrom === subscription.toldTombstones || !this.#knowsTombstones) return
-    subscription.toldTombstones = tombstonesFrom
+    if (tombstonesFrom === subscription.sentTombstones || !this.#knowsTombstones) return
+    subscription.sentTombstones = tombstonesFrom
     this.#writer.tombstones(subscription.handle, tombstonesFrom)
   }
 
@@ -339,7 +339,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   flush(): void {
     if (this.#isClosed) return
     this.#hasSentBehind = false
-    while (!this.#isBlocked && this.#makeMessage()) {}
+    while (!this.#isBlocked && this.#buildMessage()) {}
     // Yield to the event loop before the next catch-up message.
     if (this.#hasSentBehind && this.#behind.size > 0) this.#deps.clock.soon(() => this.#wake())
   }
@@ -349,13 +349,13 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return this.#deps.clock.monotonicMs() - this.#liveMs > QUIET_MS
   }
 
-  get #underWayBytes(): number {
-    return this.#sentBytes - this.#dealtWithBytes
+  get #inFlightBytes(): number {
+    return this.#sentBytes - this.#processedBytes
   }
 
-  #makeMessage(): boolean {
-    const underWayBytes = this.#sentBytes - Math.max(this.#dealtWithBytes, this.#quietBytes)
-    const room = Math.min(MESSAGE_BYTES, WINDOW_BYTES - underWayBytes)
+  #buildMessage(): boolean {
+    const inFlightBytes = this.#sentBytes - Math.max(this.#processedBytes, this.#quietBytes)
+    const room = Math.min(MESSAGE_BYTES, WINDOW_BYTES - inFlightBytes)
     let recordBytes = 0
     if (room > 0) recordBytes = this.#choose(this.#live, room, 0)
     if (!this.#hasSentBehind) recordBytes = this.#chooseBehind(recordBytes)
@@ -370,7 +370,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #chooseBehind(before: number): number {
     const narrowBytes = WINDOW_BYTES - LIVE_WINDOW_BYTES
     const windowBytes = this.#isQuiet ? CATCH_UP_WINDOW_BYTES : narrowBytes
-    const room = Math.min(MESSAGE_BYTES, windowBytes - this.#underWayBytes)
+    const room = Math.min(MESSAGE_BYTES, windowBytes - this.#inFlightBytes)
     if (room <= before) return before
     const recordBytes = this.#choose(this.#behind, room, before)
     this.#hasSentBehind = recordBytes > before
@@ -378,7 +378,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   /** Chooses the queued subscriptions that fit. Returns the total record bytes chosen so far. */
-  #choose(row: Row, room: number, before: number): number {
+  #choose(row: SendQueue, room: number, before: number): number {
     assert(room > before, 'the message has space left')
     let recordBytes = before
     for (let left = row.size; left > 0 && recordBytes < room; left--) {
@@ -423,7 +423,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     return true
   }
 
-  #putBack(subscription: Subscription, row: Row): void {
+  #putBack(subscription: Subscription, row: SendQueue): void {
     assert(!subscription.isQueued && !subscription.isOver, 'the subscription is live and dequeued')
     subscription.isQueued = true
     row.push(subscription)
@@ -442,7 +442,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const upTo = partition.log.writtenOffset
     if (nextOffset >= upTo) return false
     const { log } = partition
-    this.#tellTombstones(subscription)
+    this.#sendTombstones(subscription)
     log.locate(
       isBeforeAll(log, nextOffset) ? nextOffset : Math.max(nextOffset, log.logStartOffset),
       upTo,
@@ -555,8 +555,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #writeHeader(subscription: Subscription, message: Buffer, at: number, recordBytes: number): void {
     const { handle, partition } = subscription
     const { highWatermark, logStartOffset } = partition
-    subscription.toldWatermark = highWatermark
-    subscription.toldLogStart = logStartOffset
+    subscription.sentWatermark = highWatermark
+    subscription.sentLogStart = logStartOffset
     if (subscription.isLive) {
       this.#service.live.bytes += recordBytes
       this.#service.live.atMs = this.#deps.clock.monotonicMs()
@@ -568,7 +568,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   /** Old records are read on the thread pool, one partition of the stream at a time. */
-  #readCold(subscription: Subscription, row: Row): void {
+  #readCold(subscription: Subscription, row: SendQueue): void {
     if (this.#isReading) {
       this.#putBack(subscription, row)
       return
@@ -623,10 +623,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     for (let left = this.#watermarks.size; left > 0; left--) {
       const subscription = this.#watermarks.shift()!
       subscription.isWatermarkQueued = false
-      if (subscription.isOver || !subscription.hasNews) continue
+      if (subscription.isOver || !subscription.hasUpdates) continue
       const { highWatermark, logStartOffset } = subscription.partition
-      subscription.toldWatermark = highWatermark
-      subscription.toldLogStart = logStartOffset
+      subscription.sentWatermark = highWatermark
+      subscription.sentLogStart = logStartOffset
       this.#writer.watermark(subscription.handle, highWatermark, logStartOffset)
     }
   }

@@ -1,6 +1,6 @@
 /**
  * The leader's state for one partition on one follower's stream: the next offset, and the last high
- * watermark and log start offset sent. `Row` queues the subscriptions that have updates.
+ * watermark and log start offset sent. `SendQueue` queues the subscriptions that have updates.
  */
 import { assert } from '../../base/assert.ts'
 import { ReadPlan } from '../../log/partition-log.ts'
@@ -22,10 +22,10 @@ export class Subscription implements Feed {
   readonly remote: RemoteReplica
   /** The next offset to send. */
   nextOffset: number
-  toldWatermark = -1
-  toldLogStart = -1
+  sentWatermark = -1
+  sentLogStart = -1
   /** The last value sent for `LeaderSink.onTombstones`. The initial 0 is never sent. */
-  toldTombstones = 0
+  sentTombstones = 0
   readonly plan = new ReadPlan()
   /** The subscription is in one of the stream's send queues. */
   isQueued = false
@@ -58,10 +58,10 @@ export class Subscription implements Feed {
     return this.partition.isInSync(this.remote.nodeId)
   }
 
-  get hasNews(): boolean {
+  get hasUpdates(): boolean {
     return (
-      this.toldWatermark !== this.partition.highWatermark ||
-      this.toldLogStart !== this.partition.logStartOffset ||
+      this.sentWatermark !== this.partition.highWatermark ||
+      this.sentLogStart !== this.partition.logStartOffset ||
       // The follower has not made the log start offset durable yet.
       this.remote.logStartOffset < this.partition.logStartOffset
     )
@@ -84,7 +84,7 @@ export class Subscription implements Feed {
 }
 
 /** A FIFO queue with constant-time `push` and `shift`. */
-export class Row {
+export class SendQueue {
   readonly #items: Subscription[] = []
   #head = 0
 

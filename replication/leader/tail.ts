@@ -80,7 +80,7 @@ export interface BatchPlace {
   readonly lastOffset: number
   readonly leaderEpoch: number
   /** The batch is the only one of its turn, as with coordinators, and is cached even if small. */
-  readonly isLone?: boolean
+  readonly isOnlyBatch?: boolean
 }
 
 /** The cached batches of one log. */
@@ -96,12 +96,12 @@ export class LogTail {
 
   /** source[start, end) is the batch that was appended; it may lack its offset and epoch. */
   append(source: Buffer, start: number, end: number, place: BatchPlace): void {
-    const { firstOffset, lastOffset, leaderEpoch, isLone = false } = place
+    const { firstOffset, lastOffset, leaderEpoch, isOnlyBatch = false } = place
     assert(lastOffset >= firstOffset, 'a batch has records')
     const size = end - start
     if (this.#batches.at(-1)?.nextOffset !== firstOffset) this.clear()
     const { smallestBytes, largestBytes } = this.#memory
-    if ((size < smallestBytes && !isLone) || size > largestBytes) return
+    if ((size < smallestBytes && !isOnlyBatch) || size > largestBytes) return
     const position = this.#memory.put(source, start, end)
     const at = this.#memory.indexOf(position)
     writeInt64(this.#memory.ring, at + BASE_OFFSET_AT, firstOffset)

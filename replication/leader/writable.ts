@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Flushable } from '../../base/turn.ts'
-import { type AppendContext, type AppendOutcome, refuse } from '../../log/append-outcome.ts'
+import { type AppendContext, type AppendOutcome, rejectAppend } from '../../log/append-outcome.ts'
 import { attributesAt, CODEC_MASK } from '../../log/format/batch-layout.ts'
 import { DUPLICATE_SEQUENCE_NUMBER, KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import { ReadableReplica, type ReplicaIdentity } from '../readable.ts'
@@ -28,10 +28,10 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
   }
 
   /** The error code with which a client's append would be rejected now, or 0. */
-  abstract refusal(acks: number): number
+  abstract appendError(acks: number): number
 
-  /** Like `refusal`, for an append by one of this node's coordinators. */
-  protected abstract refusalOfCoordinator(): number
+  /** Like `appendError`, for an append by one of this node's coordinators. */
+  protected abstract coordinatorAppendError(): number
 
   abstract flush(): void
 
@@ -60,10 +60,10 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
     options: ProduceOptions,
     outcome: AppendOutcome,
   ): void {
-    const refusal = this.refusal(options.acks)
-    if (refusal !== 0) {
-      refuse(outcome, refusal)
-      this.countRejection(refusal, source, start, end)
+    const error = this.appendError(options.acks)
+    if (error !== 0) {
+      rejectAppend(outcome, error)
+      this.countRejection(error, source, start, end)
       return
     }
     const context = this.#context
@@ -75,9 +75,9 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
 
   /** Appends for one of this node's coordinators, which may write markers and internal records. */
   appendAsCoordinator(batch: Buffer, outcome: AppendOutcome): void {
-    const refusal = this.refusalOfCoordinator()
-    if (refusal !== 0) {
-      refuse(outcome, refusal)
+    const error = this.coordinatorAppendError()
+    if (error !== 0) {
+      rejectAppend(outcome, error)
       return
     }
     const context = this.#context
@@ -118,8 +118,8 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
     assert(end - start === outcome.sizeBytes, 'the batch was appended unchanged')
     const { firstOffset, lastOffset } = outcome
     const { leaderEpoch } = this
-    const isLone = this.#context.origin === 'coordinator'
-    this.tail.append(source, start, end, { firstOffset, lastOffset, leaderEpoch, isLone })
+    const isOnlyBatch = this.#context.origin === 'coordinator'
+    this.tail.append(source, start, end, { firstOffset, lastOffset, leaderEpoch, isOnlyBatch })
   }
 
   awaitReplication(lastOffset: number, deadlineMs: number, waiter: AckWaiter, slot: number): void {

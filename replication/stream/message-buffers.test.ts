@@ -9,9 +9,9 @@ describe('replication/stream/message-buffers', () => {
     const first = buffers.take(66 * KB)
     buffers.sent(first, 1000)
     assert.notEqual(buffers.take(66 * KB), first)
-    buffers.dealtWith(999)
+    buffers.onProcessed(999)
     assert.notEqual(buffers.take(66 * KB), first)
-    buffers.dealtWith(1000)
+    buffers.onProcessed(1000)
     assert.equal(buffers.take(66 * KB), first)
   })
 
@@ -19,7 +19,7 @@ describe('replication/stream/message-buffers', () => {
     const buffers = new MessageBuffers()
     const large = buffers.take(200 * KB)
     buffers.sent(large, 1)
-    buffers.dealtWith(1)
+    buffers.onProcessed(1)
     assert.equal(buffers.take(66 * KB), large)
   })
 
@@ -27,7 +27,7 @@ describe('replication/stream/message-buffers', () => {
     const buffers = new MessageBuffers()
     const taken = Array.from({ length: 20 }, () => buffers.take(500 * KB))
     for (const [at, buffer] of taken.entries()) buffers.sent(buffer, at + 1)
-    buffers.dealtWith(taken.length)
+    buffers.onProcessed(taken.length)
     const again = Array.from({ length: 20 }, () => buffers.take(500 * KB))
     const kept = again.filter((buffer) => taken.includes(buffer)).length
     assert.equal(kept, Math.floor((6 * 1024) / 544))
@@ -39,7 +39,7 @@ describe('replication/stream/message-buffers', () => {
       const buffer = buffers.take(sizeBytes)
       assert.equal(buffer.length, sizeBytes)
       buffers.sent(buffer, 1)
-      buffers.dealtWith(1)
+      buffers.onProcessed(1)
       assert.notEqual(buffers.take(sizeBytes), buffer)
     }
   })

@@ -16,7 +16,7 @@ const CLASSES: readonly number[] = [68, 136, 272, 544, 1088, 2176].map((size) =>
 /** Limit for idle buffers: enough for the in-flight window even if they are only half full. */
 const KEPT_BYTES_MAX = 6 * 1024 * 1024
 
-interface UnderWay {
+interface InFlight {
   readonly buffer: Buffer
   /** The stream position at which the buffer's message ends. */
   readonly endBytes: number
@@ -24,7 +24,7 @@ interface UnderWay {
 
 export class MessageBuffers {
   readonly #free: Buffer[][] = CLASSES.map(() => [])
-  readonly #underWay: UnderWay[] = []
+  readonly #inFlight: InFlight[] = []
   #freeBytes = 0
 
   /** Returns a buffer of at least `sizeBytes`. */
@@ -44,18 +44,18 @@ export class MessageBuffers {
 
   /** Records that `buffer` was sent in a message ending at stream position `endBytes`. */
   sent(buffer: Buffer, endBytes: number): void {
-    assert(endBytes >= (this.#underWay.at(-1)?.endBytes ?? 0), 'messages are sent in order')
-    if (CLASSES.includes(buffer.length)) this.#underWay.push({ buffer, endBytes })
+    assert(endBytes >= (this.#inFlight.at(-1)?.endBytes ?? 0), 'messages are sent in order')
+    if (CLASSES.includes(buffer.length)) this.#inFlight.push({ buffer, endBytes })
   }
 
   /** Recycles the buffers of the first `bytes` of the stream, which the follower has processed. */
-  dealtWith(bytes: number): void {
+  onProcessed(bytes: number): void {
     let count = 0
-    while (count < this.#underWay.length && this.#underWay[count]!.endBytes <= bytes) {
-      this.#keep(this.#underWay[count]!.buffer)
+    while (count < this.#inFlight.length && this.#inFlight[count]!.endBytes <= bytes) {
+      this.#keep(this.#inFlight[count]!.buffer)
       count++
     }
-    if (count > 0) this.#underWay.splice(0, count)
+    if (count > 0) this.#inFlight.splice(0, count)
   }
 
   #keep(buffer: Buffer): void {

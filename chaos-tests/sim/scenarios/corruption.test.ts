@@ -100,7 +100,7 @@ describe('chaos-tests/sim: corruption', () => {
       for (const offset of [25, 30]) topic.flip(3, offset)
       await all.start(...ALL)
       await all.cluster.sim.runFor(20_000)
-      const damage = () => ALL.map((id) => topic.replica(id)!.log.damage)
+      const damage = () => ALL.map((id) => topic.replica(id)!.log.corruptRanges)
       const lost = [{ fromOffset: 30, toOffset: 31 }]
       assert.deepEqual(damage(), [lost, lost, lost])
       await topic.write(1)
@@ -169,7 +169,7 @@ describe('chaos-tests/sim: corruption', () => {
       // The repair cannot write its replacement yet.
       const { disk } = all.node(1).host
       disk.fault = (_operation, path) => (path.endsWith('.cleaned') ? 'ENOSPC' : undefined)
-      await all.until('it is found', () => topic.replica(1)!.log.damage.length > 0)
+      await all.until('it is found', () => topic.replica(1)!.log.corruptRanges.length > 0)
       await topic.keepOnly(1)
       await all.cluster.sim.runFor(10_000)
       assert.deepEqual(all.logs(2), ['t-0'])
@@ -377,7 +377,7 @@ describe('chaos-tests/sim: corruption', () => {
     await all.start(...ALL)
     await all.cluster.sim.runFor(15_000)
     for (const id of ALL) {
-      assert.deepEqual(topic.replica(id)!.log.damage, [{ fromOffset: 30, toOffset: 40 }])
+      assert.deepEqual(topic.replica(id)!.log.corruptRanges, [{ fromOffset: 30, toOffset: 40 }])
     }
   })
 

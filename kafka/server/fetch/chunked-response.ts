@@ -11,7 +11,7 @@ import { assert } from '../../../base/assert.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { writeInt32 } from '../../../log/format/batch-layout.ts'
 import type { PartitionPort } from '../../broker.ts'
-import type { BufferPool } from '../memory.ts'
+import type { ConnectionBufferPool } from '../memory.ts'
 import { Chunk } from '../response-writer.ts'
 import type { ResponseChunk, Ticket } from '../ticket.ts'
 import type { ColdRead, ColdReads, RecordRange } from './cold-reads.ts'
@@ -49,7 +49,7 @@ export interface PartedOwner {
 
 export interface PartedOptions {
   readonly clock: Clock
-  readonly pool: BufferPool
+  readonly pool: ConnectionBufferPool
   readonly coldReads: ColdReads
   readonly sharedReads: SharedReads
   readonly owner: PartedOwner

@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../../base/clock.ts'
 import { Slots } from '../../../log/concurrency.ts'
 import type { ReadPlan } from '../../../log/partition-log.ts'
 import type { PartitionPort } from '../../broker.ts'
-import type { BufferPool } from '../memory.ts'
+import type { ConnectionBufferPool } from '../memory.ts'
 import { Chunk } from '../response-writer.ts'
 import { reportUnreadable } from './fetch-response.ts'
 import { type Place, placeOf } from './shared-reads.ts'
@@ -39,7 +39,7 @@ export class ColdRead {
   onDone: (() => void) | undefined
   #isWanted = true
 
-  constructor(range: RecordRange, pool: BufferPool, slots: Slots) {
+  constructor(range: RecordRange, pool: ConnectionBufferPool, slots: Slots) {
     this.range = range
     this.place = placeOf(range.plan)
     this.chunk = new Chunk(pool.lend(range.sizeBytes), pool)
@@ -81,12 +81,12 @@ export class ColdRead {
 
 export class ColdReads {
   readonly #clock: Clock
-  readonly #pool: BufferPool
+  readonly #pool: ConnectionBufferPool
   readonly #slots = new Slots(READS_AT_ONCE)
   readonly #ahead = new Map<PartitionPort, ColdRead[]>()
   #sweep: Timer | undefined
 
-  constructor(clock: Clock, pool: BufferPool) {
+  constructor(clock: Clock, pool: ConnectionBufferPool) {
     this.#clock = clock
     this.#pool = pool
   }

@@ -6,6 +6,8 @@
  * its metadata and retries, possibly at a new leader. CORRUPT_MESSAGE would be fatal to most
  * consumers even though another replica may have the records.
  */
+
+import { unsignedVarintBytes, writeUnsignedVarint } from '../../../base/bytes.ts'
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
 import { batchSizeAt, RECORDS_AT, recordCountAt } from '../../../log/format/batch-layout.ts'
 import {
@@ -15,7 +17,7 @@ import {
 } from '../../../wire/errors.ts'
 import type { Isolation, PartitionPort } from '../../broker.ts'
 import type { LeaderHints } from '../leader-hints.ts'
-import { putUvarint, type ResponseWriter, uvarintBytes } from '../response-writer.ts'
+import type { ResponseWriter } from '../response-writer.ts'
 import type { FetchEntry, IncludedEntries } from './fetch-entries.ts'
 import { FLEXIBLE_SINCE, TOPIC_IDS_SINCE } from './fetch-request.ts'
 
@@ -230,7 +232,7 @@ export class FetchEncoder {
   }
 
   #lengthBytes(recordBytes: number): number {
-    return this.#isFlexible ? uvarintBytes(recordBytes + 1) : 4
+    return this.#isFlexible ? unsignedVarintBytes(recordBytes + 1) : 4
   }
 
   /** Reserves space for a length and `wantedBytes` of records. Returns the records' position. */
@@ -255,7 +257,7 @@ export class FetchEncoder {
     const { buffer } = writer
     const readAt = start + expected
     if (actual !== expected) buffer.copyWithin(start + actual, readAt, readAt + copied)
-    if (this.#isFlexible) putUvarint(buffer, start, copied + 1)
+    if (this.#isFlexible) writeUnsignedVarint(buffer, start, copied + 1)
     else buffer.writeInt32BE(copied, start)
     writer.position = start + actual + copied
     if (copied === 0) {
@@ -284,7 +286,7 @@ export class FetchEncoder {
     const { writer } = this
     const isFlexible = this.#isFlexible
     const before = isFlexible ? 1 : 4
-    const after = isFlexible ? uvarintBytes(aborted.length + 1) : 4
+    const after = isFlexible ? unsignedVarintBytes(aborted.length + 1) : 4
     const bytes = after - before + aborted.length * (isFlexible ? 17 : 16)
     writer.reserve(bytes)
     const end = writer.position

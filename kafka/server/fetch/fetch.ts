@@ -20,7 +20,7 @@ import type { DataPort, DataWaiter, Isolation, PartitionPort } from '../../broke
 import { type ClientPermissions, DENY_ALL } from '../../client-permissions.ts'
 import type { DeadlineWheel } from '../deadlines.ts'
 import { LeaderHints } from '../leader-hints.ts'
-import type { BufferPool, MemoryWaiter } from '../memory.ts'
+import type { ConnectionBufferPool, MemoryWaiter } from '../memory.ts'
 import type { ServerProbe } from '../probe.ts'
 import type { HotRequest } from '../produce/produce.ts'
 import type { ClientAccount } from '../quotas.ts'
@@ -192,7 +192,7 @@ export interface FetchDeps {
   readonly data: DataPort
   readonly clock: Clock
   readonly turn: Turn
-  readonly pool: BufferPool
+  readonly pool: ConnectionBufferPool
   readonly coldReads: ColdReads
   readonly sharedReads: SharedReads
   readonly probe: ServerProbe
@@ -214,7 +214,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   readonly #free: FetchTicket[] = []
   #listed: FetchTicket[] = []
   /** Number of fetches waiting for memory. */
-  #hungry = 0
+  #memoryWaiterCount = 0
 
   constructor(deps: FetchDeps) {
     this.#deps = deps
@@ -372,7 +372,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     }
     const { memory } = this.#deps.pool
     // Keep responses small while other fetches are waiting for memory.
-    const isCrowded = this.#hungry > (ticket.waitsForMemory ? 1 : 0)
+    const isCrowded = this.#memoryWaiterCount > (ticket.waitsForMemory ? 1 : 0)
     const isTooMuch = () => isCrowded || !memory.hasRoomForWholeAnswer(planner.responseBytes)
     while (limits.maxBytes > SHORT_BYTES && isTooMuch()) {
       limits.maxBytes = Math.max(SHORT_BYTES, Math.floor(limits.maxBytes / 2))
@@ -381,7 +381,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     this.#stopWaiting(ticket)
     if (planner.responseBytes > SMALL_BYTES && !memory.hasRoomForAnswer(planner.responseBytes)) {
       ticket.waitsForMemory = true
-      this.#hungry++
+      this.#memoryWaiterCount++
       memory.wait(ticket)
       return
     }
@@ -426,7 +426,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
 
   #stopWaiting(ticket: FetchTicket): void {
     this.#deps.pool.memory.forget(ticket)
-    if (ticket.waitsForMemory) this.#hungry--
+    if (ticket.waitsForMemory) this.#memoryWaiterCount--
     ticket.waitsForMemory = false
     if (!ticket.isWaiting) return
     ticket.isWaiting = false
