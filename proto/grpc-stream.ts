@@ -2,7 +2,7 @@
  * One end of a gRPC stream of opaque messages, with backpressure based on the unsent bytes.
  *
  * grpc-js gives a server the same event whether its client ended the stream or was disconnected. A
- * client that ends cleanly therefore sends the reserved END_MARKER message first, and an end without
+ * client that ends cleanly therefore sends the reserved END_MARKER first, and an end without
  * that message is treated as a lost connection.
  */
 import type { Clock } from '../base/clock.ts'

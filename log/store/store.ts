@@ -9,7 +9,6 @@
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
 import { forEachConcurrently } from '../../base/concurrency.ts'
-import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
 import { isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -32,6 +31,7 @@ import {
   newestCopies,
 } from './found-logs.ts'
 import { LogDirectory } from './log-directory.ts'
+import { nameOf, occupied, pathOf } from './log-paths.ts'
 import { type FailedLog, type ListedLog, type LogPlace, Openings } from './openings.ts'
 import { REMOVED, Removals } from './removals.ts'
 import { type CheckpointKeeper, LogShared } from './shared-resources.ts'
@@ -891,21 +891,4 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       for (const directory of this.#directories) await directory.release()
     }
   }
-}
-
-function nameOf(log: PartitionLog): string {
-  return `${log.topic}-${log.partition}`
-}
-
-function pathOf({ parent, topic, partition }: LogPlace): string {
-  return `${parent}/${topic}-${partition}`
-}
-
-function occupied(disk: Disk, directory: string): StorageError {
-  const name = directory.slice(directory.lastIndexOf('/') + 1)
-  const names = disk.list(parentOf(directory)).map((entry) => entry.name)
-  const twin = names.find((one) => one !== name && one.toLowerCase() === name.toLowerCase())
-  const isTwin = twin !== undefined && !names.includes(name)
-  const reason = `the file system is case-insensitive and already has a log named ${twin}`
-  return new StorageError('EEXIST', directory, 'create a log in', isTwin ? { reason } : {})
 }
