@@ -21,7 +21,12 @@ import {
 import { RaftQuorum } from '../metadata/quorum/raft-quorum.ts'
 import { openOverrides } from '../metadata/security/secrets.ts'
 import type { NewUser } from '../metadata/security/users.ts'
-import { CLUSTER_ENDS, CLUSTER_RANGE, REPLICATION_FETCH } from '../proto/methods.ts'
+import {
+  CLUSTER_ENDS,
+  CLUSTER_METADATA,
+  CLUSTER_RANGE,
+  REPLICATION_FETCH,
+} from '../proto/methods.ts'
 import { RpcReplicaTransport } from '../replication/stream/transport.ts'
 import type { Vault } from '../security/vault.ts'
 import { ImageAuthorizer } from './adapters/image-authorizer.ts'
@@ -29,6 +34,7 @@ import { NodeUsers } from './adapters/users.ts'
 import type { ControllerClient } from './peers/controller-client.ts'
 import type { SelfIdentity } from './peers/hello.ts'
 import { Mesh } from './peers/mesh.ts'
+import { MetadataFiles } from './peers/metadata-files.ts'
 import type { BrokerSession } from './peers/session.ts'
 import { LogEnds, NO_LOG } from './replicas/log-ends.ts'
 import type { Partitions } from './replicas/partitions.ts'
@@ -269,7 +275,16 @@ export class ClusterMember {
     const { clock, disk, random } = world
     const { voters } = settings
     const { nodeId, directoryId } = this.self
+    const files = new MetadataFiles({
+      self: this.self,
+      mesh: this.mesh,
+      disk,
+      directory: claim.metadataDirectory,
+      version: () => this.quorum.filesVersion,
+    })
+    this.mesh.server.routeCall(CLUSTER_METADATA, (bytes, identity) => files.serve(bytes, identity))
     return new RaftQuorum({
+      repairPeers: files,
       nodeId,
       directoryId,
       voterIds: voters.length === 0 ? [nodeId] : voters.map(({ id }) => id),

@@ -10,6 +10,8 @@ import type {
   LagResponse,
   LogEndsRequest,
   LogEndsResponse,
+  MetadataFilesRequest,
+  MetadataFilesResponse,
   OwnersRequest,
   OwnersResponse,
   RaftFrame,
@@ -56,6 +58,8 @@ export const logEndsRequest = codec<LogEndsRequest>('LogEndsRequest')
 export const logEndsResponse = codec<LogEndsResponse>('LogEndsResponse')
 export const readRangeRequest = codec<ReadRangeRequest>('ReadRangeRequest')
 export const readRangeResponse = codec<ReadRangeResponse>('ReadRangeResponse')
+export const metadataFilesRequest = codec<MetadataFilesRequest>('MetadataFilesRequest')
+export const metadataFilesResponse = codec<MetadataFilesResponse>('MetadataFilesResponse')
 export const transactRequest = codec<TransactRequest>('TransactRequest')
 export const transactResponse = codec<TransactResponse>('TransactResponse')
 

@@ -6,6 +6,7 @@
  * to each member is bounded.
  */
 import { assert } from '../base/assert.ts'
+import { CorruptionError } from '../base/errors.ts'
 import {
   type AppendResponseMessage,
   endOf,
@@ -153,7 +154,17 @@ export class Sender {
 
   /** Sends pending entries and snapshot chunks, as far as each follower's window allows. */
   flush(): void {
-    for (const progress of this.#progress.values()) this.#flush(progress)
+    for (const progress of this.#progress.values()) {
+      try {
+        this.#flush(progress)
+      } catch (error) {
+        // The storage replaces corrupt entries with a snapshot, which a later attempt sends.
+        const { log } = this.#state
+        if (!(error instanceof CorruptionError) || progress.next >= log.applied) throw error
+        progress.probeAt(progress.next)
+        progress.pause()
+      }
+    }
   }
 
   #flush(progress: Progress): void {

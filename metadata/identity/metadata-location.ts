@@ -7,15 +7,22 @@
 import type { Disk } from '../../base/disk.ts'
 import { CorruptionError, UserError } from '../../base/errors.ts'
 import { LAST_RUN } from '../../log/store/checkpoints.ts'
+import type { Membership } from '../../raft/messages.ts'
 import type { MetadataImage } from '../image/image.ts'
 import { imageOf } from '../image/stored-image.ts'
 import { METADATA_LOG, RaftLog, type RaftLogOptions } from '../quorum/raft-log.ts'
+import { REPAIRED_LOG } from '../quorum/repair/log-files.ts'
+import { finishRepair } from '../quorum/repair/log-repair.ts'
+import type { OffsetRange } from '../quorum/repair/merge.ts'
+import { salvageMetadata } from '../quorum/repair/salvage.ts'
 import { isOfKafka, META_PROPERTIES, readMetaProperties } from './meta-properties.ts'
 import { VOTER_ID, writeVoterId } from './voter-identity.ts'
 
 /** Returns true if the log has an entry or a snapshot. A log that was only opened has neither. */
 function hasMetadataLog(disk: Disk, directory: string): boolean {
-  return hasFiles(disk, `${directory}/${METADATA_LOG}`, /\.(log|checkpoint)$/)
+  return [METADATA_LOG, REPAIRED_LOG].some((name) =>
+    hasFiles(disk, `${directory}/${name}`, /\.(log|checkpoint)$/),
+  )
 }
 
 /** Returns true if the directory holds records of any topic partition. */
@@ -138,23 +145,32 @@ export interface Stored {
   readonly endOffset: number
   /** Directory IDs of the voters, by node ID. */
   readonly voters: ReadonlyMap<number, string>
+  /** The offsets that are corrupt or missing. The image lacks their changes. */
+  readonly lost: readonly OffsetRange[]
 }
 
-/** Reads the metadata of a stopped node. Rejects with CorruptionError. */
+/** Reads the metadata of a stopped node, or what is left of it. May reject with CorruptionError. */
 export async function readStored(options: RaftLogOptions): Promise<Stored> {
+  await finishRepair(options.disk, options.directory)
+  const salvaged = salvageMetadata(options.disk, options.directory)
+  if (salvaged !== undefined) return { ...salvaged, voters: directoryIds(salvaged.membership) }
   const storage = await RaftLog.open(options)
   try {
     const { terms, startTerm, endOffset, memberships } = storage.state
-    const voters = memberships.at(-1)?.membership.voters ?? []
     return {
       image: imageOf(storage),
       term: terms.at(-1)?.term ?? startTerm,
       endOffset,
-      voters: new Map(voters.map(({ nodeId, directoryId }) => [nodeId, directoryId])),
+      voters: directoryIds(memberships.at(-1)?.membership),
+      lost: [],
     }
   } finally {
     await storage.close()
   }
+}
+
+function directoryIds(membership: Membership | undefined): Map<number, string> {
+  return new Map(membership?.voters.map(({ nodeId, directoryId }) => [nodeId, directoryId]))
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * The ID under which this node's metadata log votes. It is the directory ID until the vote or the
- * log is found to be corrupt. The corrupt files are then quarantined, and the node continues with
+ * log is corrupt beyond repair. The corrupt files are then quarantined, and the node continues with
  * an empty log and a new ID, because it can no longer honour the promises made under the old one.
  */
 import type { Disk } from '../../base/disk.ts'
@@ -28,11 +28,16 @@ export function writeVoterId(disk: Disk, directory: string, id: string): Promise
 }
 
 /** Durably quarantines the log and the vote. After a crash, it is repeated with another ID. */
-export async function setAsideDamaged(disk: Disk, directory: string, id: string): Promise<void> {
+export async function quarantineLog(disk: Disk, directory: string, id: string): Promise<void> {
   await writeVoterId(disk, directory, id)
   const log = `${directory}/${METADATA_LOG}`
   await disk.removeDirectory(log + DAMAGED)
   if (disk.exists(log)) disk.rename(log, log + DAMAGED)
+  await quarantineVote(disk, directory)
+}
+
+/** The caller must have written a new voter ID. */
+export async function quarantineVote(disk: Disk, directory: string): Promise<void> {
   const state = `${directory}/${QUORUM_STATE}`
   if (disk.exists(state)) disk.rename(state, state + DAMAGED)
   await disk.syncDirectory(directory)

@@ -15,14 +15,19 @@
 import { UserError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import { newUuid } from '../identity/meta-properties.ts'
-import { replacedVoterId } from '../identity/voter-identity.ts'
+import { quarantineVote, replacedVoterId, writeVoterId } from '../identity/voter-identity.ts'
 import type { MetadataImage } from '../image/image.ts'
 import { type MetadataRecord, noOpRecord } from '../image/records.ts'
 import { snapshotRecords } from '../image/snapshot-records.ts'
 import { imageOf } from '../image/stored-image.ts'
 import { UNVERIFIED } from '../partitions/partition-change.ts'
 import { RaftLog, type RaftLogOptions } from './raft-log.ts'
-import { takeSnapshot } from './snapshot-writer.ts'
+import { segmentName, stageLog, swapLog } from './repair/log-files.ts'
+import { finishRepair } from './repair/log-repair.ts'
+import { formatRanges, type OffsetRange } from './repair/merge.ts'
+import { type SalvagedMetadata, salvageMetadata } from './repair/salvage.ts'
+import { checkpointName } from './snapshot-files.ts'
+import { snapshotBatches, takeSnapshot } from './snapshot-writer.ts'
 
 /**
  * Derives new counter values from the time of the recovery. A later recovery is then ahead of an
@@ -72,52 +77,105 @@ export interface ForcedQuorum {
   readonly endOffset: number
   /** The other brokers, which are asked for their log end offsets before leaders are elected. */
   readonly awaitedIds: readonly number[]
+  /** Corrupt or missing offsets, whose changes were skipped. */
+  readonly lost: readonly OffsetRange[]
 }
 
 /**
- * Resolves once the recovery is durable. Throws UserError if there is no metadata to recover from,
- * and CorruptionError if the log or the stored vote is corrupt.
+ * Resolves once the recovery is durable. A corrupt or quarantined log is used as far as it is
+ * intact. Throws UserError if there is no metadata to recover from.
  */
 export async function forceQuorum(options: ForcedQuorumOptions): Promise<ForcedQuorum> {
-  const { nodeId, disk, directory, clock, random } = options
+  const { disk, directory } = options
   const directoryId = replacedVoterId(disk, directory) ?? options.directoryId
+  await finishRepair(disk, directory)
+  const salvaged = salvageMetadata(disk, directory)
+  if (salvaged !== undefined) return forceFromSalvaged(options, directoryId, salvaged)
   const storage = await RaftLog.open(options)
   try {
     const { memberships, endOffset, terms, startTerm, vote } = storage.state
-    const before = memberships.at(-1)?.membership
-    if (endOffset === 0 || before === undefined) {
-      throw new UserError(
-        `${directory} has no metadata of a cluster: recover from another node, whose directory has it`,
-      )
-    }
-    const votersBefore = before.voters.map((voter) => voter.nodeId)
-    if (options.lostIds !== undefined) refuseSecondQuorum(votersBefore, nodeId, options.lostIds)
-    const self = { nodeId, directoryId }
-    const image = imageOf(storage)
-    const lostIds = options.lostIds ?? surelyLost(votersBefore, nodeId)
-    const counters = new Counters(clock.nowMs())
-    const term = counters.epoch(Math.max(vote.term, startTerm, terms.at(-1)?.term ?? 0))
-    await storage.saveVote({ term, voted: self })
-    const membership = { voters: [self], outgoing: [] }
-    await takeSnapshot(
-      storage.checkpoints,
-      { endOffset: counters.number(endOffset), term, membership },
-      {
-        records: recoveredRecords(image, counters, {
-          recoveryId: newUuid(random),
-          lostIds: new Set(lostIds),
-        }),
-        nowMs: clock.nowMs(),
-        pause: () => Promise.resolve(),
-      },
-    )
+    const { id, content, outcome } = planRecovery(options, directoryId, {
+      image: imageOf(storage),
+      membership: memberships.at(-1)?.membership,
+      term: Math.max(vote.term, startTerm, terms.at(-1)?.term ?? 0),
+      endOffset,
+      lost: [],
+      isSalvaged: false,
+    })
+    await storage.saveVote({ term: id.term, voted: id.membership.voters[0] })
+    await takeSnapshot(storage.checkpoints, id, { ...content, pause: () => Promise.resolve() })
     await storage.beginBehindSnapshot()
-    const awaitedIds = [...image.brokers.keys()]
-      .filter((id) => id !== nodeId && !lostIds.includes(id))
-      .sort((one, other) => one - other)
-    return { votersBefore, endOffset, awaitedIds }
+    return outcome
   } finally {
     await storage.close()
+  }
+}
+
+/** Writes the snapshot into a new log, because the old one cannot be opened. */
+async function forceFromSalvaged(
+  options: ForcedQuorumOptions,
+  oldDirectoryId: string,
+  salvaged: SalvagedMetadata,
+): Promise<ForcedQuorum> {
+  const { disk, directory, random } = options
+  const { voteTerm, image, lost } = salvaged
+  if (image.clusterId === undefined && lost.length > 0) {
+    throw new UserError(
+      `${directory} has lost metadata offsets ${formatRanges(lost)}, which include the creation ` +
+        'of the cluster: recover from another node, or restore a backup',
+    )
+  }
+  const directoryId = voteTerm === undefined ? newUuid(random) : oldDirectoryId
+  const term = Math.max(salvaged.term, voteTerm ?? 0)
+  const { id, content, outcome } = planRecovery(options, directoryId, {
+    ...salvaged,
+    term,
+    isSalvaged: true,
+  })
+  if (voteTerm === undefined) {
+    await writeVoterId(disk, directory, directoryId)
+    await quarantineVote(disk, directory)
+  }
+  const files = new Map([
+    [checkpointName(id.endOffset, id.term), Buffer.concat([...snapshotBatches(id, content)])],
+    [segmentName(id.endOffset), Buffer.alloc(0)],
+  ])
+  await stageLog(disk, directory, files)
+  await swapLog(disk, directory, id.endOffset)
+  return outcome
+}
+
+/** Returns the snapshot that makes this node the only voter. Throws UserError. */
+function planRecovery(
+  options: ForcedQuorumOptions,
+  directoryId: string,
+  source: Omit<SalvagedMetadata, 'voteTerm'> & { readonly isSalvaged: boolean },
+) {
+  const { image, membership, term, endOffset, lost, isSalvaged } = source
+  const { nodeId, directory, clock, random } = options
+  if (endOffset === 0 || (membership === undefined && lost.length === 0)) {
+    throw new UserError(
+      `${directory} has no metadata of a cluster: recover from another node, whose directory ` +
+        'has it',
+    )
+  }
+  const votersBefore = membership?.voters.map((voter) => voter.nodeId) ?? []
+  if (options.lostIds !== undefined) refuseSecondQuorum(votersBefore, nodeId, options.lostIds)
+  // After corruption, the other voters may have all their partitions and still be unable to start.
+  const lostIds = options.lostIds ?? (isSalvaged ? [] : surelyLost(votersBefore, nodeId))
+  const counters = new Counters(clock.nowMs())
+  const recovery = { recoveryId: newUuid(random), lostIds: new Set(lostIds) }
+  const awaitedIds = [...image.brokers.keys()]
+    .filter((id) => id !== nodeId && !lostIds.includes(id))
+    .sort((one, other) => one - other)
+  return {
+    id: {
+      endOffset: counters.number(endOffset),
+      term: counters.epoch(term),
+      membership: { voters: [{ nodeId, directoryId }], outgoing: [] },
+    },
+    content: { records: recoveredRecords(image, counters, recovery), nowMs: clock.nowMs() },
+    outcome: { votersBefore, endOffset, awaitedIds, lost },
   }
 }
 

@@ -66,6 +66,13 @@ function decode(buffer: Buffer): Slot | undefined {
   }
 }
 
+/** Returns the newer of the readable slots in the file's contents, if there is one. */
+export function parseQuorumState(bytes: Buffer): Slot | undefined {
+  return [0, SLOT_BYTES]
+    .flatMap((at) => decode(bytes.subarray(at, at + SLOT_BYTES)) ?? [])
+    .sort((one, other) => other.sequence - one.sequence)[0]
+}
+
 export class QuorumState {
   readonly #file: DiskFile
   readonly #retries: ShortageRetries | undefined
@@ -97,14 +104,8 @@ export class QuorumState {
       await disk.syncDirectory(directory)
       return state
     }
-    const slots = [0, 1].map((at) => {
-      const buffer = Buffer.alloc(SLOT_BYTES)
-      const length = file.read(buffer, 0, SLOT_BYTES, at * SLOT_BYTES)
-      return decode(buffer.subarray(0, length))
-    })
-    const newest = slots
-      .filter((slot) => slot !== undefined)
-      .sort((one, other) => other.sequence - one.sequence)[0]
+    const bytes = Buffer.alloc(2 * SLOT_BYTES)
+    const newest = parseQuorumState(bytes.subarray(0, file.read(bytes, 0, bytes.length, 0)))
     if (newest === undefined) {
       file.close()
       throw new CorruptionError(path, 'neither slot can be read: this node must not vote')

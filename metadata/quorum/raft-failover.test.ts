@@ -355,7 +355,7 @@ describe('metadata/raft-quorum: bad days', () => {
       const { disk, logLines } = cluster.host(hurt)
       assert.ok(disk.exists(`${RAFT_DATA}/${VOTER_ID}`))
       assert.ok(disk.exists(`${RAFT_DATA}/${METADATA_LOG}.damaged`))
-      assert.ok(logLines.some(({ message }) => message.includes('gives up its vote')))
+      assert.ok(logLines.some(({ fields }) => fields['event'] === 'metadata.log_quarantined'))
       const voter = quorum.describe().voters.find(({ nodeId }) => nodeId === hurt)!
       const before = cluster.directoryIds.get(hurt)
       assert.notEqual(voter.directoryId, before)
@@ -399,13 +399,41 @@ describe('metadata/raft-quorum: bad days', () => {
     await cluster.stopAll()
   })
 
+  for (const kind of ['an entry is corrupt', 'the snapshot is deleted', 'the snapshot is cut']) {
+    it(`${kind} on the running leader: a lagging follower gets a new snapshot`, async () => {
+      const isEntry = kind === 'an entry is corrupt'
+      const snapshots = isEntry ? {} : { snapshotBytes: 1000, retainedOffsets: 0 }
+      const cluster = await agreed(14, { timing: { cacheBytes: 1 }, quorum: snapshots })
+      const { id, quorum } = await cluster.leads()
+      const lagging = cluster.voterIds.find((one) => one !== id)!
+      cluster.kill(lagging)
+      for (let number = 2; number < 40; number++) {
+        await cluster.world.complete(quorum.propose(topic(number)))
+      }
+      await cluster.world.runFor(200)
+      const { disk } = cluster.host(id)
+      const directory = `${RAFT_DATA}/${METADATA_LOG}`
+      const snapshot = disk.list(directory).find(({ name }) => name.endsWith('.checkpoint'))?.name
+      if (isEntry) damage(cluster, id, LOG_FILE)
+      else if (kind === 'the snapshot is cut') disk.shorten(`${directory}/${snapshot}`, 100)
+      else disk.replace(`${directory}/${snapshot}`, undefined)
+      await cluster.start(lagging)
+      assert.equal((await cluster.converge(quorum.image.offset)).topics.size, 39)
+      assert.equal(quorum.leaderId, id)
+      cluster.kill(id)
+      await cluster.start(id)
+      assert.ok(!disk.exists(`${RAFT_DATA}/${VOTER_ID}`), 'it keeps its vote after a restart')
+      await cluster.stopAll()
+    })
+  }
+
   it('of a sole voter: it does not start', async () => {
     const cluster = new RaftCluster(8, { voterIds: [1] })
     const quorum = await cluster.start(1)
     await cluster.world.complete(quorum.propose(topic(1)))
     await cluster.stop(1)
     damage(cluster, 1, LOG_FILE, LOG_HEAD)
-    await assert.rejects(cluster.start(1), /CorruptionError|it ends at/)
+    await assert.rejects(cluster.start(1), { name: 'CorruptionError' })
   })
 
   it('a damaged snapshot of one node is fetched anew', async () => {
@@ -450,7 +478,7 @@ describe('metadata/raft-quorum: bad days', () => {
     const image = await cluster.converge(quorum.image.offset)
     assert.equal(image.topics.size, 39)
     const lines = [...cluster.running.keys()].flatMap((one) => cluster.host(one).logLines)
-    assert.ok(lines.some(({ message }) => message.includes('written anew')))
+    assert.ok(lines.some(({ fields }) => fields['event'] === 'metadata.snapshot_corrupt'))
     await cluster.stopAll()
   })
 

@@ -80,6 +80,10 @@ export class RaftLog implements RaftStorage {
   readonly loaded: LoadedCheckpoint | undefined
   /** Repeats writes of votes and snapshots during a shortage. The log has its own. */
   readonly retries: ShortageRetries
+  /** Increases before and after each truncation. */
+  generation = 0
+  /** Called when a read finds corruption, before it throws. */
+  onCorrupt: (offset: number) => void = () => {}
   readonly #clock: Clock
   readonly #checkpoints: Checkpoints
   readonly #quorumState: QuorumState
@@ -276,11 +280,22 @@ export class RaftLog implements RaftStorage {
     this.#noting?.cancel()
     this.#noting = undefined
     await this.#quorumState.lowerLogEnd(endOffset)
+    this.generation++
     await this.log.truncateTo(endOffset)
+    this.generation++
     assert(this.log.logEndOffset === endOffset, 'a log is cut between entries')
   }
 
   read(from: number, upTo: number, limitBytes: number): Entry[] {
+    try {
+      return this.#readEntries(from, upTo, limitBytes)
+    } catch (error) {
+      if (error instanceof CorruptionError) this.onCorrupt(from)
+      throw error
+    }
+  }
+
+  #readEntries(from: number, upTo: number, limitBytes: number): Entry[] {
     const { log } = this
     const plan = this.#plan
     log.locate(from, upTo, plan)
@@ -343,7 +358,9 @@ export class RaftLog implements RaftStorage {
     this.#noting?.cancel()
     this.#noting = undefined
     await this.#quorumState.lowerLogEnd(0)
+    this.generation++
     await this.log.truncateFullyAndStartAt(snapshot.endOffset)
+    this.generation++
   }
 
   dropBefore(startOffset: number): void {
@@ -402,7 +419,7 @@ function kindOf(data: Buffer): EntryKind {
   throw new CorruptionError(METADATA_LOG, 'a control batch of an unknown kind')
 }
 
-function membershipOf(data: Buffer) {
+export function membershipOf(data: Buffer) {
   for (const { key, value } of decodeBatch(data, 0, data.length)) {
     const { membership } = readControlRecord(key, value)
     if (membership !== undefined) return membership

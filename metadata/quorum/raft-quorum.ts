@@ -27,7 +27,7 @@ import { RaftProbe } from '../../raft/probe.ts'
 import type { RaftTransport } from '../../raft/transport.ts'
 import { foundingSentence, LOST_METADATA } from '../controller/bootstrap-records.ts'
 import { newUuid } from '../identity/meta-properties.ts'
-import { replacedVoterId, setAsideDamaged, writeVoterId } from '../identity/voter-identity.ts'
+import { quarantineLog, replacedVoterId, writeVoterId } from '../identity/voter-identity.ts'
 import type { MetadataImage } from '../image/image.ts'
 import { encodeRecord, type MetadataRecord } from '../image/records.ts'
 import { addTo, ReplayedImage } from '../image/replayed-image.ts'
@@ -47,7 +47,8 @@ import {
   type VoterState,
 } from './quorum.ts'
 import { describeGroup } from './quorum-description.ts'
-import { RaftLog } from './raft-log.ts'
+import { RaftLog, type RaftLogOptions } from './raft-log.ts'
+import { LogRepair, type RepairPeers } from './repair/log-repair.ts'
 import { takeSnapshot } from './snapshot-writer.ts'
 
 export interface RaftQuorumOptions {
@@ -63,6 +64,8 @@ export interface RaftQuorumOptions {
   readonly random: Random
   readonly logger: Logger
   readonly transport: RaftTransport
+  /** The source of intact copies if the log is corrupt. Without it, the log is quarantined. */
+  readonly repairPeers?: RepairPeers
   /** True if the node has belonged to a cluster. It then never bootstraps one from an empty log. */
   readonly wasMember?: boolean
   /** Returns this node's cluster ID, if its metadata or directories have one. */
@@ -105,6 +108,9 @@ export class RaftQuorum implements MetadataQuorum {
   #isSnapshotting = false
   #leaderlessSinceMs: number | undefined
   readonly #foreign: ForeignLeaders
+  readonly #repair: LogRepair
+  /** The highest offset at which a read found corruption while running, or -1. */
+  #corruptOffset = -1
   readonly #pending = new Set<Promise<unknown>>()
   /** Settled when this node becomes leader or fails during startup. */
   #starting: { resolve(): void; reject(error: unknown): void } | undefined
@@ -115,6 +121,17 @@ export class RaftQuorum implements MetadataQuorum {
     const { clock, logger, clusterId = () => this.image.clusterId } = options
     const membership = () => this.#driver?.status.membership ?? NOBODY
     this.#foreign = new ForeignLeaders({ clock, logger, clusterId, membership })
+    const { nodeId, directory, disk, repairPeers: peers, voterIds } = options
+    this.#repair = new LogRepair({
+      ...{ nodeId, directory, disk, clock, logger, peers },
+      hasOtherVoters: voterIds.some((id) => id !== nodeId),
+      isStopped: () => this.#isStopped,
+    })
+  }
+
+  /** Changes whenever the log's files change other than by an append or a deletion. */
+  get filesVersion(): string {
+    return `${this.#repair.generation}/${this.#storage?.generation ?? -1}`
   }
 
   get image(): MetadataImage {
@@ -177,9 +194,9 @@ export class RaftQuorum implements MetadataQuorum {
 
   /**
    * Loads the stored state and joins the quorum. A sole voter has applied everything when this
-   * resolves; with several voters, use `readIndex` and `whenApplied` to wait for that. If the vote
-   * or the log is corrupt, the node starts over without a vote and replicates from the other
-   * voters. Rejects with CorruptionError if there are none.
+   * resolves; with several voters, use `readIndex` and `whenApplied` to wait for that. A corrupt log
+   * is repaired first, which waits for an intact copy. If that fails while the other voters have a
+   * leader, the node starts over without a vote. Rejects with CorruptionError if there are none.
    */
   async start(): Promise<void> {
     assert(this.#storage === undefined, 'started once')
@@ -191,6 +208,7 @@ export class RaftQuorum implements MetadataQuorum {
     }
     this.#storage = storage
     storage.checkpoints.onCorrupt = () => this.#startSnapshot()
+    storage.onCorrupt = (offset) => this.#onCorruptEntry(offset)
     this.storedBrokers = brokersForAddedVoters(storage, voterIds)
     this.#load(storage)
     this.#noteLeader(NO_MEMBER_ID)
@@ -217,22 +235,46 @@ export class RaftQuorum implements MetadataQuorum {
       // moved.
       this.#isReplaced = replaced !== undefined && replaced !== directoryId
       this.#directoryId = replaced ?? directoryId
-      const log = await RaftLog.open(options)
+      const log = await this.#openOrRepair(options)
       if (this.#options.wasMember !== true || log.state.endOffset > 0) return log
       if (hasOthers) return await this.#goOnWithout(log)
       await log.close()
       throw new UserError(`${directory}: ${LOST_METADATA}`)
     } catch (error) {
-      if (!(error instanceof CorruptionError) || !hasOthers) throw error
+      if (!(error instanceof CorruptionError) || !hasOthers || this.#isStopped) throw error
       this.#directoryId = newUuid(random)
       this.#isReplaced = true
-      logger.error(
-        'The metadata log or the vote is damaged: this node gives up its vote, and fetches all anew.',
-        { error: error.message, directoryId: this.#directoryId },
-      )
-      await setAsideDamaged(disk, directory, this.#directoryId)
+      logger.error('Quarantining the metadata log; replicating it again without a vote', {
+        event: 'metadata.log_quarantined',
+        error: error.message,
+        directoryId: this.#directoryId,
+      })
+      await quarantineLog(disk, directory, this.#directoryId)
       return RaftLog.open(options)
     }
+  }
+
+  async #openOrRepair(options: RaftLogOptions): Promise<RaftLog> {
+    try {
+      if (await this.#repair.check()) return await RaftLog.open(options)
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+    }
+    await this.#repair.run()
+    return RaftLog.open(options)
+  }
+
+  /** Replaces entries that were applied before they became corrupt with a snapshot of the image. */
+  #onCorruptEntry(offset: number): void {
+    if (this.#driver === undefined || offset > this.image.offset) return
+    if (offset > this.#corruptOffset) {
+      this.#corruptOffset = offset
+      this.#options.logger.error('A metadata entry is corrupt; replacing it with a snapshot', {
+        event: 'metadata.entry_corrupt',
+        offset,
+      })
+    }
+    this.#startSnapshot()
   }
 
   /**
@@ -510,10 +552,13 @@ export class RaftQuorum implements MetadataQuorum {
         nowMs: clock.nowMs(),
         pause,
       })
-      const retained = isEarly ? 0 : retainedOffsets
-      if (isNewest) driver.dropBefore(Math.max(0, endOffset - retained))
+      const isCorrupt = this.#corruptOffset >= driver.status.startOffset
+      const retained = isEarly || isCorrupt ? 0 : retainedOffsets
+      if (isNewest || isCorrupt) driver.dropBefore(Math.max(0, endOffset - retained))
       logger.info('A snapshot of the metadata was written.', { endOffset, term: id.term })
     } catch (error) {
+      // Finding the new log start can hit corruption. The next snapshot then drops those entries.
+      if (error instanceof CorruptionError) return
       if (!(error instanceof StorageError)) throw error
       // The log is complete without the snapshot. A failed device is reported by the next append.
       logger.warn('A snapshot of the metadata could not be written.', { error: error.message })

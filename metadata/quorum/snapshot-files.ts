@@ -7,7 +7,7 @@
 import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Disk, DiskFile } from '../../base/disk.ts'
-import { CorruptionError } from '../../base/errors.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { CONTROL_SNAPSHOT_FOOTER, CONTROL_SNAPSHOT_HEADER } from '../../log/format/batch-layout.ts'
 import { decodeBatch, readBatchHeader, verifyBatch } from '../../log/format/records.ts'
@@ -58,6 +58,25 @@ export function readCheckpoint(path: string, bytes: Buffer): LoadedCheckpoint {
   return { membership, records }
 }
 
+/** Checks the CRCs of a snapshot and that it ends with its footer, without decoding the records. */
+export function isIntactCheckpoint(bytes: Buffer): boolean {
+  try {
+    for (let at = 0; at < bytes.length; ) {
+      const end = at + verifyBatch(bytes, at, bytes.length)
+      if (end === at) return false
+      if (end === bytes.length && readBatchHeader(bytes, at).isControl) {
+        return [...decodeBatch(bytes, at, end)].some(
+          ({ key, value }) => readControlRecord(key, value).type === CONTROL_SNAPSHOT_FOOTER,
+        )
+      }
+      at = end
+    }
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error
+  }
+  return false
+}
+
 interface Incoming {
   readonly id: SnapshotId
   readonly file: DiskFile
@@ -97,7 +116,10 @@ export class Checkpoints {
         return this.#load(name)
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error
-        this.#logger.warn('A snapshot of the metadata is damaged.', { error: error.message })
+        this.#logger.warn('Deleting a corrupt metadata snapshot', {
+          event: 'metadata.snapshot_deleted',
+          error: error.message,
+        })
         await this.#disk.remove(this.#path(name))
       }
     }
@@ -127,25 +149,42 @@ export class Checkpoints {
     return readCheckpoint(path, this.#disk.readFile(path))
   }
 
+  /** Returns no bytes if the file is missing or too short. It is then rewritten. */
   readPart(id: SnapshotId, position: number, lengthBytes: number): Buffer {
     const name = checkpointName(id.endOffset, id.term)
     if (this.#reading?.name !== name) {
       this.#reading?.file.close()
       this.#reading = undefined
-      this.#reading = { name, file: this.#disk.open(this.#path(name), 'read') }
-      this.#check(name, id)
+      try {
+        this.#reading = { name, file: this.#disk.open(this.#path(name), 'read') }
+      } catch (error) {
+        if (!(error instanceof StorageError) || error.code !== 'ENOENT') throw error
+        this.#reportCorrupt(name)
+        return Buffer.alloc(0)
+      }
     }
+    if (position === 0) this.#check(name, id)
     const part = Buffer.alloc(lengthBytes)
     const length = this.#reading.file.read(part, 0, lengthBytes, position)
-    assert(length === lengthBytes, 'a part lies within the file')
-    return part
+    if (length === lengthBytes) return part
+    this.#reportCorrupt(name)
+    return Buffer.alloc(0)
   }
 
   /** Verifies a snapshot before sending. The receiver rejects a corrupt one, so rewrite it. */
   #check(name: string, id: SnapshotId): void {
-    const bytes = this.#disk.readFile(this.#path(name))
-    if (bytes.length === id.sizeBytes && crc32c(bytes) === id.checksum) return
-    this.#logger.error('A snapshot of the metadata is damaged: it is written anew.', { name })
+    const bytes = Buffer.alloc(id.sizeBytes)
+    const length = this.#reading!.file.read(bytes, 0, bytes.length, 0)
+    if (length !== id.sizeBytes || crc32c(bytes) !== id.checksum) this.#reportCorrupt(name)
+  }
+
+  #reportCorrupt(name: string): void {
+    if (!this.#isDamaged) {
+      this.#logger.error('A metadata snapshot is corrupt; writing a new one', {
+        event: 'metadata.snapshot_corrupt',
+        name,
+      })
+    }
     this.#isDamaged = true
     this.onCorrupt()
   }

@@ -23,10 +23,13 @@ export function takeSnapshot(
   id: Id,
   content: SnapshotContent,
 ): Promise<boolean> {
-  return checkpoints.write(id, batchesOf(id, content), content.pause)
+  return checkpoints.write(id, snapshotBatches(id, content), content.pause)
 }
 
-function* batchesOf(id: Id, { records, nowMs }: SnapshotContent): Generator<Buffer> {
+export function* snapshotBatches(
+  id: Id,
+  { records, nowMs }: Omit<SnapshotContent, 'pause'>,
+): Generator<Buffer> {
   const options = { leaderEpoch: id.term, nowMs }
   yield snapshotHeaderBatch(id.membership, options)
   let baseOffset = 3

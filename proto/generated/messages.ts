@@ -338,6 +338,24 @@ export type RangeState =
   | 'UNSUPPORTED'
   | 'UNPROVEN'
 
+export interface MetadataFilesRequest {
+  readonly hello: Hello | null
+  readonly name: string
+  readonly position: number
+}
+
+export interface MetadataFilesResponse {
+  readonly hello: Hello | null
+  readonly version: string
+  readonly files: readonly MetadataFile[]
+  readonly data: Buffer
+}
+
+export interface MetadataFile {
+  readonly name: string
+  readonly sizeBytes: number
+}
+
 export interface LogEndsRequest {
   readonly hello: Hello | null
   readonly logs: readonly LogQuestion[]

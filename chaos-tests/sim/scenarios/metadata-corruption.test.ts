@@ -1,0 +1,269 @@
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { baseOffsetAt, batchSizeAt, RECORDS_AT } from '../../../log/format/batch-layout.ts'
+import { newUuid } from '../../../metadata/identity/meta-properties.ts'
+import { quarantineLog, VOTER_ID } from '../../../metadata/identity/voter-identity.ts'
+import { QUORUM_STATE } from '../../../metadata/quorum/quorum-state.ts'
+import { METADATA_LOG } from '../../../metadata/quorum/raft-log.ts'
+import { DATA_DIRECTORY } from '../runner/cluster.ts'
+import { Operated, type OperatedOptions } from './operated-cluster.ts'
+
+const LOG = `${DATA_DIRECTORY}/${METADATA_LOG}`
+const TOPICS = ['alpha', 'bravo', 'charlie', 'delta']
+const VOTERS = [1, 2, 3]
+const SEEDS = Number(process.env['METADATA_CORRUPTION_SEEDS'] ?? 4)
+const WITH_SNAPSHOTS = {
+  settingsOf: () => ({ 'metadata.log.max.record.bytes.between.snapshots': '1024' }),
+}
+
+/** A cluster with four topics, whose nodes are stopped to corrupt their metadata. */
+class Scenario {
+  readonly operated: Operated
+  readonly ids: number[]
+  readonly random: SimRandom
+  #values: string[] = []
+
+  constructor(operated: Operated, seed: string) {
+    this.operated = operated
+    this.ids = operated.cluster.nodes.map(({ id }) => id)
+    this.random = new SimRandom(seed)
+  }
+
+  static play(
+    seed: string,
+    options: OperatedOptions & { readonly idleMs?: number },
+    story: (scenario: Scenario) => Promise<void>,
+  ): Promise<void> {
+    const prepare = async (operated: Operated) => {
+      const scenario = new Scenario(operated, seed)
+      for (const topic of TOPICS) await operated.make(topic, scenario.ids.slice(0, 3))
+      scenario.#values = await operated.write('delta', 5)
+      await operated.cluster.sim.runFor(options.idleMs ?? 1500)
+      await story(scenario)
+    }
+    return Operated.play(seed, prepare, { nodes: 3, ...options })
+  }
+
+  disk(id: number) {
+    return this.operated.node(id).host.disk
+  }
+
+  file(id: number, suffix: string): string {
+    const { name } = this.disk(id)
+      .list(LOG)
+      .find((one) => one.name.endsWith(suffix))!
+    return `${LOG}/${name}`
+  }
+
+  batches(id: number) {
+    const bytes = this.disk(id).readFile(this.file(id, '.log'))
+    const batches = []
+    for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
+      const data = bytes.subarray(at, at + batchSizeAt(bytes, at))
+      batches.push({ at, data, offset: baseOffsetAt(bytes, at) })
+    }
+    return batches
+  }
+
+  /** Flips a bit in each batch, in the header half of the time. -1 is the last batch. */
+  flip(id: number, ...indexes: number[]): void {
+    const batches = this.batches(id)
+    for (const index of indexes) {
+      const { at, data } = batches.at(index)!
+      const within = this.random.below(this.random.chance(0.5) ? RECORDS_AT : data.length)
+      this.disk(id).flip(this.file(id, '.log'), at + within)
+    }
+  }
+
+  /** The index of the batch that created the topic. */
+  creationOf(topic: string): number {
+    return this.batches(1).findIndex(({ data }) => data.includes(topic))
+  }
+
+  events(id: number, event: string) {
+    return this.operated.node(id).host.logLines.filter(({ fields }) => fields['event'] === event)
+  }
+
+  async expectTopics(topics = TOPICS): Promise<void> {
+    const names = [...this.operated.image!.topics.keys()].filter((one) => !one.startsWith('__'))
+    assert.deepEqual(names.sort(), topics)
+    assert.deepEqual(await this.operated.read('delta'), this.#values)
+  }
+
+  /** All metadata is back, every node kept its vote, and the next start finds no corruption. */
+  async expectRepair(ids = this.ids): Promise<void> {
+    const { operated } = this
+    await operated.start(...ids)
+    await this.expectTopics()
+    const found = () => ids.map((id) => this.events(id, 'metadata.log_corrupt').length)
+    const before = found()
+    operated.kill(...ids)
+    await operated.start(...ids)
+    assert.deepEqual(found(), before)
+    for (const id of ids) assert.ok(!this.disk(id).exists(`${DATA_DIRECTORY}/${VOTER_ID}`))
+  }
+
+  /** Starts the nodes, and checks that they wait without electing a leader. */
+  async expectWait(...ids: number[]): Promise<void> {
+    this.operated.boot(...ids)
+    await this.operated.cluster.sim.runFor(10_000)
+    assert.equal(this.operated.cluster.controller(), undefined)
+  }
+}
+
+describe('simulation: corrupt metadata logs', () => {
+  it('repairs flipped bits in different batches of every node', async () => {
+    for (let seed = 0; seed < SEEDS; seed++) {
+      // Without idle time, the last entries are past the recorded log end.
+      const options = { nodes: seed % 4 < 2 ? 3 : 5, idleMs: seed % 2 === 0 ? 1500 : 50 }
+      await Scenario.play(`flips-${seed}`, options, async (scenario) => {
+        const { ids, random, operated } = scenario
+        operated.kill(...ids)
+        const intactOn = scenario.batches(1).map(() => VOTERS[random.below(3)])
+        for (const id of ids) {
+          const indexes = [...intactOn.keys()]
+          scenario.flip(id, ...indexes.filter((i) => intactOn[i] !== id && random.chance(0.25)))
+        }
+        await scenario.expectRepair()
+      })
+    }
+  })
+
+  it('repairs the last batch and a middle one while the third voter is down', async () => {
+    for (let seed = 0; seed < SEEDS; seed++) {
+      await Scenario.play(`last-${seed}`, {}, async (scenario) => {
+        scenario.operated.kill(...VOTERS)
+        scenario.flip(2, scenario.creationOf('bravo'))
+        scenario.flip(1, -1)
+        await scenario.expectRepair([1, 2])
+      })
+    }
+  })
+
+  it('repairs all voters from the only intact copy, which an observer has', async () => {
+    await Scenario.play('observer', { nodes: 5 }, async (scenario) => {
+      scenario.operated.kill(...scenario.ids)
+      const index = scenario.creationOf('bravo')
+      for (const id of [1, 2, 3, 4]) scenario.flip(id, index, -1)
+      scenario.flip(5, index + 1)
+      await scenario.expectRepair()
+    })
+  })
+
+  it('repairs a missing segment, a shortened one and a flipped bit together', async () => {
+    await Scenario.play('segments', {}, async (scenario) => {
+      scenario.operated.kill(...VOTERS)
+      const index = scenario.creationOf('charlie')
+      scenario.disk(2).shorten(scenario.file(2, '.log'), scenario.batches(2)[index + 1]!.at)
+      scenario.disk(1).replace(scenario.file(1, '.log'), undefined)
+      scenario.flip(3, index)
+      await scenario.expectRepair()
+    })
+  })
+
+  it('repairs corrupt and missing snapshots from the one that is left', async () => {
+    await Scenario.play('snapshots', WITH_SNAPSHOTS, async (scenario) => {
+      scenario.operated.kill(...VOTERS)
+      for (const id of VOTERS) scenario.flip(id, 1)
+      scenario.disk(1).flip(scenario.file(1, '.checkpoint'), 300)
+      scenario.disk(2).replace(scenario.file(2, '.checkpoint'), undefined)
+      await scenario.expectRepair()
+    })
+  })
+
+  it('does not elect a voter that lacks a committed entry whose intact copy is offline', async () => {
+    for (const kind of ['flipped', 'truncated']) {
+      await Scenario.play(`stale-${kind}`, {}, async (scenario) => {
+        const { operated } = scenario
+        operated.kill(3)
+        await operated.until('a controller', () => operated.image !== undefined)
+        await operated.make('echo', [1, 2])
+        await operated.cluster.sim.runFor(1500)
+        operated.kill(1, 2)
+        const index = scenario.creationOf('echo')
+        if (kind === 'flipped') scenario.flip(1, index)
+        else scenario.disk(1).shorten(scenario.file(1, '.log'), scenario.batches(1)[index]!.at)
+        await scenario.expectWait(1, 3)
+        assert.deepEqual(
+          scenario.events(1, 'metadata.repair_blocked')[0]?.fields['waitingFor'],
+          [2],
+        )
+        await operated.start(...VOTERS)
+        await scenario.expectTopics([...TOPICS, 'echo'])
+      })
+    }
+  })
+
+  it('survives a power loss at any step of the repair', async () => {
+    await Scenario.play('power', {}, async (scenario) => {
+      const { operated } = scenario
+      operated.kill(...VOTERS)
+      for (const id of VOTERS) scenario.flip(id, 4 + id)
+      operated.boot(2, 3)
+      const { host } = operated.node(1)
+      for (let step = 0; scenario.disk(1).exists(`${LOG}.damaged`) === false; step++) {
+        assert.ok(step < 200, 'the repair completes')
+        let operations = 0
+        host.disk.fault = (operation) => {
+          if (operation !== 'read' && host.disk.exists(`${LOG}.repairing`)) operations++
+          return undefined
+        }
+        operated.boot(1)
+        const isStaging = () => operations > 0 || host.disk.exists(`${LOG}.repaired`)
+        for (let ms = 0; ms < 5000 && !isStaging(); ms++) await operated.cluster.sim.runFor(1)
+        await operated.cluster.sim.runFor(step)
+        operated.kill(1)
+        host.disk.powerLoss()
+      }
+      await scenario.expectRepair()
+    })
+  })
+
+  it('gives up a corrupt vote only once the other voters have a leader', async () => {
+    await Scenario.play('vote', {}, async (scenario) => {
+      scenario.operated.kill(...VOTERS)
+      for (const at of [20, 4116]) scenario.disk(1).flip(`${DATA_DIRECTORY}/${QUORUM_STATE}`, at)
+      scenario.flip(2, 6)
+      scenario.flip(3, 6)
+      await scenario.operated.start(...VOTERS)
+      await scenario.expectTopics()
+      assert.equal(scenario.events(1, 'metadata.log_quarantined').length, 1)
+    })
+  })
+
+  it('names a range without an intact copy, and recovers everything else', async () => {
+    await Scenario.play('lost', {}, async (scenario) => {
+      const { operated } = scenario
+      operated.kill(...VOTERS)
+      const index = scenario.creationOf('bravo')
+      const [lost, next] = scenario.batches(1).slice(index)
+      for (const id of VOTERS) scenario.flip(id, index)
+      await scenario.expectWait(...VOTERS)
+      for (const id of VOTERS) {
+        const [line] = scenario.events(id, 'metadata.repair_blocked')
+        assert.equal(line?.fields['offsets'], `${lost!.offset}-${next!.offset - 1}`)
+      }
+      operated.kill(...VOTERS)
+      await operated.recover(1)
+      await operated.start(...VOTERS)
+      await scenario.expectTopics(['alpha', 'charlie', 'delta'])
+    })
+  })
+
+  it('recovers from a log that an earlier release quarantined', async () => {
+    await Scenario.play('quarantined', {}, async (scenario) => {
+      const { operated } = scenario
+      operated.kill(...VOTERS)
+      scenario.flip(1, scenario.creationOf('bravo'))
+      for (const id of [2, 3]) scenario.flip(id, 3)
+      await operated.onDisk(1, (disk) =>
+        quarantineLog(disk, DATA_DIRECTORY, newUuid(scenario.random)),
+      )
+      // The operator supplies the log of another node as well.
+      scenario.disk(1).replace(`${LOG}.damaged.node2`, scenario.disk(2).copy(LOG))
+      assert.deepEqual((await operated.recover(1)).lost, [])
+      await operated.start(...VOTERS)
+      await scenario.expectTopics()
+    })
+  })
+})

@@ -1,0 +1,218 @@
+/**
+ * Repairs a corrupt metadata log at startup, from the files of the other nodes. They need neither a
+ * leader nor an intact log themselves.
+ *
+ * Invariants: the node takes no part in Raft until its log is complete, so it cannot help elect a
+ * leader that lacks entries which it acknowledged. Its files stay unchanged until then, and other
+ * nodes can read them.
+ */
+import type { Clock } from '../../../base/clock.ts'
+import type { Disk } from '../../../base/disk.ts'
+import { CorruptionError, isShortage } from '../../../base/errors.ts'
+import type { Logger } from '../../../base/logger.ts'
+import { endOf } from '../../../raft/messages.ts'
+import type { MetadataImage } from '../../image/image.ts'
+import { QUORUM_STATE } from '../quorum-state.ts'
+import { checkpointName } from '../snapshot-files.ts'
+import { isIntact, type LogCopy, type NodeCopies, scanLog, scanLogFiles } from './log-copy.ts'
+import {
+  type LogFiles,
+  QUARANTINED_LOG,
+  REPAIRED_LOG,
+  readLogFiles,
+  segmentName,
+  stageLog,
+  swapLog,
+} from './log-files.ts'
+import { type AssembledLog, formatRanges, MergedCopies } from './merge.ts'
+import { brokersIn } from './salvage.ts'
+
+const RETRY_MS = 200
+/** Time for the other nodes to connect, before the repair relies on those that have responded. */
+const CONNECT_MS = 2000
+/** Longer than a leader without a majority stays in office. */
+const LEADER_STABLE_MS = 3000
+const REPORT_FIRST_MS = 5000
+const REPORT_AGAIN_MS = 60_000
+
+export interface RepairPeers {
+  /** The other nodes whose address is known. */
+  nodeIds(): readonly number[]
+  /** Adds the addresses of these brokers. */
+  meet(brokers: MetadataImage['brokers']): void
+  /**
+   * Downloads the metadata files of a node, and returns the same object while they are unchanged.
+   * Resolves to undefined if the node is down or runs a release that does not serve them.
+   */
+  fetch(nodeId: number): Promise<LogFiles | undefined>
+  /** Resolves to true if the node reports that it leads the quorum. */
+  isLeader(nodeId: number): Promise<boolean>
+  /** Releases the downloaded files. */
+  forget(): void
+}
+
+export interface LogRepairDeps {
+  readonly nodeId: number
+  readonly directory: string
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly peers: RepairPeers | undefined
+  /** True if the configuration names another voter. */
+  readonly hasOtherVoters: boolean
+  isStopped(): boolean
+}
+
+export class LogRepair {
+  /** Changes whenever the log's files are replaced. */
+  generation = 0
+  readonly #deps: LogRepairDeps
+  readonly #fetched = new Map<number, { readonly files: LogFiles; readonly copies: NodeCopies }>()
+  /** Why the replacement could not be written, if that was tried. */
+  #shortage: string | undefined
+
+  constructor(deps: LogRepairDeps) {
+    this.#deps = deps
+  }
+
+  /** Completes an interrupted repair, and returns true if the log can be opened as it is. */
+  async check(): Promise<boolean> {
+    const { disk, directory } = this.#deps
+    await finishRepair(disk, directory)
+    this.generation++
+    return isIntact(scanLogFiles(readLogFiles(disk, directory, { withQuarantined: false })).current)
+  }
+
+  /**
+   * Resolves once the log is repaired. Rejects with CorruptionError if it cannot be, and either no
+   * other node exists or the others have a leader, from which an empty log can replicate.
+   */
+  async run(): Promise<void> {
+    const { disk, directory, clock, logger, peers, hasOtherVoters, isStopped } = this.#deps
+    const own = scanLogFiles(readLogFiles(disk, directory, { withQuarantined: true }))
+    let merged = this.#merge(own)
+    logger.error('The metadata log is corrupt; repairing it before joining the quorum', {
+      event: 'metadata.log_corrupt',
+      directory,
+      offsets: formatRanges(merged.salvage(own.current).lost),
+      isVoteCorrupt: own.current.voteTerm === undefined,
+    })
+    peers?.meet(brokersIn(this.#copies(own)))
+    const startedMs = clock.monotonicMs()
+    let leaderlessMs = startedMs
+    let reportMs = startedMs + REPORT_FIRST_MS
+    try {
+      while (!isStopped()) {
+        if (await this.#install(merged.replacementFor(own.current))) return
+        for (const nodeId of peers?.nodeIds() ?? []) {
+          if (!(await this.#fetch(nodeId))) continue
+          merged = this.#merge(own)
+          if (await this.#install(merged.replacementFor(own.current))) return
+          peers?.meet(brokersIn(this.#copies(own)))
+        }
+        const isAlone = peers === undefined || (!hasOtherVoters && peers.nodeIds().length === 0)
+        if (isAlone || clock.monotonicMs() - startedMs >= CONNECT_MS) {
+          const logs = new Map([...this.#fetched].map(([id, { copies }]) => [id, copies.current]))
+          const voters = { ownId: this.#deps.nodeId, logs }
+          if (await this.#install(merged.replacementFor(own.current, voters))) return
+        }
+        if (!(await this.#hasLeader())) leaderlessMs = clock.monotonicMs()
+        if (isAlone || clock.monotonicMs() - leaderlessMs >= LEADER_STABLE_MS) break
+        if (clock.monotonicMs() >= reportMs) {
+          reportMs = clock.monotonicMs() + REPORT_AGAIN_MS
+          this.#reportBlocked(merged, own.current)
+        }
+        await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve))
+      }
+    } finally {
+      this.#fetched.clear()
+      peers?.forget()
+    }
+    throw new CorruptionError(directory, describe(merged, own.current))
+  }
+
+  #copies(own: NodeCopies): LogCopy[] {
+    const nodes = [own, ...[...this.#fetched.values()].map(({ copies }) => copies)]
+    return nodes.flatMap(({ current, quarantined }) => [current, ...quarantined])
+  }
+
+  #merge(own: NodeCopies): MergedCopies {
+    return new MergedCopies(this.#copies(own))
+  }
+
+  /** Resolves to true if the node has files that were not seen before. */
+  async #fetch(nodeId: number): Promise<boolean> {
+    const files = await this.#deps.peers?.fetch(nodeId)
+    if (files === undefined || files === this.#fetched.get(nodeId)?.files) return false
+    this.#fetched.set(nodeId, { files, copies: scanLogFiles(files) })
+    return true
+  }
+
+  async #hasLeader(): Promise<boolean> {
+    const { peers } = this.#deps
+    if (peers === undefined) return false
+    return (await Promise.all(peers.nodeIds().map((id) => peers.isLeader(id)))).includes(true)
+  }
+
+  /** Resolves to false if there is no log to install, or no disk space for it. */
+  async #install(log: AssembledLog | undefined): Promise<boolean> {
+    const { disk, directory, logger, isStopped } = this.#deps
+    if (log === undefined || isStopped()) return false
+    const { snapshot, entries, endOffset } = log
+    const segment = Buffer.concat(entries.map(({ data }) => data))
+    const files = new Map<string, Buffer>([[segmentName(snapshot?.endOffset ?? 0), segment]])
+    if (snapshot !== undefined) {
+      files.set(checkpointName(snapshot.endOffset, snapshot.term), snapshot.bytes)
+    }
+    try {
+      await stageLog(disk, directory, files)
+    } catch (error) {
+      if (!isShortage(error) || disk.exists(`${directory}/${REPAIRED_LOG}`)) throw error
+      this.#shortage = error.message
+      return false
+    }
+    this.generation++
+    await disk.removeDirectory(`${directory}/${QUARANTINED_LOG}`)
+    await swapLog(disk, directory, endOffset)
+    this.generation++
+    logger.info('Repaired the metadata log', {
+      event: 'metadata.log_repaired',
+      endOffset,
+      peers: [...this.#fetched.keys()],
+    })
+    return true
+  }
+
+  #reportBlocked(merged: MergedCopies, own: LogCopy): void {
+    const { logger, peers } = this.#deps
+    logger.error('Cannot repair the metadata log yet', {
+      event: 'metadata.repair_blocked',
+      offsets: formatRanges(merged.salvage(own).lost),
+      waitingFor: peers?.nodeIds().filter((id) => !this.#fetched.has(id)),
+      reason: this.#shortage ?? describe(merged, own),
+    })
+  }
+}
+
+function describe(merged: MergedCopies, own: LogCopy): string {
+  const { lost } = merged.salvage(own)
+  const remedy = 'start all other nodes, or use "odradek cluster recover" to accept the loss'
+  if (own.voteTerm === undefined) return `${QUORUM_STATE} is corrupt; ${remedy}`
+  if (lost.length === 0) return `the end of the metadata log is lost; ${remedy}`
+  return `no intact copy of metadata offsets ${formatRanges(lost)} was found; ${remedy}`
+}
+
+/** Puts a replacement log in place if a crash interrupted that. */
+export async function finishRepair(disk: Disk, directory: string): Promise<void> {
+  const path = `${directory}/${REPAIRED_LOG}`
+  if (!disk.exists(path)) return
+  const files = new Map<string, Buffer>()
+  for (const { name } of disk.list(path)) {
+    files.set(`${REPAIRED_LOG}/${name}`, disk.readFile(`${path}/${name}`))
+  }
+  const { entries, bad, startOffset } = scanLog(files, REPAIRED_LOG, undefined)
+  const last = entries.at(-1)
+  const endOffset = last === undefined ? startOffset : endOf(last)
+  // If the replacement is corrupt too, its end is unknown and the recorded one must stay.
+  await swapLog(disk, directory, bad.length > 0 ? Number.POSITIVE_INFINITY : endOffset)
+}
