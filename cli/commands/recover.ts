@@ -21,6 +21,7 @@ import {
   type Stored,
 } from '../../metadata/identity/metadata-location.ts'
 import { forceQuorum } from '../../metadata/quorum/forced-quorum.ts'
+import { formatRanges } from '../../metadata/quorum/repair/merge.ts'
 import { wholeNumber } from '../client/session.ts'
 import { printStatus } from '../output.ts'
 import { readSettingsFile } from '../server/settings-file.ts'
@@ -87,9 +88,11 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
       throw new UserError(`${directory} contains no metadata to recover from`)
     }
     if (options.acceptLoss !== true) {
-      throw new UserError(lossOf(nodeId, await readStored({ ...deps, directory })))
+      const stored = await readStored({ ...deps, directory })
+      if (stored.lost.length > 0) printStatus(describeLost(stored.lost))
+      throw new UserError(lossOf(nodeId, stored))
     }
-    const { votersBefore, endOffset, awaitedIds } = await forceQuorum({
+    const { votersBefore, endOffset, awaitedIds, lost, isSalvaged } = await forceQuorum({
       ...deps,
       random: realRandom,
       directory,
@@ -99,6 +102,7 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
     })
     printStatus(`node ${nodeId} is now the only voter; previous voters: ${votersBefore.join(', ')}`)
     printStatus(`its metadata log ends at offset ${endOffset}; any later changes are lost`)
+    if (lost.length > 0) printStatus(describeLost(lost))
     if (awaitedIds.length > 0) {
       printStatus(`partition leaders are elected once these nodes are running too: ${awaitedIds}`)
     }
@@ -106,7 +110,7 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
       printStatus('it was not a voter before, so set process.roles=broker,controller on it,')
       printStatus('and add it to controller.quorum.voters on all nodes')
     }
-    printStatus(NEXT_STEPS)
+    printStatus(isSalvaged ? NEXT_STEPS_AFTER_CORRUPTION : NEXT_STEPS)
   } finally {
     for (const lock of locks) lock?.release()
   }
@@ -118,11 +122,19 @@ const NEXT_STEPS = `next steps:
      controller.quorum.voters
   3. run \`odradek cluster add-voter NODE\` for each of them`
 
+const NEXT_STEPS_AFTER_CORRUPTION = `next steps:
+  1. start all nodes with their directories as they are
+  2. run \`odradek cluster add-voter NODE\` for each former voter`
+
 const lossOf = (nodeId: number, { term, endOffset }: Stored): string =>
   `the metadata log of node ${nodeId} ends at offset ${endOffset} in epoch ${term}. Recover from ` +
   'the surviving node with the highest epoch, then the highest offset. It would become the only ' +
   'voter, and changes to topics, leaders and settings that it has not replicated would be lost. ' +
   'If a majority of voters have permanently lost their disks, confirm with --accept-loss'
+
+const describeLost = (lost: Stored['lost']): string =>
+  `metadata offsets ${formatRanges(lost)} are corrupt or missing on this node; recovery skips ` +
+  'their changes and the later changes that depend on them'
 
 function parseNodes(text: string): number[] {
   return text.split(',').map((one) => wholeNumber(one.trim(), 'a node ID'))

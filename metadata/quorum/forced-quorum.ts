@@ -77,6 +77,8 @@ export interface ForcedQuorum {
   readonly endOffset: number
   /** The other brokers, which are asked for their log end offsets before leaders are elected. */
   readonly awaitedIds: readonly number[]
+  /** True if the metadata came from a corrupt or quarantined log. */
+  readonly isSalvaged: boolean
   /** Corrupt or missing offsets, whose changes were skipped. */
   readonly lost: readonly OffsetRange[]
 }
@@ -175,7 +177,7 @@ function planRecovery(
       membership: { voters: [{ nodeId, directoryId }], outgoing: [] },
     },
     content: { records: recoveredRecords(image, counters, recovery), nowMs: clock.nowMs() },
-    outcome: { votersBefore, endOffset, awaitedIds, lost },
+    outcome: { votersBefore, endOffset, awaitedIds, lost, isSalvaged },
   }
 }
 
