@@ -13,7 +13,7 @@ import {
   statusResponse,
 } from '../../proto/codecs.ts'
 import { CLUSTER_METADATA, CLUSTER_STATUS } from '../../proto/methods.ts'
-import { ANY_NODE, helloOf, refusalOf, type SelfIdentity } from './hello.ts'
+import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from './hello.ts'
 import type { Mesh } from './mesh.ts'
 
 const TIMEOUT_MS = 3000
@@ -107,7 +107,7 @@ export class MetadataFiles implements RepairPeers {
   async serve(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, disk, directory } = this.#deps
     const { hello, name, position } = metadataFilesRequest.decode(bytes)
-    const rejection = hello === null ? 'no hello' : refusalOf(self, hello, { identity })
+    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('unavailable', rejection)
     const common = {
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
