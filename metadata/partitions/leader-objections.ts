@@ -1,6 +1,7 @@
 /**
  * Replaces a leader that is missing committed records, because its disk is corrupt or was restored
- * from an old copy. Either a follower or the leader itself reports this.
+ * from an old copy. Either a follower or the leader itself reports this. These are the controller's
+ * decisions; replication/follower/objection.ts explains the whole mechanism.
  *
  * A replica that is in the ISR, or was in it when it fell below the minimum, has all acknowledged
  * records, so its report is accepted and another leader is elected. Reports from other replicas are

@@ -13,9 +13,9 @@ import { noteDiskGeneration } from '../../metadata/partitions/replica-apis.ts'
 import { NONE } from '../../wire/errors.ts'
 
 /** After a crash, a restored copy that lacks only the last interval's writes goes undetected. */
-const COUNT_ON_MS = 5000
+const INCREMENT_INTERVAL_MS = 5000
 /** Limits the final report at shutdown: if all nodes are stopping, there may be no controller. */
-const LAST_WORD_MS = 500
+const FINAL_REPORT_TIMEOUT_MS = 500
 
 export interface DiskGenerationsDeps {
   readonly nodeId: number
@@ -42,8 +42,8 @@ export class DiskGenerations {
   }
 
   start(): void {
-    this.#timer = this.#deps.clock.after(COUNT_ON_MS, () => {
-      void this.#countOn().then(() => {
+    this.#timer = this.#deps.clock.after(INCREMENT_INTERVAL_MS, () => {
+      void this.#increment().then(() => {
         if (!this.#isStopping) this.start()
       })
     })
@@ -55,19 +55,19 @@ export class DiskGenerations {
     this.#timer?.cancel()
     await this.#writing
     // Mutation test: stale-disk-generation
-    await Promise.race([this.#countOn(), this.#limit()])
+    await Promise.race([this.#increment(), this.#finalTimeout()])
     this.#timer?.cancel()
     this.#isClosed = true
     await this.#writing
   }
 
-  #limit(): Promise<void> {
+  #finalTimeout(): Promise<void> {
     return new Promise((resolve) => {
-      this.#timer = this.#deps.clock.after(LAST_WORD_MS, resolve)
+      this.#timer = this.#deps.clock.after(FINAL_REPORT_TIMEOUT_MS, resolve)
     })
   }
 
-  async #countOn(): Promise<void> {
+  async #increment(): Promise<void> {
     const { nodeId: brokerId, marks, controller, logger } = this.#deps
     const writtenBytes = this.#deps.writtenBytes()
     const brokerEpoch = this.#deps.brokerEpoch()
@@ -77,11 +77,12 @@ export class DiskGenerations {
       this.#writing = counted.catch(() => {})
       const diskGeneration = await counted
       if (this.#isClosed) return
-      const said = { brokerId, brokerEpoch, diskGeneration }
-      const { errorCode } = await controller.ask(noteDiskGeneration, said)
+      const report = { brokerId, brokerEpoch, diskGeneration }
+      const { errorCode } = await controller.ask(noteDiskGeneration, report)
       if (errorCode === NONE) this.#knownBytes = writtenBytes
     } catch (error) {
-      logger.debug('The controller does not know yet how far the disks have come.', {
+      logger.debug('Failed to report the disk generation to the controller', {
+        event: 'broker.disk_generation_unreported',
         error: error instanceof Error ? error.message : String(error),
       })
     }

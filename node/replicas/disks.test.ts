@@ -1,4 +1,4 @@
-/** Nodes whose disks change between their processes, as operators change them. */
+/** Restarts nodes after an operator has changed their disks. */
 import assert from 'node:assert/strict'
 import type { SimDisk } from '../../base/sim/disk.ts'
 import { SimWorld } from '../../base/sim/world.ts'
@@ -38,12 +38,12 @@ class Bench {
     return this.world.host(`n${id}`).disk
   }
 
-  /** `log.dirs` from the next start on. */
+  /** Sets `log.dirs` for the next start. */
   setDirectories(id: number, directories: string): void {
     this.#directories.set(id, directories)
   }
 
-  /** Resolves when they serve. */
+  /** Resolves when the nodes serve clients. */
   async start(...ids: number[]): Promise<void> {
     const starts = ids.map(async (id) => {
       const world = this.world.host(`n${id}`).boot()
@@ -72,7 +72,7 @@ class Bench {
     this.world.host('client').kill()
   }
 
-  /** With these replicas each; and waits until all are in sync. */
+  /** Creates a topic with this replica assignment and waits until all are in sync. */
   async create(topic: string, ...assignments: number[][]): Promise<void> {
     const [node] = this.nodes.values()
     const made = {
@@ -105,7 +105,7 @@ class Bench {
     await this.world.runUntil(isInSync, WITHIN_MS)
   }
 
-  /** With acks=all, and as many to each partition. */
+  /** Produces the same number of records to each partition with acks=all. */
   async produce(topic: string, count: number, partitions = 1): Promise<void> {
     const records = Array.from({ length: count * partitions }, (_, at) => ({
       value: Buffer.from(`${this.#produced++}`),
@@ -114,7 +114,7 @@ class Bench {
     await this.withClient((cluster) => new Producer(cluster).send(topic, records))
   }
 
-  /** How many records a partition serves, all of them. */
+  /** Reads a whole partition and returns the number of records. */
   read(topic: string, partition = 0): Promise<number> {
     return this.withClient(async (cluster) => {
       const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 20 })
@@ -157,7 +157,7 @@ class Bench {
 
 const ALL = [1, 2, 3]
 const RECORDS = 30
-/** Of the first segment. */
+/** Returns the path of the first segment. */
 const FILE = `${'0'.repeat(20)}.log`
 
 describe('disks that change between runs', () => {
@@ -165,7 +165,7 @@ describe('disks that change between runs', () => {
 
   afterEach(() => bench.end())
 
-  /** Each partition has RECORDS; those of node 1 are in both of its directories. */
+  /** Each partition gets RECORDS records. Node 1 has replicas in both of its directories. */
   async function filled(
     seed: number,
     assignments: number[][],
@@ -226,7 +226,7 @@ describe('disks that change between runs', () => {
   it('all nodes restart, and a log file is shorter on one', async () => {
     for (const end of ['kill', 'stop'] as const) {
       await filled(2, [ALL])
-      await bench.produce('t', RECORDS) // behind the recovery point
+      await bench.produce('t', RECORDS) // before the recovery point
       if (end === 'kill') bench.kill(...ALL)
       else await bench.stop(...ALL)
       shorten(1, `${placeOf(0)}/t-0/${FILE}`)
@@ -257,7 +257,7 @@ describe('disks that change between runs', () => {
     assert.deepEqual(await countAll(1), [2 * RECORDS])
   })
 
-  it('a directory is taken out for repair, and later put back in front', async () => {
+  it('a directory is removed for repair, and later restored as the first one', async () => {
     await filled(4, [ALL, ALL, ALL, ALL])
     await bench.stop(1)
     bench.setDirectories(1, B)
@@ -274,7 +274,7 @@ describe('disks that change between runs', () => {
   })
 
   for (const what of ['replaced', 'not mounted'] as const) {
-    it(`one of two disks is ${what}: only what lay there is away`, async () => {
+    it(`one of two disks is ${what}: only its replicas are affected`, async () => {
       await filled(5, [[1], [1], [1], [1]])
       const places = [0, 1, 2, 3].map((index) => placeOf(index))
       assert.equal(new Set(places).size, 2)
@@ -319,7 +319,7 @@ describe('disks that change between runs', () => {
     assert.deepEqual(await countAll(4), Array(4).fill(RECORDS))
   })
 
-  it('the only copy of a partition is renamed: it waits for it, or for an order', async () => {
+  it('the only copy of a partition is renamed: it waits for the log or an election', async () => {
     await filled(7, [[1], [1]])
     await bench.stop(1)
     const places = [0, 1].map((index) => `${placeOf(index)}/t-${index}`)
@@ -342,7 +342,7 @@ describe('disks that change between runs', () => {
     assert.deepEqual(await countAll(2), [1, RECORDS])
   })
 
-  it('two directories change places in the settings', async () => {
+  it('two directories swap positions in the settings', async () => {
     await filled(8, [ALL, ALL])
     await bench.stop(1)
     bench.setDirectories(1, `${B},${A}`)
@@ -353,7 +353,7 @@ describe('disks that change between runs', () => {
     assert.deepEqual(warnings, [])
   })
 
-  it('somebody removes the checkpoints of all directories', async () => {
+  it('the checkpoints of all directories are removed', async () => {
     await filled(9, [ALL, ALL])
     bench.kill(...ALL)
     for (const path of [A, B]) {

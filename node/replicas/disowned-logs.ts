@@ -18,10 +18,10 @@ import { type MetadataImage, type PartitionImage, topicById } from '../../metada
 import { endOfLog, type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
 
 /** Leaders are polled with exponential backoff, and immediately when the metadata changes. */
-const ASK_AGAIN_MS = 50
-const ASK_AGAIN_MAX_MS = 30_000
+const POLL_BACKOFF_MS = 50
+const POLL_BACKOFF_MAX_MS = 30_000
 /** A warning is logged for a log that has been kept this long. */
-const SAID_AFTER_MS = 300_000
+const WARN_AFTER_MS = 300_000
 
 export interface DisownedLogsDeps {
   readonly nodeId: number
@@ -55,7 +55,7 @@ interface KeptLog extends Departure {
   /** The leader epoch of the record before `endOffset`. */
   readonly epoch: number
   readonly sinceMs: number
-  isSaid: boolean
+  hasWarned: boolean
 }
 
 export class DisownedLogs {
@@ -73,7 +73,7 @@ export class DisownedLogs {
     ids: new Set(),
   }
   #timer: Timer | undefined
-  readonly #backoff = new Backoff(ASK_AGAIN_MS, ASK_AGAIN_MAX_MS)
+  readonly #backoff = new Backoff(POLL_BACKOFF_MS, POLL_BACKOFF_MAX_MS)
   #asking: Promise<void> | undefined
 
   constructor(deps: DisownedLogsDeps) {
@@ -86,7 +86,7 @@ export class DisownedLogs {
   }
 
   /** Records the logs that the store found. Must be called before any log is created. */
-  look(): void {
+  scan(): void {
     this.#found = this.#deps.store.listed()
     for (const { topic, partition, topicId } of this.#found) {
       if (topicId !== undefined) this.#topicIds.set(`${topic}-${partition}`, topicId)
@@ -123,9 +123,13 @@ export class DisownedLogs {
         if (log !== undefined) await this.leave(topicId, log)
         else this.#unreadable.add(keyOf(topicId, partition)) // retried at the next start
       } else if (topicId !== undefined && this.#isDeleted(topicId)) {
-        logger.info('The log of a topic that was deleted is removed.', { topic, partition })
+        logger.info('Deleting the log of a deleted topic', {
+          event: 'replica.stray_deleted',
+          topic,
+          partition,
+        })
         await this.#remove(topic, partition)
-      } else await this.#setAside(topic, partition)
+      } else await this.#quarantine(topic, partition)
     }
     this.#topicIds.clear()
   }
@@ -155,13 +159,13 @@ export class DisownedLogs {
     const epoch = log.epochForOffset(endOffset - 1)
     const sinceMs = clock.monotonicMs()
     const known = { epoch, endOffset, committedEnd, successorEpoch }
-    const kept = { topic, topicId, partition, ...known, sinceMs, isSaid: false }
+    const kept = { topic, topicId, partition, ...known, sinceMs, hasWarned: false }
     this.#kept.set(keyOf(topicId, partition), kept)
     this.#askSoon()
   }
 
   /** Reinstates the kept log, if any, of a partition that is assigned to this node again. */
-  takeBack(topicId: string, partition: number): void {
+  reinstate(topicId: string, partition: number): void {
     const key = keyOf(topicId, partition)
     const kept = this.#kept.get(key)
     if (kept === undefined) return
@@ -189,9 +193,9 @@ export class DisownedLogs {
   /** Checks kept logs again when the metadata of their partitions changes. */
   apply({ changedPartitions }: MetadataDelta): void {
     if (this.#kept.size === 0 || changedPartitions.size === 0) return
-    const isNews = ({ topicId, partition }: KeptLog) =>
+    const isChanged = ({ topicId, partition }: KeptLog) =>
       changedPartitions.get(topicId)?.has(partition) === true
-    if ([...this.#kept.values()].some(isNews)) this.#askSoon()
+    if ([...this.#kept.values()].some(isChanged)) this.#askSoon()
   }
 
   #askSoon(): void {
@@ -216,14 +220,14 @@ export class DisownedLogs {
     const byLeader = new Map<number, KeptLog[]>()
     for (const kept of this.#kept.values()) {
       const image = this.#imageOf(kept)
-      if (image === undefined || !isWhole(image)) continue
+      if (image === undefined || !isStable(image)) continue
       const others = byLeader.get(image.leader)
       if (others === undefined) byLeader.set(image.leader, [kept])
       else others.push(kept)
     }
     const asked = [...byLeader].map(([leaderId, logs]) => this.#askOne(leaderId, logs))
     await Promise.all(asked)
-    for (const kept of this.#kept.values()) this.#sayMaybe(kept)
+    for (const kept of this.#kept.values()) this.#warnIfOverdue(kept)
   }
 
   async #askOne(leaderId: number, logs: readonly KeptLog[]): Promise<void> {
@@ -236,19 +240,30 @@ export class DisownedLogs {
       if (this.#kept.get(keyOf(topicId, partition)) !== kept) continue
       const image = this.#imageOf(kept)
       const end = ends?.[at]
-      if (image === undefined || end === undefined || !isWhole(image)) continue
-      const standing = compare(kept, end, image.leaderEpoch)
-      if (standing === 'unknown') continue
+      if (image === undefined || end === undefined || !isStable(image)) continue
+      const coverage = compare(kept, end, image.leaderEpoch)
+      if (coverage === 'unknown') continue
       this.#kept.delete(keyOf(topicId, partition))
-      if (standing === 'covered') {
-        logger.debug('A log that other nodes have now is removed.', { topic, partition })
+      if (coverage === 'covered') {
+        logger.debug('Deleting a reassigned log whose records the new replicas have', {
+          event: 'replica.reassigned_log_deleted',
+          topic,
+          partition,
+        })
         await this.#remove(topic, partition)
         continue
       }
       const message =
-        'A log with records that its leader lacks is set aside (*-stray): see odradek topic restore.'
-      logger.error(message, { topic, partition, endOffset, leader: leaderId })
-      await this.#letGo(topic, partition, this.#deps.store.quarantine(topic, partition))
+        'Quarantining a reassigned log (*-stray) with records that the new leader is ' +
+        'missing; see odradek topic restore'
+      logger.error(message, {
+        event: 'replica.reassigned_log_quarantined',
+        topic,
+        partition,
+        endOffset,
+        leader: leaderId,
+      })
+      await this.#awaitRemoval(topic, partition, this.#deps.store.quarantine(topic, partition))
     }
   }
 
@@ -256,14 +271,21 @@ export class DisownedLogs {
     return topicById(this.#deps.image(), topicId)?.partitions[partition]
   }
 
-  #sayMaybe(kept: KeptLog): void {
+  #warnIfOverdue(kept: KeptLog): void {
     const { clock, logger } = this.#deps
-    if (kept.isSaid || clock.monotonicMs() - kept.sinceMs < SAID_AFTER_MS) return
-    kept.isSaid = true
+    if (kept.hasWarned || clock.monotonicMs() - kept.sinceMs < WARN_AFTER_MS) return
+    kept.hasWarned = true
     const { topic, partition } = kept
     const { leader, isr, replicas } = this.#imageOf(kept) ?? {}
-    const message = 'A log that was moved away is kept until all new replicas are in sync.'
-    logger.warn(message, { topic, partition, leader, isr, replicas })
+    const message = 'Keeping a reassigned log until all new replicas are in sync'
+    logger.warn(message, {
+      event: 'replica.reassigned_log_kept',
+      topic,
+      partition,
+      leader,
+      isr,
+      replicas,
+    })
   }
 
   /** `why` is 'deleted' if the metadata records a deletion, 'missing' if it lacks the topic. */
@@ -275,31 +297,32 @@ export class DisownedLogs {
     this.#kept.delete(keyOf(topic.id, partition))
     return why === 'deleted'
       ? this.#remove(topic.name, partition)
-      : this.#setAside(topic.name, partition)
+      : this.#quarantine(topic.name, partition)
   }
 
   #remove(topic: string, partition: number): Promise<void> {
-    return this.#letGo(topic, partition, this.#deps.store.delete(topic, partition))
+    return this.#awaitRemoval(topic, partition, this.#deps.store.delete(topic, partition))
   }
 
-  #setAside(topic: string, partition: number): Promise<void> {
+  #quarantine(topic: string, partition: number): Promise<void> {
     const { store, logger } = this.#deps
     const log = store.get(topic, partition) ?? store.retired(topic, partition)
     const isEmpty = log !== undefined && log.logEndOffset === log.logStartOffset
     if (isEmpty) return this.#remove(topic, partition)
     const message =
-      'A log whose topic is not known is set aside (*-stray): odradek topic restore has more.'
-    logger.warn(message, { topic, partition })
-    return this.#letGo(topic, partition, store.quarantine(topic, partition))
+      'Quarantining a log (*-stray) whose topic is not in the metadata; see odradek topic restore'
+    logger.warn(message, { event: 'replica.stray_quarantined', topic, partition })
+    return this.#awaitRemoval(topic, partition, store.quarantine(topic, partition))
   }
 
   /** A storage error is not fatal here: the next start removes what is left of the log. */
-  async #letGo(topic: string, partition: number, removal: Promise<void>): Promise<void> {
+  async #awaitRemoval(topic: string, partition: number, removal: Promise<void>): Promise<void> {
     try {
       await removal
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#deps.logger.warn('A log that is here no longer could not be removed for good.', {
+      this.#deps.logger.warn('Failed to remove a log that is no longer assigned to this node', {
+        event: 'replica.removal_failed',
         topic,
         partition,
         error: error.message,
@@ -314,7 +337,7 @@ export class DisownedLogs {
 }
 
 /** Whether the partition has a leader, no reassignment in progress, and a full ISR. */
-function isWhole({ leader, isr, replicas, addingReplicas, removingReplicas }: PartitionImage) {
+function isStable({ leader, isr, replicas, addingReplicas, removingReplicas }: PartitionImage) {
   const isSettled = addingReplicas.length === 0 && removingReplicas.length === 0
   // Mutation test: delete-before-in-sync
   return leader >= 0 && isSettled && isr.length === replicas.length

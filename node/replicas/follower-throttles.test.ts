@@ -37,7 +37,7 @@ describe('node/replicas/follower-throttles', () => {
     )
   })
 
-  it('holds back nobody by itself', () => {
+  it('throttles no follower by default', () => {
     assert.equal(throttles.isThrottled('t', 0, 3), false)
     assert.equal(throttles.rateOf(3), Number.MAX_SAFE_INTEGER)
   })

@@ -14,7 +14,7 @@ import {
 const RATE = 'follower.replication.throttled.rate'
 const REPLICAS = 'follower.replication.throttled.replicas'
 
-const names = (replicas: readonly string[], index: number, nodeId: number): boolean =>
+const isListed = (replicas: readonly string[], index: number, nodeId: number): boolean =>
   replicas[0] === '*' || replicas.includes(`${index}:${nodeId}`)
 
 export class FollowerThrottles {
@@ -30,26 +30,26 @@ export class FollowerThrottles {
   }
 
   isThrottled(topic: string, index: number, followerId: number): boolean {
-    this.#look()
+    this.#refresh()
     if (this.#replicas.size === 0) return false
-    return names(this.#replicas.get(topic) ?? [], index, followerId)
+    return isListed(this.#replicas.get(topic) ?? [], index, followerId)
   }
 
   /** Returns the bytes per second that this node may send to the follower. */
   rateOf(followerId: number): number {
-    const image = this.#look()
+    const image = this.#refresh()
     let rate = this.#rates.get(followerId)
     if (rate === undefined) {
       const own = overridesOf(image, RESOURCE.broker, String(followerId)).get(RATE)
       const text = own ?? overridesOf(image, RESOURCE.broker, '').get(RATE)
-      const whole = text === undefined ? Number.MAX_SAFE_INTEGER : Number(text)
-      rate = whole / Math.max(1, this.#leadersOf(image, followerId).size)
+      const total = text === undefined ? Number.MAX_SAFE_INTEGER : Number(text)
+      rate = total / Math.max(1, this.#leadersOf(image, followerId).size)
       this.#rates.set(followerId, rate)
     }
     return rate
   }
 
-  #look(): MetadataImage {
+  #refresh(): MetadataImage {
     const image = this.#current()
     if (image === this.#image) return image
     if (image.configs !== this.#image?.configs) this.#replicas = throttledReplicas(image)
@@ -64,7 +64,7 @@ export class FollowerThrottles {
     for (const [topic, throttled] of this.#replicas) {
       for (const { index, replicas, isr, leader } of image.topics.get(topic)?.partitions ?? []) {
         const isBehind = replicas.includes(followerId) && !isr.includes(followerId)
-        if (isBehind && names(throttled, index, followerId)) leaders.add(leader)
+        if (isBehind && isListed(throttled, index, followerId)) leaders.add(leader)
       }
     }
     return leaders

@@ -11,7 +11,7 @@ import { type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
 
 const FOLLOWER = 3
 
-/** Logs of the follower, by partition, as ends of the epoch that is asked for. */
+/** The follower's end offsets for the requested epoch, by partition. */
 function start(ends: readonly Partial<LogEnd>[] | undefined) {
   const world = new SimWorld(1)
   const { clock } = world.host('n1').world
@@ -40,12 +40,12 @@ function start(ends: readonly Partial<LogEnd>[] | undefined) {
 }
 
 describe('node/replicas/leader-handover', () => {
-  it('names a successor only where its log holds all of the leader, and asks for all at once', async () => {
+  it('yields only where the follower has the whole log, using one query for all', async () => {
     const { world, yields, state, yieldOne } = start([
       { epoch: 4, endOffset: 20, highWatermark: 11 },
-      { epoch: 3, endOffset: 20 }, // of epoch 4 it has nothing
-      { epoch: 4, endOffset: 9 }, // it parted within the epoch
-      { epoch: 5, endOffset: 20 }, // this leader has nothing
+      { epoch: 3, endOffset: 20 }, // no records of epoch 4
+      { epoch: 4, endOffset: 9 }, // diverged within the epoch
+      { epoch: 5, endOffset: 20 }, // the leader's log is empty
       { state: 'UNREADABLE', epoch: 4, endOffset: 20 },
     ])
     const answers = [
@@ -69,7 +69,7 @@ describe('node/replicas/leader-handover', () => {
     yields.close()
   })
 
-  it('waits for a successor that does not serve yet, and not for ever', async () => {
+  it('waits a limited time for a successor that is still fenced', async () => {
     const { world, yields, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
     let left = 5
     state.answer = () => (left-- > 0 ? 107 : 0)
@@ -84,7 +84,7 @@ describe('node/replicas/leader-handover', () => {
     assert.equal(await world.complete(closing), false)
   })
 
-  it('leads on where the controller does not know the request', async () => {
+  it('stays the leader if the controller does not support the request', async () => {
     const { world, yields, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
     state.answer = () => {
       throw new ForwardFailure('a message of 0 bytes')

@@ -1,6 +1,6 @@
 /**
- * Hands leadership to a follower that has more records (see replication/leader/handover.ts). Checks that
- * the follower's log contains all of the leader's, then asks the controller to elect it.
+ * Hands leadership to a follower that has more records (see replication/leader/handover.ts). Checks
+ * that the follower's log contains all of the leader's, then asks the controller to elect it.
  */
 
 import type { Clock, Timer } from '../../base/clock.ts'
@@ -9,15 +9,14 @@ import type { Logger } from '../../base/logger.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { yieldLeadership } from '../../metadata/partitions/replica-apis.ts'
+import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
 import { ELIGIBLE_LEADERS_NOT_AVAILABLE, FENCED_LEADER_EPOCH, NONE } from '../../wire/errors.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { type LogEnd, type LogQuestion, NEWEST_EPOCH } from './log-ends.ts'
 
-const AGAIN_MS = 100
+const RETRY_BACKOFF_MS = 100
 /** How long to retry: a starting node is unfenced soon after its replicas begin to fetch. */
-const WITHIN_MS = 10_000
-/** Requests sent concurrently, so that the controller can write them as one batch. */
-const AT_ONCE = 64
+const RETRY_TIMEOUT_MS = 10_000
 
 /** The leader replica that yields. */
 export interface Yielded {
@@ -95,9 +94,9 @@ export class Yields {
       if (!holdsAll) one.resolve(false)
       return holdsAll
     })
-    const untilMs = this.#deps.clock.monotonicMs() + WITHIN_MS
-    await forEachConcurrently(holding, AT_ONCE, async (next) => {
-      next.resolve(await this.#handOver(next, followerId, untilMs))
+    const untilMs = this.#deps.clock.monotonicMs() + RETRY_TIMEOUT_MS
+    await forEachConcurrently(holding, REPORTS_IN_FLIGHT_MAX, async (one) => {
+      one.resolve(await this.#handOver(one, followerId, untilMs))
     })
   }
 
@@ -116,8 +115,14 @@ export class Yields {
         const { errorCode } = await controller.ask(yieldLeadership, request)
         if (errorCode === NONE || errorCode === FENCED_LEADER_EPOCH) {
           const { topic } = partition
-          const message = 'A leader that has just started gives way to a replica that has more.'
-          logger.info(message, { topic, partition: partitionIndex, leader: successorId })
+          const message =
+            'Transferred leadership to a follower that has more records than this restarted leader'
+          logger.info(message, {
+            event: 'replica.leadership_yielded',
+            topic,
+            partition: partitionIndex,
+            leader: successorId,
+          })
           return true
         }
         if (errorCode === ELIGIBLE_LEADERS_NOT_AVAILABLE) return false
@@ -132,7 +137,7 @@ export class Yields {
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#deps.clock.after(AGAIN_MS, () => {
+      const timer = this.#deps.clock.after(RETRY_BACKOFF_MS, () => {
         this.#pauses.delete(timer)
         resolve()
       })

@@ -45,9 +45,9 @@ export class LogEnds {
       const request = logEndsRequest.encode({ hello: helloOf(self, nodeId), logs })
       try {
         const response = await peer(nodeId).call(CLUSTER_ENDS, request, RESPOND_WITHIN_MS)
-        const answered = logEndsResponse.decode(response).logs
-        if (answered.length !== logs.length) return undefined
-        for (const end of answered) ends.push(end)
+        const results = logEndsResponse.decode(response).logs
+        if (results.length !== logs.length) return undefined
+        for (const end of results) ends.push(end)
       } catch (error) {
         if (error instanceof RpcError || error instanceof ProtocolError) return undefined
         throw error
@@ -62,7 +62,8 @@ export class LogEnds {
     const { hello, logs } = logEndsRequest.decode(bytes)
     const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     if (refusal !== undefined) throw new RpcError('denied', refusal)
-    if (logs.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many questions')
+    if (logs.length > QUESTIONS_MAX)
+      throw new RpcError('denied', `the request names more than ${QUESTIONS_MAX} logs`)
     return logEndsResponse.encode({
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
       logs: logs.map((question) => this.#deps.answer(question)),

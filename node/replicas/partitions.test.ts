@@ -33,7 +33,7 @@ const T = idOf(1)
 const directories = [idOf(101), idOf(102), idOf(103)]
 const three = { replicas: [1, 2, 3], isr: [1, 2, 3], directories }
 
-/** One node's partitions, and an image that changes by records. */
+/** One node's partitions, with an image that the test changes by applying records. */
 class Fixture {
   readonly world: SimWorld
   image: MetadataImage = EMPTY_IMAGE
@@ -51,7 +51,7 @@ class Fixture {
   }
   readonly opened: number[] = []
   throttledReplicas: readonly string[] = []
-  /** What other nodes say of any log. */
+  /** The response of other nodes to any log end query. */
   readonly ends = new Map<number, LogEnd>()
   readonly asked: string[] = []
   #before = -1
@@ -129,7 +129,7 @@ class Fixture {
     await this.#complete(this.partitions.start())
   }
 
-  /** Of the process that runs, if any. */
+  /** The broker epoch of the running process, if any. */
   async apply(...records: MetadataRecord[]): Promise<void> {
     const { image, delta } = replay(this.image, records, this.image.offset + records.length, 1)
     this.image = image
@@ -161,7 +161,7 @@ class Fixture {
       .map(({ name }) => name)
   }
 
-  /** Logs that were set aside, by the names that they had. */
+  /** Quarantined logs, by their original names. */
   get strays(): string[] {
     const { disk } = this.world.host('n1').world
     const names = disk.list('data').map(({ name }) => name)
@@ -192,7 +192,7 @@ describe('node/replicas/partitions', () => {
     assert.deepEqual(fixture.roles, [])
     assert.equal(fixture.partitions.find('t', 0)!.isLeader, false)
     await fixture.register(5)
-    // What an earlier process led is not led in the same epoch again.
+    // A new process does not lead in the epoch in which the previous one led.
     assert.deepEqual(fixture.roles, [])
     await fixture.apply(partitionChangeRecord(T, 0, { leader: 1 }))
     assert.deepEqual(fixture.roles, ['leads t-0 in 1'])
@@ -204,7 +204,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('leads the one replica of a partition in the epoch that it had', async () => {
+  it('keeps the leader epoch of a partition with a single replica', async () => {
     const fixture = new Fixture(2)
     await fixture.apply(topicRecord('t', T), partitionRecord(T, 0))
     await fixture.start()
@@ -214,7 +214,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('has followers when its one replica is moved, though it was started again before', async () => {
+  it('accepts followers when its only replica is reassigned after a restart', async () => {
     const fixture = new Fixture(2)
     await fixture.apply(topicRecord('t', T), partitionRecord(T, 0))
     await fixture.start()
@@ -226,7 +226,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('leads at once what is made after it was registered', async () => {
+  it('immediately leads partitions that are created after its registration', async () => {
     const fixture = new Fixture(3)
     await fixture.start()
     await fixture.register(5)
@@ -235,7 +235,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('waits for nobody whom it does not know when leaders went by before it was registered', async () => {
+  it('does not wait for unknown former leaders from before its registration', async () => {
     const fixture = new Fixture(16)
     await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, { ...three, leader: 2 }))
     await fixture.start()
@@ -267,7 +267,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('removes a replica that others have now, and makes it again when it comes back', async () => {
+  it('deletes a reassigned replica, and creates it again when it is assigned back', async () => {
     const fixture = new Fixture(4)
     await fixture.start()
     await fixture.register(5)
@@ -279,7 +279,7 @@ describe('node/replicas/partitions', () => {
     assert.equal(fixture.partitions.find('t', 0), undefined)
     await fixture.apply(partitionChangeRecord(T, 0, { replicas: [1, 2, 3], directories }))
     assert.deepEqual(fixture.logs, ['t-0'])
-    // There and back before a log can be made or removed.
+    // Reassigned away and back before the log can be created or removed.
     const { partitions } = fixture
     const first = replay(fixture.image, [partitionChangeRecord(T, 0, away)], 90, 1)
     const back = { replicas: [1, 2, 3], directories }
@@ -310,7 +310,7 @@ describe('node/replicas/partitions', () => {
       return fixture
     }
 
-    it('stays until its leader has committed what it has', async () => {
+    it('is kept until the new leader has committed its records', async () => {
       const fixture = await moved(20)
       fixture.ends.set(2, leading(5, 4))
       await fixture.world.runFor(1000)
@@ -322,7 +322,7 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
-    it('stays until all others are in sync, also over a restart', async () => {
+    it('is kept until all new replicas are in sync, even across a restart', async () => {
       const fixture = await moved(21, { ...away, isr: [2] })
       fixture.ends.set(2, leading(5, 5))
       await fixture.world.runFor(1000)
@@ -338,7 +338,7 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
-    it('goes without records that were never committed, when who was in sync leads', async () => {
+    it('is deleted despite uncommitted records if an in-sync replica leads', async () => {
       const fixture = await moved(26, { ...away, leader: 3 })
       fixture.ends.set(3, { ...leading(3, 3), leaderEpoch: 1 })
       await fixture.world.runFor(1000)
@@ -346,7 +346,7 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
-    it('is set aside when its leader lacks records of it', async () => {
+    it('is quarantined if the new leader is missing some of its records', async () => {
       const fixture = await moved(22)
       fixture.ends.set(2, leading(3, 3))
       await fixture.world.runFor(1000)
@@ -354,7 +354,7 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
-    it('goes on where it was when it comes back', async () => {
+    it('is reused when the replica is assigned back', async () => {
       const fixture = await moved(23)
       await fixture.world.runFor(1000)
       await fixture.apply(partitionChangeRecord(T, 0, { replicas: [1, 2, 3], directories }))
@@ -363,7 +363,7 @@ describe('node/replicas/partitions', () => {
       await fixture.stop()
     })
 
-    it('goes at once with its topic', async () => {
+    it('is deleted immediately with its topic', async () => {
       const fixture = await moved(24)
       await fixture.apply({ type: 'RemoveTopicRecord', topicId: T })
       assert.deepEqual([fixture.logs, fixture.strays, fixture.partitions.movedAway], [[], [], 0])
@@ -371,7 +371,7 @@ describe('node/replicas/partitions', () => {
     })
   })
 
-  it('sets a partition aside that the metadata do not know, though they know its topic', async () => {
+  it('quarantines an unknown partition of a known topic', async () => {
     const fixture = new Fixture(25)
     await fixture.start()
     await fixture.register(5)
@@ -390,7 +390,7 @@ describe('node/replicas/partitions', () => {
   })
 
   for (const end of ['moved', 'deleted'] as const) {
-    it(`goes on when the disk refuses while a replica is ${end}, and may have it again`, async () => {
+    it(`survives a disk error while a replica is ${end}, and can host it again`, async () => {
       const fixture = new Fixture(9)
       await fixture.start()
       await fixture.register(5)
@@ -442,7 +442,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('deletes the logs of a topic that was deleted while the node was away, and no others', async () => {
+  it('deletes only the logs of topics that were deleted while the node was down', async () => {
     const fixture = new Fixture(10)
     await fixture.start()
     await fixture.register(5)
@@ -453,7 +453,7 @@ describe('node/replicas/partitions', () => {
     )
     for (const name of ['t', 'u']) fill(fixture.partitions.find(name, 0)!.log, 1)
     await fixture.stop()
-    // Other metadata than those that had u: they say that t was deleted, and never heard of u.
+    // Metadata of another history, which records the deletion of t and has never had u.
     fixture.image = EMPTY_IMAGE
     await fixture.apply(
       ...[brokerRecord(NODE, 5), topicRecord('t', T), partitionRecord(T, 0, three)],
@@ -467,7 +467,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('sets logs aside when a snapshot of other metadata lacks their topic', async () => {
+  it('quarantines logs whose topic is missing from an installed snapshot', async () => {
     const fixture = new Fixture(11)
     await fixture.start()
     await fixture.register(5)
@@ -486,7 +486,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('does not take the log of an earlier topic of the same name', async () => {
+  it('does not reuse the log of an earlier topic with the same name', async () => {
     const fixture = new Fixture(6)
     await fixture.start()
     await fixture.register(5)
@@ -510,7 +510,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('keeps a log whose id a device has overwritten with that of another topic', async () => {
+  it('keeps a log whose topic ID was overwritten with that of another topic', async () => {
     const fixture = new Fixture(7)
     await fixture.start()
     await fixture.register(5)
@@ -546,7 +546,7 @@ describe('node/replicas/partitions', () => {
       await fixture.register(9)
       await fixture.world.complete(fixture.partitions.settled())
       assert.equal(fixture.partitions.find('t', 0), undefined)
-      // Another replica is to lead, where there is one.
+      // Another replica should lead, if there is one.
       await fixture.world.runFor(50)
       const reports = fixture.reports.map(
         ({ partitionIndex, isDamaged }) => `${partitionIndex} ${isDamaged}`,
@@ -568,7 +568,7 @@ describe('node/replicas/partitions', () => {
     })
   }
 
-  it('goes on when it is registered anew while the disk takes no checkpoint', async () => {
+  it('survives a new registration while the checkpoint cannot be written', async () => {
     const fixture = new Fixture(12)
     await fixture.start()
     await fixture.register(5)
@@ -584,7 +584,7 @@ describe('node/replicas/partitions', () => {
     await fixture.stop()
   })
 
-  it('tells the controller of a replica that fails', async () => {
+  it('reports a failed replica to the controller', async () => {
     const fixture = new Fixture(7)
     await fixture.start()
     await fixture.register(5)

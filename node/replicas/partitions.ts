@@ -27,19 +27,21 @@ import {
   topicById,
 } from '../../metadata/image/image.ts'
 import { RECOVERED } from '../../metadata/partitions/partition-change.ts'
+import { objectToLeader } from '../../metadata/partitions/replica-apis.ts'
 import { Fetchers } from '../../replication/follower/fetcher-manager.ts'
+import { ObjectionQueue } from '../../replication/follower/objection.ts'
 import { ReplicaService } from '../../replication/leader/service.ts'
 import { TailMemory } from '../../replication/leader/tail.ts'
 import type { PartitionDeps } from '../../replication/partition.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
+import { ForwardFailure } from '../peers/controller-client.ts'
 import { type Departure, DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles } from './follower-throttles.ts'
 import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
 import { Yields } from './leader-handover.ts'
 import { endOfReplica, type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
-import { Objections } from './objections.ts'
 import { PeriodicChecks } from './periodic-checks.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
 import { ReplicaFailures } from './replica-failures.ts'
@@ -106,7 +108,7 @@ export class Partitions implements DataPort {
   readonly #watched: PeriodicChecks<Partition>
   readonly #fetchers: Fetchers
   readonly #failures: ReplicaFailures
-  readonly #objections: Objections
+  readonly #objections: ObjectionQueue
   readonly #yields: Yields
   /** Accepts replication streams from this node's followers. */
   readonly service: ReplicaService
@@ -139,12 +141,12 @@ export class Partitions implements DataPort {
     this.#waiting = new PeriodicChecks({
       clock,
       everyMs: SWEEP_MS,
-      look: (partition, nowMs) => partition.expire(nowMs),
+      check: (partition, nowMs) => partition.expire(nowMs),
     })
     this.#watched = new PeriodicChecks({
       clock,
       everyMs: WATCH_MS,
-      look: (partition, nowMs) => partition.watch(nowMs),
+      check: (partition, nowMs) => partition.watch(nowMs),
     })
     this.#disowned = new DisownedLogs({
       nodeId,
@@ -156,9 +158,9 @@ export class Partitions implements DataPort {
       isClosed: () => this.#isClosed,
       ask: (id, questions) => deps.askLogEnds(id, questions),
     })
-    this.#evidence = this.#makeEvidence()
+    this.#evidence = this.#createEvidence()
     this.#failures = new ReplicaFailures({ nodeId, clock, logger, controller, brokerEpoch })
-    this.#objections = new Objections({ nodeId, clock, logger, controller, brokerEpoch })
+    this.#objections = this.#createObjectionQueue()
     const askLogEnds = deps.askLogEnds.bind(deps)
     this.#yields = new Yields({ nodeId, clock, logger, controller, brokerEpoch, askLogEnds })
     this.#partitionDeps = {
@@ -204,7 +206,19 @@ export class Partitions implements DataPort {
     return this.#image.brokers.get(nodeId)?.rack ?? undefined
   }
 
-  #makeEvidence(): ReplicaEvidence {
+  #createObjectionQueue(): ObjectionQueue {
+    const { nodeId: brokerId, clock, logger, controller } = this.#deps
+    return new ObjectionQueue({
+      clock,
+      logger,
+      isRegistered: () => this.#brokerEpoch >= 0,
+      send: (objection) =>
+        controller.ask(objectToLeader, { ...objection, brokerId, brokerEpoch: this.#brokerEpoch }),
+      isUnsupported: (error) => error instanceof ForwardFailure,
+    })
+  }
+
+  #createEvidence(): ReplicaEvidence {
     const { nodeId, clock, logger, store, directories, controller } = this.#deps
     return new ReplicaEvidence({
       ...{ nodeId, clock, logger, store, directories, controller },
@@ -225,7 +239,7 @@ export class Partitions implements DataPort {
   /** Hosts the image's replicas, using the logs that the store has opened. Removes stray logs. */
   async start(): Promise<void> {
     this.#deps.store.onOpened((log) => this.#onLogOpened(log))
-    this.#disowned.look()
+    this.#disowned.scan()
     this.#register()
     const slices = new Slices(this.#deps.clock)
     for (const topic of this.#image.topics.values()) {
@@ -257,7 +271,7 @@ export class Partitions implements DataPort {
       const topic = name === undefined ? undefined : image.topics.get(name)
       if (topic === undefined) continue
       const hosted = this.#byId.get(id)
-      assert(hosted !== undefined, 'a topic that changes is known')
+      assert(hosted !== undefined, 'a changed topic must be hosted')
       hosted.partitionCount = topic.partitions.length
       for (const index of indexes) this.#update(hosted, topic.partitions[index]!)
     }
@@ -273,7 +287,7 @@ export class Partitions implements DataPort {
     if (this.#brokerEpoch < 0) this.#before = this.#image
     if (before >= 0 || this.#brokerEpoch < 0) return
     this.#fetchers.reconnectAll()
-    this.#failures.tell()
+    this.#failures.flush()
     if (this.#hasStarted) this.#track(this.#removeStrays())
     if (this.#isReported) void this.#reportAgain()
     this.#track(this.#updateAll())
@@ -350,7 +364,7 @@ export class Partitions implements DataPort {
    * controller did not receive the report.
    */
   async reportReplicas(): Promise<boolean> {
-    const isHeard = await this.#evidence.tell()
+    const isAccepted = await this.#evidence.report()
     await this.settled()
     if (this.#isClosed) return false
     this.#isReported = true
@@ -361,7 +375,7 @@ export class Partitions implements DataPort {
       }
     }
     await this.#deps.store.keepMissing(awaited)
-    return isHeard
+    return isAccepted
   }
 
   /** Reports again after the broker was unregistered, since the metadata treats it as new. */
@@ -370,8 +384,11 @@ export class Partitions implements DataPort {
       await this.reportReplicas()
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      const message = 'The checkpoint that names missing logs can not be written.'
-      this.#deps.logger.error(message, { error: error.message })
+      const message = 'Failed to write the checkpoint that lists missing logs'
+      this.#deps.logger.error(message, {
+        event: 'replica.missing_checkpoint_failed',
+        error: error.message,
+      })
     }
   }
 
@@ -463,7 +480,7 @@ export class Partitions implements DataPort {
     if (this.#imageOf(hosted, index) === undefined) return
     // A later image will show which of the two topics was deleted.
     if (this.#disowned.isOfAnother(hosted, index)) return
-    this.#disowned.takeBack(hosted.id, index)
+    this.#disowned.reinstate(hosted.id, index)
     if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return
     const log = await this.#logOf(hosted, index)
     if (log === undefined) return
@@ -503,7 +520,8 @@ export class Partitions implements DataPort {
         this.#createLater(hosted, index, error)
         return undefined
       }
-      logger.error('A log can not be opened: its partition is out of service here.', {
+      logger.error('Failed to open a log; its replica is offline', {
+        event: 'replica.open_failed',
         topic,
         partition: index,
         error: error.message,

@@ -12,7 +12,7 @@ describe('node/replicas/periodic-checks', () => {
     const rounds: PeriodicChecks<string> = new PeriodicChecks({
       clock,
       everyMs: 100,
-      look: (name, nowMs) => {
+      check: (name, nowMs) => {
         looks.push([name, nowMs])
         if (name === 'calls') rounds.add('called')
         return !enough.has(name)
@@ -21,7 +21,7 @@ describe('node/replicas/periodic-checks', () => {
     return { scheduler, rounds, looks, enough }
   }
 
-  it('looks at each in every round until it has had enough, and then at nothing', async () => {
+  it('checks each item in every round until it is done, and then stops', async () => {
     const { scheduler, rounds, looks, enough } = fixture()
     await scheduler.runFor(1000)
     rounds.add('a')
@@ -41,7 +41,7 @@ describe('node/replicas/periodic-checks', () => {
     assert.equal(looks.at(-1)![0], 'c')
   })
 
-  it('takes who asks within a round, with one timer for all', async () => {
+  it('includes items added during a round, and uses one timer for all', async () => {
     const { scheduler, rounds, looks, enough } = fixture()
     enough.add('calls')
     rounds.add('calls')
@@ -50,7 +50,7 @@ describe('node/replicas/periodic-checks', () => {
     assert.deepEqual(times, [100, 200, 300])
   })
 
-  it('looks at nothing once it is closed', async () => {
+  it('checks nothing once it is closed', async () => {
     const { scheduler, rounds, looks } = fixture()
     rounds.add('a')
     rounds.close()

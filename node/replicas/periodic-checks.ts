@@ -11,7 +11,7 @@ export interface PeriodicChecksOptions<T> {
   readonly clock: Clock
   readonly everyMs: number
   /** Checks one item. Returns false if it needs no further checks. */
-  readonly look: (item: T, nowMs: number) => boolean
+  readonly check: (item: T, nowMs: number) => boolean
 }
 
 export class PeriodicChecks<T> {
@@ -40,18 +40,18 @@ export class PeriodicChecks<T> {
 
   #schedule(): void {
     const { clock, everyMs } = this.#options
-    this.#timer = clock.after(everyMs, () => this.#look(this.#items.values()))
+    this.#timer = clock.after(everyMs, () => this.#check(this.#items.values()))
   }
 
   /** Yields to the event loop between slices, since there may be thousands of items. */
-  #look(items: Iterator<T, undefined>): void {
+  #check(items: Iterator<T, undefined>): void {
     if (this.#isClosed) return
-    const { clock, look } = this.#options
+    const { clock, check } = this.#options
     const nowMs = clock.monotonicMs()
     for (let next = items.next(); next.done !== true; next = items.next()) {
-      if (!look(next.value, nowMs)) this.#items.delete(next.value)
+      if (!check(next.value, nowMs)) this.#items.delete(next.value)
       if (clock.monotonicMs() - nowMs < SLICE_MS) continue
-      clock.soon(() => this.#look(items))
+      clock.soon(() => this.#check(items))
       return
     }
     this.#timer = undefined

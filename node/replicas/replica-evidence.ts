@@ -34,6 +34,7 @@ import {
 } from '../../metadata/partitions/replica-facts.ts'
 import { REPORT_REPLICAS_MAX } from '../../metadata/partitions/replica-reports.ts'
 import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
+import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { errorName, NONE } from '../../wire/errors.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
@@ -77,12 +78,10 @@ interface Finding {
 }
 
 /** Delay for batching the reports of new logs. */
-const PLACES_AFTER_MS = 300
-const TELL_AGAIN_MS = 200
+const DIRECTORY_REPORT_DELAY_MS = 300
+const RETRY_BACKOFF_MS = 200
 /** After this many failed attempts, the broker starts serving anyway. */
 const TRIES_MAX = 30
-/** Concurrent requests to an older controller, which takes one replica per request. */
-const AT_ONCE = 64
 /** Maximum number of partitions named in one log line. */
 const NAMED_MAX = 20
 
@@ -90,7 +89,7 @@ export class ReplicaEvidence {
   readonly #deps: ReplicaEvidenceDeps
   readonly #directoryIds: ReadonlySet<string>
   /** Maps each missing replica that has been reported to its leader epoch at that time. */
-  readonly #told = new Map<string, number>()
+  readonly #reportedMissing = new Map<string, number>()
   /** Replicas whose directory is not recorded in the metadata yet. */
   readonly #unplaced = new Set<Partition>()
   #timer: Timer | undefined
@@ -110,34 +109,35 @@ export class ReplicaEvidence {
   isAwaited(topic: { readonly id: string; readonly name: string }, image: PartitionImage): boolean {
     const { nodeId, store } = this.#deps
     if (store.get(topic.name, image.index) !== undefined) return false
-    const toldIn = this.#told.get(`${topic.id}/${image.index}`)
-    const isRemembered = toldIn !== undefined || store.isMissing(topic.name, image.index)
+    const reportedEpoch = this.#reportedMissing.get(`${topic.id}/${image.index}`)
+    const isRemembered = reportedEpoch !== undefined || store.isMissing(topic.name, image.index)
     if (!isLogGone(image, this.#facts, isRemembered)) return false
     // The replica is offline, so only an operator's election can have made it the leader.
-    const isOrdered = toldIn !== undefined && image.leader === nodeId && image.leaderEpoch > toldIn
-    return !isOrdered
+    const isForced =
+      reportedEpoch !== undefined && image.leader === nodeId && image.leaderEpoch > reportedEpoch
+    return !isForced
   }
 
   /**
    * Reports the findings, if any, to the controller while the broker is registered but still
    * fenced. Returns false if the controller did not accept the report in time.
    */
-  async tell(): Promise<boolean> {
+  async report(): Promise<boolean> {
     const { clock, logger } = this.#deps
     const findings = this.#findings()
     if (findings.length === 0) return true
     for (let tries = 1; ; tries++) {
-      const reason = await this.#tryTelling(findings)
+      const reason = await this.#trySend(findings)
       if (this.#isClosed) return false
       if (reason === undefined) break
       if (tries === TRIES_MAX) {
-        const message = 'The controller did not hear which replicas lack records.'
-        logger.error(message, { count: findings.length, reason })
+        const message = 'Failed to report incomplete replicas to the controller'
+        logger.error(message, { event: 'replica.report_failed', count: findings.length, reason })
         return false
       }
-      await delay(clock, TELL_AGAIN_MS)
+      await delay(clock, RETRY_BACKOFF_MS)
     }
-    await this.#onHeard(findings)
+    await this.#onAccepted(findings)
     return true
   }
 
@@ -191,32 +191,33 @@ export class ReplicaEvidence {
   }
 
   /** Returns the reason for a retry, or undefined if the controller accepted the report. */
-  async #tryTelling(findings: readonly Finding[]): Promise<string | undefined> {
+  async #trySend(findings: readonly Finding[]): Promise<string | undefined> {
     const { controller, nodeId: brokerId } = this.#deps
     const brokerEpoch = this.#deps.brokerEpoch()
     try {
       for (const groups of inReports(findings)) {
-        const report = { brokerId, brokerEpoch, groups }
-        const { errorCode } = await controller.ask(reportReplicas, report)
+        const request = { brokerId, brokerEpoch, groups }
+        const { errorCode } = await controller.ask(reportReplicas, request)
         if (errorCode !== NONE) return errorName(errorCode)
       }
       return undefined
     } catch (error) {
-      if (error instanceof ForwardFailure) return this.#tellOneByOne(findings)
+      if (error instanceof ForwardFailure) return this.#sendOneByOne(findings)
       if (error instanceof NotLeaderError || error instanceof StorageError) return error.message
       throw error
     }
   }
 
-  /** Fallback for a controller of an earlier release. */
-  async #tellOneByOne(findings: readonly Finding[]): Promise<string | undefined> {
-    const waiting = findings.filter(({ state }) => state !== 'whole')
+  /** Fallback for a controller of an earlier release, which takes one replica per request. */
+  async #sendOneByOne(findings: readonly Finding[]): Promise<string | undefined> {
+    const incomplete = findings.filter(({ state }) => state !== 'whole').reverse()
     try {
-      await forEachConcurrently(waiting.reverse(), AT_ONCE, async (one) => {
-        await this.#tellOne(one, one.state === 'cut' ? 'damaged' : 'dropping')
+      await forEachConcurrently(incomplete, REPORTS_IN_FLIGHT_MAX, async (one) => {
+        await this.#sendOne(one, one.state === 'cut' ? 'damaged' : 'dropping')
         // No other replica has all the records, so none may lead.
-        if (one.state === 'missing' && this.#isStillCounted(one))
-          await this.#tellOne(one, 'storage')
+        if (one.state === 'missing' && this.#isStillCounted(one)) {
+          await this.#sendOne(one, 'storage')
+        }
       })
       return undefined
     } catch (error) {
@@ -225,7 +226,7 @@ export class ReplicaEvidence {
     }
   }
 
-  async #tellOne({ topic, image }: Finding, reason: Failure['reason']): Promise<void> {
+  async #sendOne({ topic, image }: Finding, reason: Failure['reason']): Promise<void> {
     const { controller, nodeId: brokerId } = this.#deps
     const failure = { topicId: topic.id, partitionIndex: image.index, leaderEpoch: -1, reason }
     const brokerEpoch = this.#deps.brokerEpoch()
@@ -241,41 +242,53 @@ export class ReplicaEvidence {
     return latest !== undefined && isCounted(latest, this.#deps.nodeId)
   }
 
-  async #onHeard(findings: readonly Finding[]): Promise<void> {
+  async #onAccepted(findings: readonly Finding[]): Promise<void> {
     for (const finding of findings) {
       const { topic, image, replica } = finding
       if (replica !== undefined) await replica.end.onUncertaintyReported()
-      else this.#told.set(`${topic.id}/${image.index}`, this.#latest(finding)?.leaderEpoch ?? -1)
+      else
+        this.#reportedMissing.set(
+          `${topic.id}/${image.index}`,
+          this.#latest(finding)?.leaderEpoch ?? -1,
+        )
     }
     const lacking = findings.filter(({ state }) => state === 'short' || state === 'missing')
     const last = lacking.filter((finding) => this.#isStillCounted(finding))
     const compared = lacking.filter((finding) => {
       return isLeaderUnknown(this.#latest(finding)?.leaderRecoveryState ?? 0)
     })
-    this.#say('error', COMPARED, compared)
-    this.#say(
+    this.#log('error', NO_COMPLETE_REPLICA, compared)
+    this.#log(
       'warn',
-      FETCHED,
+      RECORDS_LOST,
       lacking.filter((one) => !last.includes(one) && !compared.includes(one)),
     )
-    this.#say(
+    this.#log(
       'error',
-      WAITS,
+      LOG_MISSING,
       last.filter(({ state }) => state === 'missing'),
     )
-    this.#say(
+    this.#log(
       'error',
-      SHORTER,
+      CONTINUED_INCOMPLETE,
       last.filter(({ state }) => state === 'short'),
     )
   }
 
-  #say(level: 'warn' | 'error', message: string, findings: readonly Finding[]): void {
+  #log(
+    level: 'warn' | 'error',
+    { event, message }: { event: string; message: string },
+    findings: readonly Finding[],
+  ): void {
     if (findings.length === 0) return
     const names = findings
       .slice(0, NAMED_MAX)
       .map(({ topic, image }) => `${topic.name}:${image.index}`)
-    this.#deps.logger[level](message, { count: findings.length, partitions: names.join(',') })
+    this.#deps.logger[level](message, {
+      event,
+      count: findings.length,
+      partitions: names.join(','),
+    })
   }
 
   /** Schedules a directory report for a log that was created or found after the first report. */
@@ -283,21 +296,21 @@ export class ReplicaEvidence {
     const id = this.#deps.directories.ids.get(parentOf(replica.log.directory))
     if (id === undefined || this.#isIn(image, id)) return
     this.#unplaced.add(replica)
-    this.#tellPlacesLater()
+    this.#reportDirectoriesLater()
   }
 
-  #tellPlacesLater(): void {
+  #reportDirectoriesLater(): void {
     if (this.#isClosed) return
-    this.#timer ??= this.#deps.clock.after(PLACES_AFTER_MS, () => {
-      void this.#tellPlaces().finally(() => {
+    this.#timer ??= this.#deps.clock.after(DIRECTORY_REPORT_DELAY_MS, () => {
+      void this.#reportDirectories().finally(() => {
         this.#timer = undefined
-        if (this.#unplaced.size > 0) this.#tellPlacesLater()
+        if (this.#unplaced.size > 0) this.#reportDirectoriesLater()
       })
     })
   }
 
   /** If this report fails, it is repeated at the next start. */
-  async #tellPlaces(): Promise<void> {
+  async #reportDirectories(): Promise<void> {
     const replicas = [...this.#unplaced].filter(({ state }) => state !== 'closed')
     this.#unplaced.clear()
     const findings = replicas.flatMap((replica): Finding[] => {
@@ -307,9 +320,12 @@ export class ReplicaEvidence {
       if (topic === undefined || image === undefined || directoryId === undefined) return []
       return [{ topic, image, replica, state: 'whole', directoryId }]
     })
-    const reason = await this.#tryTelling(findings)
+    const reason = await this.#trySend(findings)
     if (reason === undefined || this.#isClosed) return
-    this.#deps.logger.info('The controller did not hear where new logs lie.', { reason })
+    this.#deps.logger.info('Failed to report the directories of new logs to the controller', {
+      event: 'replica.directory_report_failed',
+      reason,
+    })
   }
 
   close(): void {
@@ -318,14 +334,27 @@ export class ReplicaEvidence {
   }
 }
 
-const FETCHED = 'Replicas lack records that they had: others lead, and they are fetched from there.'
-const COMPARED =
-  'Replicas lack records that they had, and nobody is known to have them: the longest log will lead.'
-const SHORTER = 'Replicas go on with fewer records than they had, since nobody else has more.'
-const WAITS =
-  'Replicas are out of service: their logs are gone, and nobody else has all that was in them. ' +
-  'Put the directory back and restart this node; or give the records up: ' +
-  'odradek partition elect --unclean TOPIC:PARTITION'
+const RECORDS_LOST = {
+  event: 'replica.records_lost',
+  message: 'Replicas have lost records and will fetch them from their new leaders',
+}
+const NO_COMPLETE_REPLICA = {
+  event: 'replica.no_complete_replica',
+  message:
+    'Replicas have lost records and no replica is known to be complete; the longest log will lead',
+}
+const CONTINUED_INCOMPLETE = {
+  event: 'replica.continued_incomplete',
+  message:
+    'Replicas have lost records and continue without them, because no other replica has more',
+}
+const LOG_MISSING = {
+  event: 'replica.log_missing',
+  message:
+    'Replicas are offline because their logs are missing and no other replica is complete; ' +
+    'restore the directory and restart this node, or accept the data loss with odradek ' +
+    'partition elect --unclean TOPIC:PARTITION',
+}
 
 /** Groups findings by topic, state and directory, and splits them into reports of limited size. */
 function* inReports(findings: readonly Finding[]): Generator<ReplicaGroup[]> {

@@ -6,11 +6,11 @@
 
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
-import { forEachConcurrently } from '../../base/concurrency.ts'
+import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { type FailedReplica, reportFailedReplica } from '../../metadata/partitions/replica-apis.ts'
+import { ControllerQueue } from '../../replication/controller-queue.ts'
 import {
   FENCED_LEADER_EPOCH,
   NONE,
@@ -18,13 +18,11 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 
-const TELL_AGAIN_MS = 400
-const TELL_AGAIN_MAX_MS = 5000
-/** Requests sent concurrently, so that the controller can write them as one batch. */
-const AT_ONCE = 64
+const RETRY_BACKOFF_MS = 400
+const RETRY_BACKOFF_MAX_MS = 5000
 
 /** Error codes after which a report is not retried. */
-const HEARD: ReadonlySet<number> = new Set([
+const FINAL_CODES: ReadonlySet<number> = new Set([
   NONE,
   FENCED_LEADER_EPOCH, // the image with the newer epoch triggers a new report
   UNKNOWN_TOPIC_ID,
@@ -34,11 +32,6 @@ const HEARD: ReadonlySet<number> = new Set([
 /** The report for one replica. */
 export interface Failure extends Pick<FailedReplica, 'topicId' | 'partitionIndex' | 'leaderEpoch'> {
   readonly reason: 'storage' | 'full' | 'damaged' | 'dropping'
-}
-
-interface Waiting {
-  readonly failure: Failure
-  readonly resolve: (isHeard: boolean) => void
 }
 
 export interface ReplicaFailuresDeps {
@@ -52,82 +45,59 @@ export interface ReplicaFailuresDeps {
 
 export class ReplicaFailures {
   readonly #deps: ReplicaFailuresDeps
-  /** The latest report of each replica. */
-  readonly #waiting = new Map<string, Waiting>()
-  #timer: Timer | undefined
-  readonly #backoff = new Backoff(TELL_AGAIN_MS, TELL_AGAIN_MAX_MS)
-  #isTelling = false
-  #isClosed = false
+  readonly #queue: ControllerQueue<Failure, boolean>
 
   constructor(deps: ReplicaFailuresDeps) {
     this.#deps = deps
+    const backoff = new Backoff(RETRY_BACKOFF_MS, RETRY_BACKOFF_MAX_MS)
+    this.#queue = new ControllerQueue({
+      clock: deps.clock,
+      send: (failures) => Promise.all(failures.map((failure) => this.#send(failure))),
+      keyOf,
+      dropped: false,
+      isReady: () => deps.brokerEpoch() >= 0,
+      afterRound({ isComplete }) {
+        if (!isComplete) return backoff.next()
+        backoff.reset()
+        return 0
+      },
+    })
   }
 
   /**
    * Resolves to true if the controller accepted it in this leader epoch, false if that has ended.
    */
   report(failure: Failure): Promise<boolean> {
-    assert(failure.leaderEpoch >= -1, 'a replica has heard of an epoch, or of none')
-    const key = keyOf(failure)
-    return new Promise((resolve) => {
-      this.#waiting.get(key)?.resolve(false)
-      this.#waiting.set(key, { failure, resolve })
-      this.tell()
-    })
+    assert(failure.leaderEpoch >= -1, 'the leader epoch must be -1 (unknown) or higher')
+    return this.#queue.add(failure)
   }
 
   /** Sends pending reports immediately, for example after this node has registered. */
-  tell(): void {
-    if (this.#isTelling || this.#isClosed || this.#waiting.size === 0) return
-    if (this.#deps.brokerEpoch() < 0) return
-    this.#timer?.cancel()
-    this.#timer = undefined
-    this.#isTelling = true
-    void this.#tell().then((isAllHeard) => {
-      this.#isTelling = false
-      if (isAllHeard) this.#backoff.reset()
-      const delayMs = isAllHeard ? 0 : this.#backoff.next()
-      if (this.#waiting.size === 0 || this.#isClosed) return
-      this.#timer = this.#deps.clock.after(delayMs, () => this.tell())
-    })
+  flush(): void {
+    this.#queue.flush()
   }
 
-  async #tell(): Promise<boolean> {
-    let isAllHeard = true
-    await forEachConcurrently([...this.#waiting], AT_ONCE, async ([key, waiting]) => {
-      if (this.#isClosed) return
-      const error = await this.#tellOne(waiting.failure)
-      if (!HEARD.has(error)) {
-        isAllHeard = false
-        return
-      }
-      if (this.#waiting.get(key) === waiting) this.#waiting.delete(key)
-      waiting.resolve(error === NONE)
-    })
-    return isAllHeard
-  }
-
-  async #tellOne(failure: Failure): Promise<number> {
+  /** Returns undefined if the report must be sent again. */
+  async #send(failure: Failure): Promise<boolean | undefined> {
     const { nodeId: brokerId, controller, logger } = this.#deps
     const brokerEpoch = this.#deps.brokerEpoch()
     try {
       const report = failureReport(failure, brokerId, brokerEpoch)
-      return (await controller.ask(reportFailedReplica, report)).errorCode
+      const { errorCode } = await controller.ask(reportFailedReplica, report)
+      return FINAL_CODES.has(errorCode) ? errorCode === NONE : undefined
     } catch (error) {
-      logger.debug('The controller did not hear of a failed replica yet.', {
+      logger.debug('Failed to report a failed replica to the controller; retrying', {
+        event: 'replica.failure_report_failed',
         topicId: failure.topicId,
         partition: failure.partitionIndex,
         error: error instanceof Error ? error.message : String(error),
       })
-      return -1
+      return undefined
     }
   }
 
   close(): void {
-    this.#isClosed = true
-    this.#timer?.cancel()
-    for (const { resolve } of this.#waiting.values()) resolve(false)
-    this.#waiting.clear()
+    this.#queue.close()
   }
 }
 

@@ -60,7 +60,7 @@ describe('node/replicas/replica-isr', () => {
     return { world, isr, requests }
   }
 
-  it('asks once for all that a turn brings', async () => {
+  it('sends the changes of one turn in a single request', async () => {
     const { world, isr, requests } = start(async (request) => accepted(request))
     const asked = [change(1, 0), change(2, 0), change(1, 9)]
     const verdicts = await world.complete(Promise.all(asked.map((one) => isr.alterPartition(one))))
@@ -78,7 +78,7 @@ describe('node/replicas/replica-isr', () => {
     assert.deepEqual(verdicts[0]!.isr, [1, 2])
   })
 
-  it('makes of whatever keeps it from an answer an error that may pass', async () => {
+  it('turns any failure to get a response into a retriable error', async () => {
     for (const answer of [
       () => Promise.reject(new Error('no controller')),
       async () => ({ errorCode: 77, topics: [] }),
@@ -122,14 +122,14 @@ describe('node/replica-failures', () => {
     reason: 'storage' as const,
   }
 
-  it('waits for the registration, and tells until it is heard', async () => {
+  it('waits for the registration, and retries until the report is accepted', async () => {
     const { world, failures, reports, state } = start()
     state.answers = [new Error('nobody'), 41]
     const heard = failures.report(failure)
     await world.runFor(500)
     assert.equal(reports.length, 0)
     state.brokerEpoch = 5
-    failures.tell()
+    failures.flush()
     assert.equal(await world.complete(heard), true)
     assert.equal(reports.length, 3)
     const { reason: _, ...where } = failure
@@ -140,7 +140,7 @@ describe('node/replica-failures', () => {
     failures.close()
   })
 
-  it('says when the epoch of a report is over, and that a later report counts', async () => {
+  it('resolves to false when the epoch has ended or a later report replaces it', async () => {
     const { world, failures, reports, state } = start()
     state.brokerEpoch = 5
     state.answers = [74]
@@ -157,7 +157,7 @@ describe('node/replica-failures', () => {
     assert.equal(await world.complete(third), false)
   })
 
-  it('tells of many at once when a disk fails, and not of all', async () => {
+  it('limits the number of reports in flight when a disk fails', async () => {
     const { world, failures, reports, state } = start()
     state.brokerEpoch = 5
     const heard = Array.from({ length: 1000 }, (_, partitionIndex) => {

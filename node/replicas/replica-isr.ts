@@ -3,11 +3,11 @@
  * AlterPartition request, with one request in flight at a time, so a node that loses a follower
  * does not send a request per partition.
  */
-import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type AlterPartitionRequest, alterPartition } from '../../kafka/api/56-alter-partition.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
+import { ControllerQueue } from '../../replication/controller-queue.ts'
 import {
   type IsrChange,
   type IsrPort,
@@ -29,59 +29,38 @@ export interface ControllerIsrDeps {
   brokerEpoch(): number
 }
 
-interface Waiting {
-  readonly change: IsrChange
-  readonly resolve: (verdict: IsrVerdict) => void
-}
-
 export class ControllerIsr implements IsrPort {
   readonly #deps: ControllerIsrDeps
-  #waiting: Waiting[] = []
-  #isScheduled = false
-  #isAsking = false
+  readonly #queue: ControllerQueue<IsrChange, IsrVerdict>
 
   constructor(deps: ControllerIsrDeps) {
     this.#deps = deps
+    // The queue never retries here: the leader does, with its ISR as it is by then.
+    this.#queue = new ControllerQueue<IsrChange, IsrVerdict>({
+      clock: deps.clock,
+      batchSize: CHANGES_PER_REQUEST,
+      dropped: errorVerdict(REQUEST_TIMED_OUT),
+      send: async (changes) => {
+        const verdicts = await this.#verdicts(changes)
+        logIsrShrinks(deps.logger, changes, verdicts)
+        return verdicts
+      },
+    })
   }
 
   alterPartition(change: IsrChange): Promise<IsrVerdict> {
-    return new Promise((resolve) => {
-      this.#waiting.push({ change, resolve })
-      this.#schedule()
-    })
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled || this.#isAsking || this.#waiting.length === 0) return
-    this.#isScheduled = true
-    this.#deps.clock.soon(() => {
-      this.#isScheduled = false
-      void this.#ask(this.#waiting.splice(0, CHANGES_PER_REQUEST))
-    })
-  }
-
-  async #ask(asked: readonly Waiting[]): Promise<void> {
-    assert(asked.length > 0 && !this.#isAsking, 'one request at a time')
-    this.#isAsking = true
-    const changes = asked.map(({ change }) => change)
-    const verdicts = await this.#verdicts(changes)
-    logIsrShrinks(this.#deps.logger, changes, verdicts)
-    this.#isAsking = false
-    asked.forEach(({ resolve }, i) => {
-      resolve(verdicts[i]!)
-    })
-    this.#schedule()
+    return this.#queue.add(change)
   }
 
   async #verdicts(changes: readonly IsrChange[]): Promise<IsrVerdict[]> {
     try {
-      const answer = await this.#deps.controller.ask(alterPartition, this.#request(changes))
-      if (answer.errorCode !== 0) {
+      const response = await this.#deps.controller.ask(alterPartition, this.#request(changes))
+      if (response.errorCode !== 0) {
         // For example a stale broker epoch, which the next image corrects.
-        return changes.map(() => refused(REQUEST_TIMED_OUT))
+        return changes.map(() => errorVerdict(REQUEST_TIMED_OUT))
       }
       const found = new Map<string, IsrVerdict>()
-      for (const { topicId, partitions } of answer.topics) {
+      for (const { topicId, partitions } of response.topics) {
         for (const { partitionIndex, errorCode, ...state } of partitions) {
           const { leaderEpoch, partitionEpoch, isr } = state
           const verdict = { error: errorCode, leaderEpoch, partitionEpoch, isr: [...isr] }
@@ -89,14 +68,15 @@ export class ControllerIsr implements IsrPort {
         }
       }
       return changes.map(
-        ({ topicId, index }) => found.get(`${topicId}/${index}`) ?? refused(REQUEST_TIMED_OUT),
+        ({ topicId, index }) => found.get(`${topicId}/${index}`) ?? errorVerdict(REQUEST_TIMED_OUT),
       )
     } catch (error) {
       // Without a response the outcome is unknown, so the change is retried.
-      this.#deps.logger.debug('The controller did not answer a change of in-sync sets.', {
+      this.#deps.logger.debug('The controller did not respond to an ISR change', {
+        event: 'isr.change_timed_out',
         error: error instanceof Error ? error.message : String(error),
       })
-      return changes.map(() => refused(REQUEST_TIMED_OUT))
+      return changes.map(() => errorVerdict(REQUEST_TIMED_OUT))
     }
   }
 
@@ -128,6 +108,6 @@ export class ControllerIsr implements IsrPort {
   }
 }
 
-function refused(error: number): IsrVerdict {
+function errorVerdict(error: number): IsrVerdict {
   return { error, leaderEpoch: -1, partitionEpoch: -1, isr: [] }
 }

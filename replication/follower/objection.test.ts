@@ -163,7 +163,9 @@ describe('a leader that lacks committed records', () => {
     const follower = cluster.node(1).partition()
     assert.deepEqual([follower.isWaitingForSpace, follower.logEndOffset], [true, 23])
     assert.deepEqual([...cluster.leaderOf()!.isr].sort(), [0, 2])
-    const lines = host.logLines.filter(({ message }) => message.includes('Make room'))
+    const lines = host.logLines.filter(
+      ({ fields }) => fields['event'] === 'replica.quarantine_failed',
+    )
     assert.equal(lines.length, 1)
     host.disk.quotaBytes = 2 ** 40
     await cluster.settled()

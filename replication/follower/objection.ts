@@ -1,26 +1,45 @@
 /**
- * Before a follower truncates committed records that its leader lacks, it objects by asking the
- * controller for another leader. Only if there is none in this epoch does it quarantine the records
- * next to the log and truncate them.
+ * The leader objection (docs/decisions/0011), which keeps a follower from truncating committed
+ * records because its leader has lost them to a corrupt disk or a restored backup.
+ *
+ * 1. Instead of truncating, the follower objects to the leader of this epoch (`Objection`).
+ * 2. Its node sends the objection to the controller until there is a decision (`ObjectionQueue`).
+ * 3. The controller decides in metadata/partitions/leader-objections.ts, which needs the metadata
+ *    image and so cannot be in this folder. There are three outcomes:
+ *    - NONE: the follower is known to be complete, so the leader is removed and the epoch ends.
+ *    - ELIGIBLE_LEADERS_NOT_AVAILABLE: a complete replica may still return, so the follower waits.
+ *    - ELECTION_NOT_NEEDED: the leader stays. The follower copies the records into quarantine next
+ *      to its log, and then truncates them.
  *
  * Invariants: no committed record is truncated until a copy of it is durable. Until the decision
  * the follower does not subscribe, so a leader that has it in the ISR acknowledges nothing.
  */
 import { assert } from '../../base/assert.ts'
+import { Backoff } from '../../base/backoff.ts'
+import type { Clock } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import {
+  ELECTION_NOT_NEEDED,
+  FENCED_LEADER_EPOCH,
+  NONE,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
+import { ControllerQueue, type FinishedRound } from '../controller-queue.ts'
 import type { ReplicaDeps } from '../role.ts'
 import type { EndOwner } from './end-owner.ts'
 
 /** Delay between attempts to copy the records. */
-const COPY_AGAIN_MS = 5000
+const COPY_RETRY_MS = 5000
 
 export class Objection {
   readonly #owner: EndOwner
   readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
   /** The epoch for which an objection is in flight. */
-  #askedEpoch = -1
+  #objectedEpoch = -1
   /** The epoch for which the controller has no better leader. */
-  #refusedEpoch = -1
+  #rejectedEpoch = -1
   #isCopying = false
   /** The earliest monotonic time for the next attempt to copy. */
   #copyAtMs = Number.NEGATIVE_INFINITY
@@ -43,9 +62,9 @@ export class Objection {
    */
   async allowsCut(offset: number): Promise<boolean> {
     const { leaderEpoch } = this.#owner
-    assert(this.#owner.state !== 'leading', 'a leader cuts nothing')
-    if (this.#refusedEpoch !== leaderEpoch && !(await this.#isRefused(offset))) return false
-    if (this.#isCopying || !this.#isStill(leaderEpoch)) return false
+    assert(this.#owner.state !== 'leading', 'a leader must not truncate its log')
+    if (this.#rejectedEpoch !== leaderEpoch && !(await this.#isRejected(offset))) return false
+    if (this.#isCopying || !this.#stillFollows(leaderEpoch)) return false
     this.#isCopying = true
     try {
       return await this.#copy(offset)
@@ -54,22 +73,23 @@ export class Objection {
     }
   }
 
-  #isStill(leaderEpoch: number): boolean {
+  #stillFollows(leaderEpoch: number): boolean {
     const owner = this.#owner
     return leaderEpoch === owner.leaderEpoch && owner.state === 'following'
   }
 
-  async #isRefused(offset: number): Promise<boolean> {
+  async #isRejected(offset: number): Promise<boolean> {
     const { leaderEpoch } = this.#owner
-    if (this.#askedEpoch === leaderEpoch) return false
-    this.#askedEpoch = leaderEpoch
+    if (this.#objectedEpoch === leaderEpoch) return false
+    this.#objectedEpoch = leaderEpoch
     this.#deps.probe.objections++
-    const message = 'A leader lacks committed records: the controller is asked for another one.'
-    this.#deps.logger.warn(message, this.#fields(offset))
-    const isRefused = await this.#owner.objectToLeader()
-    if (this.#askedEpoch === leaderEpoch) this.#askedEpoch = -1
-    if (isRefused) this.#refusedEpoch = leaderEpoch
-    return isRefused
+    const message =
+      'The leader is missing committed records; asking the controller for another leader'
+    this.#deps.logger.warn(message, { event: 'replica.objected', ...this.#fields(offset) })
+    const isRejected = await this.#owner.objectToLeader()
+    if (this.#objectedEpoch === leaderEpoch) this.#objectedEpoch = -1
+    if (isRejected) this.#rejectedEpoch = leaderEpoch
+    return isRejected
   }
 
   async #copy(offset: number): Promise<boolean> {
@@ -81,33 +101,149 @@ export class Objection {
     if (nowMs < this.#copyAtMs) return false
     const fields = { ...this.#fields(offset), endOffset: log.logEndOffset }
     try {
-      const copy = await log.copyToQuarantine(from, () => this.#isStill(leaderEpoch))
+      const copy = await log.copyToQuarantine(from, () => this.#stillFollows(leaderEpoch))
       if (copy === undefined) return false
       this.#fullEpoch = -1
       this.#copyAtMs = Number.NEGATIVE_INFINITY
       this.#deps.probe.quarantineCopies++
-      const message = 'Committed records that the leader lacks are cut here; a copy is set aside.'
-      this.#deps.logger.error(message, { ...fields, folder: copy.directory })
-      return this.#isStill(leaderEpoch)
+      const message =
+        'Truncating committed records that the leader is missing; a copy is in quarantine'
+      this.#deps.logger.error(message, {
+        event: 'replica.records_quarantined',
+        ...fields,
+        folder: copy.directory,
+      })
+      return this.#stillFollows(leaderEpoch)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#copyAtMs = nowMs + COPY_AGAIN_MS
-      this.#sayWithoutRoom(fields, error)
+      this.#copyAtMs = nowMs + COPY_RETRY_MS
+      this.#logNoSpace(fields, error)
       return false
     }
   }
 
-  #sayWithoutRoom(fields: object, error: StorageError): void {
+  #logNoSpace(fields: object, error: StorageError): void {
     if (this.isWaitingForSpace) return
     this.#fullEpoch = this.#owner.leaderEpoch
     const message =
-      'A replica is out of service: committed records that its leader lacks can not be copied ' +
-      'before they are cut. Make room on the disk; it goes on by itself.'
-    this.#deps.logger.error(message, { ...fields, error: error.message })
+      'Replica is offline because committed records cannot be quarantined before truncation; ' +
+      'it resumes once there is free disk space'
+    this.#deps.logger.error(message, {
+      event: 'replica.quarantine_failed',
+      ...fields,
+      error: error.message,
+    })
   }
 
   #fields(offset: number) {
     const { topic, index: partition, leaderId: leader, leaderEpoch, watermark } = this.#owner
     return { topic, partition, leader, leaderEpoch, offset, highWatermark: watermark.sure }
+  }
+}
+
+const RETRY_BACKOFF_MS = 200
+const RETRY_BACKOFF_MAX_MS = 5000
+/** After this many rejections, the controller is assumed to be a release without this request. */
+const UNSUPPORTED_MAX = 3
+const WARNING_INTERVAL_MS = 60_000
+
+/** Maps final error codes to true if the leader stays, or false if the epoch has ended. */
+const LEADER_STAYS: ReadonlyMap<number, boolean> = new Map([
+  [ELECTION_NOT_NEEDED, true],
+  [NONE, false],
+  [FENCED_LEADER_EPOCH, false],
+  [UNKNOWN_TOPIC_ID, false],
+  [UNKNOWN_TOPIC_OR_PARTITION, false],
+])
+
+export interface ObjectionRequest {
+  readonly topicId: string
+  readonly partitionIndex: number
+  readonly leaderEpoch: number
+}
+
+export interface ObjectionQueueDeps {
+  readonly clock: Clock
+  readonly logger: Logger
+  /** The controller accepts objections only from a registered broker. */
+  isRegistered(): boolean
+  /** Sends an ObjectToLeader request to the controller. */
+  send(request: ObjectionRequest): Promise<{ readonly errorCode: number }>
+  /** Whether an error from `send` suggests that the controller does not know the request. */
+  isUnsupported(error: unknown): boolean
+}
+
+interface QueuedObjection {
+  readonly request: ObjectionRequest
+  unsupportedCount: number
+}
+
+/** The objections of all followers on one node. They are retried until the controller decides. */
+export class ObjectionQueue {
+  readonly #deps: ObjectionQueueDeps
+  readonly #queue: ControllerQueue<QueuedObjection, boolean>
+  readonly #backoff = new Backoff(RETRY_BACKOFF_MS, RETRY_BACKOFF_MAX_MS)
+  #warnedAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(deps: ObjectionQueueDeps) {
+    this.#deps = deps
+    this.#queue = new ControllerQueue({
+      clock: deps.clock,
+      send: (objections) => Promise.all(objections.map((one) => this.#send(one))),
+      keyOf: ({ request }) => `${request.topicId}/${request.partitionIndex}`,
+      dropped: false,
+      afterRound: (round) => this.#afterRound(round),
+    })
+  }
+
+  /** Resolves to true if the controller has no better leader, or false if the epoch has ended. */
+  object(follower: {
+    readonly topicId: string
+    readonly index: number
+    readonly leaderEpoch: number
+  }): Promise<boolean> {
+    const { topicId, index: partitionIndex, leaderEpoch } = follower
+    assert(leaderEpoch >= 0, 'a follower that objects must know the leader epoch')
+    this.#backoff.reset()
+    const request = { topicId, partitionIndex, leaderEpoch }
+    return this.#queue.add({ request, unsupportedCount: 0 })
+  }
+
+  close(): void {
+    this.#queue.close()
+  }
+
+  /** Returns undefined if the controller has not decided yet. */
+  async #send(objection: QueuedObjection): Promise<boolean | undefined> {
+    if (!this.#deps.isRegistered()) return undefined
+    const { request } = objection
+    try {
+      const { errorCode } = await this.#deps.send(request)
+      objection.unsupportedCount = 0
+      return LEADER_STAYS.get(errorCode)
+    } catch (error) {
+      if (this.#deps.isUnsupported(error)) objection.unsupportedCount++
+      this.#deps.logger.debug('Failed to send an objection to the controller', {
+        event: 'replica.objection_failed',
+        topicId: request.topicId,
+        partition: request.partitionIndex,
+        error: error instanceof Error ? error.message : String(error),
+      })
+      return objection.unsupportedCount >= UNSUPPORTED_MAX ? true : undefined
+    }
+  }
+
+  #afterRound({ hasNewReports, pendingCount }: FinishedRound): number {
+    if (hasNewReports || pendingCount === 0) return 0
+    const { clock, logger } = this.#deps
+    const nowMs = clock.monotonicMs()
+    if (nowMs - this.#warnedAtMs >= WARNING_INTERVAL_MS) {
+      this.#warnedAtMs = nowMs
+      const message =
+        'Replicas whose leaders are missing committed records are waiting for a controller, or ' +
+        'for an offline node that has the records'
+      logger.warn(message, { event: 'replica.objections_pending', replicas: pendingCount })
+    }
+    return this.#backoff.next()
   }
 }

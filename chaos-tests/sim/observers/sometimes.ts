@@ -37,7 +37,7 @@ const SOMETIMES: readonly Sometimes[] = [
   of('a group rebalances', 'group.rebalance_started'),
   of('a member is given up', 'group.member_expired'),
   of('preferred leaders come back', 'Preferred leaders are restored.'),
-  of('a controller is waited for', 'The controller did not answer a change of in-sync sets.'),
+  of('a controller is waited for', 'isr.change_timed_out'),
 ]
 
 /** Goals that are detected in the history: every fault, and some client outcomes. */
