@@ -68,7 +68,7 @@ describe('cli/commands', () => {
     const left = JSON.parse((await run('quota list -o json')).out)
     assert.deepEqual(left.length, 1)
     const wrong = await run('quota set producer_byte_rate=-1 --user ann')
-    assert.match(wrong.err, /has to be above 0/)
+    assert.match(wrong.err, /greater than 0/)
     assert.equal((await run('quota set producer_byte_rate=1')).code, 2)
     assert.equal((await run('quota set producer_byte_rate --user ann')).code, 2)
   })

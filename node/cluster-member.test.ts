@@ -23,7 +23,7 @@ function settingsOf(id: number, voterIds = IDS) {
 }
 
 describe('node/cluster-member', () => {
-  it('a node that was left alone says so to the first who asks, whenever that is', async () => {
+  it('a node without a quorum reports that it has no controller on the first query', async () => {
     const world = new SimWorld(7)
     const starts = IDS.map((id) =>
       Node.start(world.host(`node-${id}`).boot(), settingsOf(id), (error) => {
@@ -39,7 +39,7 @@ describe('node/cluster-member', () => {
     world.host('node-1').kill()
   })
 
-  it('lists of voters that differ found no cluster, and the start says so', async () => {
+  it('nodes with different voter lists form no cluster and log why', async () => {
     const world = new SimWorld(8)
     const fail = (error: unknown) => {
       throw error
@@ -87,7 +87,7 @@ describe('node/cluster-member', () => {
     }
   })
 
-  it('writes one line for a start and one for a stop, and none a partition', async () => {
+  it('logs one line per start and stop, and none per partition', async () => {
     const world = new SimWorld(9)
     const host = world.host('node-1')
     const linesOf = async (run: () => Promise<unknown>) => {
@@ -102,7 +102,7 @@ describe('node/cluster-member', () => {
     const befores: unknown[] = []
     for (const end of ['stop', 'kill', 'stop']) {
       const started = await linesOf(start)
-      const [line, ...others] = started.filter(({ message }) => message === 'The node starts.')
+      const [line, ...others] = started.filter(({ fields }) => fields['event'] === 'node.starting')
       assert.deepEqual(others, [])
       assert.deepEqual([line!.fields['version'], line!.fields['data']], [VERSION, ['/data']])
       befores.push(line!.fields['before'])
@@ -112,14 +112,10 @@ describe('node/cluster-member', () => {
       )
       if (end === 'stop') {
         const stopped = await linesOf(() => node!.stop())
-        assert.equal(stopped.filter(({ message }) => message === 'The node has stopped.').length, 1)
+        assert.equal(stopped.filter(({ fields }) => fields['event'] === 'node.stopped').length, 1)
       }
       host.kill()
     }
-    assert.deepEqual(befores, [
-      'this is its first start',
-      'it was stopped in order',
-      'it crashed, or was killed',
-    ])
+    assert.deepEqual(befores, ['first start', 'clean shutdown', 'crash or kill'])
   })
 })

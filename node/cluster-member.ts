@@ -67,7 +67,7 @@ export interface ClusterMemberDeps {
   onFatal(error: unknown): void
 }
 
-const LOOK_FOR_COMPANY_MS = 50
+const SUCCESSOR_POLL_MS = 50
 /** A quorum that has had no leader for this long has most likely lost its majority. */
 const WITHOUT_CONTROLLER_MS = 3000
 
@@ -119,7 +119,7 @@ export class ClusterMember {
         this.#partitions?.endOfLog(question) ?? { ...NO_LOG, state: 'UNREADABLE' },
     })
     this.rangeReads = this.#serveRangeReads()
-    this.quorum = this.#makeQuorum()
+    this.quorum = this.#createQuorum()
     const keyFile = settings.optionalText('secrets.key.file')
     const keys = keyFile === null ? undefined : new KeyFile(keyFile, { ...world, logger })
     const vault = keys && (() => keys.current())
@@ -198,12 +198,12 @@ export class ClusterMember {
    * timeout, or if no other broker could take over.
    */
   async handOverPartitions(timeoutMs: number): Promise<boolean> {
-    if (!this.#hasCompany()) return false
+    if (!this.#hasSuccessor()) return false
     let isOver = false
     const done = this.session.shutDown(timeoutMs).finally(() => {
       isOver = true
     })
-    while (!isOver && this.#hasCompany()) await this.#atMost(done, LOOK_FOR_COMPANY_MS)
+    while (!isOver && this.#hasSuccessor()) await this.#atMost(done, SUCCESSOR_POLL_MS)
     if (isOver) return done
     this.session.close()
     return false
@@ -226,7 +226,7 @@ export class ClusterMember {
   }
 
   /** Whether there is another live broker, and a controller that could move leadership to it. */
-  #hasCompany(): boolean {
+  #hasSuccessor(): boolean {
     const { quorum, mesh, self } = this
     if (!this.hasController()) return false
     for (const broker of quorum.image.brokers.values()) {
@@ -270,7 +270,7 @@ export class ClusterMember {
     await this.mesh.close()
   }
 
-  #makeQuorum(): RaftQuorum {
+  #createQuorum(): RaftQuorum {
     const { world, settings, logger, claim } = this.#deps
     const { clock, disk, random } = world
     const { voters } = settings
@@ -320,7 +320,11 @@ export class ClusterMember {
       // The other voter may be shutting down too. This node stops regardless.
       const known = [QuorumTimeoutError, NotLeaderError, ProposalRefusedError]
       if (!known.some((kind) => error instanceof kind)) throw error
-      this.#deps.logger.info('Another node will lead the quorum once this one is missed.')
+      this.#deps.logger.info(
+        'Failed to transfer quorum leadership; the other voters will elect a leader ' +
+          'after a timeout',
+        { event: 'node.quorum_handover_failed' },
+      )
     }
   }
 

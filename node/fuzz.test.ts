@@ -1,9 +1,7 @@
 /**
- * Well-formed requests that no sane client sends, to a whole node: names that exist, ids that it
- * gave out, in any order and on several connections. Each gets its answer, or costs its own
- * connection; the node takes records to the end.
- *
- * Short here; FUZZ_MINUTES=10 in the environment makes it long.
+ * Sends well-formed but senseless requests to a whole node, using existing names and IDs in any
+ * order on several connections. Each request gets a response or closes its own connection, and the
+ * node must still accept records at the end. Set FUZZ_MINUTES=10 for a long run.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -30,7 +28,10 @@ const LANES = 4
 /** Longer than anything that a request may wait for. */
 const RESPONSE_TIMEOUT_MS = 30_000
 
-/** Those that change most come more often; some would take the only node out of its cluster. */
+/**
+ * Requests that change state are more frequent. Those that would remove the only node from its
+ * cluster are excluded.
+ */
 const APIS = registry.flatMap((api) => {
   if (/Unregister|RaftVoter/.test(api.name)) return []
   return new Array(/^(Produce|Fetch|JoinGroup|SyncGroup)$/.test(api.name) ? 6 : 1).fill(api)
@@ -45,7 +46,7 @@ const batches = [
   ),
 ]
 
-/** What the node knows; grows with what it says. */
+/** Names and IDs that exist on the node, collected from its responses. */
 function vocabulary() {
   const names = ['orders', 'clicks', 'compacted', '__consumer_offsets', 'nope', 'or.ders', '']
   const groups = ['g1', 'g2', 'g3', '']
@@ -135,7 +136,7 @@ describe('a node whose clients ask what they like', () => {
   })
   afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
-  it('answers, and lives', async () => {
+  it('responds to random requests and stays healthy', async () => {
     const { SEED: seed = String(Math.floor(Math.random() * 2 ** 32)) } = process.env
     const rpc = new GrpcRpc({ clock: realClock })
     const world = realWorld({ logger: SILENT, metrics: UNSCRAPED, rpc })

@@ -263,7 +263,7 @@ export class Node {
           }
         : 'off',
     })
-    sayStart(logger, settings, store)
+    logStart(logger, settings, store)
     let metadataLock: DiskLock | undefined
     let member: ClusterMember | undefined
     let node: Node | undefined
@@ -383,12 +383,12 @@ export class Node {
     await marks.begin()
     await member.session.start()
     await partitions.settled()
-    const isHeard = await partitions.reportReplicas()
+    const isReported = await partitions.reportReplicas()
     // The image may be stale, or contain another process with this node's ID.
     const { image } = member.quorum
     const registered =
       member.brokerEpoch(image) < 0 ? undefined : image.brokers.get(settings.nodeId)
-    if (isHeard && registered !== undefined) await marks.settle(registered)
+    if (isReported && registered !== undefined) await marks.settle(registered)
     this.#sample() // take the first sample before this node leads anything
     member.session.ready()
     await member.session.whenUnfenced()
@@ -430,7 +430,10 @@ export class Node {
     const isDone = await this.#deps.member.handOverPartitions(timeoutMs)
     const isAlone = this.quorum.image.brokers.size === 1
     if (!isDone && !isAlone) {
-      this.#deps.logger.info('Not all that this node leads has another leader now.')
+      this.#deps.logger.info(
+        'Controlled shutdown did not move all partition leadership to other nodes',
+        { event: 'node.drain_incomplete' },
+      )
     }
     return isDone
   }
@@ -460,7 +463,7 @@ export class Node {
     this.state = 'stopped'
     const tookMs = Math.round(clock.monotonicMs() - startedMs)
     this.#deps.closeLines()
-    this.#deps.logger.info('The node has stopped.', { tookMs })
+    this.#deps.logger.info('Node stopped', { event: 'node.stopped', tookMs })
   }
 
   #sample(): void {
@@ -473,21 +476,22 @@ export class Node {
 }
 
 const LAST_END = {
-  none: 'this is its first start',
-  stopped: 'it was stopped in order',
-  crashed: 'it crashed, or was killed',
+  none: 'first start',
+  stopped: 'clean shutdown',
+  crashed: 'crash or kill',
 } as const
 
 /** Logs the version, the configuration file and the data directories at startup. */
-function sayStart(logger: Logger, settings: Settings, store: LogStore): void {
+function logStart(logger: Logger, settings: Settings, store: LogStore): void {
   const { origin, notes, logDirectories: data } = settings
-  logger.info('The node starts.', {
+  logger.info('Node starting', {
+    event: 'node.starting',
     version: VERSION,
     file: origin.file,
     data,
     before: LAST_END[store.lastEnd],
   })
-  for (const note of notes) logger.info(note)
+  for (const note of notes) logger.info(note, { event: 'config.note' })
 }
 
 /** Runs before any write or lock. Throws UserError unless each directory is new or this node's. */
@@ -551,31 +555,32 @@ async function joinCluster(
   { quorum, mesh }: ClusterMember,
   claim: Claim,
 ): Promise<Identity> {
-  let saidAtMs = clock.monotonicMs()
-  let said = ''
+  let loggedAtMs = clock.monotonicMs()
+  let loggedReason = ''
   for (;;) {
     if (await isCurrent(quorum)) {
       const { clusterId } = quorum.image
       if (clusterId !== undefined) return adoptClusterId(disk, claim, clusterId)
     }
     const reason =
-      mesh.peers.lastRejection ?? quorum.waitsToFound ?? 'no leader of the metadata is known'
-    const restMs = reason === said ? WAITING_STILL_MS : WAITING_LOG_MS
-    if (clock.monotonicMs() - saidAtMs > restMs) {
-      saidAtMs = clock.monotonicMs()
-      said = reason
-      logger.warn('Waiting for a majority of controller.quorum.voters.', {
+      mesh.peers.lastRejection ?? quorum.waitsToFound ?? 'the metadata quorum has no known leader'
+    const restMs = reason === loggedReason ? WAITING_STILL_MS : WAITING_LOG_MS
+    if (clock.monotonicMs() - loggedAtMs > restMs) {
+      loggedAtMs = clock.monotonicMs()
+      loggedReason = reason
+      logger.warn('Waiting for a majority of controller.quorum.voters', {
+        event: 'node.waiting_for_quorum',
         leader: quorum.leaderId,
         metadataOffset: quorum.image.offset,
         reason,
       })
     }
-    await whenMoved(clock, quorum)
+    await whenApplied(clock, quorum)
   }
 }
 
 /** Resolves when metadata is applied, or after a short delay in case none arrives. */
-function whenMoved(clock: Clock, quorum: MetadataQuorum): Promise<void> {
+function whenApplied(clock: Clock, quorum: MetadataQuorum): Promise<void> {
   return new Promise((resolve) => {
     const over = () => {
       timer.cancel()

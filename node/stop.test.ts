@@ -7,7 +7,7 @@ const SEED = 43
 const IDS = [1, 2]
 const VOTERS = '1@node-1:9093'
 
-/** A controller, and a broker that is told to stop: did it ask the controller first? */
+/** Stops a broker, and returns whether it requested a controlled shutdown first. */
 async function asksBeforeItStops(flags: Record<string, string>): Promise<boolean> {
   const world = new SimWorld(SEED)
   const starts = IDS.map((id) =>
@@ -32,7 +32,7 @@ describe('node/stop', () => {
     assert.equal(await asksBeforeItStops({}), true)
   })
 
-  it('is none where controlled.shutdown.enable=false', async () => {
+  it('is not a controlled shutdown if controlled.shutdown.enable=false', async () => {
     assert.equal(await asksBeforeItStops({ 'controlled.shutdown.enable': 'false' }), false)
   })
 })

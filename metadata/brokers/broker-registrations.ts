@@ -81,7 +81,7 @@ export function registrationRequest(registration: Registration): BrokerRegistrat
  * Returns the error code for an invalid registration, or NONE. `isAlive` refers to the broker that
  * is currently registered under the same ID.
  */
-export function registrationFault(
+export function registrationError(
   image: MetadataImage,
   request: BrokerRegistrationRequest,
   isAlive: boolean,
@@ -127,22 +127,22 @@ export function decideRegistration(
     isUnfinished: false,
     response: { errorCode, brokerEpoch },
   })
-  const fault = registrationFault(image, request, isAlive)
-  if (fault !== NONE) return { records: [], answer: done(fault, -1) }
+  const error = registrationError(image, request, isAlive)
+  if (error !== NONE) return { records: [], result: done(error, -1) }
   const before = image.brokers.get(request.brokerId)
   if (before?.incarnationId === request.incarnationId) {
-    return { records: [], answer: done(NONE, before.epoch) }
+    return { records: [], result: done(NONE, before.epoch) }
   }
   const records = leavingRecords(view, before, request)
   if (records.length >= CHANGES_PER_BATCH) {
-    return { records, answer: { isUnfinished: true, response: { errorCode: NONE } } }
+    return { records, result: { isUnfinished: true, response: { errorCode: NONE } } }
   }
   const brokerEpoch = nextOffset + records.length
   records.push(registrationRecord(request, brokerEpoch))
   const after = replay(image, records, brokerEpoch, Math.max(image.epoch, 0)).image
   const rules = new ClusterRules(after, view.settings)
   for (const record of someRepairs(rules, CHANGES_PER_BATCH - records.length)) records.push(record)
-  return { records, answer: done(NONE, brokerEpoch) }
+  return { records, result: done(NONE, brokerEpoch) }
 }
 
 function registrationRecord(
@@ -181,11 +181,11 @@ function leavingRecords(
   }
   const fences = records.length
   const rules = new ClusterRules(image, view.settings)
-  const leaving = new Leaving(before, request)
+  const previous = new PreviousReplicas(before, request)
   for (const topic of image.topics.values()) {
     const ofTopic = rules.of(topic.name)
     for (const partition of topic.partitions) {
-      const target = leaving.target(partition, ofTopic)
+      const target = previous.target(partition, ofTopic)
       if (target === undefined) continue
       const record = changePartition(topic.id, partition, target, ofTopic)
       if (record !== undefined) records.push(record)
@@ -195,7 +195,7 @@ function leavingRecords(
   return records.length === fences ? [] : records
 }
 
-class Leaving {
+class PreviousReplicas {
   readonly #id: number
   readonly #isClean: boolean
   readonly #directories: readonly string[]

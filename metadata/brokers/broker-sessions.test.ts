@@ -19,7 +19,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(image.features.get('eligible.leader.replicas.version'), 1)
   })
 
-  it('registers a broker fenced, under the offset of its record, and once an incarnation', async () => {
+  it('registers a broker as fenced, once per incarnation, with its offset as epoch', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     const before = fixture.quorum.nextOffset
     assert.equal(await fixture.register(2), 0)
@@ -44,7 +44,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(stale.errorCode, 77)
   })
 
-  it('refuses who does not belong to the cluster, or takes the place of one that lives', async () => {
+  it('rejects a broker of another cluster, or one with the ID of a live broker', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     assert.equal(await fixture.register(3, { clusterId: 'another' }), 104)
     assert.equal(await fixture.register(3, { directoryIds: [idOf(101)] }), 119)
@@ -57,14 +57,14 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(await fixture.register(2, twin), 0)
   })
 
-  it('takes a restart for what it is, also within the session', async () => {
+  it('recognizes a restart, even within the session timeout', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 1, 3])
     await fixture.join(2)
     assert.deepEqual(leadership(fixture, 'a'), { leader: 1, leaderEpoch: 1, isr: [1, 3] })
   })
 
-  it('fences who is silent for 1.2 seconds, and moves what it led', async () => {
+  it('fences a broker that is silent for 1.2 seconds and moves its leadership', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3, 1], [1, 2, 3])
     await fixture.create('sole', [2])
@@ -79,7 +79,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual(leadership(fixture, 'sole'), { leader: 2, leaderEpoch: 0, isr: [2] })
   })
 
-  it('does not believe a heartbeat of a loop that stands still', async () => {
+  it('ignores heartbeats from a stalled event loop', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     fixture.silence(2)
     const broker = fixture.broker(2)
@@ -91,7 +91,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(fixture.image.brokers.get(2)!.isFenced, true)
   })
 
-  it('fences at once on proof of death, and forgets the proof with the next registration', async () => {
+  it('fences an exited process immediately, but not its next registration', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3, 1])
     const atMs = fixture.scheduler.nowMs
@@ -103,7 +103,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal((await fixture.alterIsr('a', [1, 2, 3])).errorCode, 0)
   })
 
-  it('gives each broker a whole session when it takes over, but not the dead', async () => {
+  it('gives every live broker a full session after a controller failover', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3, 1], [3, 2, 1])
     fixture.quorum.resign()
@@ -120,7 +120,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(fixture.image.brokers.get(2)!.isFenced, true)
   })
 
-  it('fences all that went together at once, though it hears of some before the others', async () => {
+  it('fences brokers that failed together, even if it learns of some first', async () => {
     const fixture = await ControllerFixture.start({ brokers: 4 })
     await fixture.create('a', [2, 3, 4])
     fixture.quorum.resign()
@@ -134,7 +134,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual([...fixture.partition('a').eligibleLeaderReplicas].sort(), [2, 3, 4])
   })
 
-  it('fences together who died together, though the end of one is known first', async () => {
+  it('fences brokers that died together, even if one exit is detected first', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3])
     for (const id of [2, 3]) {
@@ -146,7 +146,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual([...fixture.partition('a').eligibleLeaderReplicas].sort(), [2, 3])
   })
 
-  it('fences together who fell silent together', async () => {
+  it('fences brokers that became silent together in one batch', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3])
     fixture.silence(2)
@@ -156,7 +156,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual([...fixture.partition('a').eligibleLeaderReplicas].sort(), [2, 3])
   })
 
-  it('does not count a broker as the last with everything, because the other one is back first', async () => {
+  it('does not treat a broker as the last complete one because its peer restarts first', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3])
     for (const id of [2, 3]) {
@@ -169,7 +169,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual(fixture.partition('a').isr, [2])
   })
 
-  it('gives leadership to a broker that speaks, though it can not be called', async () => {
+  it('elects a broker that sends heartbeats although it cannot be called', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3])
     fixture.cutOff.add(3)
@@ -178,7 +178,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual(leadership(fixture, 'a'), { leader: 3, leaderEpoch: 1, isr: [3] })
   })
 
-  it('finishes what the controller before it left undone', async () => {
+  it('finishes the repairs that the previous controller started', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3, 1])
     const { epoch } = fixture.image.brokers.get(2)!
@@ -191,7 +191,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual(leadership(fixture, 'a'), { leader: 3, leaderEpoch: 1, isr: [1, 3] })
   })
 
-  it('tries again what the disk did not take', async () => {
+  it('retries a change that the disk rejected', async () => {
     const fixture = new ControllerFixture({ seed: 3 })
     let refusals = 2
     fixture.quorum.onPropose = () => {
@@ -209,12 +209,12 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual(leadership(fixture, 'a'), { leader: 3, leaderEpoch: 1, isr: [1, 3] })
   })
 
-  it('moves the leaderships of a broker that goes, then lets it', async () => {
+  it('moves leadership away from a broker before it may shut down', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3, 1], [1, 2, 3])
     fixture.broker(2).wantsShutdown = true
-    const answer = await fixture.beat(2)
-    assert.equal(answer.shouldShutDown, false, 'the others have to know first')
+    const result = await fixture.beat(2)
+    assert.equal(result.shouldShutDown, false, 'the others have to know first')
     assert.deepEqual(leadership(fixture, 'a', 0), { leader: 3, leaderEpoch: 1, isr: [1, 3] })
     assert.deepEqual(leadership(fixture, 'a', 1), { leader: 1, leaderEpoch: 0, isr: [1, 3] })
     assert.equal(fixture.image.brokers.get(2)!.isFenced, false, 'clients still reach it')
@@ -225,7 +225,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(fixture.image.brokers.get(2)!.isInControlledShutdown, false)
   })
 
-  it('lets no broker go that may still answer for what it led', async () => {
+  it('delays a shutdown until the broker has applied the loss of its leadership', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3])
     fixture.silence(2)
@@ -236,15 +236,15 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(leadership(fixture, 'a').leader, 3)
     for (let turn = 0; turn < 10; turn++) {
       await fixture.scheduler.runFor(100)
-      const answer = await leave(offset)
-      assert.equal(answer.shouldShutDown, false, 'its image still says that it leads')
-      assert.equal(answer.isFenced, false, 'or its successor would not wait for its lease')
+      const result = await leave(offset)
+      assert.equal(result.shouldShutDown, false, 'its image still says that it leads')
+      assert.equal(result.isFenced, false, 'or its successor would not wait for its lease')
     }
-    const answer = await leave(fixture.image.offset)
-    assert.deepEqual([answer.shouldShutDown, answer.isFenced], [true, true])
+    const result = await leave(fixture.image.offset)
+    assert.deepEqual([result.shouldShutDown, result.isFenced], [true, true])
   })
 
-  it('leaves no partition of a broker that goes to one that has just died', async () => {
+  it('does not hand partitions to a broker that has just died', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.createWith('a', { 'min.insync.replicas': '1' }, [3, 2])
     fixture.silence(2)
@@ -254,7 +254,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual(leadership(fixture, 'a'), { leader: 3, leaderEpoch: 0, isr: [3] })
   })
 
-  it('keeps a broker that goes until somebody can take over', async () => {
+  it('delays a controlled shutdown until another replica can lead', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [2, 1])
     assert.equal((await fixture.alterIsr('a', [2])).errorCode, 0)
@@ -269,7 +269,7 @@ describe('metadata/brokers/broker-sessions', () => {
     await fixture.scheduler.runUntil(() => fixture.broker(2).mayShutDown, 1000)
   })
 
-  it('keeps a broker that goes in an ISR that would be too small without it', async () => {
+  it('keeps a stopping broker in an ISR that would be too small without it', async () => {
     const flags = { 'min.insync.replicas': '2' }
     const fixture = await ControllerFixture.start({ brokers: 3, flags })
     await fixture.create('a', [1, 2, 3])
@@ -290,16 +290,16 @@ describe('metadata/brokers/broker-sessions', () => {
     await fixture.scheduler.runUntil(() => fixture.broker(1).mayShutDown, 1000)
   })
 
-  it('lets the last broker go without a word', async () => {
+  it('lets the last broker shut down without writing a record', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     await fixture.create('a', [1])
     const { offset } = fixture.image
-    const answer = await fixture.beat(1, { wantShutDown: true })
-    assert.equal(answer.shouldShutDown, true)
+    const result = await fixture.beat(1, { wantShutDown: true })
+    assert.equal(result.shouldShutDown, true)
     assert.equal(fixture.image.offset, offset)
   })
 
-  it('writes nothing for partitions when a broker that is alone starts again', async () => {
+  it('writes no partition changes when the only broker restarts', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     await fixture.create('a', ...Array.from({ length: 50 }, () => [1]))
     const { offset } = fixture.image
@@ -316,7 +316,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.ok(leadership(fixture, 'a').leaderEpoch > 0)
   })
 
-  it('waits for the directory of a replica that alone has everything, or for an order', async () => {
+  it('waits for the directory of the only complete replica, or for a forced election', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [2])
     await fixture.create('b', [1, 2])
@@ -344,7 +344,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual(brief(), [2, [2], [], [idOf(222)]])
   })
 
-  it('takes all replicas for whole after an outage of all nodes, whoever is back first', async () => {
+  it('treats all replicas as complete after a full outage, in any restart order', async () => {
     const fixture = await ControllerFixture.start({ brokers: 4 })
     await fixture.create('a', [2, 3, 4])
     for (const id of [2, 3, 4]) fixture.silence(id)
@@ -366,11 +366,11 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(fixture.image.brokers.has(3), false)
     assert.deepEqual(await remove(), {
       errorCode: 102,
-      errorMessage: 'There is no broker 3',
+      errorMessage: 'Broker ID 3 is not currently registered',
     })
   })
 
-  it('fences, elects and registers thousands of partitions in portions', async () => {
+  it('fences, elects and registers thousands of partitions in batches', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     const assignments = Array.from({ length: 9_000 }, (_, at) => (at % 2 ? [2, 1] : [2, 3]))
     await fixture.create('a', ...assignments)

@@ -29,7 +29,7 @@ import { decideRegistration, unregistrationRecords } from './broker-registration
 import {
   type BrokerProgress,
   fenceRecords,
-  heartbeatAnswer,
+  heartbeatResponse,
   nextStep,
   STALE,
   type Step,
@@ -54,7 +54,7 @@ export interface BrokerSessionsDeps {
   readonly maybe?: (name: string) => boolean
 }
 
-const ALL_DOWN = 'all were down'
+const ALL_DOWN = 'full cluster restart'
 const POLL_AGAIN_MS = 10
 /**
  * An unresponsive broker is fenced within this many session timeouts, unless writes are stalled.
@@ -95,8 +95,8 @@ export class BrokerSessions {
   }
 
   /** Extends all sessions after this node itself was paused for `pauseMs`. */
-  forgive(pauseMs: number): void {
-    this.#liveness.forgive(pauseMs)
+  extendSessions(pauseMs: number): void {
+    this.#liveness.extendSessions(pauseMs)
   }
 
   /**
@@ -104,7 +104,7 @@ export class BrokerSessions {
    * is exempt, because it is alive whenever the controller is.
    */
   check(): void {
-    this.#fenceGone()
+    this.#fenceExpired()
     if (this.#isUnsettled) this.settle()
   }
 
@@ -113,7 +113,7 @@ export class BrokerSessions {
     const broker = this.#image.brokers.get(nodeId)
     if (broker === undefined) return
     this.#liveness.died(broker, this.#nowMs())
-    if (this.#deps.decisions.leads && !broker.isFenced) this.#fenceGone()
+    if (this.#deps.decisions.leads && !broker.isFenced) this.#fenceExpired()
   }
 
   /**
@@ -129,7 +129,7 @@ export class BrokerSessions {
     }
     while (decisions.leads && brokerIds.some(isUnsure)) {
       if (this.#nowMs() - sinceMs > CONFIRM_SESSIONS * sessionTimeoutMs) {
-        throw new NotLeaderError('the controller does not know which brokers live')
+        throw new NotLeaderError('the controller could not confirm in time which brokers are alive')
       }
       await delay(clock, POLL_AGAIN_MS)
     }
@@ -137,7 +137,7 @@ export class BrokerSessions {
 
   async register(request: BrokerRegistrationRequest): Promise<BrokerRegistrationResponse> {
     const lost = lostDirectories(this.#image.brokers.get(request.brokerId), request)
-    await this.#judgeOthers(request.brokerId)
+    await this.#awaitOtherBrokers(request.brokerId)
     for (;;) {
       const step = await this.#deps.decisions.add((view) => {
         const before = view.image.brokers.get(request.brokerId)
@@ -157,7 +157,7 @@ export class BrokerSessions {
   ): Promise<BrokerHeartbeatResponse> {
     const { decisions } = this.#deps
     if (!decisions.leads) {
-      throw new NotLeaderError('this node does not lead the metadata quorum')
+      throw new NotLeaderError('this node is not the active controller')
     }
     const broker = this.#image.brokers.get(request.brokerId)
     if (broker === undefined || broker.epoch !== request.brokerEpoch) return STALE
@@ -166,18 +166,18 @@ export class BrokerSessions {
     const isFirst = !this.#liveness.wasHeard(broker)
     const isHeard = this.#liveness.heard(broker, loopProgress, offset, this.#nowMs())
     if (isFirst) this.check() // fencing other brokers may have been waiting for this heartbeat
-    if (!isHeard) return heartbeatAnswer(this.#image, request)
+    if (!isHeard) return heartbeatResponse(this.#image, request)
     if (request.offlineLogDirs.length > 0) await this.#onOffline(broker, request.offlineLogDirs)
     // The image is stale while fencing is in progress, and responding from it would grant a lease.
     const isSettled = !this.#fencing.has(broker.id)
     if (isSettled && this.#stepOf(this.#image, broker, request) === 'stay') {
-      return heartbeatAnswer(this.#image, request)
+      return heartbeatResponse(this.#image, request)
     }
     const step = await decisions.add((view) => {
       const now = view.image.brokers.get(broker.id)
-      if (now?.epoch !== broker.epoch) return { records: [], answer: 'stay' as Step }
-      const answer = this.#stepOf(view.image, now, request)
-      return { records: stepRecords(view, now, answer), answer }
+      if (now?.epoch !== broker.epoch) return { records: [], result: 'stay' as Step }
+      const result = this.#stepOf(view.image, now, request)
+      return { records: stepRecords(view, now, result), result }
     }, true)
     if (step !== 'stay') {
       this.#deps.logger.info('Broker state changed', {
@@ -187,7 +187,7 @@ export class BrokerSessions {
       })
       this.settle()
     }
-    return heartbeatAnswer(this.#image, request)
+    return heartbeatResponse(this.#image, request)
   }
 
   /**
@@ -199,10 +199,11 @@ export class BrokerSessions {
       const count = await this.#deps.decisions.add((view) => {
         const isSame = view.image.brokers.get(broker.id)?.epoch === broker.epoch
         const records = isSame ? offlineRecords(view, broker.id, offline) : []
-        return { records, answer: records.length }
+        return { records, result: records.length }
       }, true)
       if (count === 0) return
-      this.#deps.logger.warn('Replicas are out of service: their directory failed.', {
+      this.#deps.logger.warn('Took replicas offline because their log directory failed', {
+        event: 'controller.directory_failed',
         broker: broker.id,
         count,
       })
@@ -210,20 +211,20 @@ export class BrokerSessions {
   }
 
   async unregister({ brokerId }: UnregisterBrokerRequest): Promise<UnregisterBrokerResponse> {
-    const answer = await this.#deps.decisions.add<UnregisterBrokerResponse>((view) => {
+    const result = await this.#deps.decisions.add<UnregisterBrokerResponse>((view) => {
       const broker = view.image.brokers.get(brokerId)
       if (broker === undefined) {
-        const errorMessage = `There is no broker ${brokerId}`
-        return { records: [], answer: { errorCode: BROKER_ID_NOT_REGISTERED, errorMessage } }
+        const errorMessage = `Broker ID ${brokerId} is not currently registered`
+        return { records: [], result: { errorCode: BROKER_ID_NOT_REGISTERED, errorMessage } }
       }
       const records = unregistrationRecords(view, broker)
-      return { records, answer: { errorCode: NONE, errorMessage: null } }
+      return { records, result: { errorCode: NONE, errorMessage: null } }
     })
-    if (answer.errorCode === NONE && !this.#image.brokers.has(brokerId)) {
+    if (result.errorCode === NONE && !this.#image.brokers.has(brokerId)) {
       this.#liveness.unregistered(brokerId)
       this.settle()
     }
-    return answer
+    return result
   }
 
   /** Repairs, one batch at a time, leaders and ISRs that do not match the state of the brokers. */
@@ -247,13 +248,13 @@ export class BrokerSessions {
       const count = await this.#deps.decisions.add((view) => {
         const limit = this.#deps.maybe?.('controller.repairs') === true ? 1 : undefined
         const records = someRepairs(new ClusterRules(view.image, view.settings), limit)
-        return { records, answer: records.length }
+        return { records, result: records.length }
       }, true)
       if (count > 0) this.#isUnsettled = true
     }
   }
 
-  #fenceGone(): void {
+  #fenceExpired(): void {
     const unfenced = [...this.#image.brokers.values()].filter((broker) => {
       const isOwn = broker.id === this.#deps.nodeId && broker.epoch === this.#ownEpoch
       return !broker.isFenced && (!isOwn || this.#liveness.isKnownDead(broker))
@@ -261,7 +262,7 @@ export class BrokerSessions {
     this.#fence(this.#liveness.expired(unfenced, this.#nowMs()))
   }
 
-  #fence(all: readonly number[], because?: string): void {
+  #fence(all: readonly number[], knownReason?: string): void {
     const ids = all.filter((id) => !this.#fencing.has(id))
     if (ids.length === 0 || this.#isTooEarly(ids)) return
     for (const id of ids) this.#fencing.add(id)
@@ -270,14 +271,14 @@ export class BrokerSessions {
       const gone = silent.filter((broker) => {
         return !broker.isFenced && !this.#liveness.isAlive(broker, this.#nowMs())
       })
-      return { records: fenceRecords(view, gone), answer: gone }
+      return { records: fenceRecords(view, gone), result: gone }
     }, true)
     void fenced
       .then((brokers) => {
         if (brokers.length === 0) return
         for (const broker of brokers) {
           const isEnded = this.#liveness.isKnownDead(broker)
-          const reason = because ?? (isEnded ? 'its process has ended' : 'silence')
+          const reason = knownReason ?? (isEnded ? 'process exited' : 'session timeout')
           const level = reason === ALL_DOWN ? 'info' : 'warn' // expected after a full restart
           this.#deps.logger[level]('Fenced a broker', {
             event: 'controller.broker_fenced',
@@ -322,8 +323,8 @@ export class BrokerSessions {
     if (!this.#liveness.wasHeard(broker)) return false
     const nowMs = this.#nowMs()
     return gone.every((one) => {
-      const isCalled = this.#liveness.isKnownDead(one) && this.#isConnected(broker)
-      return isCalled || this.#liveness.hasOutlived(broker, one, nowMs)
+      const isReachable = this.#liveness.isKnownDead(one) && this.#isConnected(broker)
+      return isReachable || this.#liveness.hasOutlived(broker, one, nowMs)
     })
   }
 
@@ -337,14 +338,14 @@ export class BrokerSessions {
    * fenced together, including the old process of `brokerId`, which the new registration would
    * otherwise remove from every ISR.
    */
-  async #judgeOthers(brokerId: number): Promise<void> {
+  async #awaitOtherBrokers(brokerId: number): Promise<void> {
     const { decisions, clock } = this.#deps
     const unfenced = () => [...this.#image.brokers.values()].filter(({ isFenced }) => !isFenced)
     const isUnheard = (broker: BrokerImage) =>
-      broker.id !== brokerId && this.#isLiving(broker) && !this.#liveness.wasHeard(broker)
+      broker.id !== brokerId && this.#isAlive(broker) && !this.#liveness.wasHeard(broker)
     const mustWait = () => unfenced().some(isUnheard) || this.#isTooEarly([brokerId])
     while (decisions.leads && mustWait()) await delay(clock, POLL_AGAIN_MS)
-    const gone = unfenced().filter((broker) => !this.#isLiving(broker))
+    const gone = unfenced().filter((broker) => !this.#isAlive(broker))
     if (gone.some(({ id }) => id !== brokerId))
       this.#fence(
         gone.map(({ id }) => id),
@@ -353,7 +354,7 @@ export class BrokerSessions {
   }
 
   /** Returns false if the session has expired or a newer process of the broker has responded. */
-  #isLiving(broker: BrokerImage): boolean {
+  #isAlive(broker: BrokerImage): boolean {
     const running = this.#deps.runningAs?.(broker.id)
     if (running !== undefined && running !== broker.incarnationId)
       this.#liveness.died(broker, this.#nowMs())
@@ -400,11 +401,17 @@ export class BrokerSessions {
     if (this.#image.brokers.get(id)?.epoch === epoch) {
       this.#liveness.registered({ id, epoch }, this.#nowMs())
     }
-    this.#deps.logger.info('A broker is registered.', { broker: id, epoch, rack: request.rack })
+    this.#deps.logger.info('Registered a broker', {
+      event: 'controller.broker_registered',
+      broker: id,
+      epoch,
+      rack: request.rack,
+    })
     if (lost.length > 0) {
       this.#deps.logger.warn(
-        'A broker came back without directories that it had: what lay there is copied to it again.',
-        { broker: id, directories: lost },
+        'A broker registered without some of its log directories; their replicas will be ' +
+          'copied to it again',
+        { event: 'controller.directories_lost', broker: id, directories: lost },
       )
     }
     this.settle()

@@ -63,7 +63,7 @@ function isAlone(image: MetadataImage, brokerId: number): boolean {
 }
 
 /** Builds the heartbeat response after the transition has been applied. */
-export function heartbeatAnswer(
+export function heartbeatResponse(
   image: MetadataImage,
   request: BrokerHeartbeatRequest,
 ): BrokerHeartbeatResponse {
@@ -126,10 +126,10 @@ function stepRecord(
 }
 
 /** Records a broker's disk generation. Disks with a lower generation are an outdated copy. */
-export function decideDiskGeneration(view: View, said: DiskGeneration): Decision<number> {
-  const broker = view.image.brokers.get(said.brokerId)
-  if (broker?.epoch !== said.brokerEpoch) return { records: [], answer: STALE_BROKER_EPOCH }
-  const { diskGeneration } = said
-  if (diskGeneration <= broker.diskGeneration) return { records: [], answer: NONE }
-  return { records: [{ ...stepRecord(broker, 'stay'), diskGeneration }], answer: NONE }
+export function decideDiskGeneration(view: View, report: DiskGeneration): Decision<number> {
+  const broker = view.image.brokers.get(report.brokerId)
+  if (broker?.epoch !== report.brokerEpoch) return { records: [], result: STALE_BROKER_EPOCH }
+  const { diskGeneration } = report
+  if (diskGeneration <= broker.diskGeneration) return { records: [], result: NONE }
+  return { records: [{ ...stepRecord(broker, 'stay'), diskGeneration }], result: NONE }
 }

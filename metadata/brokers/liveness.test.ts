@@ -11,7 +11,7 @@ const live = () => {
 }
 
 describe('metadata/brokers/liveness', () => {
-  it('gives each broker a session from the beginning, less what it was silent before', () => {
+  it('starts each session at the failover, less the time that the broker was silent', () => {
     const liveness = live()
     assert.deepEqual(liveness.expired([ONE, TWO], 1099), [])
     assert.deepEqual(liveness.expired([ONE, TWO], 1100), [1, 2])
@@ -21,7 +21,7 @@ describe('metadata/brokers/liveness', () => {
     assert.equal(liveness.nextExpiryMs([ONE]), 2100)
   })
 
-  it('counts a heartbeat of the registration only, and only with progress', () => {
+  it('accepts only heartbeats of the current broker epoch that show progress', () => {
     const liveness = live()
     assert.equal(liveness.heard({ id: 1, epoch: 9 }, 1, 5, 1050), false)
     assert.equal(liveness.heard(ONE, 1, 5, 1050), true)
@@ -35,7 +35,7 @@ describe('metadata/brokers/liveness', () => {
     assert.equal(liveness.silenceMs(3, 1150), undefined)
   })
 
-  it('keeps a death for the registration that died', () => {
+  it('applies a process exit only to the registration that it belongs to', () => {
     const liveness = live()
     liveness.died(ONE, 1000)
     assert.equal(liveness.isAlive(ONE, 1001), false)
@@ -48,10 +48,10 @@ describe('metadata/brokers/liveness', () => {
     assert.equal(liveness.isAlive(TWO, 1031), true, 'it speaks')
   })
 
-  it('knows nobody who is not registered, and forgives a pause of its own', () => {
+  it('ignores unregistered brokers, and extends sessions after its own pause', () => {
     const liveness = live()
     assert.deepEqual(liveness.expired([{ id: 7, epoch: 1 }], 1000), [7])
-    liveness.forgive(500)
+    liveness.extendSessions(500)
     assert.deepEqual(liveness.expired([ONE, TWO], 1599), [])
     liveness.unregistered(1)
     assert.deepEqual(liveness.expired([ONE, TWO], 1599), [1])

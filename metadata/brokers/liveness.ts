@@ -37,7 +37,7 @@ export class Liveness {
   readonly #dead = new Map<number, Death>()
 
   constructor(options: { readonly sessionTimeoutMs: number }) {
-    assert(options.sessionTimeoutMs > 0, 'silence has a limit')
+    assert(options.sessionTimeoutMs > 0, 'the session timeout must be positive')
     this.#sessionTimeoutMs = options.sessionTimeoutMs
   }
 
@@ -61,7 +61,7 @@ export class Liveness {
   /** Starts a session. A new registration is treated like a heartbeat. */
   registered({ id, epoch }: LivenessBroker, nowMs: number): void {
     const before = this.#contacts.get(id)
-    assert(before === undefined || epoch >= before.epoch, 'broker epochs grow')
+    assert(before === undefined || epoch >= before.epoch, 'a broker epoch must not decrease')
     if (before?.epoch === epoch) return
     const contact = { epoch, isHeard: true, heardAtMs: nowMs, progress: -1, metadataOffset: -1 }
     this.#contacts.set(id, contact)
@@ -134,8 +134,8 @@ export class Liveness {
   }
 
   /** Extends all sessions after this node was paused, since heartbeats may still be unread. */
-  forgive(pauseMs: number): void {
-    assert(pauseMs >= 0, 'time goes on')
+  extendSessions(pauseMs: number): void {
+    assert(pauseMs >= 0, 'a pause must not be negative')
     for (const contact of this.#contacts.values()) contact.heardAtMs += pauseMs
   }
 

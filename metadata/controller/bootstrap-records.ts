@@ -8,7 +8,7 @@ import { type MetadataRecord, noOpRecord } from '../image/records.ts'
 import type { View } from './decision.ts'
 
 /** `clusterId` comes from this node's settings or directories. If undefined, one is generated. */
-export function foundingRecords(
+export function bootstrapRecords(
   view: View,
   clusterId: string | undefined,
   random: Random,
@@ -22,56 +22,57 @@ export function foundingRecords(
     for (const [name, featureLevel] of FIRST_FEATURES) {
       records.push({ type: 'FeatureLevelRecord', name, featureLevel })
     }
-    for (const record of leastReplicasRecords(view)) records.push(record)
+    for (const record of minIsrRecords(view)) records.push(record)
   }
   return records
 }
 
 /** Error message for a node that belonged to a cluster but has lost its metadata log. */
 export const LOST_METADATA =
-  'this node was part of a cluster, and none of its directories has the metadata log any more: put ' +
-  'back the disk with __cluster_metadata-0, or start other nodes that have it; use empty directories ' +
-  'to begin a new cluster'
+  'this node was part of a cluster, but none of its directories contains the metadata log. ' +
+  'Restore the disk with __cluster_metadata-0, start other nodes that have the log, or use ' +
+  'empty directories to create a new cluster'
 
 /** Explains which voters prevent an empty node from bootstrapping a cluster, and what to do. */
 export function foundingSentence({ silentIds, informedIds }: Founding): string {
   const list = (ids: readonly number[]) => `node${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
   if (informedIds.length > 0) {
     return (
-      `this node has no metadata, and ${list(informedIds)} of controller.quorum.voters has: ` +
-      'it follows once a majority that has metadata runs; if that is lost for good, see ' +
-      'odradek cluster recover'
+      `this node has no metadata, but other voters do (${list(informedIds)}). It will join ` +
+      'once a majority of the voters with metadata is running; if that majority is ' +
+      'permanently lost, see odradek cluster recover'
     )
   }
   if (silentIds.length > 0) {
     return (
-      'this node has no metadata, and a new cluster is founded only when all of ' +
-      `controller.quorum.voters say so of themselves: start ${list(silentIds)}, or take it out ` +
-      'of the setting on every node'
+      'this node has no metadata, and a new cluster is created only once all nodes in ' +
+      `controller.quorum.voters report that they have none: start ${list(silentIds)}, or ` +
+      'remove them from the setting on every node'
     )
   }
-  return 'no voter has metadata, and they are about to found a cluster'
+  return 'no voter has metadata, so they are about to create a new cluster'
 }
 
-export const LEAST_REPLICAS = 'min.insync.replicas'
+export const MIN_ISR_SETTING = 'min.insync.replicas'
 
 /**
  * With ELR (KIP-966), the controller and all leaders must agree on `min.insync.replicas`. Returns
  * records that set it cluster-wide, overriding configuration files, and remove per-broker values.
  */
-export function leastReplicasRecords({ image, settings }: View): MetadataRecord[] {
+export function minIsrRecords({ image, settings }: View): MetadataRecord[] {
   const records: MetadataRecord[] = []
   const config = (resourceName: string, value: string | null) => {
     const resourceType = RESOURCE.broker
-    const name = LEAST_REPLICAS
+    const name = MIN_ISR_SETTING
     records.push({ type: 'ConfigRecord', resourceType, resourceName, name, value })
   }
-  if (!overridesOf(image, RESOURCE.broker, '').has(LEAST_REPLICAS)) {
-    config('', String(settings.number(LEAST_REPLICAS)))
+  if (!overridesOf(image, RESOURCE.broker, '').has(MIN_ISR_SETTING)) {
+    config('', String(settings.number(MIN_ISR_SETTING)))
   }
   for (const [key, overrides] of image.configs.entries()) {
     const { type, name } = parseConfigKey(key)
-    if (type === RESOURCE.broker && name !== '' && overrides.has(LEAST_REPLICAS)) config(name, null)
+    if (type === RESOURCE.broker && name !== '' && overrides.has(MIN_ISR_SETTING))
+      config(name, null)
   }
   return records
 }

@@ -18,10 +18,10 @@ const entry = (entity: Entity, ops: Ops) => ({
 })
 
 function alter(image: MetadataImage, entries: ReturnType<typeof entry>[], validateOnly = false) {
-  const { records, answer } = decideAlterQuotas({ image }, { entries, validateOnly })
+  const { records, result } = decideAlterQuotas({ image }, { entries, validateOnly })
   const stored = records.map((record) => decodeRecord(encodeRecord(record)))
   const after = replay(image, stored, image.offset + records.length, 1).image
-  return { after, records, errors: [...answer.entries].map(({ errorCode }) => errorCode) }
+  return { after, records, errors: [...result.entries].map(({ errorCode }) => errorCode) }
 }
 
 const ALICE: Entity = [['user', 'alice']]
@@ -35,7 +35,7 @@ describe('metadata/controller/client-quotas', () => {
     entry([['ip', '10.0.0.1']], { connection_creation_rate: 5 }),
   ])
 
-  it('keeps limits, also in a snapshot', () => {
+  it('stores quotas, and restores them from a snapshot', () => {
     assert.deepEqual(
       image.quotas.get(quotaKey({ user: 'alice' })),
       new Map([
@@ -61,7 +61,7 @@ describe('metadata/controller/client-quotas', () => {
     assert.equal(alter(image, asked).after.quotas.has(quotaKey({ user: 'alice' })), false)
   })
 
-  it("refuses with Kafka's errors, and changes the others", () => {
+  it("rejects invalid quotas with Kafka's error codes and applies the others", () => {
     const wrong: [Entity, Ops][] = [
       [[], { producer_byte_rate: 1 }],
       [[['team', 'a']], { producer_byte_rate: 1 }],
@@ -91,7 +91,7 @@ describe('metadata/controller/client-quotas', () => {
     assert.ok(after.quotas.has(quotaKey({ user: '<default>' })), 'a name like others')
   })
 
-  it('does nothing for an entity that is named twice, and answers once', () => {
+  it('rejects a duplicate entity with a single result', () => {
     const asked = [entry(ALICE, { producer_byte_rate: 1 }), entry(ALICE, { producer_byte_rate: 2 })]
     const { records, errors } = alter(image, asked)
     assert.deepEqual([records, errors], [[], [42]])

@@ -21,54 +21,50 @@ import {
 } from '../../security/quotas.ts'
 import { INVALID_REQUEST, NONE, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import type { MetadataImage } from '../image/image.ts'
-import type { MetadataRecord, RecordOf } from '../image/records.ts'
+import { entityOf, type Part, partsOf } from '../image/quota-entities.ts'
+import type { MetadataRecord } from '../image/records.ts'
 import type { Decision, View } from './decision.ts'
 
-type Part = RecordOf<'ClientQuotaRecord'>['entity'][number]
 type Alteration = AlterQuotasRequest['entries'][number]
-
-export const entityOf = (parts: Iterable<Part>): QuotaEntity =>
-  Object.fromEntries([...parts].map(({ entityType, entityName }) => [entityType, entityName]))
-
-export const partsOf = (entity: QuotaEntity): Part[] =>
-  Object.entries(entity).map(([entityType, entityName]) => ({ entityType, entityName }))
 
 const LONG_MAX = 2 ** 63
 const INT_MAX = 2 ** 31 - 1
 
 /** The maximum of each integer quota. Fractional quotas have no maximum. */
-const OF_CLIENTS: Readonly<Partial<Record<QuotaName, number | undefined>>> = {
+const CLIENT_QUOTAS: Readonly<Partial<Record<QuotaName, number | undefined>>> = {
   producer_byte_rate: LONG_MAX,
   consumer_byte_rate: LONG_MAX,
   request_percentage: undefined,
   controller_mutation_rate: undefined,
 }
-const OF_ADDRESSES: typeof OF_CLIENTS = { connection_creation_rate: INT_MAX }
+const IP_QUOTAS: typeof CLIENT_QUOTAS = { connection_creation_rate: INT_MAX }
 
 /** Validates each entity independently, so an invalid one does not affect the others. */
 export function decideAlterQuotas(
   { image }: Pick<View, 'image'>,
   { entries, validateOnly }: AlterQuotasRequest,
 ): Decision<AlterQuotasResponse> {
-  const asked = [...entries]
-  const keys = asked.map(({ entity }) => quotaKey(entityOf(entity)))
-  const answered = new Map<string, AlterQuotasResponse['entries'][number]>()
+  const alterations = [...entries]
+  const keys = alterations.map(({ entity }) => quotaKey(entityOf(entity)))
+  const results = new Map<string, AlterQuotasResponse['entries'][number]>()
   const records: MetadataRecord[] = []
-  for (const [at, alteration] of asked.entries()) {
+  for (const [at, alteration] of alterations.entries()) {
     const key = keys[at]!
-    if (answered.has(key)) continue
-    const isTwice = keys.indexOf(key) !== keys.lastIndexOf(key)
-    const fault = isTwice ? 'The request names an entity more than once.' : faultOf(alteration)
-    answered.set(key, {
-      errorCode: fault === undefined ? NONE : INVALID_REQUEST,
-      errorMessage: fault ?? null,
+    if (results.has(key)) continue
+    const isDuplicate = keys.indexOf(key) !== keys.lastIndexOf(key)
+    const error = isDuplicate
+      ? 'Ignoring duplicate quota entity in the request'
+      : validateAlteration(alteration)
+    results.set(key, {
+      errorCode: error === undefined ? NONE : INVALID_REQUEST,
+      errorMessage: error ?? null,
       entity: [...alteration.entity],
     })
-    if (fault === undefined) {
+    if (error === undefined) {
       for (const record of changes(alteration, image.quotas.get(key))) records.push(record)
     }
   }
-  return { records: validateOnly ? [] : records, answer: { entries: [...answered.values()] } }
+  return { records: validateOnly ? [] : records, result: { entries: [...results.values()] } }
 }
 
 function changes({ entity: parts, ops }: Alteration, limits?: Limits): MetadataRecord[] {
@@ -84,37 +80,44 @@ function changes({ entity: parts, ops }: Alteration, limits?: Limits): MetadataR
     }))
 }
 
-function faultOf({ entity: parts, ops }: Alteration): string | undefined {
+function validateAlteration({ entity: parts, ops }: Alteration): string | undefined {
   const names = [...ops].map(({ key }) => key)
   const entity = entityOf(parts)
-  const complaint = faultOfEntity([...parts], entity)
-  if (complaint !== undefined) return complaint
-  if (new Set(names).size < names.length) return 'A limit is named more than once.'
-  const known = 'ip' in entity ? OF_ADDRESSES : OF_CLIENTS
+  const entityError = validateEntity([...parts], entity)
+  if (entityError !== undefined) return entityError
+  if (new Set(names).size < names.length) return 'Duplicate quota key in the request'
+  const known = 'ip' in entity ? IP_QUOTAS : CLIENT_QUOTAS
   for (const { key, value, remove } of ops) {
     if (remove) continue
-    if (!Object.hasOwn(known, key)) return `There is no limit ${key} for this kind of entity.`
-    if (!(value > 0)) return `${key} has to be above 0.`
-    const most = known[key as QuotaName]
-    if (most === undefined) continue
-    if (value > most) return `${key} is too large.`
-    if (!Number.isInteger(value)) return `${key} has to be a whole number.`
+    if (!Object.hasOwn(known, key))
+      return `Invalid configuration key ${key} for this type of entity`
+    if (!(value > 0)) return `Quota ${key} must be greater than 0`
+    const max = known[key as QuotaName]
+    if (max === undefined) continue
+    if (value > max) return `Proposed value for ${key} is too large; the maximum is ${max}`
+    if (!Number.isInteger(value)) return `${key} cannot be a fractional value`
   }
   return undefined
 }
 
-function faultOfEntity(parts: readonly Part[], entity: QuotaEntity): string | undefined {
-  if (parts.length === 0) return 'A quota has to be of somebody: a user, a client id, an address.'
-  if (Object.keys(entity).length < parts.length) return 'An entity has one name of each type.'
+function validateEntity(parts: readonly Part[], entity: QuotaEntity): string | undefined {
+  if (parts.length === 0)
+    return 'Invalid empty client quota entity: specify a user, a client ID or an IP address'
+  if (Object.keys(entity).length < parts.length)
+    return 'Invalid client quota entity: an entity type appears more than once'
   for (const { entityType, entityName } of parts) {
-    if (!isEntityType(entityType)) return `There are no quotas of type ${entityType}.`
-    if (entityName === '') return `The name of a ${entityType} is empty.`
+    if (!isEntityType(entityType)) return `Unhandled client quota entity type: ${entityType}`
+    if (entityName === '') return `Empty ${entityType} not supported`
   }
   if (!('ip' in entity)) return undefined
-  if (parts.length > 1) return 'A quota of an address is of no user or client id.'
+  if (parts.length > 1)
+    return (
+      'Invalid quota entity combination, IP entity should ' +
+      'not be combined with User or ClientId'
+    )
   const { ip } = entity
   const isAddress = typeof ip !== 'string' || normalAddress(ip) !== undefined
-  return isAddress ? undefined : `${ip} is no IP address.`
+  return isAddress ? undefined : `${ip} is not a valid IP address`
 }
 
 const MATCH = { exact: 0, default: 1, specified: 2 } as const
@@ -127,25 +130,36 @@ export function describeQuotas(
   request: DescribeQuotasRequest,
 ): DescribeQuotasResponse {
   const wanted = new Map<string, string | null | undefined>()
-  const refused = (errorCode: number, errorMessage: string) => {
+  const rejected = (errorCode: number, errorMessage: string) => {
     return { errorCode, errorMessage, entries: null }
   }
   for (const { entityType: type, matchType, match } of request.components) {
-    if (type === '') return refused(INVALID_REQUEST, 'A type of entities has a name.')
-    if (wanted.has(type)) return refused(INVALID_REQUEST, `${type} is named more than once.`)
+    if (type === '')
+      return rejected(INVALID_REQUEST, 'Unexpected empty filter component entity type')
+    if (wanted.has(type))
+      return rejected(
+        INVALID_REQUEST,
+        `Entity type ${type} cannot appear more than once in the filter`,
+      )
     if (!isEntityType(type)) {
-      return refused(UNSUPPORTED_VERSION, `There are no quotas of type ${type}.`)
+      return rejected(UNSUPPORTED_VERSION, `Unsupported entity type ${type}`)
     }
     if (!Object.values(MATCH).some((known) => known === matchType)) {
-      return refused(INVALID_REQUEST, `There is no way ${matchType} to match a name.`)
+      return rejected(INVALID_REQUEST, `Unexpected match type: ${matchType}`)
     }
     if ((matchType === MATCH.exact) !== (match !== null)) {
-      return refused(INVALID_REQUEST, 'A name is given to be matched exactly, and only then.')
+      return rejected(
+        INVALID_REQUEST,
+        'A match string must be specified for an exact match, and only for an exact match',
+      )
     }
     wanted.set(type, matchType === MATCH.specified ? undefined : match)
   }
   if (wanted.has('ip') && wanted.size > 1) {
-    return refused(INVALID_REQUEST, 'A quota of an address is of no user or client id.')
+    return rejected(
+      INVALID_REQUEST,
+      'Invalid quota entity combination, IP entity should not be combined with User or ClientId',
+    )
   }
   const entries = [...image.quotas.entries()]
     .map(([key, limits]) => ({ entity: parseQuotaKey(key), limits }))

@@ -21,7 +21,7 @@ import { type MetadataImage, overridesOf, RESOURCE } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { someRepairs } from '../partitions/leadership.ts'
-import { LEAST_REPLICAS } from './bootstrap-records.ts'
+import { MIN_ISR_SETTING } from './bootstrap-records.ts'
 import type { View } from './decision.ts'
 
 export interface ConfigOutcome {
@@ -33,7 +33,7 @@ export interface ConfigOutcome {
 
 interface Decided {
   readonly records: MetadataRecord[]
-  readonly answer: { readonly responses: ConfigOutcome[] }
+  readonly result: { readonly responses: ConfigOutcome[] }
 }
 
 type Kind = { readonly kind: ResourceKind } | Refused
@@ -87,13 +87,16 @@ function decideAll<R extends { readonly resourceType: number; readonly resourceN
     const { resourceType, resourceName } = resource
     const kind: Kind =
       counts.get(keyOf(resource))! > 1
-        ? { error: INVALID_REQUEST, message: 'A resource is named more than once.' }
+        ? {
+            error: INVALID_REQUEST,
+            message: `Duplicate resource '${resourceName}' in the request.`,
+          }
         : kindOf(image, resourceType, resourceName)
-    const outcome = 'error' in kind ? kind : withoutFault(image, kind, decide(kind.kind, resource))
-    const refused = isRefused(outcome) ? outcome : undefined
+    const outcome = 'error' in kind ? kind : checkMinIsr(image, kind, decide(kind.kind, resource))
+    const rejected = isRefused(outcome) ? outcome : undefined
     responses.push({
-      errorCode: refused?.error ?? 0,
-      errorMessage: refused?.message ?? null,
+      errorCode: rejected?.error ?? 0,
+      errorMessage: rejected?.message ?? null,
       resourceType,
       resourceName,
     })
@@ -102,33 +105,35 @@ function decideAll<R extends { readonly resourceType: number; readonly resourceN
       records.push({ type: 'ConfigRecord', resourceType, resourceName, name, value })
     }
   }
-  const answer = { responses }
-  if (validateOnly) return { records: [], answer }
-  return { records: [...records, ...consequences(view, records)], answer }
+  const result = { responses }
+  if (validateOnly) return { records: [], result }
+  return { records: [...records, ...consequences(view, records)], result }
 }
 
 /** With ELR enabled, `min.insync.replicas` must be set cluster-wide and not per broker. */
-function withoutFault(
+function checkMinIsr(
   image: MetadataImage,
   { kind }: { readonly kind: ResourceKind },
   changes: Changes | Refused,
 ): Changes | Refused {
-  if (isRefused(changes) || !changes.has(LEAST_REPLICAS)) return changes
+  if (isRefused(changes) || !changes.has(MIN_ISR_SETTING)) return changes
   if ((image.features.get(ELR_FEATURE) ?? 0) === 0) return changes
-  const value = changes.get(LEAST_REPLICAS)
+  const value = changes.get(MIN_ISR_SETTING)
   if (kind === 'broker' && value !== null) {
-    const message = `${LEAST_REPLICAS} is of the whole cluster while eligible leader replicas are on: no broker has its own.`
+    const message =
+      `Broker-level ${MIN_ISR_SETTING} cannot be altered while ELR is enabled; set it for the ` +
+      'whole cluster.'
     return { error: INVALID_CONFIG, message }
   }
   if (kind === 'brokerDefault' && value === null) {
-    const message = `${LEAST_REPLICAS} of the cluster has to be set while eligible leader replicas are on.`
+    const message = `Cluster-level ${MIN_ISR_SETTING} cannot be removed while ELR is enabled.`
     return { error: INVALID_CONFIG, message }
   }
   return changes
 }
 
 /** Settings that affect which replicas may be elected leader. */
-const OF_LEADERSHIP: ReadonlySet<string> = new Set([
+const ELECTION_SETTINGS: ReadonlySet<string> = new Set([
   'min.insync.replicas',
   'unclean.leader.election.enable',
   'flush',
@@ -141,7 +146,7 @@ const OF_LEADERSHIP: ReadonlySet<string> = new Set([
  */
 function consequences(view: View, records: readonly MetadataRecord[]): MetadataRecord[] {
   const concerns = records.some(
-    (record) => record.type === 'ConfigRecord' && OF_LEADERSHIP.has(record.name),
+    (record) => record.type === 'ConfigRecord' && ELECTION_SETTINGS.has(record.name),
   )
   if (!concerns) return []
   const { image, nextOffset, settings } = view
@@ -156,17 +161,17 @@ const CONSEQUENCES_MAX = 100_000
 /** Returns the kind of the resource, or an error if it does not exist or cannot be altered. */
 function kindOf(image: MetadataImage, type: number, name: string): Kind {
   const kind = KINDS.get(type)
-  const refused = (message: string) => ({ error: INVALID_REQUEST, message })
-  if (kind === undefined) return refused(`There are no settings of resources of type ${type}.`)
+  const rejected = (message: string) => ({ error: INVALID_REQUEST, message })
+  if (kind === undefined) return rejected(`Unsupported resource type ${type}.`)
   if (kind === 'broker') return brokerKind(image, name)
   if (name === '') {
     const what = { topic: 'topic', group: 'group', clientMetrics: 'client metrics' }[
       kind as 'topic' | 'group' | 'clientMetrics'
     ]
-    return refused(`There is no default for each ${what}: name one.`)
+    return rejected(`Default ${what} resources are not allowed; specify a name.`)
   }
   if (kind === 'topic' && !image.topics.has(name)) {
-    const message = `There is no topic '${name}'.`
+    const message = `The topic '${name}' does not exist.`
     return { error: UNKNOWN_TOPIC_OR_PARTITION, message }
   }
   return { kind }
@@ -175,9 +180,9 @@ function kindOf(image: MetadataImage, type: number, name: string): Kind {
 function brokerKind(image: MetadataImage, name: string): Kind {
   if (name === '') return { kind: 'brokerDefault' }
   if (!/^\d{1,10}$/.test(name)) {
-    const message = `A broker is named by its number, not by '${name}'.`
+    const message = `Invalid broker name '${name}': it must be a broker ID.`
     return { error: INVALID_REQUEST, message }
   }
   if (image.brokers.has(Number(name))) return { kind: 'broker' }
-  return { error: BROKER_ID_NOT_REGISTERED, message: `There is no broker ${name}.` }
+  return { error: BROKER_ID_NOT_REGISTERED, message: `No node with id ${name} found.` }
 }

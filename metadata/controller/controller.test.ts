@@ -45,13 +45,13 @@ async function start(brokers = 1, flags: Record<string, string> = {}): Promise<C
 
 const create = async (cluster: Cluster, topics: NewTopic[], validateOnly = false) => {
   const request = { topics, timeoutMs: 1000, validateOnly }
-  const answer = cluster.controller.ask(createTopics, request)
-  return (await cluster.fixture.complete(answer)).topics
+  const result = cluster.controller.ask(createTopics, request)
+  return (await cluster.fixture.complete(result)).topics
 }
 
 const outcome = async (cluster: Cluster, topic: NewTopic) => {
-  const [answer] = await create(cluster, [topic])
-  return [answer!.errorCode, answer!.errorMessage]
+  const [result] = await create(cluster, [topic])
+  return [result!.errorCode, result!.errorMessage]
 }
 
 describe('metadata/controller/controller', () => {
@@ -63,7 +63,7 @@ describe('metadata/controller/controller', () => {
     assert.equal(voter.image.features.get('metadata.version'), 30)
   })
 
-  it('makes thousands of partitions in portions, which no node applies in one turn', async () => {
+  it('creates thousands of partitions in several batches', async () => {
     const cluster = await start(3)
     const { batches } = cluster.voter
     const before = batches.length
@@ -84,7 +84,7 @@ describe('metadata/controller/controller', () => {
     assert.ok(Math.max(...sizes) < 300, `batches of ${sizes}`)
   })
 
-  it('deletes them in portions too, unless a topic is asked for twice', async () => {
+  it('deletes them in batches too, unless a topic is listed twice', async () => {
     const cluster = await start(3)
     const names = Array.from({ length: 10 }, (_, at) => `t${at}`)
     await create(
@@ -145,18 +145,18 @@ describe('metadata/controller/controller', () => {
     assert.deepEqual([row.value, row.configSource], ['5', 1])
   })
 
-  it('refuses names that are bad, taken, or too like another', async () => {
+  it('rejects names that are invalid, taken or colliding', async () => {
     const cluster = await start()
     await create(cluster, [asked('a.b')])
-    assert.deepEqual(await outcome(cluster, asked('a.b')), [36, "There is a topic 'a.b' already."])
+    assert.deepEqual(await outcome(cluster, asked('a.b')), [36, "Topic 'a.b' already exists."])
     assert.deepEqual(await outcome(cluster, asked('a_b')), [
       17,
-      "'a_b' can not be told from a.b where '.' is written as '_'",
+      "Topic 'a_b' collides with existing topic: a.b ('.' and '_' are the same in metric names)",
     ])
     for (const name of ['', '.', '..', 'a b', 'é', 'x'.repeat(250), 'a/b']) {
       const [code, message] = await outcome(cluster, asked(name))
       assert.equal(code, 17, name)
-      assert.match(String(message), /^No topic can be called that: /)
+      assert.match(String(message), /^Topic name is invalid/)
     }
     assert.deepEqual(await outcome(cluster, asked('x'.repeat(249))), [0, null])
     assert.equal((await outcome(cluster, asked('__cluster_metadata')))[0], 42)
@@ -178,24 +178,24 @@ describe('metadata/controller/controller', () => {
   it('refuses sizes and assignments as Kafka does', async () => {
     const cluster = await start(2)
     const cases: [NewTopic, number, RegExp][] = [
-      [asked('x', { numPartitions: 0 }), 37, /at least one partition/],
-      [asked('x', { numPartitions: -2 }), 37, /at least one partition/],
-      [asked('x', { replicationFactor: 0 }), 38, /at least one replica/],
-      [asked('x', { replicationFactor: 3 }), 38, /there are 2 brokers/],
-      [asked('x', { numPartitions: 10_001 }), 44, /no more than 10000 partitions/],
-      [asked('x', { ...manual([1]), numPartitions: 1 }), 42, /number of partitions is -1/],
-      [asked('x', { ...manual([1]), replicationFactor: 1 }), 42, /replication factor is -1/],
-      [asked('x', manual([1, 1])), 39, /have broker 1 twice/],
-      [asked('x', manual([9])), 39, /have broker 9, which is not there/],
-      [asked('x', manual([])), 39, /nobody for a partition/],
-      [asked('x', manual([1], [1, 2])), 39, /have 2 brokers for one partition and 1/],
+      [asked('x', { numPartitions: 0 }), 37, /Number of partitions/],
+      [asked('x', { numPartitions: -2 }), 37, /Number of partitions/],
+      [asked('x', { replicationFactor: 0 }), 38, /Replication factor/],
+      [asked('x', { replicationFactor: 3 }), 38, /2 broker/],
+      [asked('x', { numPartitions: 10_001 }), 44, /10000/],
+      [asked('x', { ...manual([1]), numPartitions: 1 }), 42, /numPartitions/],
+      [asked('x', { ...manual([1]), replicationFactor: 1 }), 42, /replication factor/],
+      [asked('x', manual([1, 1])), 39, /broker 1 /],
+      [asked('x', manual([9])), 39, /broker 9,/],
+      [asked('x', manual([])), 39, /empty replica list/],
+      [asked('x', manual([1], [1, 2])), 39, /2 replica.* 1 replica/],
       [
         asked('x', {
           ...manual([1]),
           assignments: [{ partitionIndex: 1, brokerIds: [1] }],
         }),
         39,
-        /counted from 0/,
+        /0-based/,
       ],
       [
         asked('x', {
@@ -203,7 +203,7 @@ describe('metadata/controller/controller', () => {
           assignments: [0, 0].map((partitionIndex) => ({ partitionIndex, brokerIds: [1] })),
         }),
         39,
-        /partition 0 are given twice/,
+        /partition 0/,
       ],
       [asked('x', { configs: [{ name: 'nope', value: '1' }] }), 40, /nope/],
       [asked('x', { configs: [{ name: 'retention.ms', value: 'x' }] }), 40, /type LONG/],
@@ -217,7 +217,7 @@ describe('metadata/controller/controller', () => {
     assert.equal(cluster.voter.image.topics.size, 0)
   })
 
-  it('leads a new partition only by brokers that are not fenced', async () => {
+  it('elects only unfenced brokers for a new partition', async () => {
     const cluster = await start(3)
     const { fixture, voter } = cluster
     await fixture.kill(3)
@@ -237,7 +237,7 @@ describe('metadata/controller/controller', () => {
     assert.equal(cluster.voter.image.offset, offset)
   })
 
-  it('sees what was decided before, though all was asked at once', async () => {
+  it('bases concurrent requests on the decisions before them', async () => {
     const cluster = await start()
     const names = ['a', 'a', 'b.c', 'b_c']
     const answers = await cluster.fixture.complete(
@@ -263,8 +263,8 @@ describe('metadata/controller/controller', () => {
     const made = await create(cluster, [asked('a'), asked('b'), asked('c')])
     const remove = async (topics: { name: string | null; topicId: string }[]) => {
       const request = { topics, topicNames: [], timeoutMs: 1000 }
-      const answer = await fixture.complete(controller.ask(deleteTopics, request))
-      return answer.responses.map(({ name, errorCode }) => [name, errorCode])
+      const result = await fixture.complete(controller.ask(deleteTopics, request))
+      return result.responses.map(({ name, errorCode }) => [name, errorCode])
     }
     const byId = made[1]!.topicId!
     assert.deepEqual(
@@ -322,8 +322,8 @@ describe('metadata/controller/controller', () => {
         { name, count, assignments: assignments?.map((brokerIds) => ({ brokerIds })) ?? null },
       ]
       const request = { topics, timeoutMs: 1000, validateOnly: false }
-      const answer = await fixture.complete(controller.ask(createPartitions, request))
-      return answer.results[0]!.errorCode
+      const result = await fixture.complete(controller.ask(createPartitions, request))
+      return result.results[0]!.errorCode
     }
     assert.equal(await grow(3, null), 0)
     assert.equal(await grow(4, [[2, 1]]), 0)
@@ -342,27 +342,27 @@ describe('metadata/controller/controller', () => {
     assert.equal(await grow(5, null, 'nothing'), 3)
     const twice = { name: 'a', count: 9, assignments: null }
     const request = { topics: [twice, twice], timeoutMs: 1, validateOnly: false }
-    const answer = await fixture.complete(controller.ask(createPartitions, request))
+    const result = await fixture.complete(controller.ask(createPartitions, request))
     assert.deepEqual(
-      answer.results.map(({ errorCode }) => errorCode),
+      result.results.map(({ errorCode }) => errorCode),
       [42],
     )
   })
 
-  it('adds no partitions to a topic where groups are found by how many there are', async () => {
+  it('adds no partitions to an internal topic', async () => {
     const cluster = await start()
     const name = '__consumer_offsets'
     await create(cluster, [asked(name, { numPartitions: 5 })])
     const topics = [{ name, count: 6, assignments: null }]
     const request = { topics, timeoutMs: 1000, validateOnly: false }
     const growth = cluster.controller.ask(createPartitions, request)
-    const [answer] = (await cluster.fixture.complete(growth)).results
-    assert.equal(answer!.errorCode, 37)
-    assert.match(answer!.errorMessage!, /keeps the number of partitions/)
+    const [result] = (await cluster.fixture.complete(growth)).results
+    assert.equal(result!.errorCode, 37)
+    assert.match(result!.errorMessage!, /internal topic/)
     assert.equal(cluster.voter.image.topics.get(name)!.partitions.length, 5)
   })
 
-  it('refuses a name that the disk can not tell from another', async () => {
+  it('rejects a name that collides on a case-insensitive file system', async () => {
     const fixture = await ControllerFixture.start({ ignoresCase: true })
     const cluster = { fixture, voter: fixture.quorum, controller: fixture.controller }
     const names = ['Orders', 'orders', '__CLUSTER_metadata', 'x']
@@ -377,7 +377,7 @@ describe('metadata/controller/controller', () => {
     assert.deepEqual(await codes(), [36, 17, 17, 36])
     assert.deepEqual(await outcome(cluster, asked('ORDERS')), [
       17,
-      "'ORDERS' and Orders differ in letter case only, which the disk here ignores",
+      "Topic 'ORDERS' collides with existing topic: Orders (the file system is case-insensitive)",
     ])
   })
 
@@ -400,8 +400,8 @@ describe('metadata/controller/controller', () => {
         })),
       }
       const request = { resources: [resource], validateOnly: false }
-      const answer = await fixture.complete(controller.ask(incrementalAlterConfigs, request))
-      return answer.responses[0]!.errorCode
+      const result = await fixture.complete(controller.ask(incrementalAlterConfigs, request))
+      return result.responses[0]!.errorCode
     }
     assert.equal(await alter(RESOURCE.topic, 'a', ['cleanup.policy', 2, 'compact']), 0)
     assert.equal(await alter(RESOURCE.topic, 'a', ['retention.ms', 0, '5']), 0)
@@ -432,8 +432,8 @@ describe('metadata/controller/controller', () => {
       ],
       validateOnly: false,
     }
-    const answer = await fixture.complete(controller.ask(alterConfigs, whole))
-    assert.deepEqual(answer.responses[0], {
+    const result = await fixture.complete(controller.ask(alterConfigs, whole))
+    assert.deepEqual(result.responses[0], {
       errorCode: 0,
       errorMessage: null,
       resourceType: RESOURCE.topic,
@@ -448,14 +448,14 @@ describe('metadata/controller/controller', () => {
     )
   })
 
-  it('keeps one least ISR for the whole cluster', async () => {
+  it('keeps one min.insync.replicas for the whole cluster', async () => {
     const { fixture, controller, voter } = await start(2)
     const alter = async (resourceName: string, configOperation: number, value: string | null) => {
       const configs = [{ name: 'min.insync.replicas', configOperation, value }]
       const resource = { resourceType: RESOURCE.broker, resourceName, configs }
       const request = { resources: [resource], validateOnly: false }
-      const answer = await fixture.complete(controller.ask(incrementalAlterConfigs, request))
-      return answer.responses[0]!.errorCode
+      const result = await fixture.complete(controller.ask(incrementalAlterConfigs, request))
+      return result.responses[0]!.errorCode
     }
     const least = () => overridesOf(voter.image, RESOURCE.broker, '').get('min.insync.replicas')
     assert.equal(least(), '1', 'as the first controller has it')
@@ -465,8 +465,8 @@ describe('metadata/controller/controller', () => {
     assert.equal(least(), '2')
     const whole = { resourceType: RESOURCE.broker, resourceName: '', configs: [] }
     const request = { resources: [whole], validateOnly: false }
-    const answer = await fixture.complete(controller.ask(alterConfigs, request))
-    assert.equal(answer.responses[0]!.errorCode, 40)
+    const result = await fixture.complete(controller.ask(alterConfigs, request))
+    assert.equal(result.responses[0]!.errorCode, 40)
   })
 
   it('gives out each producer id once', async () => {

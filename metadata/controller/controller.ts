@@ -108,7 +108,7 @@ import {
   deletionPortionsOf,
   portionsOf,
 } from '../topics/topic-changes.ts'
-import { foundingRecords } from './bootstrap-records.ts'
+import { bootstrapRecords } from './bootstrap-records.ts'
 import { decideAlterQuotas } from './client-quotas.ts'
 import { decideIncrementalConfigs, decideWholeConfigs } from './config-changes.ts'
 import { type Decision, Decisions, type View } from './decision.ts'
@@ -149,17 +149,17 @@ const CHECK_MS = 100
 /** A check that is this late means that this node itself was paused. */
 const PAUSE_MS = 500
 /** Minimum interval between log lines about failed writes, such as on a full disk. */
-const COMPLAIN_MS = 10_000
+const ERROR_LOG_INTERVAL_MS = 10_000
 
 /** Interval between checks for secrets that need to be re-encrypted. */
-const SEAL_MS = 1000
-const SEALED_AT_ONCE = 200
+const REENCRYPT_INTERVAL_MS = 1000
+const REENCRYPT_BATCH_SIZE = 200
 
 const NOBODY: ReadonlyMap<number, number> = new Map()
 
-interface Answering {
+interface Handler {
   readonly api: Api
-  answer(request: unknown, caller: Caller | undefined): Promise<unknown>
+  handle(request: unknown, caller: Caller | undefined): Promise<unknown>
 }
 
 export class Controller implements ControllerPort {
@@ -172,14 +172,14 @@ export class Controller implements ControllerPort {
   readonly #recovered: RecoveredPartitions
   readonly #audit: Audit
   /** Request handlers by API key. */
-  readonly #apis = new Map<number, Answering>()
+  readonly #apis = new Map<number, Handler>()
   #unsubscribe: (() => void) | undefined
   #timer: Timer | undefined
   #checkedAtMs = 0
   #expiredAtMs = Number.NEGATIVE_INFINITY
   #balancedAtMs = 0
-  #sealedAtMs = Number.NEGATIVE_INFINITY
-  #complainedAtMs = Number.NEGATIVE_INFINITY
+  #reencryptedAtMs = Number.NEGATIVE_INFINITY
+  #errorLoggedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: ControllerDeps) {
     const { quorum, clock, logger, vault } = deps
@@ -213,12 +213,12 @@ export class Controller implements ControllerPort {
       image: () => quorum.image,
       ask: deps.askLogEnds ?? (() => Promise.resolve(undefined)),
     })
-    this.#answerAll()
+    this.#registerHandlers()
   }
 
   /** Subscribes to the quorum. This node is the active controller whenever it is the leader. */
   start(): void {
-    assert(this.#unsubscribe === undefined, 'started once')
+    assert(this.#unsubscribe === undefined, 'the controller must be started only once')
     this.#unsubscribe = this.#deps.quorum.onLeadership((leads) => {
       if (leads) this.#begin()
       else this.#end()
@@ -256,12 +256,12 @@ export class Controller implements ControllerPort {
     caller?: Caller,
   ): Promise<Written<S>> {
     const found = this.#apis.get(api.key)
-    assert(found !== undefined, `the controller knows ${api.name}`)
-    if (caller === undefined) return (await found.answer(request, caller)) as Written<S>
-    this.#sayWho(api.name, caller)
+    assert(found !== undefined, `the controller has no handler for ${api.name}`)
+    if (caller === undefined) return (await found.handle(request, caller)) as Written<S>
+    this.#logRequest(api.name, caller)
     const asking = { apiVersion: api.versions[1], permissions: this.#permissionsOf(caller) }
-    const answer = pass(found.api, asking, request, (allowed) => found.answer(allowed, caller))
-    return (await answer) as Written<S>
+    const result = pass(found.api, asking, request, (allowed) => found.handle(allowed, caller))
+    return (await result) as Written<S>
   }
 
   /** Returns undefined if the controller does not handle this API. */
@@ -277,19 +277,19 @@ export class Controller implements ControllerPort {
       : new CheckedAcls(authorizer, this.#audit, { principal, host })
   }
 
-  #sayWho(request: string, { principal, clientId, clientHost }: Caller): void {
+  #logRequest(request: string, { principal, clientId, clientHost }: Caller): void {
     const fields = { request, principal, clientId, clientHost }
-    this.#deps.logger.debug('The controller is asked by a client.', fields)
+    this.#deps.logger.debug('Handling a client request', { event: 'controller.request', ...fields })
   }
 
   /** Registers the handler for each controller API. */
-  #answerAll(): void {
+  #registerHandlers(): void {
     const { random, quorum } = this.#deps
     const sessions = this.#sessions
     const voters = new QuorumRequests(quorum, () => this.#deps.settings())
 
-    this.#answer(createTopics, (request, caller) => this.#create(request, caller))
-    this.#answer(deleteTopics, (request, caller) => this.#delete(request, caller))
+    this.#register(createTopics, (request, caller) => this.#create(request, caller))
+    this.#register(deleteTopics, (request, caller) => this.#delete(request, caller))
     this.#mutate(createPartitions, (view, request, mutations) =>
       decideCreatePartitions(view, random, request, mutations),
     )
@@ -300,53 +300,55 @@ export class Controller implements ControllerPort {
     this.#decide(alterUserScramCredentials, (view, request) =>
       decideAlterUsers(view, request, random),
     )
-    const askerOf = (caller: Caller | undefined) => ({
+    const tokenCallerOf = (caller: Caller | undefined) => ({
       principal: caller?.principal ?? ANONYMOUS,
       nowMs: this.#deps.clock.nowMs(),
     })
     this.#decide(createDelegationToken, (view, request, caller) =>
-      decideCreateToken(view, request, askerOf(caller), random),
+      decideCreateToken(view, request, tokenCallerOf(caller), random),
     )
     this.#decide(renewDelegationToken, (view, { hmac, renewPeriodMs: periodMs }, caller) =>
-      decideRenewToken(view, { hmac, periodMs }, askerOf(caller)),
+      decideRenewToken(view, { hmac, periodMs }, tokenCallerOf(caller)),
     )
     this.#decide(expireDelegationToken, (view, { hmac, expiryTimePeriodMs: periodMs }, caller) =>
-      decideExpireToken(view, { hmac, periodMs }, askerOf(caller)),
+      decideExpireToken(view, { hmac, periodMs }, tokenCallerOf(caller)),
     )
     this.#decide(createAcls, (view, request) => decideCreateAcls(view, request, random))
     this.#decide(deleteAcls, decideDeleteAcls)
-    this.#answer(electLeaders, (request) => this.#elect(request))
-    this.#answer(alterPartitionReassignments, (request) => this.#reassign(request))
+    this.#register(electLeaders, (request) => this.#elect(request))
+    this.#register(alterPartitionReassignments, (request) => this.#reassign(request))
     this.#decide(listPartitionReassignments, ({ image }, request) => ({
       records: [],
-      answer: listReassignments(image, request),
+      result: listReassignments(image, request),
     }))
-    this.#answer(unregisterBroker, (request) => sessions.unregister(request))
-    this.#answer(describeQuorum, () => voters.describeQuorum())
-    this.#answer(addRaftVoter, (request) => voters.addRaftVoter(request))
-    this.#answer(removeRaftVoter, (request) => voters.removeRaftVoter(request))
+    this.#register(unregisterBroker, (request) => sessions.unregister(request))
+    this.#register(describeQuorum, () => voters.describeQuorum())
+    this.#register(addRaftVoter, (request) => voters.addRaftVoter(request))
+    this.#register(removeRaftVoter, (request) => voters.removeRaftVoter(request))
 
     // Requests from brokers.
-    this.#answer(brokerRegistration, async (request) => {
-      const answer = await sessions.register(request)
-      await this.#makeFirstUsers()
-      return answer
+    this.#register(brokerRegistration, async (request) => {
+      const result = await sessions.register(request)
+      await this.#createFirstUsers()
+      return result
     })
     this.#decide(allocateProducerIds, decideAllocation)
     this.#decide(alterPartition, decideAlterPartition)
-    this.#hear(reportFailedReplica, decideFailedReplica)
-    this.#hear(reportReplicas, decideReplicaReport, () => this.#recovered.begin())
-    this.#hear(yieldLeadership, decideYield)
-    this.#hear(noteDiskGeneration, decideDiskGeneration)
-    this.#hear(objectToLeader, decideObjection, (request) => this.#sayUnseated(request))
+    this.#registerReport(reportFailedReplica, decideFailedReplica)
+    this.#registerReport(reportReplicas, decideReplicaReport, () => this.#recovered.begin())
+    this.#registerReport(yieldLeadership, decideYield)
+    this.#registerReport(noteDiskGeneration, decideDiskGeneration)
+    this.#registerReport(objectToLeader, decideObjection, (request) =>
+      this.#logLeaderRemoved(request),
+    )
   }
 
-  #answer<Q extends Struct, S extends Struct>(
+  #register<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
-    answer: (request: Infer<Q>, caller?: Caller) => Promise<Written<S>>,
+    handle: (request: Infer<Q>, caller?: Caller) => Promise<Written<S>>,
   ): void {
-    assert(!this.#apis.has(api.key), 'one answers')
-    this.#apis.set(api.key, { api, answer: answer as Answering['answer'] })
+    assert(!this.#apis.has(api.key), 'an API must have only one handler')
+    this.#apis.set(api.key, { api, handle: handle as Handler['handle'] })
   }
 
   /** Pass `settles` if the change may require new leader elections. */
@@ -355,10 +357,10 @@ export class Controller implements ControllerPort {
     decide: (view: View, request: Infer<Q>, caller?: Caller) => Decision<Written<S>>,
     how?: 'settles',
   ): void {
-    this.#answer(api, async (request, caller) => {
-      const answer = await this.#decisions.add((view) => decide(view, request, caller))
+    this.#register(api, async (request, caller) => {
+      const result = await this.#decisions.add((view) => decide(view, request, caller))
       if (how === 'settles') this.#sessions.settle()
-      return answer
+      return result
     })
   }
 
@@ -367,22 +369,22 @@ export class Controller implements ControllerPort {
     api: Api<Q, S>,
     decide: (view: View, request: Infer<Q>, mutations: Mutations) => Decision<Written<S>>,
   ): void {
-    this.#answer(api, async (request, caller) => {
+    this.#register(api, async (request, caller) => {
       const mutations = this.mutationQuotas.of(this.#deps.quorum.image, caller)
-      const answer = await this.#decisions.add((view) => decide(view, request, mutations))
-      return this.mutationQuotas.told(answer, mutations)
+      const result = await this.#decisions.add((view) => decide(view, request, mutations))
+      return this.mutationQuotas.withThrottleTime(result, mutations)
     })
   }
 
   /** Handles a broker's report ahead of queued decisions. `done` is called on success. */
-  #hear<Q extends Struct>(
+  #registerReport<Q extends Struct>(
     api: Api<Q, ErrorAnswer>,
-    decide: (view: View, said: Infer<Q>) => Decision<number>,
-    done?: (said: Infer<Q>) => void,
+    decide: (view: View, report: Infer<Q>) => Decision<number>,
+    done?: (report: Infer<Q>) => void,
   ): void {
-    this.#answer(api, async (said) => {
-      const errorCode = await this.#decisions.add((view) => decide(view, said), true)
-      if (errorCode === NONE) done?.(said)
+    this.#register(api, async (report) => {
+      const errorCode = await this.#decisions.add((view) => decide(view, report), true)
+      if (errorCode === NONE) done?.(report)
       return { errorCode }
     })
   }
@@ -392,12 +394,12 @@ export class Controller implements ControllerPort {
     const mutations = this.mutationQuotas.of(quorum.image, caller)
     const topics: CreateTopicsResponse['topics'][number][] = []
     for (const portion of portionsOf(request)) {
-      const answer = await this.#decisions.add((view) => {
+      const result = await this.#decisions.add((view) => {
         return decideCreateTopics(view, random, portion, ignoresCase, mutations)
       })
-      topics.push(...answer.topics)
+      topics.push(...result.topics)
     }
-    return this.mutationQuotas.told({ topics }, mutations)
+    return this.mutationQuotas.withThrottleTime({ topics }, mutations)
   }
 
   async #delete(request: DeleteTopicsRequest, caller?: Caller): Promise<DeleteTopicsResponse> {
@@ -409,8 +411,8 @@ export class Controller implements ControllerPort {
         await this.#decisions.add((view) => decideDeleteTopics(view, portion, mutations)),
       )
     }
-    const responses = answers.flatMap((answer) => answer.responses)
-    return this.mutationQuotas.told({ responses }, mutations)
+    const responses = answers.flatMap((result) => result.responses)
+    return this.mutationQuotas.withThrottleTime({ responses }, mutations)
   }
 
   async #elect(request: ElectLeadersRequest) {
@@ -421,21 +423,31 @@ export class Controller implements ControllerPort {
   async #reassign(request: AlterPartitionReassignmentsRequest) {
     // Mutation test: reassign-to-silent-node
     await this.#sessions.confirm(remainingNodes(this.#deps.quorum.image, request))
-    const answer = await this.#decisions.add((view) => decideReassignments(view, request))
+    const result = await this.#decisions.add((view) => decideReassignments(view, request))
     const nodes = absentNodes(this.#deps.quorum.image, request)
     if (nodes.length > 0) {
       this.#deps.logger.warn(
-        'A move of replicas waits for nodes that do not run: until they are in sync nobody goes.',
-        { nodes },
+        'A reassignment is waiting for offline nodes; no replica is removed until they are in sync',
+        { event: 'controller.reassignment_waiting', nodes },
       )
     }
-    return answer
+    return result
   }
 
-  #sayUnseated({ topicId, partitionIndex: partition, brokerId: follower }: LeaderObjection): void {
+  #logLeaderRemoved({
+    topicId,
+    partitionIndex: partition,
+    brokerId: follower,
+  }: LeaderObjection): void {
     const topic = this.#deps.quorum.image.topicNames.get(topicId)
-    const message = 'A leader lacked committed records, as a follower has shown: it leads no more.'
-    this.#deps.logger.warn(message, { topic, partition, follower })
+    const message =
+      'Removed a leader because a follower showed that it is missing committed records'
+    this.#deps.logger.warn(message, {
+      event: 'controller.leader_removed',
+      topic,
+      partition,
+      follower,
+    })
   }
 
   /**
@@ -451,9 +463,12 @@ export class Controller implements ControllerPort {
 
   #begin(): void {
     const { clock, logger, quorum } = this.#deps
-    logger.info('This node is the controller.', { epoch: quorum.leaderEpoch })
-    this.#found()
-    void this.#makeFirstUsers()
+    logger.info('This node is now the active controller', {
+      event: 'controller.elected',
+      epoch: quorum.leaderEpoch,
+    })
+    this.#bootstrap()
+    void this.#createFirstUsers()
     this.#checkedAtMs = clock.monotonicMs()
     this.#balancedAtMs = this.#checkedAtMs
     this.#sessions.begin(this.#deps.silentFor?.() ?? NOBODY)
@@ -461,24 +476,27 @@ export class Controller implements ControllerPort {
     this.#schedule()
   }
 
-  #found(): void {
+  #bootstrap(): void {
     const { random, clusterId } = this.#deps
     void this.#decisions
-      .add((view) => ({ records: foundingRecords(view, clusterId, random), answer: undefined }))
+      .add((view) => ({ records: bootstrapRecords(view, clusterId, random), result: undefined }))
       .catch((error: unknown) => this.#onError(error))
   }
 
   /** Waits for all voters to register, since only then is their support for user records known. */
-  async #makeFirstUsers(): Promise<void> {
+  async #createFirstUsers(): Promise<void> {
     const { quorum, random, firstUsers = [] } = this.#deps
     const isEachKnown = quorum.voters.every(({ nodeId }) => quorum.image.brokers.has(nodeId))
     if (firstUsers.length === 0 || quorum.image.users.size > 0 || !isEachKnown) return
     await this.#decisions
-      .add((view) => ({ records: firstUserRecords(view, firstUsers, random), answer: undefined }))
+      .add((view) => ({ records: firstUserRecords(view, firstUsers, random), result: undefined }))
       .catch((error: unknown) => {
         if (!(error instanceof Unavailable)) return this.#onError(error)
-        const message = 'The users of sasl.first.users are not made yet.'
-        this.#deps.logger.warn(message, { reason: error.message })
+        const message = 'Cannot create the users in sasl.first.users yet'
+        this.#deps.logger.warn(message, {
+          event: 'controller.first_users_delayed',
+          reason: error.message,
+        })
       })
   }
 
@@ -499,14 +517,14 @@ export class Controller implements ControllerPort {
     const nowMs = this.#deps.clock.monotonicMs()
     const lateMs = nowMs - this.#checkedAtMs - CHECK_MS
     this.#checkedAtMs = nowMs
-    if (lateMs > PAUSE_MS) this.#sessions.forgive(lateMs)
+    if (lateMs > PAUSE_MS) this.#sessions.extendSessions(lateMs)
     if (!this.#decisions.leads) return
     // Retry if the first attempt failed because the disk was full.
-    if (this.#deps.quorum.image.clusterId === undefined) this.#found()
+    if (this.#deps.quorum.image.clusterId === undefined) this.#bootstrap()
     this.#sessions.check()
     this.#recovered.check().catch((error: unknown) => this.#onError(error))
     this.#balance(nowMs)
-    this.#sealAnew(nowMs)
+    this.#reencryptSecrets(nowMs)
     this.#expireTokens(nowMs)
   }
 
@@ -517,23 +535,28 @@ export class Controller implements ControllerPort {
     this.#expiredAtMs = nowMs
     void this.#decisions
       .add(({ image }) => {
-        return { records: expiredTokenRecords(image, clock.nowMs()), answer: undefined }
+        return { records: expiredTokenRecords(image, clock.nowMs()), result: undefined }
       })
       .catch((error: unknown) => this.#onError(error))
   }
 
   /** Re-encrypts secrets after the key file has changed or is first configured. */
-  #sealAnew(nowMs: number): void {
+  #reencryptSecrets(nowMs: number): void {
     const { vault, quorum, logger } = this.#deps
-    if (vault === undefined || nowMs - this.#sealedAtMs < SEAL_MS) return
-    this.#sealedAtMs = nowMs
+    if (vault === undefined || nowMs - this.#reencryptedAtMs < REENCRYPT_INTERVAL_MS) return
+    this.#reencryptedAtMs = nowMs
     if (staleSecrets(quorum.image, vault(), 1).length === 0) return
     void this.#decisions
       .add(({ image }) => {
-        const records = staleSecrets(image, vault(), SEALED_AT_ONCE)
-        return { records, answer: records.length }
+        const records = staleSecrets(image, vault(), REENCRYPT_BATCH_SIZE)
+        return { records, result: records.length }
       })
-      .then((count) => logger.info('Secrets are sealed with the newest key.', { count }))
+      .then((count) =>
+        logger.info('Encrypted secrets with the newest key', {
+          event: 'secrets.reencrypted',
+          count,
+        }),
+      )
       .catch((error: unknown) => this.#onError(error))
   }
 
@@ -548,10 +571,14 @@ export class Controller implements ControllerPort {
     void this.#decisions
       .add((view) => {
         const records = balanceRecords(view)
-        return { records, answer: records.length }
+        return { records, result: records.length }
       })
       .then((count) => {
-        if (count > 0) this.#deps.logger.info('Preferred leaders are restored.', { count })
+        if (count > 0)
+          this.#deps.logger.info('Elected preferred leaders', {
+            event: 'controller.preferred_leaders_elected',
+            count,
+          })
         // Continue at the next check instead of waiting for a full interval.
         if (count >= BALANCE_MAX) this.#balancedAtMs = nowMs - intervalMs
       })
@@ -561,9 +588,10 @@ export class Controller implements ControllerPort {
   #onError(error: unknown): void {
     if (error instanceof NotLeaderError) return
     const nowMs = this.#deps.clock.monotonicMs()
-    if (nowMs - this.#complainedAtMs < COMPLAIN_MS) return
-    this.#complainedAtMs = nowMs
-    this.#deps.logger.error('The controller could not write what it decided.', {
+    if (nowMs - this.#errorLoggedAtMs < ERROR_LOG_INTERVAL_MS) return
+    this.#errorLoggedAtMs = nowMs
+    this.#deps.logger.error('The controller failed to write a metadata change', {
+      event: 'controller.write_failed',
       error: error instanceof Error ? error.message : String(error),
     })
   }

@@ -26,12 +26,12 @@ const topic = (name: string, id: number): MetadataRecord => ({
 
 /** A decision that creates the topic unless it exists, and responds with which it did. */
 const make = (name: string, id: number) => (view: View) => {
-  if (view.image.topics.has(name)) return { records: [], answer: 'is there' }
-  return { records: [topic(name, id)], answer: `made at ${view.nextOffset}` }
+  if (view.image.topics.has(name)) return { records: [], result: 'is there' }
+  return { records: [topic(name, id)], result: `made at ${view.nextOffset}` }
 }
 
 describe('metadata/controller/decision', () => {
-  it('decides together what waits, each on what the ones before would make', async () => {
+  it('batches queued decisions, each based on the result of the previous ones', async () => {
     const { scheduler, quorum, decisions } = fixture()
     const first = decisions.add(make('a', 1))
     const answers = scheduler.complete(
@@ -48,7 +48,7 @@ describe('metadata/controller/decision', () => {
     assert.equal(quorum.batches.length, 2, 'one proposal for all that waited')
   })
 
-  it('answers when the records are applied, and takes urgent ones first', async () => {
+  it('resolves once the records are applied, and runs urgent decisions first', async () => {
     const { scheduler, quorum, decisions } = fixture()
     const order: string[] = []
     const note = (name: string) => () => order.push(name)
@@ -66,7 +66,7 @@ describe('metadata/controller/decision', () => {
     )
   })
 
-  it('does not let one that throws harm the others', async () => {
+  it('isolates a decision that throws from the others', async () => {
     const { scheduler, quorum, decisions } = fixture()
     const bad = decisions.add(() => {
       throw new TypeError('a mistake')
@@ -77,7 +77,7 @@ describe('metadata/controller/decision', () => {
     assert.ok(quorum.image.topics.has('a'))
   })
 
-  it('fails together what was proposed together, and goes on from what is committed', async () => {
+  it('fails a whole batch together, and continues from the committed image', async () => {
     const { scheduler, quorum, decisions } = fixture()
     let refusals = 1
     quorum.onPropose = () => {
@@ -92,7 +92,7 @@ describe('metadata/controller/decision', () => {
     assert.equal(await scheduler.complete(decisions.add(make('a', 3))), 'made at 1')
   })
 
-  it('proposes one by one what was refused together', async () => {
+  it('proposes the decisions of a rejected batch individually', async () => {
     const { scheduler, quorum, decisions } = fixture()
     quorum.onPropose = (records) => {
       const isTooLarge = records.length > 1 || JSON.stringify(records).includes('huge')
@@ -106,7 +106,7 @@ describe('metadata/controller/decision', () => {
     )
   })
 
-  it('refuses everything where another node leads', async () => {
+  it('rejects all decisions while another node leads', async () => {
     const { scheduler, quorum, decisions } = fixture()
     const onItsWay = decisions.add(make('a', 1))
     await scheduler.runFor(0)

@@ -32,12 +32,12 @@ export interface View {
 export interface Decision<T> {
   /** Committed atomically. Empty if nothing changes. */
   readonly records: readonly MetadataRecord[]
-  readonly answer: T
+  readonly result: T
 }
 
 interface Waiting {
   decide(view: View): Decision<unknown>
-  resolve(answer: unknown): void
+  resolve(result: unknown): void
   reject(error: unknown): void
 }
 
@@ -87,7 +87,9 @@ export class Decisions {
   add<T>(decide: (view: View) => Decision<T>, isUrgent = false): Promise<T> {
     if (!this.leads) return Promise.reject(notLeading())
     if (this.#waiting.length >= WAITING_MAX && !isUrgent) {
-      return Promise.reject(new NotLeaderError('the controller has too much to do'))
+      return Promise.reject(
+        new NotLeaderError('the controller has too many queued requests; try again later'),
+      )
     }
     return new Promise<T>((resolve, reject) => {
       const waiting: Waiting = { decide, resolve: resolve as Waiting['resolve'], reject }
@@ -98,7 +100,7 @@ export class Decisions {
   }
 
   async #run(): Promise<void> {
-    assert(!this.#isRunning, 'one batch at a time')
+    assert(!this.#isRunning, 'only one batch may be in flight')
     this.#isRunning = true
     // Yield, so that decisions added in the same tick share the first batch.
     await undefined
@@ -117,16 +119,16 @@ export class Decisions {
       for (const { reject } of this.#waiting.splice(0)) reject(notLeading())
       return
     }
-    const taken: { waiting: Waiting; answer: unknown }[] = []
+    const taken: { waiting: Waiting; result: unknown }[] = []
     const records: MetadataRecord[] = []
     const settings = this.#deps.settings()
     const first = quorum.nextOffset
     const before = quorum.image
     let image = before
-    assert(image.offset < first, 'the image is of what is in the log')
-    const most = this.#alone > 0 ? 1 : Number.MAX_SAFE_INTEGER
+    assert(image.offset < first, 'the image must not be ahead of the metadata log')
+    const limit = this.#alone > 0 ? 1 : Number.MAX_SAFE_INTEGER
     if (this.#alone > 0) this.#alone--
-    while (this.#waiting.length > 0 && records.length < BATCH_RECORDS && taken.length < most) {
+    while (this.#waiting.length > 0 && records.length < BATCH_RECORDS && taken.length < limit) {
       const waiting = this.#waiting.shift()!
       try {
         const view = { image, nextOffset: first + records.length, settings }
@@ -134,7 +136,7 @@ export class Decisions {
         const sealed = this.#sealed(decision.records)
         const level = levelFor(image, sealed)
         const decided = level === undefined ? sealed : [...sealed, level]
-        taken.push({ waiting, answer: decision.answer })
+        taken.push({ waiting, result: decision.result })
         for (const record of decided) records.push(record)
         if (decided.length > 0 && this.#waiting.length > 0) {
           const last = first + records.length - 1
@@ -147,11 +149,17 @@ export class Decisions {
     try {
       if (records.length > 0) {
         const last = await quorum.propose(records)
-        assert(last >= first + records.length - 1, 'a batch lies where it was to lie, or later')
-        assert(quorum.image.offset >= last, 'committed records are applied here')
+        assert(
+          last >= first + records.length - 1,
+          'a batch must not be appended before its expected offset',
+        )
+        assert(
+          quorum.image.offset >= last,
+          'committed records must be applied before the proposal resolves',
+        )
         this.#deps.onCommitted?.(records, before)
       }
-      for (const { waiting, answer } of taken) waiting.resolve(answer)
+      for (const { waiting, result } of taken) waiting.resolve(result)
     } catch (error) {
       // A rejected proposal was never appended, so its decisions can safely run again.
       if (error instanceof ProposalRefusedError && taken.length > 1) {
@@ -164,4 +172,4 @@ export class Decisions {
   }
 }
 
-const notLeading = () => new NotLeaderError('this node does not lead the metadata quorum')
+const notLeading = () => new NotLeaderError('this node is not the active controller')

@@ -14,7 +14,7 @@ const update = async (
   fixture: ControllerFixture,
   ...updates: [feature: string, level: number, upgradeType: number][]
 ) => {
-  const answer = await fixture.complete(
+  const result = await fixture.complete(
     fixture.controller.ask(updateFeatures, {
       timeoutMs: 1000,
       featureUpdates: updates.map(([feature, maxVersionLevel, upgradeType]) => ({
@@ -26,11 +26,11 @@ const update = async (
       validateOnly: false,
     }),
   )
-  return answer.errorCode
+  return result.errorCode
 }
 
 describe('metadata/controller/feature-changes', () => {
-  it('raises and lowers levels that all nodes can run at', async () => {
+  it('raises and lowers a feature to levels that all nodes support', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.createWith('a', { 'min.insync.replicas': '2' }, [1, 2])
     await fixture.alterIsr('a', [1])
@@ -43,7 +43,7 @@ describe('metadata/controller/feature-changes', () => {
     assert.equal(fixture.image.features.get(ELR), 1)
   })
 
-  it('refuses the whole request for one level that can not be', async () => {
+  it('rejects the whole request if one level is invalid', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     assert.equal(await update(fixture, [ELR, 0, 2], [ELR, 1, 1]), 42)
     assert.equal(await update(fixture, [ELR, 0, 2], ['nothing', 1, 1]), 95)
@@ -53,7 +53,7 @@ describe('metadata/controller/feature-changes', () => {
     assert.equal(fixture.image.features.get(ELR), 1)
   })
 
-  it('never lowers metadata.version, by an unsafe downgrade either: records would lose their meaning', async () => {
+  it('never lowers metadata.version, even with an unsafe downgrade', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     const before = fixture.image.features.get('metadata.version')
     assert.equal(await update(fixture, ['metadata.version', 20, 2]), 95)
@@ -77,7 +77,7 @@ describe('metadata/controller/feature-changes', () => {
   const addAlice = (fixture: ControllerFixture) =>
     fixture.complete(fixture.controller.ask(alterUserScramCredentials, alice))
 
-  it('refuses records that an older node could not read, and raises the level when all can', async () => {
+  it('rejects records that an older node cannot read, and raises the level later', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     const older = registrationRequest(fixture.registration(3))
     const features = older.features.filter(({ name }) => name !== RECORDS)
@@ -101,7 +101,7 @@ describe('metadata/controller/feature-changes', () => {
     assert.equal(await update(fixture, [RECORDS, 0, 3]), 95)
   })
 
-  it('goes on with users of a build from before that level', async () => {
+  it('keeps working with users that were created before the feature existed', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     const loginSecret = 'secret'
     fixture.quorum.image = { ...fixture.image, loginSecret }

@@ -31,11 +31,11 @@ describe('metadata/controller/mutation-quotas', () => {
     })
     const caller = by(createTopics as never, version, user)
     const asked = { topics, timeoutMs: 1000, validateOnly: false }
-    const answer = await fixture.complete(fixture.controller.ask(createTopics, asked, caller))
-    return [[...answer.topics].map(({ errorCode }) => errorCode), answer.throttleTimeMs ?? 0]
+    const result = await fixture.complete(fixture.controller.ask(createTopics, asked, caller))
+    return [[...result.topics].map(({ errorCode }) => errorCode), result.throttleTimeMs ?? 0]
   }
 
-  it('refuses the topic after the one that was too much, and says when to try again', async () => {
+  it('rejects the topics after the one that exceeds the quota, with a throttle time', async () => {
     assert.deepEqual(await create({ a: 20, b: 6, c: 1 }), [[0, 0, 89], 2000])
     assert.deepEqual(await create({ d: 50 }, 7, 'bob'), [[0], 0], 'others have no quota')
     await fixture.scheduler.runFor(2000)
@@ -43,11 +43,11 @@ describe('metadata/controller/mutation-quotas', () => {
     assert.equal(fixture.controller.mutationQuotas.throttledSeconds, 2)
   })
 
-  it('does for old clients what they ask, and makes them wait', async () => {
+  it('throttles old clients instead of rejecting them', async () => {
     assert.deepEqual(await create({ a: 26, b: 2 }, 5), [[0, 0], 3000])
   })
 
-  it('counts what is deleted and what grows, and not what is wrong', async () => {
+  it('charges for deleted and added partitions, but not for invalid requests', async () => {
     await create({ a: 10 })
     assert.deepEqual((await create({ a: 1000 }))[0], [36])
     const growth = [{ name: 'a', count: 24, assignments: null }]

@@ -53,7 +53,7 @@ class Limited implements Mutations {
       return undefined
     }
     this.throttleTimeMs = waitMs
-    const message = `This client has changed too many partitions: try again in ${waitMs} ms`
+    const message = `The controller mutation quota has been exceeded; try again in ${waitMs} ms.`
     return { error: THROTTLING_QUOTA_EXCEEDED, message }
   }
 }
@@ -91,9 +91,9 @@ export class MutationQuotas {
   }
 
   /** Adds the throttle time to a response. */
-  told<A>(answer: A, { throttleTimeMs }: Mutations): A {
-    if (throttleTimeMs === 0) return answer
+  withThrottleTime<A>(result: A, { throttleTimeMs }: Mutations): A {
+    if (throttleTimeMs === 0) return result
     this.throttledSeconds += throttleTimeMs / 1000
-    return { ...answer, throttleTimeMs }
+    return { ...result, throttleTimeMs }
   }
 }

@@ -18,11 +18,11 @@ export function decideAllocation(
 ): Decision<AllocateProducerIdsResponse> {
   if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) {
     const errorCode = STALE_BROKER_EPOCH
-    return { records: [], answer: { errorCode, producerIdStart: -1, producerIdLen: 0 } }
+    return { records: [], result: { errorCode, producerIdStart: -1, producerIdLen: 0 } }
   }
   const first = image.nextProducerId
   const nextProducerId = first + PRODUCER_ID_BLOCK
-  assert(Number.isSafeInteger(nextProducerId), 'there are producer ids left')
+  assert(Number.isSafeInteger(nextProducerId), 'producer IDs are exhausted')
   const record: MetadataRecord = {
     type: 'ProducerIdsRecord',
     brokerId,
@@ -31,6 +31,6 @@ export function decideAllocation(
   }
   return {
     records: [record],
-    answer: { errorCode: NONE, producerIdStart: first, producerIdLen: PRODUCER_ID_BLOCK },
+    result: { errorCode: NONE, producerIdStart: first, producerIdLen: PRODUCER_ID_BLOCK },
   }
 }

@@ -28,7 +28,7 @@ const topicOf = (name: string, id: string, partitions: number): MetadataRecord[]
 ]
 
 describe('metadata/image/apply', () => {
-  it('makes topics, grows them and takes them away', () => {
+  it('creates topics, adds partitions and deletes topics', () => {
     const first = imageOf(topicOf('a', idOf(1), 2))
     assert.equal(first.topics.get('a')!.partitions.length, 2)
     assert.equal(topicById(first, idOf(1))!.name, 'a')
@@ -57,7 +57,7 @@ describe('metadata/image/apply', () => {
     assert.equal(topicById(removed.image, idOf(1)), undefined)
   })
 
-  it('tells topics that were deleted from those that other metadata never had', () => {
+  it('distinguishes deleted topics from those missing in another history', () => {
     const before = imageOf([...topicOf('a', idOf(1), 1), ...topicOf('b', idOf(2), 1)])
     const deletion: MetadataRecord = { type: 'RemoveTopicRecord', topicId: idOf(1) }
     const { image, delta } = replay(before, [deletion], 9, 1)
@@ -66,7 +66,7 @@ describe('metadata/image/apply', () => {
     assert.deepEqual([...deltaBetween(before, other).missingTopicIds], [idOf(2)])
   })
 
-  it('remembers the last deletions, whatever the batches', () => {
+  it('remembers the latest deletions regardless of batch boundaries', () => {
     const ids = Array.from({ length: DELETED_TOPICS_MAX + 5 }, (_, at) => idOf(at))
     const inOne = imageOf([noOpRecord({ deletedTopicIds: ids })])
     assert.deepEqual(inOne.deletedTopicIds, ids.slice(5))
@@ -106,7 +106,7 @@ describe('metadata/image/apply', () => {
     assert.throws(() => change({ leader: 3 }), AssertionFailed)
   })
 
-  it('tells who led for a while between the two images', () => {
+  it('reports the intermediate leaders between two images', () => {
     const before = imageOf([
       topicRecord('a', idOf(1)),
       ...[0, 1].map((index) =>
@@ -205,7 +205,7 @@ describe('metadata/image/apply', () => {
     assert.throws(() => replay(features, [back], 9, 1), AssertionFailed)
   })
 
-  it('refuses records that do not fit', () => {
+  it('rejects records that are inconsistent with the image', () => {
     const image = imageOf(topicOf('a', idOf(1), 1))
     const bad: MetadataRecord[] = [
       topicRecord('a', idOf(2)),

@@ -6,7 +6,6 @@
 import { assert } from '../../base/assert.ts'
 import { aclKey } from '../../security/acls.ts'
 import { quotaKey } from '../../security/quotas.ts'
-import { entityOf } from '../controller/client-quotas.ts'
 import { changedPartition } from '../partitions/partition-change.ts'
 import {
   type BrokerImage,
@@ -21,6 +20,7 @@ import {
   type TopicImage,
   userKey,
 } from './image.ts'
+import { entityOf } from './quota-entities.ts'
 import type { MetadataRecord, RecordOf } from './records.ts'
 
 /** What one or more batches changed. Look up the new state in the image. */
@@ -132,7 +132,7 @@ export class ImageBuilder {
         this.#feature(record)
         break
       case 'ProducerIdsRecord':
-        assert(record.nextProducerId >= this.#nextProducerId, 'producer ids are never given twice')
+        assert(record.nextProducerId >= this.#nextProducerId, 'producer IDs must not decrease')
         this.#nextProducerId = record.nextProducerId
         break
       case 'NoOpRecord':
@@ -169,8 +169,8 @@ export class ImageBuilder {
 
   /** `offset` and `epoch` are those of the last record. The builder must not be used again. */
   finish(offset: number, epoch: number): { image: MetadataImage; delta: MetadataDelta } {
-    assert(offset >= this.#base.offset, 'images do not go back')
-    assert(epoch >= this.#base.epoch, 'epochs do not go back')
+    assert(offset >= this.#base.offset, 'the image offset must not decrease')
+    assert(epoch >= this.#base.epoch, 'the image epoch must not decrease')
     const image: MetadataImage = {
       offset,
       epoch,
@@ -192,7 +192,7 @@ export class ImageBuilder {
       partitionCount: this.#partitionCount,
       deletedTopicIds: this.#allDeleted(),
     }
-    assert(image.topics.size === image.topicNames.size, 'each topic has one name and one id')
+    assert(image.topics.size === image.topicNames.size, 'each topic must have one name and one ID')
     const created = [...this.#createdIds].map((id) => image.topics.get(image.topicNames.get(id)!)!)
     const delta: MetadataDelta = {
       createdTopics: created,
@@ -208,8 +208,8 @@ export class ImageBuilder {
   }
 
   #createTopic(record: RecordOf<'TopicRecord'>): void {
-    assert(!this.#topics.has(record.name), `topic ${record.name} is made once`)
-    assert(!this.#topicNames.has(record.topicId), 'a topic id is given once')
+    assert(!this.#topics.has(record.name), `topic ${record.name} already exists`)
+    assert(!this.#topicNames.has(record.topicId), 'topic IDs must be unique')
     const partitions: PartitionImage[] = []
     this.#ownPartitions.set(record.topicId, partitions)
     this.#createdIds.add(record.topicId)
@@ -220,9 +220,12 @@ export class ImageBuilder {
 
   #createPartition(record: RecordOf<'PartitionRecord'>): void {
     const partitions = this.#partitionsToChange(record.topicId)
-    assert(record.partitionId === partitions.length, 'partitions come in order')
-    assert(record.replicas.length > 0, 'a partition has a replica')
-    assert(record.leader === -1 || record.isr.includes(record.leader), 'a leader is in sync')
+    assert(record.partitionId === partitions.length, 'partitions must be created in index order')
+    assert(record.replicas.length > 0, 'a partition must have a replica')
+    assert(
+      record.leader === -1 || record.isr.includes(record.leader),
+      'the leader must be in the ISR',
+    )
     partitions.push({
       index: record.partitionId,
       replicas: record.replicas,
@@ -245,9 +248,9 @@ export class ImageBuilder {
   #changePartition(record: RecordOf<'PartitionChangeRecord'>): void {
     const partitions = this.#partitionsToChange(record.topicId)
     const before = partitions[record.partitionId]
-    assert(before !== undefined, 'only a partition that is there changes')
+    assert(before !== undefined, 'cannot change an unknown partition')
     const after = changedPartition(before, record)
-    assert(after.leader === -1 || after.isr.includes(after.leader), 'a leader is in sync')
+    assert(after.leader === -1 || after.isr.includes(after.leader), 'the leader must be in the ISR')
     partitions[record.partitionId] = after
     if (after.leaderEpoch > before.leaderEpoch) this.#notePassed(record.topicId, before)
     this.#noteChange(record.topicId, record.partitionId)
@@ -255,7 +258,7 @@ export class ImageBuilder {
 
   #removeTopic(topicId: string): void {
     const name = this.#topicNames.get(topicId)
-    assert(name !== undefined, 'only a topic that is there can go')
+    assert(name !== undefined, 'cannot remove an unknown topic')
     const topic = this.#topics.get(name)!
     this.#topics.delete(name)
     this.#topicNames.delete(topicId)
@@ -313,21 +316,24 @@ export class ImageBuilder {
   }
 
   #addAcl({ type: _, id, ...acl }: RecordOf<'AccessControlEntryRecord'>): void {
-    assert(!this.#acls.has(id), 'an id is given once')
+    assert(!this.#acls.has(id), 'ACL IDs must be unique')
     this.#acls.set(id, acl)
     this.#aclIds.set(aclKey(acl), id)
   }
 
   #removeAcl(id: string): void {
     const acl = this.#acls.get(id)
-    assert(acl !== undefined, 'only an ACL that is there can go')
+    assert(acl !== undefined, 'cannot remove an unknown ACL')
     this.#acls.delete(id)
     this.#aclIds.delete(aclKey(acl))
   }
 
   #registerBroker(record: RecordOf<'RegisterBrokerRecord'>): void {
     const before = this.#brokers.get(record.brokerId)
-    assert(before === undefined || record.brokerEpoch > before.epoch, 'broker epochs grow')
+    assert(
+      before === undefined || record.brokerEpoch > before.epoch,
+      'a new broker epoch must be higher than the last',
+    )
     this.#changedBrokers.add(record.brokerId)
     this.#brokers.set(record.brokerId, {
       id: record.brokerId,
@@ -346,14 +352,17 @@ export class ImageBuilder {
 
   #unregisterBroker(record: RecordOf<'UnregisterBrokerRecord'>): void {
     const before = this.#brokers.get(record.brokerId)
-    assert(before !== undefined && before.epoch === record.brokerEpoch, 'a broker of this epoch')
+    assert(
+      before !== undefined && before.epoch === record.brokerEpoch,
+      'unknown broker or broker epoch',
+    )
     this.#brokers.delete(record.brokerId)
     this.#changedBrokers.add(record.brokerId)
   }
 
   #updateBroker(id: number, epoch: number, change: Partial<BrokerImage>): void {
     const before = this.#brokers.get(id)
-    assert(before !== undefined && before.epoch === epoch, 'a broker of this epoch')
+    assert(before !== undefined && before.epoch === epoch, 'unknown broker or broker epoch')
     this.#brokers.set(id, { ...before, ...change })
     this.#changedBrokers.add(id)
   }
@@ -384,7 +393,7 @@ export class ImageBuilder {
     const own = this.#ownPartitions.get(topicId)
     if (own !== undefined) return own
     const name = this.#topicNames.get(topicId)
-    assert(name !== undefined, 'a partition belongs to a topic')
+    assert(name !== undefined, 'a partition must belong to a known topic')
     const topic = this.#topics.get(name)!
     const partitions = [...topic.partitions]
     this.#ownPartitions.set(topicId, partitions)

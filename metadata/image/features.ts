@@ -102,8 +102,8 @@ export function levelFor(
   const [nodes, run] = ids.length === 1 ? ['Node', 'runs'] : ['Nodes', 'run']
   throw new Unavailable(
     UNSUPPORTED_VERSION,
-    `${nodes} ${ids.join(', ')} ${run} a release that can't read this change: upgrade first, or ` +
-      'unregister what is gone for good.',
+    `${nodes} ${ids.join(', ')} ${run} a release that does not support this change. Upgrade ` +
+      'all nodes first, and unregister any that are permanently gone.',
   )
 }
 

@@ -91,7 +91,7 @@ describe('metadata/image/records', () => {
     }
   })
 
-  it('refuses what a later release wrote, instead of losing it', () => {
+  it('rejects records of a later release instead of dropping them', () => {
     const value = encodeRecord(topicRecord('a', idOf(1)))
     const changed = (at: number, byte: number) => {
       const copy = Buffer.from(value)
@@ -104,7 +104,7 @@ describe('metadata/image/records', () => {
     assert.throws(() => decodeRecord(value.subarray(0, -1)))
   })
 
-  it('says in a control batch who became leader', () => {
+  it('records the new leader in a control batch', () => {
     const voter = { voterId: 1 }
     const batch = leaderChangeBatch(1, [voter], [voter], { leaderEpoch: 7, nowMs: 1000 })
     const header = readBatchHeader(batch, 0)

@@ -246,7 +246,7 @@ export function decodeRecord(value: Buffer): MetadataRecord {
 
 /** Builds a NoOpRecord with only the given fields set. */
 export function noOpRecord(
-  said: Partial<Omit<RecordOf<'NoOpRecord'>, 'type'>>,
+  fields: Partial<Omit<RecordOf<'NoOpRecord'>, 'type'>>,
 ): RecordOf<'NoOpRecord'> {
   return {
     type: 'NoOpRecord',
@@ -254,7 +254,7 @@ export function noOpRecord(
     deletedTopicIds: null,
     recoveryId: null,
     loginSecret: null,
-    ...said,
+    ...fields,
   }
 }
 

@@ -33,23 +33,23 @@ export class ReplayedImage {
   }
 
   apply(entries: readonly Entry[]): void {
-    assert(entries.length > 0, 'something was committed')
+    assert(entries.length > 0, 'there must be committed entries to apply')
     const builder = new ImageBuilder(this.image)
     let hasRecords = false
     let expected = this.image.offset + 1
     for (const entry of entries) {
-      assert(entry.baseOffset === expected, 'nothing is skipped')
+      assert(entry.baseOffset === expected, 'entries must be contiguous')
       expected = endOf(entry)
       this.bytesSinceSnapshot += entry.data.length
       if (entry.kind !== 'normal') continue
       hasRecords = true
       for (const { value } of decodeBatches(entry.data)) {
-        assert(value !== null, 'a metadata record has a value')
+        assert(value !== null, 'a metadata record must have a value')
         builder.replay(decodeRecord(value))
       }
     }
     const epoch = entries.at(-1)!.term
-    assert(epoch >= this.image.epoch, 'terms do not fall')
+    assert(epoch >= this.image.epoch, 'the term must not decrease')
     const { image, delta } = builder.finish(expected - 1, epoch)
     this.image = image
     if (hasRecords) for (const listener of [...this.#listeners]) listener(image, delta)
@@ -57,14 +57,14 @@ export class ReplayedImage {
 
   /** Loads a snapshot at startup, before there are any listeners. */
   load({ records }: LoadedCheckpoint, end: SnapshotEnd): void {
-    assert(this.image === EMPTY_IMAGE, 'loaded once')
+    assert(this.image === EMPTY_IMAGE, 'a snapshot must be loaded only once')
     this.image = imageOf(records, end)
   }
 
   /** Installs a snapshot received from the leader and notifies the listeners. */
   restore({ records }: LoadedCheckpoint, end: SnapshotEnd): void {
     const before = this.image
-    assert(end.endOffset > before.offset + 1, 'a snapshot brings something')
+    assert(end.endOffset > before.offset + 1, 'a snapshot must be ahead of the image')
     this.image = imageOf(records, end)
     this.bytesSinceSnapshot = 0
     const delta = deltaBetween(before, this.image)

@@ -26,7 +26,7 @@ const roundTrip = (image: MetadataImage) => {
 }
 
 describe('metadata/image/snapshot-records', () => {
-  it('gives the same image again, whatever it went through', () => {
+  it('restores the same image after any history', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const model = new ControllerModel(seed)
       for (let part = 0; part < 5; part++) {
@@ -38,7 +38,7 @@ describe('metadata/image/snapshot-records', () => {
     }
   })
 
-  it('keeps what only few images have', () => {
+  it('preserves rarely used fields', () => {
     const image = imageOf([
       noOpRecord({ clusterId: 'the-cluster', recoveryId: 'the-second' }),
       { type: 'ProducerIdsRecord', brokerId: 1, brokerEpoch: 3, nextProducerId: 5_000 },

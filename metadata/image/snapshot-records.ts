@@ -3,7 +3,6 @@
  * the same image, except for its offset and epoch, which come from the snapshot's file name.
  */
 import { parseQuotaKey } from '../../security/quotas.ts'
-import { partsOf } from '../controller/client-quotas.ts'
 import { ImageBuilder } from './apply.ts'
 import {
   EMPTY_IMAGE,
@@ -12,6 +11,7 @@ import {
   parseConfigKey,
   parseUserKey,
 } from './image.ts'
+import { partsOf } from './quota-entities.ts'
 import { type MetadataRecord, noOpRecord, type RecordOf } from './records.ts'
 
 const IDS_PER_RECORD = 1000

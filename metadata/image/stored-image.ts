@@ -15,11 +15,11 @@ export function imageOf(storage: RaftLog): MetadataImage {
   for (const record of storage.loaded?.records ?? []) builder.replay(record)
   for (let at = storage.snapshot?.endOffset ?? 0; at < endOffset; ) {
     for (const entry of storage.read(at, endOffset, READ_BYTES)) {
-      assert(entry.baseOffset === at, 'nothing is skipped')
+      assert(entry.baseOffset === at, 'entries must be contiguous')
       at = endOf(entry)
       if (entry.kind !== 'normal') continue
       for (const { value } of decodeBatches(entry.data)) {
-        assert(value !== null, 'a metadata record has a value')
+        assert(value !== null, 'a metadata record must have a value')
         builder.replay(decodeRecord(value))
       }
     }

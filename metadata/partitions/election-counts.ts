@@ -25,11 +25,15 @@ export class ElectionCounts {
       if (kind === undefined) continue
       this.#counts[kind]++
       if (kind !== 'unclean') continue
-      this.#logger.warn('A leader was elected that may lack acknowledged records.', {
-        topic: before.topicNames.get(record.topicId) ?? record.topicId,
-        partition: record.partitionId,
-        leader: record.leader,
-      })
+      this.#logger.warn(
+        'Unclean leader election: the new leader may be missing acknowledged records',
+        {
+          event: 'controller.unclean_election',
+          topic: before.topicNames.get(record.topicId) ?? record.topicId,
+          partition: record.partitionId,
+          leader: record.leader,
+        },
+      )
     }
   }
 }

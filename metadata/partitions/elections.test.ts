@@ -10,10 +10,10 @@ const elect = async (
   topicPartitions: { topic: string; partitions: number[] }[] | null,
 ) => {
   const request = { electionType, topicPartitions, timeoutMs: 1000 }
-  const answer = await fixture.complete(fixture.controller.ask(electLeaders, request))
+  const result = await fixture.complete(fixture.controller.ask(electLeaders, request))
   return [
-    answer.errorCode,
-    ...answer.replicaElectionResults.flatMap(({ topic, partitionResult }) =>
+    result.errorCode,
+    ...result.replicaElectionResults.flatMap(({ topic, partitionResult }) =>
       partitionResult.map(({ partitionId, errorCode }) => `${topic}-${partitionId}:${errorCode}`),
     ),
   ]
@@ -44,7 +44,7 @@ describe('metadata/partitions/elections', () => {
     assert.deepEqual(await elect(fixture, 7, null), [42])
   })
 
-  it('takes no partitions for all that need it', async () => {
+  it('elects for all partitions that need it if none are specified', async () => {
     const fixture = await unbalanced()
     assert.deepEqual(await elect(fixture, 0, null), [0, 'a-0:0'])
     assert.deepEqual(await elect(fixture, 0, null), [0])
@@ -81,7 +81,7 @@ describe('metadata/partitions/elections', () => {
     assert.equal(off.partition('a').leader, 2)
   })
 
-  it('elects as soon as a topic allows what it did not allow before', async () => {
+  it('elects a leader as soon as the topic enables unclean elections', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [1, 2])
     await fixture.alterIsr('a', [1])
@@ -96,7 +96,7 @@ describe('metadata/partitions/elections', () => {
     assert.equal(fixture.partition('a').leader, 2)
   })
 
-  it('forgets who was eligible with the change that lets fewer acknowledge', async () => {
+  it('clears the ELR in the same batch that lowers min.insync.replicas', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.createWith('a', { 'min.insync.replicas': '2' }, [1, 2])
     await fixture.alterIsr('a', [1])

@@ -25,12 +25,15 @@ interface Outcome {
 const DONE: Outcome = { errorCode: NONE, errorMessage: null }
 
 const MESSAGES: ReadonlyMap<number, string> = new Map([
-  [ELECTION_NOT_NEEDED, 'The partition has the leader that it should have.'],
-  [PREFERRED_LEADER_NOT_AVAILABLE, 'The preferred leader is not in sync, or not there.'],
-  [ELIGIBLE_LEADERS_NOT_AVAILABLE, 'No replica of the partition can lead now.'],
+  [ELECTION_NOT_NEEDED, 'Leader election not needed for topic partition.'],
+  [
+    PREFERRED_LEADER_NOT_AVAILABLE,
+    'The preferred leader was not available: it is offline or not in the ISR.',
+  ],
+  [ELIGIBLE_LEADERS_NOT_AVAILABLE, 'Eligible topic partition leaders are not available.'],
 ])
 
-const refused = (errorCode: number, errorMessage?: string): Outcome => ({
+const rejected = (errorCode: number, errorMessage?: string): Outcome => ({
   errorCode,
   errorMessage: errorMessage ?? MESSAGES.get(errorCode) ?? null,
 })
@@ -42,7 +45,7 @@ export function decideElectLeaders(
 ): Decision<ElectLeadersResponse> {
   const { electionType } = request
   if (electionType !== PREFERRED_ELECTION && electionType !== UNCLEAN_ELECTION) {
-    return { records: [], answer: { errorCode: INVALID_REQUEST, replicaElectionResults: [] } }
+    return { records: [], result: { errorCode: INVALID_REQUEST, replicaElectionResults: [] } }
   }
   const election = new Election(view, electionType === UNCLEAN_ELECTION, recovered)
   const replicaElectionResults =
@@ -55,7 +58,7 @@ export function decideElectLeaders(
             ...election.one(topic, partitionId),
           })),
         }))
-  return { records: election.records, answer: { errorCode: NONE, replicaElectionResults } }
+  return { records: election.records, result: { errorCode: NONE, replicaElectionResults } }
 }
 
 class Election {
@@ -80,14 +83,14 @@ class Election {
   one(name: string, index: number): Outcome {
     const topic = this.#view.image.topics.get(name)
     if (topic === undefined) {
-      return refused(UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${name}`)
+      return rejected(UNKNOWN_TOPIC_OR_PARTITION, `No such topic as ${name}`)
     }
     const partition = topic.partitions[index]
     if (partition === undefined) {
-      return refused(UNKNOWN_TOPIC_OR_PARTITION, `There is no partition ${name}-${index}`)
+      return rejected(UNKNOWN_TOPIC_OR_PARTITION, `No such partition as ${name}-${index}`)
     }
     const key = `${topic.id}/${index}`
-    if (this.#done.has(key)) return refused(ELECTION_NOT_NEEDED)
+    if (this.#done.has(key)) return rejected(ELECTION_NOT_NEEDED)
     return this.#elect(topic, partition)
   }
 
@@ -120,14 +123,14 @@ class Election {
     const isNeeded = this.#isUnclean
       ? leaderOf(image, partition) === NO_LEADER
       : partition.leader !== partition.replicas[0]
-    if (!isNeeded) return refused(ELECTION_NOT_NEEDED)
+    if (!isNeeded) return rejected(ELECTION_NOT_NEEDED)
     const record = this.#change(topic, partition)
     const hasWon =
       record !== undefined &&
       record.leader >= 0 &&
       (this.#isUnclean || record.leader === (record.replicas ?? partition.replicas)[0])
     if (!hasWon) {
-      return refused(
+      return rejected(
         this.#isUnclean ? ELIGIBLE_LEADERS_NOT_AVAILABLE : PREFERRED_LEADER_NOT_AVAILABLE,
       )
     }

@@ -26,27 +26,27 @@ const ANY_EPOCH = -1
 
 export function decideFailedReplica(view: View, report: FailedReplica): Decision<number> {
   const { image } = view
-  const nothing = (error: number) => ({ records: [], answer: error })
+  const unchanged = (error: number) => ({ records: [], result: error })
   if (image.brokers.get(report.brokerId)?.epoch !== report.brokerEpoch) {
-    return nothing(STALE_BROKER_EPOCH)
+    return unchanged(STALE_BROKER_EPOCH)
   }
   const topic = topicById(image, report.topicId)
-  if (topic === undefined) return nothing(UNKNOWN_TOPIC_ID)
+  if (topic === undefined) return unchanged(UNKNOWN_TOPIC_ID)
   const partition = topic.partitions[report.partitionIndex]
   if (partition?.replicas.includes(report.brokerId) !== true) {
-    return nothing(UNKNOWN_TOPIC_OR_PARTITION)
+    return unchanged(UNKNOWN_TOPIC_OR_PARTITION)
   }
   if (report.leaderEpoch !== ANY_EPOCH) {
-    if (report.leaderEpoch < partition.leaderEpoch) return nothing(FENCED_LEADER_EPOCH)
-    if (report.leaderEpoch > partition.leaderEpoch) return nothing(NOT_CONTROLLER)
+    if (report.leaderEpoch < partition.leaderEpoch) return unchanged(FENCED_LEADER_EPOCH)
+    if (report.leaderEpoch > partition.leaderEpoch) return unchanged(NOT_CONTROLLER)
   }
   const rules = new ClusterRules(image, view.settings).of(topic.name)
   // Keep the last replica: with no leader, it could not catch up and return once space is freed.
-  if (report.isFull && isLastActive(partition, report.brokerId, rules)) return nothing(NONE)
-  const afterBadBytes = report.isDropping ? afterLoss : afterDamage
-  const decide = report.isDamaged ? afterBadBytes : afterStorageFailure
+  if (report.isFull && isLastActive(partition, report.brokerId, rules)) return unchanged(NONE)
+  const afterBadData = report.isDropping ? afterLoss : afterCorruption
+  const decide = report.isDamaged ? afterBadData : afterStorageFailure
   const record = decide(topic.id, partition, report.brokerId, rules)
-  return { records: record === undefined ? [] : [record], answer: NONE }
+  return { records: record === undefined ? [] : [record], result: NONE }
 }
 
 /** Takes offline the replicas in a broker's failed log directories (KIP-858). */
@@ -112,7 +112,7 @@ function afterLoss(
  * Handles a corrupt replica. A leaderless partition waits for a complete replica, if there is one.
  * The corrupt replica remains the last resort until another replica can acknowledge writes.
  */
-export function afterDamage(
+export function afterCorruption(
   topicId: string,
   partition: PartitionImage,
   brokerId: number,

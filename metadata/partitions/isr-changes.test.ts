@@ -5,11 +5,11 @@ import { idOf } from '../testing/records.ts'
 import { reportFailedReplica } from './replica-apis.ts'
 
 describe('metadata/partitions/isr-changes', () => {
-  it('takes an ISR from the leader, in its epochs', async () => {
+  it('accepts an ISR from the leader with the current epochs', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [1, 2, 3])
-    const answer = await fixture.alterIsr('a', [1, 2])
-    assert.deepEqual(answer, {
+    const result = await fixture.alterIsr('a', [1, 2])
+    assert.deepEqual(result, {
       partitionIndex: 0,
       errorCode: 0,
       leaderId: 1,
@@ -23,7 +23,7 @@ describe('metadata/partitions/isr-changes', () => {
     assert.deepEqual([same.errorCode, same.partitionEpoch], [0, 1], 'nothing is written')
   })
 
-  it('refuses what comes from elsewhere, or another time', async () => {
+  it('rejects a proposal from another broker or with other epochs', async () => {
     const fixture = await ControllerFixture.start({ brokers: 4 })
     await fixture.create('a', [1, 2, 3])
     await fixture.alterIsr('a', [1, 2])
@@ -44,7 +44,7 @@ describe('metadata/partitions/isr-changes', () => {
     assert.equal(stale.errorCode, 77)
   })
 
-  it('lets nobody in who is fenced, about to go, or an earlier life of itself', async () => {
+  it('rejects a new member that is fenced, shutting down or of an old broker epoch', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [1, 2, 3])
     await fixture.kill(3)
@@ -132,7 +132,7 @@ describe('metadata/failed-replicas', () => {
     return errorCode
   }
 
-  it('moves a leader whose disk failed, and leaves it out until it registers or catches up', async () => {
+  it('replaces a leader whose disk failed, until it registers or catches up', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [1, 2, 3])
     assert.equal(await report(fixture, 1, 'storage'), 0)
@@ -181,7 +181,7 @@ describe('metadata/failed-replicas', () => {
     })
   }
 
-  it('lets a replica whose start cut its end lead when the others are wiped, and not before', async () => {
+  it('elects a replica truncated at startup only once the others are lost', async () => {
     const flags = { 'min.insync.replicas': '2' }
     const fixture = await ControllerFixture.start({ brokers: 4, flags })
     await fixture.create('a', [2, 3, 4])
@@ -203,7 +203,7 @@ describe('metadata/failed-replicas', () => {
 
   for (const reason of ['damaged', 'dropping'] as const) {
     const leader = reason === 'damaged' ? 3 : -1
-    it(`a replica in doubt that follows, ${reason}, and the others lost: ${leader} leads`, async () => {
+    it(`a suspect follower, ${reason}, with the others lost: ${leader} leads`, async () => {
       const flags = { 'min.insync.replicas': '2' }
       const fixture = await ControllerFixture.start({ brokers: 4, flags })
       await fixture.create('a', [2, 3, 4])
@@ -220,7 +220,7 @@ describe('metadata/failed-replicas', () => {
     })
   }
 
-  it('keeps the last replica that had everything eligible when its disk fails', async () => {
+  it('keeps the last complete replica eligible when its disk fails', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [1, 2])
     await fixture.alterIsr('a', [1])
@@ -230,7 +230,7 @@ describe('metadata/failed-replicas', () => {
     assert.equal(fixture.partition('a').leader, 1)
   })
 
-  it('moves a leader with damaged bytes only to one that is in sync', async () => {
+  it('replaces a corrupt leader only with an in-sync replica', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [1, 2])
     assert.equal(await report(fixture, 1, 'damaged'), 0)
@@ -243,7 +243,7 @@ describe('metadata/failed-replicas', () => {
     assert.equal((await fixture.alterIsr('a', [1, 2])).errorCode, 0, 'repaired')
   })
 
-  it('does not elect one that says it is damaged before one that had everything is back', async () => {
+  it('waits for a complete replica instead of electing a corrupt one', async () => {
     const fixture = await ControllerFixture.start({
       brokers: 3,
       flags: { 'min.insync.replicas': '2' },
@@ -262,7 +262,7 @@ describe('metadata/failed-replicas', () => {
     assert.equal(fixture.partition('a').leader, 2)
   })
 
-  it('takes all replicas of a failed directory out of service', async () => {
+  it('takes all replicas of a failed directory offline', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [1, 2, 3], [2, 1, 3], [3, 2, 1])
     await fixture.beat(2, { offlineLogDirs: fixture.broker(2).registration.directoryIds.slice() })

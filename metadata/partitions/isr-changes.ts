@@ -41,11 +41,11 @@ export function decideAlterPartition(
   const { image } = view
   const broker = image.brokers.get(request.brokerId)
   if (broker === undefined || broker.epoch !== request.brokerEpoch) {
-    return { records: [], answer: { errorCode: STALE_BROKER_EPOCH, topics: [] } }
+    return { records: [], result: { errorCode: STALE_BROKER_EPOCH, topics: [] } }
   }
   const rules = new ClusterRules(image, view.settings)
   const records: MetadataRecord[] = []
-  const answered = new Set<string>()
+  const seen = new Set<string>()
   const topics = [...request.topics].map(({ topicId, partitions }) => {
     const topic = topicById(image, topicId)
     return {
@@ -53,19 +53,19 @@ export function decideAlterPartition(
       partitions: [...partitions].map((proposal) => {
         const { partitionIndex } = proposal
         const key = `${topicId}/${partitionIndex}`
-        if (answered.has(key)) return refused(partitionIndex, INVALID_REQUEST)
-        answered.add(key)
-        if (topic === undefined) return refused(partitionIndex, UNKNOWN_TOPIC_ID)
+        if (seen.has(key)) return rejected(partitionIndex, INVALID_REQUEST)
+        seen.add(key)
+        if (topic === undefined) return rejected(partitionIndex, UNKNOWN_TOPIC_ID)
         const before = topic.partitions[partitionIndex]
-        if (before === undefined) return refused(partitionIndex, UNKNOWN_TOPIC_OR_PARTITION)
+        if (before === undefined) return rejected(partitionIndex, UNKNOWN_TOPIC_OR_PARTITION)
         const ofTopic = rules.of(topic.name)
-        const error = fault(image, before, request.brokerId, proposal)
-        if (error !== NONE) return refused(partitionIndex, error)
+        const error = validateProposal(image, before, request.brokerId, proposal)
+        if (error !== NONE) return rejected(partitionIndex, error)
         return accept({ topicId, before, proposal, rules: ofTopic }, records)
       }),
     }
   })
-  return { records, answer: { errorCode: NONE, topics } }
+  return { records, result: { errorCode: NONE, topics } }
 }
 
 /**
@@ -76,7 +76,7 @@ function proposedIsr(proposal: Proposal): { brokerId: number; brokerEpoch: numbe
   return [...proposal.newIsr].map((brokerId) => ({ brokerId, brokerEpoch: -1 }))
 }
 
-function fault(
+function validateProposal(
   image: MetadataImage,
   partition: PartitionImage,
   brokerId: number,
@@ -134,7 +134,7 @@ function accept(
   }
   // The change completed a reassignment or a controlled shutdown, and bumped the leader epoch.
   const error = after.leader === before.leader ? FENCED_LEADER_EPOCH : NEW_LEADER_ELECTED
-  return refused(before.index, error)
+  return rejected(before.index, error)
 }
 
 function described(partition: PartitionImage, errorCode: number): PartitionResult {
@@ -149,7 +149,7 @@ function described(partition: PartitionImage, errorCode: number): PartitionResul
   }
 }
 
-function refused(partitionIndex: number, errorCode: number): PartitionResult {
+function rejected(partitionIndex: number, errorCode: number): PartitionResult {
   return {
     partitionIndex,
     errorCode,

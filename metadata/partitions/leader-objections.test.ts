@@ -41,7 +41,7 @@ function state(fixture: ControllerFixture): [number, number[], number[]] {
 }
 
 describe('metadata/partitions/leader-objections', () => {
-  it('replaces a leader that lacks records by the word of one in sync, once an epoch', async () => {
+  it('replaces a leader when an in-sync follower objects, once per epoch', async () => {
     const fixture = await start()
     const { leaderEpoch } = fixture.partition('a')
     assert.equal(await object(fixture, 4), HEARD)
@@ -50,7 +50,7 @@ describe('metadata/partitions/leader-objections', () => {
     assert.equal(await object(fixture, 3), FENCED_EPOCH, 'the leader itself')
   })
 
-  it('does not let leaders take turns', async () => {
+  it('does not let leadership oscillate', async () => {
     const fixture = await start()
     await fixture.alterIsr('a', [2, 3])
     assert.equal(await object(fixture, 3), HEARD)
@@ -61,7 +61,7 @@ describe('metadata/partitions/leader-objections', () => {
     assert.equal(await object(fixture, 2), HEARD, 'it has caught up since')
   })
 
-  it('lets one lead that left the ISR last, and makes who left before wait for it', async () => {
+  it('elects the replica that left the ISR last, and makes earlier ones wait', async () => {
     const fixture = await start()
     for (const id of [4, 3, 2]) await fixture.kill(id)
     assert.deepEqual(state(fixture), [-1, [], [2, 3]])
@@ -85,7 +85,7 @@ describe('metadata/partitions/leader-objections', () => {
     assert.equal(await object(fixture, 4), REFUSED)
   })
 
-  it('refuses who left the ISR when the others are in sync with each other', async () => {
+  it('rejects an objection from outside a sufficient ISR', async () => {
     const fixture = await start()
     await fixture.alterIsr('a', [2, 3])
     assert.equal(await object(fixture, 4), REFUSED)
@@ -104,7 +104,7 @@ describe('metadata/partitions/leader-objections', () => {
     assert.equal(fixture.partition('a').leader, 4)
   })
 
-  it('elects nobody of whom nothing is known, though the topic allows it', async () => {
+  it('never elects an unknown replica, even if the topic allows unclean elections', async () => {
     const fixture = await start({ ...TWO, 'unclean.leader.election.enable': 'true' })
     for (const id of [4, 3]) await fixture.kill(id)
     await fixture.join(4)
@@ -117,7 +117,7 @@ describe('metadata/partitions/leader-objections', () => {
     assert.equal(fixture.partition('a').leader, 3)
   })
 
-  it('believes one that was in sync but for a doubt about its end', async () => {
+  it('accepts an objection from a formerly in-sync replica that is only suspect', async () => {
     const fixture = await start()
     for (const id of [4, 3, 2]) await fixture.kill(id)
     await fixture.register(3)
@@ -162,7 +162,7 @@ describe('metadata: a leader that gives way', () => {
     return errorCode
   }
 
-  it('is followed by whom it names, in sync or not, and stays eligible', async () => {
+  it('is succeeded by the replica that it names, in sync or not, and stays eligible', async () => {
     const fixture = await start()
     for (const id of [4, 3, 2]) await fixture.kill(id)
     await fixture.join(2)

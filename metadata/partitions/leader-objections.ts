@@ -35,20 +35,20 @@ import type { LeaderObjection, LeaderYield } from './replica-apis.ts'
  */
 export function decideObjection(view: View, objection: LeaderObjection): Decision<number> {
   const found = find(view, objection)
-  if (typeof found === 'number') return nothing(found)
+  if (typeof found === 'number') return unchanged(found)
   const { partition, rules, clean } = found
   const { brokerId, topicId } = objection
   const { leader } = partition
-  if (leader === NO_LEADER || leader === brokerId) return nothing(FENCED_LEADER_EPOCH)
-  const refusal = refusalOf(view.image, partition, brokerId, rules)
+  if (leader === NO_LEADER || leader === brokerId) return unchanged(FENCED_LEADER_EPOCH)
+  const error = objectionError(view.image, partition, brokerId, rules)
   // Mutation test: trust-stale-objection
-  if (refusal !== NONE) return nothing(refusal)
+  if (error !== NONE) return unchanged(error)
   const record = changePartition(topicId, partition, { lost: new Set([leader]) }, clean)
   const isLed = record !== undefined && changedPartition(partition, record).leader !== NO_LEADER
   if (record === undefined || (rules.isUncleanAllowed && !isLed)) {
-    return nothing(ELIGIBLE_LEADERS_NOT_AVAILABLE)
+    return unchanged(ELIGIBLE_LEADERS_NOT_AVAILABLE)
   }
-  return { records: [record], answer: NONE }
+  return { records: [record], result: NONE }
 }
 
 /**
@@ -59,20 +59,20 @@ export function decideObjection(view: View, objection: LeaderObjection): Decisio
  */
 export function decideYield(view: View, request: LeaderYield): Decision<number> {
   const found = find(view, request)
-  if (typeof found === 'number') return nothing(found)
+  if (typeof found === 'number') return unchanged(found)
   const { partition, rules, clean } = found
   const { brokerId, topicId, successorId, isLacking } = request
-  if (partition.leader !== brokerId) return nothing(FENCED_LEADER_EPOCH)
-  const refusal = refusalOf(view.image, partition, successorId, rules)
-  if (isLacking && refusal === ELIGIBLE_LEADERS_NOT_AVAILABLE) return nothing(refusal)
+  if (partition.leader !== brokerId) return unchanged(FENCED_LEADER_EPOCH)
+  const error = objectionError(view.image, partition, successorId, rules)
+  if (isLacking && error === ELIGIBLE_LEADERS_NOT_AVAILABLE) return unchanged(error)
   const canLead = partition.replicas.includes(successorId) && clean.isActive(partition, successorId)
-  if (!canLead) return nothing(INELIGIBLE_REPLICA)
+  if (!canLead) return unchanged(INELIGIBLE_REPLICA)
   const record = changePartition(topicId, partition, { isr: [successorId] }, clean)
-  if (record?.leader !== successorId) return nothing(INELIGIBLE_REPLICA)
-  return { records: [record], answer: NONE }
+  if (record?.leader !== successorId) return unchanged(INELIGIBLE_REPLICA)
+  return { records: [record], result: NONE }
 }
 
-const nothing = (error: number) => ({ records: [], answer: error })
+const unchanged = (error: number) => ({ records: [], result: error })
 
 interface Found {
   readonly partition: PartitionImage
@@ -82,8 +82,8 @@ interface Found {
 }
 
 /** Returns the reported partition, or an error code if it is unknown or an epoch does not match. */
-function find({ image, settings }: View, said: LeaderObjection): Found | number {
-  const { brokerId, brokerEpoch, topicId, partitionIndex, leaderEpoch } = said
+function find({ image, settings }: View, request: LeaderObjection): Found | number {
+  const { brokerId, brokerEpoch, topicId, partitionIndex, leaderEpoch } = request
   if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) return STALE_BROKER_EPOCH
   const topic = topicById(image, topicId)
   if (topic === undefined) return UNKNOWN_TOPIC_ID
@@ -95,7 +95,7 @@ function find({ image, settings }: View, said: LeaderObjection): Found | number 
   return { partition, rules, clean: { ...rules, isUncleanAllowed: false } }
 }
 
-function refusalOf(
+function objectionError(
   image: MetadataImage,
   partition: PartitionImage,
   brokerId: number,
@@ -107,7 +107,7 @@ function refusalOf(
   })
   if (isr.includes(brokerId) || outside.includes(brokerId)) return NONE
   // No write is acknowledged until one of those replicas returns, and it may object as well.
-  const isEnough = isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
-  const isAwaited = !isEnough && outside.length > 0 && !rules.isUncleanAllowed
+  const hasMinIsr = isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
+  const isAwaited = !hasMinIsr && outside.length > 0 && !rules.isUncleanAllowed
   return isAwaited ? ELIGIBLE_LEADERS_NOT_AVAILABLE : ELECTION_NOT_NEEDED
 }

@@ -17,7 +17,7 @@ export function* repairs(rules: ClusterRules): Generator<MetadataRecord> {
   for (const topic of rules.image.topics.values()) {
     const ofTopic = rules.of(topic.name)
     for (const partition of topic.partitions) {
-      if (isWell(partition, ofTopic)) continue
+      if (isHealthy(partition, ofTopic)) continue
       const record = changePartition(topic.id, partition, {}, ofTopic)
       if (record !== undefined) yield record
     }
@@ -35,7 +35,7 @@ export function someRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): Met
   return records
 }
 
-function isWell(partition: PartitionImage, rules: PartitionRules): boolean {
+function isHealthy(partition: PartitionImage, rules: PartitionRules): boolean {
   const { leader, isr, replicas, eligibleLeaderReplicas, lastKnownElr } = partition
   const isSole = rules.isDurable && replicas.length === 1 && isr.length === 1
   if (isSole && leader === replicas[0] && rules.isKept(partition, leader)) {
@@ -43,9 +43,9 @@ function isWell(partition: PartitionImage, rules: PartitionRules): boolean {
   }
   if (leader === NO_LEADER || !isr.every((id) => rules.isActive(partition, id))) return false
   if (partition.addingReplicas.length > 0 || partition.removingReplicas.length > 0) return false
-  const least = Math.min(rules.minInsyncReplicas, replicas.length)
-  const isNobodyKept = eligibleLeaderReplicas.length === 0 && lastKnownElr.length === 0
-  return isNobodyKept || (rules.isElrEnabled && isr.length < least)
+  const minIsr = Math.min(rules.minInsyncReplicas, replicas.length)
+  const hasNoElr = eligibleLeaderReplicas.length === 0 && lastKnownElr.length === 0
+  return hasNoElr || (rules.isElrEnabled && isr.length < minIsr)
 }
 
 /**
@@ -68,8 +68,8 @@ function isNeededIn(partition: PartitionImage, rules: PartitionRules, brokerId: 
   if (!isr.includes(brokerId)) return false
   const others = replicas.filter((id) => id !== brokerId && rules.isActive(partition, id))
   if (leader === brokerId && others.length > 0) return true
-  const least = Math.min(rules.minInsyncReplicas, replicas.length)
-  return isr.length - 1 < least && others.some((id) => !isr.includes(id))
+  const minIsr = Math.min(rules.minInsyncReplicas, replicas.length)
+  return isr.length - 1 < minIsr && others.some((id) => !isr.includes(id))
 }
 
 /** Yields the partitions that have no reachable leader. */

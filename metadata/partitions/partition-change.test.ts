@@ -55,7 +55,7 @@ const brief = ({
   `leader ${leader}.${leaderEpoch} isr ${isr} elr ${eligibleLeaderReplicas} last ${lastKnownElr}`
 
 describe('metadata/partitions/partition-change', () => {
-  it('changes nothing where all is well', () => {
+  it('changes nothing in a healthy partition', () => {
     const before = partition()
     assert.equal(after(before, {}), before)
     assert.equal(after(before, { isr: [3, 2, 1] }), before, 'an ISR has no order')
@@ -74,7 +74,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(brief(after(shrunk, { isr: [1, 2, 3] })), 'leader 1.5 isr 1,2,3 elr  last ')
   })
 
-  it('keeps eligible who leaves an ISR that gets too small (KIP-966)', () => {
+  it('moves replicas to the ELR when the ISR falls below the minimum (KIP-966)', () => {
     const one = after(partition(), { isr: [1] })
     assert.equal(brief(one), 'leader 1.5 isr 1 elr 2,3 last ')
     const none = after(one, {}, { active: [] })
@@ -117,7 +117,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(brief(back), 'leader 1.7 isr 1 elr  last ')
   })
 
-  it('keeps a leader that is about to go until there is another', () => {
+  it('keeps a leader in controlled shutdown until another replica can lead', () => {
     const alone = after(partition(), { isr: [1] }, { active: [2, 3], leaving: [1] })
     assert.equal(brief(alone), 'leader 1.5 isr 1 elr 2,3 last ')
     const caught = after(alone, { isr: [1, 3] }, { active: [2, 3], leaving: [1] })
@@ -140,7 +140,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(after(asked, { leaderRecoveryState: 0 }).leaderRecoveryState, 0)
   })
 
-  it('takes out who may have lost something, and lets the last leader lead again', () => {
+  it('removes uncertain replicas, but may elect the last leader again', () => {
     const uncertain = (id: number) => ({ uncertain: new Set([id]) })
     const one = after(partition(), { isr: [1] })
     const down = after(one, {}, { active: [] })
@@ -157,7 +157,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(after(lost, {}, { active: [1, 2, 3] }), lost)
   })
 
-  it('has who is in doubt as a last resort, when all others are lost', () => {
+  it('elects a suspect replica as a last resort when all others are lost', () => {
     const suspect = (id: number) => ({ suspect: new Set([id]) })
     const lost = (id: number) => ({ lost: new Set([id]) })
     const down = after(partition({ leader: 2 }), {}, { active: [] })
@@ -172,7 +172,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(resort.leaderRecoveryState, 1, 'and it is told')
   })
 
-  it('waits for who led last, and for the first of those in doubt', () => {
+  it('waits for the last leader, and then for the first suspect replica', () => {
     const suspect = (id: number) => ({ suspect: new Set([id]) })
     const lost = (id: number) => ({ lost: new Set([id]) })
     const none = partition({ leader: -1, isr: [], eligibleLeaderReplicas: [1, 2, 3] })
@@ -185,7 +185,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(brief(asked), 'leader 1.6 isr 1 elr  last ', 'better than one that is empty')
   })
 
-  it('keeps the last resort while nobody acknowledges, no longer', () => {
+  it('keeps the last known ELR only while no write can be acknowledged', () => {
     const suspect = { suspect: new Set([1]) }
     const none = partition({ leader: -1, isr: [], eligibleLeaderReplicas: [1, 2, 3] })
     const torn = after(none, suspect, { active: [] })
@@ -232,7 +232,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.deepEqual(less.replicas, [1, 2])
   })
 
-  it('removes nobody until all that are wanted are in sync, and serve', () => {
+  it('removes no replica until all target replicas are in sync and active', () => {
     const moving = partition({ isr: [3], leader: 3 })
     const waiting = after(moving, { wanted: [1, 2] })
     assert.deepEqual([waiting.replicas, waiting.removingReplicas], [[1, 2, 3], [3]])
@@ -244,14 +244,14 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(brief(done), 'leader 1.6 isr 1,2 elr  last ')
   })
 
-  it('adds replicas without a look at those that are away, since nobody goes', () => {
+  it('completes a reassignment that only adds replicas while others are offline', () => {
     const more = after(partition({ isr: [1, 2] }), { wanted: [1, 2, 3, 4] }, { active: [1, 2, 4] })
     assert.deepEqual(more.addingReplicas, [4])
     const done = after(more, { isr: [1, 2, 4] }, { active: [1, 2, 4] })
     assert.deepEqual([done.replicas, done.addingReplicas], [[1, 2, 3, 4], []])
   })
 
-  it('elects a replica that a move is adding only when somebody asks for it', () => {
+  it('elects a replica that is being added only in a forced election', () => {
     const moving = after(partition({ replicas: [1], isr: [1], directories: ['d1'] }), {
       wanted: [2],
     })
@@ -267,7 +267,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.equal(asked.leaderRecoveryState, 1)
   })
 
-  it('goes back without those that were being added, which another move or cancel can not bring back', () => {
+  it('drops added replicas on a cancellation, and later changes do not restore them', () => {
     const first = after(partition({ replicas: [1], isr: [1], directories: ['d1'] }), {
       wanted: [2, 5],
     })
@@ -288,7 +288,7 @@ describe('metadata/partitions/partition-change', () => {
     assert.deepEqual([done.replicas, brief(done)], [[1], 'leader 1.7 isr 1 elr  last '])
   })
 
-  it('ends the copying with a cancel, where enough have everything without it', () => {
+  it('drops partial copies on a cancellation if enough replicas are complete', () => {
     const cancel = { wanted: [1, 2, 3], isCancel: true }
     const moving = after(
       partition({ isr: [1, 2] }),

@@ -87,15 +87,15 @@ const NOBODY: ReadonlySet<number> = new Set()
 /** Kafka lists adding and removing replicas in ascending order. */
 const byId = (one: number, other: number) => one - other
 
-type Moving = Pick<PartitionImage, 'replicas' | 'addingReplicas' | 'removingReplicas'>
+type Reassignment = Pick<PartitionImage, 'replicas' | 'addingReplicas' | 'removingReplicas'>
 
 /** Returns the original replicas of a reassignment: all except those being added. */
-export function settledReplicas({ replicas, addingReplicas }: Moving): number[] {
+export function settledReplicas({ replicas, addingReplicas }: Reassignment): number[] {
   return replicas.filter((id) => !addingReplicas.includes(id))
 }
 
 /** Returns the replicas that remain once the reassignment completes. */
-export function wantedReplicas({ replicas, removingReplicas }: Moving): number[] {
+export function wantedReplicas({ replicas, removingReplicas }: Reassignment): number[] {
   return replicas.filter((id) => !removingReplicas.includes(id))
 }
 
@@ -103,7 +103,7 @@ export function wantedReplicas({ replicas, removingReplicas }: Moving): number[]
  * Returns the replicas that must be in sync for a reassignment to complete. Until then, a replica
  * that is being removed may hold the only complete copy.
  */
-export function awaitedReplicas(partition: Moving): readonly number[] {
+export function awaitedReplicas(partition: Reassignment): readonly number[] {
   return partition.removingReplicas.length === 0
     ? partition.addingReplicas
     : wantedReplicas(partition)
@@ -182,36 +182,39 @@ class PartitionChange {
     this.#replicas = before.replicas
     this.#adding = before.addingReplicas
     this.#removing = before.removingReplicas
-    if (target.wanted !== undefined) this.#move(target.wanted)
+    if (target.wanted !== undefined) this.#reassign(target.wanted)
     if (target.source !== undefined) this.#copyFrom(target.source)
     this.#recovery = target.leaderRecoveryState ?? before.leaderRecoveryState
     this.#isr = (target.isr ?? before.isr).filter(
       (id) => this.#replicas.includes(id) && !this.#isUnfit(id),
     )
-    this.#completeMove()
+    this.#completeReassignment()
     this.#shrink()
     this.#keepEligible()
     this.#keepLastKnown()
     this.#elect()
     // An election from outside the ISR may have completed the reassignment.
     if (this.#leader !== NO_LEADER && !this.#removing.includes(this.#leader)) {
-      this.#completeMove()
+      this.#completeReassignment()
       const isLeft = (id: number) => this.#replicas.includes(id)
-      this.#elr = this.#isEnough() ? [] : this.#elr.filter(isLeft)
+      this.#elr = this.#hasMinIsr() ? [] : this.#elr.filter(isLeft)
       this.#forgetLastKnown()
     }
-    assert(this.#leader === NO_LEADER || this.#isr.includes(this.#leader), 'a leader is in sync')
+    assert(
+      this.#leader === NO_LEADER || this.#isr.includes(this.#leader),
+      'the leader must be in the ISR',
+    )
     assert(
       this.#isr.every((id) => this.#replicas.includes(id) && !this.#elr.includes(id)),
-      'the ISR is among the replicas, and apart from the ELR',
+      'the ISR must be a subset of the replicas and disjoint from the ELR',
     )
     assert(
       this.#elr.every((id) => this.#replicas.includes(id)),
-      'the ELR is among the replicas',
+      'the ELR must be a subset of the replicas',
     )
     assert(
       this.#lastKnown.every((id) => !this.#lost.has(id) && !this.#isr.includes(id)),
-      'the last known are outside of the ISR, and have what they had',
+      'the last known ELR must exclude ISR members and lost replicas',
     )
   }
 
@@ -233,11 +236,11 @@ class PartitionChange {
    * adding, and that is no longer a target, is listed as both adding and removing. It is removed on
    * completion, and a cancellation does not keep it.
    */
-  #move(wanted: readonly number[]): void {
+  #reassign(wanted: readonly number[]): void {
     const settled = settledReplicas(this.#before)
-    const useless = this.#target.isCancel === true ? this.#halfCopies(wanted) : []
+    const dropped = this.#target.isCancel === true ? this.#partialCopies(wanted) : []
     const others = this.#before.replicas.filter((id) => !wanted.includes(id))
-    this.#removing = others.filter((id) => !useless.includes(id)).sort(byId)
+    this.#removing = others.filter((id) => !dropped.includes(id)).sort(byId)
     // Mutation test: redirect-drops-replicas
     this.#replicas = [...wanted, ...this.#removing]
     this.#adding = this.#replicas.filter((id) => !settled.includes(id)).sort(byId)
@@ -245,7 +248,7 @@ class PartitionChange {
 
   /** Adds the source as a temporary replica, listed as both adding and removing. */
   #copyFrom(source: number): void {
-    assert(!this.#replicas.includes(source), 'a replica needs no source of itself')
+    assert(!this.#replicas.includes(source), 'the source must not already be a replica')
     this.#replicas = [...this.#replicas, source]
     this.#adding = [...this.#adding, source]
     this.#removing = [...this.#removing, source]
@@ -256,24 +259,28 @@ class PartitionChange {
    * while another replica is offline. Only active brokers qualify, because one that is restarting
    * may have been complete a moment ago.
    */
-  #halfCopies(wanted: readonly number[]): number[] {
+  #partialCopies(wanted: readonly number[]): number[] {
     const { addingReplicas, eligibleLeaderReplicas, isr, lastKnownElr } = this.#before
     const inSync = isr.filter((id) => wanted.includes(id) && this.#isActive(id))
     // Mutation test: cancel-below-min-isr
     if (inSync.length < Math.min(this.#rules.minInsyncReplicas, wanted.length)) return []
-    const whole = new Set([...wanted, ...isr, ...eligibleLeaderReplicas, ...lastKnownElr])
+    const complete = new Set([...wanted, ...isr, ...eligibleLeaderReplicas, ...lastKnownElr])
     // Mutation test: cancel-drops-complete
-    return addingReplicas.filter((id) => !whole.has(id) && this.#isActive(id))
+    return addingReplicas.filter((id) => !complete.has(id) && this.#isActive(id))
   }
 
-  #completeMove(): void {
+  #completeReassignment(): void {
     if (this.#adding.length === 0 && this.#removing.length === 0) return
     const replicas = this.#replicas
-    const moving = { replicas, addingReplicas: this.#adding, removingReplicas: this.#removing }
+    const reassignment = {
+      replicas,
+      addingReplicas: this.#adding,
+      removingReplicas: this.#removing,
+    }
     const isInSync = (id: number) => this.#isr.includes(id) && this.#isActive(id)
     // Mutation test: early-reassignment-end
-    if (!awaitedReplicas(moving).every(isInSync)) return
-    this.#replicas = wantedReplicas(moving)
+    if (!awaitedReplicas(reassignment).every(isInSync)) return
+    this.#replicas = wantedReplicas(reassignment)
     this.#isr = this.#isr.filter((id) => this.#replicas.includes(id))
     this.#adding = []
     this.#removing = []
@@ -284,7 +291,7 @@ class PartitionChange {
     if (this.#isSole() || this.#isr.length === 0) return
     const active = this.#isr.filter((id) => this.#isActive(id))
     const serving = this.#isr.filter((id) => this.#isServing(id))
-    if (active.length >= this.#least()) this.#isr = active
+    if (active.length >= this.#minIsr()) this.#isr = active
     else if (serving.length > 0) this.#isr = serving
     else if (this.#rules.isElrEnabled) this.#isr = []
   }
@@ -301,7 +308,7 @@ class PartitionChange {
   }
 
   #keepEligible(): void {
-    if (!this.#rules.isElrEnabled || this.#isEnough()) return
+    if (!this.#rules.isElrEnabled || this.#hasMinIsr()) return
     const { eligibleLeaderReplicas, isr } = this.#before
     const candidates = new Set([...eligibleLeaderReplicas, ...isr])
     this.#elr = [...candidates].filter(
@@ -311,7 +318,7 @@ class PartitionChange {
 
   /** Updates the last known ELR, newest first. The last leader has at least what the others had. */
   #keepLastKnown(): void {
-    if (!this.#rules.isElrEnabled || this.#isEnough()) return
+    if (!this.#rules.isElrEnabled || this.#hasMinIsr()) return
     const { eligibleLeaderReplicas, isr, leader, lastKnownElr } = this.#before
     const eligible = [...isr, ...eligibleLeaderReplicas]
     const known = new Set([
@@ -325,11 +332,11 @@ class PartitionChange {
   }
 
   /** True if the ISR can acknowledge writes, which replicas outside it may then be missing. */
-  #isEnough(): boolean {
-    return this.#isr.length >= this.#least()
+  #hasMinIsr(): boolean {
+    return this.#isr.length >= this.#minIsr()
   }
 
-  #least(): number {
+  #minIsr(): number {
     return Math.min(this.#rules.minInsyncReplicas, this.#replicas.length)
   }
 
@@ -340,7 +347,7 @@ class PartitionChange {
       this.#leader = clean
       if (!this.#isr.includes(clean)) {
         this.#isr = [clean]
-        this.#elr = this.#isEnough() ? [] : this.#elr.filter((id) => id !== clean)
+        this.#elr = this.#hasMinIsr() ? [] : this.#elr.filter((id) => id !== clean)
       }
       this.#forgetLastKnown()
       return
@@ -360,7 +367,7 @@ class PartitionChange {
   #forgetLastKnown(): void {
     const isLeft = (id: number) =>
       this.#replicas.includes(id) && !this.#isr.includes(id) && !this.#elr.includes(id)
-    this.#lastKnown = this.#isEnough() ? [] : this.#lastKnown.filter(isLeft)
+    this.#lastKnown = this.#hasMinIsr() ? [] : this.#lastKnown.filter(isLeft)
   }
 
   #cleanLeader(): number | undefined {
@@ -400,8 +407,8 @@ class PartitionChange {
   /** Starts over with an empty replica if all disks are lost and an operator forces an election. */
   #emptyLeader(): number | undefined {
     const { directoryOf, isActive } = this.#rules
-    const anew = new Map(this.#replicas.map((id) => [id, directoryOf(id)]))
-    const seen = withDirectories(this.#seen, anew)
+    const fresh = new Map(this.#replicas.map((id) => [id, directoryOf(id)]))
+    const seen = withDirectories(this.#seen, fresh)
     const found = this.#replicas.find((id) => isActive(seen, id))
     if (found === undefined) return undefined
     this.#seen = withDirectories(this.#seen, new Map([[found, directoryOf(found)]]))

@@ -9,7 +9,7 @@ const move = async (
   replicas: number[] | null,
   more: { name?: string; index?: number; mayResize?: boolean } = {},
 ) => {
-  const answer = await fixture.complete(
+  const result = await fixture.complete(
     fixture.controller.ask(alterPartitionReassignments, {
       timeoutMs: 1000,
       allowReplicationFactorChange: more.mayResize ?? true,
@@ -21,15 +21,15 @@ const move = async (
       ],
     }),
   )
-  return answer.responses[0]!.partitions[0]!.errorCode
+  return result.responses[0]!.partitions[0]!.errorCode
 }
 
 const underWay = async (fixture: ControllerFixture, name?: string, indexes: number[] = [0]) => {
   const topics = name === undefined ? null : [{ name, partitionIndexes: indexes }]
   const request = { timeoutMs: 1000, topics }
   const asked = fixture.controller.ask(listPartitionReassignments, request)
-  const answer = await fixture.complete(asked)
-  return answer.topics.flatMap(({ partitions }) =>
+  const result = await fixture.complete(asked)
+  return result.topics.flatMap(({ partitions }) =>
     partitions.map(
       (one) => `${one.replicas} adding ${one.addingReplicas} removing ${one.removingReplicas}`,
     ),
@@ -72,7 +72,7 @@ describe('metadata/partitions/reassignments', () => {
     assert.deepEqual(await underWay(fixture), ['1,2 adding 2 removing '])
   })
 
-  it('cancels, and begins anew from the replicas that were there', async () => {
+  it('cancels, and starts the next reassignment from the original replicas', async () => {
     const fixture = await cluster()
     assert.equal(await move(fixture, null), 85)
     await move(fixture, [4, 5, 3])
@@ -92,7 +92,7 @@ describe('metadata/partitions/reassignments', () => {
     assert.deepEqual(await underWay(fixture), ['1,2,5,3,4 adding 5 removing 3,4'])
   })
 
-  it('does not cancel when none of those before could lead', async () => {
+  it('does not cancel if none of the original replicas could lead', async () => {
     const fixture = await cluster()
     await move(fixture, [4, 5])
     await fixture.alterIsr('a', [1, 4])
@@ -116,7 +116,7 @@ describe('metadata/partitions/reassignments', () => {
     return fixture
   }
 
-  it('keeps the only copy when a move goes back to where the partition was', async () => {
+  it('keeps the only copy when reassigning back to the original replicas', async () => {
     const fixture = await withOneCopy()
     assert.equal(await move(fixture, [1]), 0)
     assert.deepEqual(await underWay(fixture), ['1,2,5 adding  removing 2,5'])
@@ -127,7 +127,7 @@ describe('metadata/partitions/reassignments', () => {
     assert.deepEqual([fixture.partition('a').replicas, fixture.partition('a').leader], [[1], 1])
   })
 
-  it('keeps the only copy when a move goes on to other nodes', async () => {
+  it('keeps the only copy when a reassignment is redirected to other nodes', async () => {
     const fixture = await withOneCopy()
     assert.equal(await move(fixture, [3, 4]), 0)
     assert.deepEqual(await underWay(fixture), ['3,4,1,2,5 adding 3,4 removing 1,2,5'])
@@ -144,7 +144,7 @@ describe('metadata/partitions/reassignments', () => {
     )
   })
 
-  it('does not cancel when the only copy is away, and who is back lacks records', async () => {
+  it('does not cancel if the only copy is offline and the others are incomplete', async () => {
     const fixture = await withOneCopy()
     await fixture.kill(2)
     await fixture.join(1)
@@ -156,7 +156,7 @@ describe('metadata/partitions/reassignments', () => {
     assert.deepEqual(fixture.partition('a').replicas, [1, 2, 5])
   })
 
-  it('takes no replica away while one that is wanted is not there', async () => {
+  it('removes no replica while a target replica is offline', async () => {
     const fixture = await cluster()
     await fixture.kill(2)
     assert.deepEqual(fixture.partition('a').isr, [1, 3])
@@ -179,14 +179,14 @@ describe('metadata/partitions/reassignments', () => {
     assert.deepEqual(fixture.partition('a').replicas, [1, 2])
   })
 
-  it('counts the replicas that a move is to leave, where their number may not change', async () => {
+  it('compares with the target replicas if the replication factor must not change', async () => {
     const fixture = await cluster()
     await move(fixture, [4, 5])
     assert.equal(await move(fixture, [1, 2, 4], { mayResize: false }), 38)
     assert.equal(await move(fixture, [3, 4], { mayResize: false }), 0)
   })
 
-  it('refuses what can not be', async () => {
+  it('rejects invalid reassignments', async () => {
     const fixture = await cluster()
     assert.equal(await move(fixture, [1, 2], { name: 'x' }), 3)
     assert.equal(await move(fixture, [1, 2], { index: 1 }), 3)

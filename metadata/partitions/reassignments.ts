@@ -3,6 +3,8 @@
  * all target replicas are in sync; partition-change.ts does that in the same record as the ISR
  * change. A cancellation is a reassignment back to the original replicas, under the same rule.
  */
+
+import type { Refused } from '../../config/alter.ts'
 import type {
   AlterPartitionReassignmentsRequest,
   AlterPartitionReassignmentsResponse,
@@ -22,7 +24,7 @@ import {
 import type { Decision, View } from '../controller/decision.ts'
 import { isActive, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
-import { PARTITIONS_PER_REQUEST_MAX, type Refusal } from '../topics/topic-plan.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../topics/topic-plan.ts'
 import { ClusterRules } from './cluster-rules.ts'
 import {
   awaitedReplicas,
@@ -40,13 +42,16 @@ export function decideReassignments(
   const { image } = view
   const rules = new ClusterRules(image, view.settings)
   const records: MetadataRecord[] = []
-  const answered = new Set<string>()
+  const handled = new Set<string>()
   const responses = [...request.topics].map(({ name, partitions }) => ({
     name,
     partitions: [...partitions].map(({ partitionIndex, replicas }) => {
       const key = `${name}/${partitionIndex}`
-      const refusal = answered.has(key)
-        ? { error: INVALID_REQUEST, message: 'The partition occurs twice in the request.' }
+      const rejection = handled.has(key)
+        ? {
+            error: INVALID_REQUEST,
+            message: `Partition ${name}-${partitionIndex} appears more than once in the request.`,
+          }
         : reassign(
             {
               image,
@@ -58,17 +63,17 @@ export function decideReassignments(
             },
             records,
           )
-      answered.add(key)
+      handled.add(key)
       return {
         partitionIndex,
-        errorCode: refusal?.error ?? NONE,
-        errorMessage: refusal?.message ?? null,
+        errorCode: rejection?.error ?? NONE,
+        errorMessage: rejection?.message ?? null,
       }
     }),
   }))
   return {
     records,
-    answer: {
+    result: {
       allowReplicationFactorChange: request.allowReplicationFactorChange,
       errorCode: NONE,
       errorMessage: null,
@@ -77,7 +82,7 @@ export function decideReassignments(
   }
 }
 
-interface Asked {
+interface Requested {
   readonly image: MetadataImage
   readonly rules: ClusterRules
   readonly name: string
@@ -86,37 +91,40 @@ interface Asked {
   readonly mayResize: boolean
 }
 
-function reassign(asked: Asked, records: MetadataRecord[]): Refusal | undefined {
-  const { image, rules, name, partitionIndex, replicas, mayResize } = asked
+function reassign(requested: Requested, records: MetadataRecord[]): Refused | undefined {
+  const { image, rules, name, partitionIndex, replicas, mayResize } = requested
   const topic = image.topics.get(name)
   const before = topic?.partitions[partitionIndex]
   if (topic === undefined || before === undefined) {
     const message =
       topic === undefined
-        ? `There is no topic ${name}.`
-        : `There is no partition ${name}-${partitionIndex}.`
+        ? `Unable to find a topic named ${name}.`
+        : `Unable to find partition ${name}:${partitionIndex}.`
     return { error: UNKNOWN_TOPIC_OR_PARTITION, message }
   }
   if (records.length >= PARTITIONS_PER_REQUEST_MAX) {
-    return { error: INVALID_REQUEST, message: 'Too many partitions for one request.' }
+    return {
+      error: INVALID_REQUEST,
+      message: `Cannot reassign more than ${PARTITIONS_PER_REQUEST_MAX} partitions in one request.`,
+    }
   }
   const ofTopic = rules.of(name)
   const target =
     replicas === null
       ? cancelled(before, ofTopic)
-      : (faultOf(replicas, before, image, mayResize) ?? { wanted: replicas })
+      : (validateAssignment(replicas, before, image, mayResize) ?? { wanted: replicas })
   if ('error' in target) return target
   const record = changePartition(topic.id, before, target, ofTopic)
   if (record !== undefined) records.push(record)
   return undefined
 }
 
-function cancelled(before: PartitionImage, rules: PartitionRules): PartitionTarget | Refusal {
+function cancelled(before: PartitionImage, rules: PartitionRules): PartitionTarget | Refused {
   const { addingReplicas, removingReplicas, isr, eligibleLeaderReplicas } = before
   if (addingReplicas.length === 0 && removingReplicas.length === 0) {
     return {
       error: NO_REASSIGNMENT_IN_PROGRESS,
-      message: 'The partition is not being moved.',
+      message: 'No partition reassignment is in progress.',
     }
   }
   const wanted = settledReplicas(before)
@@ -125,39 +133,43 @@ function cancelled(before: PartitionImage, rules: PartitionRules): PartitionTarg
   if (!hasAll && !rules.isUncleanAllowed) {
     const message =
       'Unable to revert the partition assignment: it would require an unclean leader election, ' +
-      'since none of the replicas before it has all records. ' +
-      `A move to ${wanted.join(',')} copies them first.`
+      'because none of the original replicas has all records. Reassign the partition to ' +
+      `${wanted.join(',')} instead, which copies the records first.`
     return { error: INVALID_REPLICA_ASSIGNMENT, message }
   }
   return { wanted, isCancel: true }
 }
 
-function faultOf(
+function validateAssignment(
   wanted: readonly number[],
   before: PartitionImage,
   image: MetadataImage,
   mayResize: boolean,
-): Refusal | undefined {
-  const refused = (message: string) => ({ error: INVALID_REPLICA_ASSIGNMENT, message })
+): Refused | undefined {
+  const rejected = (message: string) => ({ error: INVALID_REPLICA_ASSIGNMENT, message })
   if (wanted.length === 0) {
-    return refused('A partition needs at least one replica.')
+    return rejected('The manual partition assignment includes an empty replica list.')
   }
   const seen = new Set<number>()
   for (const id of [...wanted].sort((one, other) => one - other)) {
     if (id < 0) {
-      return refused(`The manual partition assignment includes an invalid broker ID ${id}.`)
+      return rejected(`The manual partition assignment includes an invalid broker ID ${id}.`)
     }
     if (seen.has(id)) {
-      return refused(`Broker ${id} is named twice: it holds one replica.`)
+      return rejected(`The manual partition assignment includes the broker ${id} more than once.`)
     }
     seen.add(id)
     if (!image.brokers.has(id)) {
-      return refused(`There is no broker ${id}.`)
+      return rejected(
+        `The manual partition assignment includes broker ${id}, but no such broker is registered.`,
+      )
     }
   }
   const size = wantedReplicas(before).length
   if (!mayResize && wanted.length !== size) {
-    const message = `The partition has ${size} replicas, and would have ${wanted.length}`
+    const message =
+      `The replication factor is changed from ${size} to ${wanted.length}, which the request ` +
+      'does not allow.'
     return { error: INVALID_REPLICATION_FACTOR, message }
   }
   return undefined

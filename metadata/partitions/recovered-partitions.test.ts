@@ -56,20 +56,22 @@ class Recovery {
 
   /** The nodes that the latest warning asks the operator to start. */
   get awaited(): unknown {
-    const line = this.logger.lines.findLast(({ message }) => /have no leader until/.test(message))
+    const line = this.logger.lines.findLast(
+      ({ fields }) => fields['event'] === 'controller.election_waiting',
+    )
     return line?.fields['nodes']
   }
 }
 
 describe('metadata/partitions/recovered-partitions', () => {
-  it('has the newest log lead, wherever it lies', async () => {
+  it('elects the broker with the newest log, even if it is not a replica', async () => {
     const ends = [stored(5, 90), stored(5, 100), stored(7, 20)]
     const recovery = await Recovery.begin(ends, { replicas: [1, 2], state: UNVERIFIED })
     await recovery.runFor(15_000)
     assert.equal(recovery.leader, 3)
   })
 
-  it('waits for a broker with newer records that has answered, and says for whom', async () => {
+  it('waits for an offline broker that has reported newer records, and logs its ID', async () => {
     const ends = [stored(5, 90), NOTHING, stored(7, 20)]
     const recovery = await Recovery.begin(ends, { replicas: [1, 2, 3], state: UNVERIFIED })
     await recovery.runFor(500)
@@ -83,7 +85,7 @@ describe('metadata/partitions/recovered-partitions', () => {
     assert.equal(recovery.leader, 3)
   })
 
-  it('goes on without it when it is unregistered', async () => {
+  it('stops waiting for that broker once it is unregistered', async () => {
     const ends = [stored(5, 90), NOTHING, stored(7, 20)]
     const recovery = await Recovery.begin(ends, { replicas: [1, 2, 3], state: UNVERIFIED })
     await recovery.runFor(500)
@@ -95,7 +97,7 @@ describe('metadata/partitions/recovered-partitions', () => {
     assert.equal(recovery.leader, 1)
   })
 
-  it('waits for no other than the replicas where only those are compared', async () => {
+  it('waits only for the replicas in the UNCOMPARED state', async () => {
     const ends = [stored(5, 90), stored(5, 80), stored(7, 20)]
     const recovery = await Recovery.begin(ends, { replicas: [1, 2], state: UNCOMPARED })
     await recovery.runFor(15_000)

@@ -64,11 +64,11 @@ export interface RecoveredPartitionsDeps {
 }
 
 const POLL_AGAIN_MS = 500
-const SAY_AGAIN_MS = 30_000
+const WARNING_INTERVAL_MS = 30_000
 /** Time to wait after the last new broker registers, as recovered metadata may not list all. */
 const GATHER_MS = 10_000
 
-interface Answer {
+interface BrokerReport {
   /** The broker epoch at the time of the response. */
   readonly epoch: number
   readonly ends: Map<string, StoredEnd>
@@ -78,12 +78,12 @@ interface Answer {
 
 export class RecoveredPartitions {
   readonly #deps: RecoveredPartitionsDeps
-  readonly #answers = new Map<number, Answer>()
+  readonly #reports = new Map<number, BrokerReport>()
   /** True if any partition may need such an election. */
   #isPending = false
-  #looking: Promise<void> | undefined
-  #lookAgainMs = Number.NEGATIVE_INFINITY
-  #sayAgainMs = Number.NEGATIVE_INFINITY
+  #querying: Promise<void> | undefined
+  #nextQueryMs = Number.NEGATIVE_INFINITY
+  #nextWarningMs = Number.NEGATIVE_INFINITY
   readonly #seenIds = new Set<number>()
   #gatheredMs = Number.NEGATIVE_INFINITY
 
@@ -100,11 +100,11 @@ export class RecoveredPartitions {
   async check(): Promise<void> {
     if (!this.#isPending) return
     const nowMs = this.#deps.clock.monotonicMs()
-    if (this.#looking !== undefined || nowMs < this.#lookAgainMs) return
-    this.#lookAgainMs = nowMs + POLL_AGAIN_MS
+    if (this.#querying !== undefined || nowMs < this.#nextQueryMs) return
+    this.#nextQueryMs = nowMs + POLL_AGAIN_MS
     if (unverified(this.#deps.image()).next().done === true) {
       this.#isPending = false
-      this.#answers.clear()
+      this.#reports.clear()
       this.#seenIds.clear()
       return
     }
@@ -112,17 +112,17 @@ export class RecoveredPartitions {
       if (!this.#seenIds.has(id)) this.#gatheredMs = nowMs + GATHER_MS
       this.#seenIds.add(id)
     }
-    await this.#look()
+    await this.#query()
     await this.#elect()
-    this.#saySilent()
+    this.#warnIfWaiting()
   }
 
   /** Queries all active brokers that have not fully responded yet. */
-  #look(): Promise<void> {
-    this.#looking ??= this.#ask().finally(() => {
-      this.#looking = undefined
+  #query(): Promise<void> {
+    this.#querying ??= this.#ask().finally(() => {
+      this.#querying = undefined
     })
-    return this.#looking
+    return this.#querying
   }
 
   async #ask(): Promise<void> {
@@ -136,19 +136,19 @@ export class RecoveredPartitions {
       if (ends === undefined) return
       const byKey = new Map(places.map((place, at) => [keyOf(place), ends[at]!]))
       const isPartial = ends.some(({ state }) => state === 'UNREADABLE' || state === 'MISSING')
-      this.#answers.set(id, { epoch, ends: byKey, isPartial })
+      this.#reports.set(id, { epoch, ends: byKey, isPartial })
     }
     const isAsked = ({ id }: { id: number }) => {
-      const hasSaid = places.every((place) => this.#hasAnswered(image, id, keyOf(place)))
-      return isActive(image, id) && (!hasSaid || this.#answers.get(id)?.isPartial === true)
+      const hasReported = places.every((place) => this.#hasReported(image, id, keyOf(place)))
+      return isActive(image, id) && (!hasReported || this.#reports.get(id)?.isPartial === true)
     }
     const brokers = [...image.brokers.values()].filter(isAsked)
     await Promise.all(brokers.map(({ id, epoch }) => askOne(id, epoch)))
   }
 
   /** Returns true if the broker has responded for this partition in its current broker epoch. */
-  #hasAnswered(image: MetadataImage, id: number, key: string): boolean {
-    const known = this.#answers.get(id)
+  #hasReported(image: MetadataImage, id: number, key: string): boolean {
+    const known = this.#reports.get(id)
     return (
       known !== undefined && known.epoch === image.brokers.get(id)?.epoch && known.ends.has(key)
     )
@@ -161,12 +161,12 @@ export class RecoveredPartitions {
     const asked = [...image.brokers.keys()].filter((id) => {
       return leaderRecoveryState === UNVERIFIED || replicas.includes(id)
     })
-    const silent = asked.filter((id) => !this.#hasAnswered(image, id, key))
-    return silent.length > 0 ? silent : this.#awayIds(image, key, asked)
+    const silent = asked.filter((id) => !this.#hasReported(image, id, key))
+    return silent.length > 0 ? silent : this.#offlineIds(image, key, asked)
   }
 
   /** Returns the brokers that responded with newer records than any active one, then went down. */
-  #awayIds(image: MetadataImage, key: string, asked: readonly number[]): number[] {
+  #offlineIds(image: MetadataImage, key: string, asked: readonly number[]): number[] {
     const here = asked.filter((id) => isActive(image, id)).map((id) => this.#endOf(id, key))
     return asked.filter((id) => {
       return !isActive(image, id) && here.every((end) => isNewer(this.#endOf(id, key), end))
@@ -174,10 +174,10 @@ export class RecoveredPartitions {
   }
 
   #endOf(id: number, key: string): StoredEnd {
-    return this.#answers.get(id)?.ends.get(key) ?? NOTHING
+    return this.#reports.get(id)?.ends.get(key) ?? NOTHING
   }
 
-  #saySilent(): void {
+  #warnIfWaiting(): void {
     const { clock, logger } = this.#deps
     const nowMs = clock.monotonicMs()
     const image = this.#deps.image()
@@ -187,15 +187,17 @@ export class RecoveredPartitions {
       for (const id of this.#silentIds(image, topic, partition)) silent.add(id)
       for (const id of this.#unreadableIds(topic, partition)) unreadable.add(id)
     }
-    if (silent.size + unreadable.size === 0 || nowMs < this.#sayAgainMs) return
-    this.#sayAgainMs = nowMs + SAY_AGAIN_MS
-    const message = 'Partitions have no leader until all brokers that may have them have said so.'
+    if (silent.size + unreadable.size === 0 || nowMs < this.#nextWarningMs) return
+    this.#nextWarningMs = nowMs + WARNING_INTERVAL_MS
+    const message =
+      'Partitions have no leader until all brokers that may hold them have reported their logs'
     logger.warn(message, {
+      event: 'controller.election_waiting',
       reason:
-        'nobody is known to have all records, since the metadata were recovered, or disks put back ' +
-        'from older times: start these nodes, and mend the disks of those that cannot read a log; ' +
-        'one whose disk is lost with an empty one. Without them: ' +
-        `odradek partition elect --unclean --lost ${[...silent, ...unreadable].join(',')}`,
+        'no replica is known to be complete after a metadata recovery or a restore from ' +
+        'backup. Start the listed nodes, repair disks with unreadable logs, and replace lost ' +
+        'disks with empty ones. To continue without these nodes, run: odradek partition ' +
+        `elect --unclean --lost ${[...silent, ...unreadable].join(',')}`,
       nodes: inOrder(silent),
       ...(unreadable.size > 0 && { cannotRead: inOrder(unreadable) }),
     })
@@ -206,12 +208,13 @@ export class RecoveredPartitions {
     for (;;) {
       const elected = await decisions.add((view) => this.#decide(view), true)
       if (elected.length === 0) return
-      logger.info('Leaders were elected by what brokers have on their disks.', {
+      logger.info('Elected leaders by comparing the logs on the brokers', {
+        event: 'controller.elected_by_log_end',
         partitions: elected.length,
         leaders: [...new Set(elected.map(({ leader }) => leader))].join(', '),
       })
       // The responses for these partitions are now obsolete.
-      for (const { ends } of this.#answers.values()) for (const { key } of elected) ends.delete(key)
+      for (const { ends } of this.#reports.values()) for (const { key } of elected) ends.delete(key)
       if (elected.length < CHANGES_PER_BATCH) return
     }
   }
@@ -230,7 +233,7 @@ export class RecoveredPartitions {
       elected.push({ key, leader: record.leader })
       if (records.length >= CHANGES_PER_BATCH) break
     }
-    return { records, answer: elected }
+    return { records, result: elected }
   }
 
   /** Returns true once every broker that may hold the partition has reported its log. */
@@ -245,7 +248,7 @@ export class RecoveredPartitions {
   /** Returns the brokers whose log is unreadable, or is missing while no other has records. */
   #unreadableIds({ id: topicId }: TopicImage, { index }: PartitionImage): number[] {
     const key = keyOf({ topicId, partition: index })
-    const ends = [...this.#answers].map(([id, answer]) => ({ id, end: answer.ends.get(key) }))
+    const ends = [...this.#reports].map(([id, report]) => ({ id, end: report.ends.get(key) }))
     const hasRecords = ends.some(({ end }) => end !== undefined && end.epoch >= 0)
     return ends
       .filter(({ end }) => {
@@ -256,7 +259,7 @@ export class RecoveredPartitions {
 
   /** Queries the brokers once more before an operator forces an unclean election. */
   async prepare(): Promise<void> {
-    if (this.#isPending) await this.#look()
+    if (this.#isPending) await this.#query()
   }
 
   /** Elects the best available replica, or returns undefined if none. Call `prepare` first. */
@@ -290,11 +293,11 @@ export class RecoveredPartitions {
   #newest(key: string, partition: PartitionImage, rules: PartitionRules): number | undefined {
     const { replicas, leaderRecoveryState } = partition
     const isAnybody = leaderRecoveryState === UNVERIFIED
-    const others = [...this.#answers.keys()]
+    const others = [...this.#reports.keys()]
       .filter((id) => isAnybody && !replicas.includes(id))
       .sort((one, other) => one - other)
     const here = [...replicas, ...others].filter((id) => {
-      return this.#answers.has(id) && rules.isActive(partition, id)
+      return this.#reports.has(id) && rules.isActive(partition, id)
     })
     let best = here.find((id) => replicas.includes(id))
     for (const id of here) {

@@ -21,7 +21,7 @@ function partitionIn(directory: string, isr = [1, 2]): PartitionImage {
 }
 
 describe('metadata/partitions/replica-facts', () => {
-  it('says what a log lacks, where the metadata count on it', () => {
+  it('classifies the logs that the metadata relies on', () => {
     const state = (log: Partial<LogFacts>, partition = partitionIn(HERE)) =>
       stateOfLog(partition, facts, { ...WELL, ...log })
     assert.equal(state({}), 'whole')
@@ -34,7 +34,7 @@ describe('metadata/partitions/replica-facts', () => {
     assert.equal(state({ isShort: true, isOld: true }, partitionIn(HERE, [2])), 'whole')
   })
 
-  it('misses a log only where there was one', () => {
+  it('reports a log as missing only if it existed', () => {
     const suspectIds = new Set([GONE])
     assert.equal(isLogGone(partitionIn(HERE), facts, false), false)
     assert.equal(isLogGone(partitionIn(HERE), facts, true), true)

@@ -55,7 +55,7 @@ async function afterPowerLoss(): Promise<ControllerFixture> {
 
 describe('metadata/partitions/replica-reports', () => {
   for (const state of ['short', 'missing'] as const) {
-    it(`lets a replica that is ${state} lead before no other one`, async () => {
+    it(`does not prefer a replica that is ${state} to a complete one`, async () => {
       const fixture = await afterPowerLoss()
       assert.equal(brief(fixture), 'leader -1 isr  elr 2,1')
       await fixture.register(1)
@@ -67,7 +67,7 @@ describe('metadata/partitions/replica-reports', () => {
     })
   }
 
-  it('goes on with the one replica of a partition, though it is short', async () => {
+  it('keeps the only replica as the leader although it is short', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [1])
     await fixture.kill(1)
@@ -77,7 +77,7 @@ describe('metadata/partitions/replica-reports', () => {
     assert.equal(brief(fixture), 'leader 1 isr 1 elr ')
   })
 
-  it('lets the longest log lead when all that should have everything are short', async () => {
+  it('elects the longest log when all supposedly complete replicas are short', async () => {
     const ends = new Map([
       [1, 10],
       [2, 30],
@@ -102,7 +102,7 @@ describe('metadata/partitions/replica-reports', () => {
   })
 
   for (const replicas of [[1], [1, 2]]) {
-    it(`keeps the last one of ${replicas.length} out of service while its log is missing`, async () => {
+    it(`keeps the last of ${replicas.length} replicas offline while its log is missing`, async () => {
       const fixture = await ControllerFixture.start({ brokers: 3 })
       await fixture.create('a', replicas)
       await fixture.alterIsr('a', [1])
@@ -120,7 +120,7 @@ describe('metadata/partitions/replica-reports', () => {
     })
   }
 
-  it('lets a replica begin anew by order only', async () => {
+  it('restarts a replica empty only in a forced election', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     await fixture.create('a', [1])
     await fixture.kill(1)
@@ -128,13 +128,13 @@ describe('metadata/partitions/replica-reports', () => {
     await say(fixture, 1, 'missing')
     await fixture.unfence(1)
     assert.equal(fixture.partition('a').directories[0], LOST_DIRECTORY)
-    const answer = await order(fixture)
-    assert.equal(answer.replicaElectionResults[0]!.partitionResult[0]!.errorCode, 0)
+    const result = await order(fixture)
+    assert.equal(result.replicaElectionResults[0]!.partitionResult[0]!.errorCode, 0)
     assert.equal(brief(fixture), 'leader 1 isr 1 elr ')
     assert.equal(fixture.partition('a').directories[0], FIRST)
   })
 
-  it('lets it begin anew where the topic prefers that to waiting', async () => {
+  it('restarts it empty if the topic allows unclean elections', async () => {
     const fixture = await ControllerFixture.start({ brokers: 1 })
     await fixture.createWith('a', { 'unclean.leader.election.enable': 'true' }, [1])
     await fixture.kill(1)
@@ -144,7 +144,7 @@ describe('metadata/partitions/replica-reports', () => {
     assert.equal(brief(fixture), 'leader 1 isr 1 elr ')
   })
 
-  it('knows where the replicas of a broker with several directories lie', async () => {
+  it('tracks the directory of each replica on a broker with several', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     const both = { directoryIds: [FIRST, SECOND] }
     await fixture.join(1, both)
@@ -173,7 +173,7 @@ describe('metadata/partitions/replica-reports', () => {
     assert.equal(brief(fixture, 2), 'leader 1 isr 1 elr ')
   })
 
-  it('leaves replicas on the disk that is there, though nobody has said where they lie', async () => {
+  it('keeps unplaced replicas on the remaining disk', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.join(1, { directoryIds: [FIRST, SECOND] })
     await fixture.create('a', [1], [1])
@@ -190,7 +190,7 @@ describe('metadata/partitions/replica-reports', () => {
     assert.equal(brief(fixture, 1), 'leader -1 isr  elr 1', 'the metadata know where it lies')
   })
 
-  it('loses them all with a broker of an earlier release, which does not say what it has', async () => {
+  it('treats them all as lost for an earlier release that sends no report', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.join(1, { directoryIds: [FIRST, SECOND] })
     await fixture.create('a', [1])
@@ -199,7 +199,7 @@ describe('metadata/partitions/replica-reports', () => {
     assert.equal(brief(fixture), 'leader -1 isr  elr ')
   })
 
-  it('hears nothing from an earlier process', async () => {
+  it('ignores a report from an earlier process', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [1, 2])
     const { epoch } = fixture.broker(1)

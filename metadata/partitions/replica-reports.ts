@@ -16,7 +16,7 @@ import type { Decision, View } from '../controller/decision.ts'
 import { type PartitionImage, topicById } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { ClusterRules, LOST_DIRECTORY } from './cluster-rules.ts'
-import { afterDamage } from './failed-replicas.ts'
+import { afterCorruption } from './failed-replicas.ts'
 import {
   changePartition,
   isCounted,
@@ -37,25 +37,25 @@ export function decideReplicaReport(view: View, report: ReplicaReport): Decision
   const { image } = view
   const { brokerId } = report
   if (image.brokers.get(brokerId)?.epoch !== report.brokerEpoch) {
-    return { records: [], answer: STALE_BROKER_EPOCH }
+    return { records: [], result: STALE_BROKER_EPOCH }
   }
   const rules = new ClusterRules(image, view.settings)
   const records: MetadataRecord[] = []
-  const told = new Set<string>()
+  const seen = new Set<string>()
   for (const { topicId, partitionIndexes, state, directoryId } of report.groups) {
     const topic = topicById(image, topicId)
     if (topic === undefined) continue
     for (const index of partitionIndexes) {
       const partition = topic.partitions[index]
       const key = `${topicId}/${index}`
-      if (partition?.replicas.includes(brokerId) !== true || told.has(key)) continue
-      told.add(key)
+      if (partition?.replicas.includes(brokerId) !== true || seen.has(key)) continue
+      seen.add(key)
       const replica = new ReportedReplica(topicId, partition, brokerId, rules.of(topic.name))
       const record = replica.changeAs(state, directoryId)
       if (record !== undefined) records.push(record)
     }
   }
-  return { records, answer: NONE }
+  return { records, result: NONE }
 }
 
 class ReportedReplica {
@@ -74,11 +74,11 @@ class ReportedReplica {
   /** See `ReplicaGroup` for the meaning of `directoryId`. */
   changeAs(state: ReplicaState, directoryId: string): Change {
     if (state === 'missing') return this.#whenMissing(directoryId)
-    const lies = directoryId === '' ? undefined : new Map([[this.#id, directoryId]])
-    const place = { ...(lies && { directories: lies }) }
+    const location = directoryId === '' ? undefined : new Map([[this.#id, directoryId]])
+    const place = { ...(location && { directories: location }) }
     if (state === 'whole') return this.#change(place)
     if (state === 'short') return this.#whenShort(place)
-    const change = afterDamage(this.#topicId, this.#partition, this.#id, this.#rules)
+    const change = afterCorruption(this.#topicId, this.#partition, this.#id, this.#rules)
     return change ?? this.#change(place)
   }
 
@@ -94,10 +94,10 @@ class ReportedReplica {
   }
 
   #whenMissing(directoryId: string): Change {
-    const anew = new Map([[this.#id, this.#rules.directoryOf(this.#id)]])
-    if (!this.#isCounted) return this.#isHere ? undefined : this.#change({ directories: anew })
+    const fresh = new Map([[this.#id, this.#rules.directoryOf(this.#id)]])
+    if (!this.#isCounted) return this.#isHere ? undefined : this.#change({ directories: fresh })
     if (!this.#isLast || this.#rules.isUncleanAllowed) {
-      return this.#change({ lost: new Set([this.#id]), directories: anew })
+      return this.#change({ lost: new Set([this.#id]), directories: fresh })
     }
     if (!this.#isHere) return undefined
     const gone = directoryId === '' ? LOST_DIRECTORY : directoryId

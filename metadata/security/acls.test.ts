@@ -42,14 +42,14 @@ function after(image: MetadataImage, records: readonly MetadataRecord[]): Metada
 }
 
 function create(image: MetadataImage, ...creations: CreateAclsRequest['creations']) {
-  const { records, answer } = decideCreateAcls({ image }, { creations }, random)
-  const errors = [...answer.results].map(({ errorCode }) => errorCode)
+  const { records, result } = decideCreateAcls({ image }, { creations }, random)
+  const errors = [...result.results].map(({ errorCode }) => errorCode)
   return { image: after(image, records), errors, records }
 }
 
 function remove(image: MetadataImage, ...filters: DeleteAclsRequest['filters']) {
-  const { records, answer } = decideDeleteAcls({ image }, { filters })
-  return { image: after(image, records), results: [...answer.filterResults] }
+  const { records, result } = decideDeleteAcls({ image }, { filters })
+  return { image: after(image, records), results: [...result.filterResults] }
 }
 
 describe('metadata/security/acls', () => {

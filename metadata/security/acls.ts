@@ -54,9 +54,9 @@ export function decideCreateAcls(
     }
     return { errorCode: NONE, errorMessage: '' }
   })
-  if (records.length <= CHANGES_MAX) return { records, answer: { results } }
+  if (records.length <= CHANGES_MAX) return { records, result: { results } }
   const rejected = { errorCode: POLICY_VIOLATION, errorMessage: TOO_MANY }
-  return { records: [], answer: { results: results.map(() => rejected) } }
+  return { records: [], result: { results: results.map(() => rejected) } }
 }
 
 export function decideDeleteAcls(
@@ -84,7 +84,7 @@ export function decideDeleteAcls(
   const records = [...deleted].map(
     (id) => ({ type: 'RemoveAccessControlEntryRecord', id }) as const,
   )
-  return { records, answer: { filterResults } }
+  return { records, result: { filterResults } }
 }
 
 export function describeAcls(

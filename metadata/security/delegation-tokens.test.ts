@@ -41,45 +41,45 @@ describe('metadata/security/delegation-tokens', () => {
     decideCreateToken({ settings }, asked(given), at(1000, principal), random)
 
   it('are created for the caller or another owner, with an expiry time', () => {
-    const { records, answer } = create()
-    assert.deepEqual([answer.errorCode, answer.principalName], [0, 'alice'])
+    const { records, result } = create()
+    assert.deepEqual([result.errorCode, result.principalName], [0, 'alice'])
     assert.deepEqual(
-      [answer.expiryTimestampMs, answer.maxTimestampMs],
+      [result.expiryTimestampMs, result.maxTimestampMs],
       [1000 + DAY_MS, 1000 + 7 * DAY_MS],
     )
-    assert.equal(answer.hmac.length, 64)
+    assert.equal(result.hmac.length, 64)
     const image = after(EMPTY_IMAGE, records)
     const again = imageOfSnapshot(snapshotRecords(image), image.offset, 1)
     assert.deepEqual([...again.tokens.entries()], [...image.tokens.entries()])
     assert.ok(!JSON.stringify([...image.tokens.entries()]).includes('of the cluster'))
     const other = { ownerPrincipalType: 'User', ownerPrincipalName: 'carol' }
-    const short = create({ ...other, maxLifetimeMs: HOUR_MS }).answer
+    const short = create({ ...other, maxLifetimeMs: HOUR_MS }).result
     assert.deepEqual([short.principalName, short.tokenRequesterPrincipalName], ['carol', 'alice'])
     assert.equal(short.expiryTimestampMs, 1000 + HOUR_MS)
-    assert.equal(create({ maxLifetimeMs: 70 * DAY_MS }).answer.maxTimestampMs, 1000 + 7 * DAY_MS)
+    assert.equal(create({ maxLifetimeMs: 70 * DAY_MS }).result.maxTimestampMs, 1000 + 7 * DAY_MS)
   })
 
   it('can be renewed and expired only by the owner and the renewers', () => {
-    const { records, answer } = create()
+    const { records, result } = create()
     const view = { image: after(EMPTY_IMAGE, records), settings }
-    const renew = (asker = at(2000), hmac = answer.hmac as Buffer, periodMs = 2 * DAY_MS) =>
+    const renew = (asker = at(2000), hmac = result.hmac as Buffer, periodMs = 2 * DAY_MS) =>
       decideRenewToken(view, { hmac, periodMs }, asker)
     for (const principal of [ALICE, 'User:bob']) {
-      assert.equal(renew(at(2000, principal)).answer.expiryTimestampMs, 2000 + 2 * DAY_MS)
+      assert.equal(renew(at(2000, principal)).result.expiryTimestampMs, 2000 + 2 * DAY_MS)
     }
-    assert.equal(renew(at(2000, 'User:eve')).answer.errorCode, 63)
-    assert.equal(renew(at(2000), Buffer.alloc(64)).answer.errorCode, 62)
-    assert.equal(renew(at(2 * DAY_MS)).answer.errorCode, 66)
+    assert.equal(renew(at(2000, 'User:eve')).result.errorCode, 63)
+    assert.equal(renew(at(2000), Buffer.alloc(64)).result.errorCode, 62)
+    assert.equal(renew(at(2 * DAY_MS)).result.errorCode, 66)
     assert.equal(
-      renew(undefined, undefined, 9 * DAY_MS).answer.expiryTimestampMs,
+      renew(undefined, undefined, 9 * DAY_MS).result.expiryTimestampMs,
       1000 + 7 * DAY_MS,
     )
-    assert.equal(renew(undefined, undefined, -1).answer.expiryTimestampMs, 2000 + DAY_MS)
+    assert.equal(renew(undefined, undefined, -1).result.expiryTimestampMs, 2000 + DAY_MS)
     const end = (periodMs: number, principal = ALICE) =>
-      decideExpireToken(view, { hmac: answer.hmac as Buffer, periodMs }, at(2000, principal))
-    assert.equal(end(-1, 'User:eve').answer.errorCode, 63)
+      decideExpireToken(view, { hmac: result.hmac as Buffer, periodMs }, at(2000, principal))
+    assert.equal(end(-1, 'User:eve').result.errorCode, 63)
     assert.equal(after(view.image, end(500).records).tokens.size, 1)
-    assert.equal(end(500).answer.expiryTimestampMs, 2500)
+    assert.equal(end(500).result.expiryTimestampMs, 2500)
     assert.equal(after(view.image, end(-1).records).tokens.size, 0)
   })
 
@@ -94,10 +94,10 @@ describe('metadata/security/delegation-tokens', () => {
 
   it("are rejected with Kafka's error codes", () => {
     const without = loadSettings({ flags: { 'node.id': '1' } })
-    const { answer } = decideCreateToken({ settings: without }, asked(), at(1), random)
-    assert.equal(answer.errorCode, 61)
+    const { result } = decideCreateToken({ settings: without }, asked(), at(1), random)
+    assert.equal(result.errorCode, 61)
     assert.equal(describeTokens(EMPTY_IMAGE, without, 1), 61)
     const group = [{ principalType: 'Group', principalName: 'x' }]
-    assert.equal(create({ renewers: group }).answer.errorCode, 67)
+    assert.equal(create({ renewers: group }).result.errorCode, 67)
   })
 })

@@ -43,7 +43,7 @@ export function decideCreateToken(
   random: Random,
 ): Decision<CreateTokenResponse> {
   const secret = settings.optionalText(SECRET)
-  const rejected = (errorCode: number) => ({ records: [], answer: noToken(errorCode) })
+  const rejected = (errorCode: number) => ({ records: [], result: noToken(errorCode) })
   if (secret === null) return rejected(DELEGATION_TOKEN_AUTH_DISABLED)
   const owner = ownerOf(request) ?? principal
   const renewers = [...request.renewers]
@@ -65,8 +65,8 @@ export function decideCreateToken(
   }
   const { renewers: _, issueTimestamp, expiryTimestamp, ...shown } = describe(record, secret)
   const times = { issueTimestampMs: issueTimestamp, expiryTimestampMs: expiryTimestamp }
-  const answer = { ...shown, ...times, maxTimestampMs: maxTimestamp, errorCode: NONE }
-  return { records: [record], answer }
+  const result = { ...shown, ...times, maxTimestampMs: maxTimestamp, errorCode: NONE }
+  return { records: [record], result }
 }
 
 const EXPIRY_TIME_SETTING = 'delegation.token.expiry.time.ms'
@@ -93,17 +93,17 @@ export function decideExpireToken(
   if (typeof found === 'number') return errorDecision(found)
   if (periodMs >= 0) return endAt(found, caller.nowMs + periodMs)
   const record: MetadataRecord = { type: 'RemoveDelegationTokenRecord', tokenId: found.tokenId }
-  return { records: [record], answer: { errorCode: NONE, expiryTimestampMs: caller.nowMs } }
+  return { records: [record], result: { errorCode: NONE, expiryTimestampMs: caller.nowMs } }
 }
 
 const errorDecision = (errorCode: number): Decision<TokenEndResponse> => {
-  return { records: [], answer: { errorCode, expiryTimestampMs: -1 } }
+  return { records: [], result: { errorCode, expiryTimestampMs: -1 } }
 }
 
 function endAt(token: FoundToken, wantedMs: number): Decision<TokenEndResponse> {
   const expirationTimestamp = Math.min(token.maxTimestamp, wantedMs)
   const record: MetadataRecord = { type: 'DelegationTokenRecord', ...token, expirationTimestamp }
-  return { records: [record], answer: { errorCode: NONE, expiryTimestampMs: expirationTimestamp } }
+  return { records: [record], result: { errorCode: NONE, expiryTimestampMs: expirationTimestamp } }
 }
 
 interface FoundToken extends TokenImage {

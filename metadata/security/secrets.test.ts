@@ -26,8 +26,8 @@ async function change(fixture: ControllerFixture): Promise<void> {
   const configs = [{ name: SETTING, configOperation: 0, value: PASSWORD }]
   const resources = [{ resourceType: RESOURCE.broker, resourceName: '1', configs }]
   const request = { resources, validateOnly: false }
-  const answer = await fixture.complete(fixture.controller.ask(incrementalAlterConfigs, request))
-  assert.equal(answer.responses[0]!.errorCode, 0)
+  const result = await fixture.complete(fixture.controller.ask(incrementalAlterConfigs, request))
+  assert.equal(result.responses[0]!.errorCode, 0)
 }
 
 /** Returns the bytes that a snapshot of the image would store. */

@@ -22,12 +22,12 @@ const upsertion = (name: string, given: object = {}) => ({
 
 function alter(image: MetadataImage, request: Partial<AlterUsersRequest>) {
   const whole = { deletions: [], upsertions: [], ...request }
-  const { records, answer } = decideAlterUsers({ image }, whole, random)
+  const { records, result } = decideAlterUsers({ image }, whole, random)
   const stored = records.map((record) => decodeRecord(encodeRecord(record)))
   const after = replay(image, stored, image.offset + records.length, 1).image
   return {
     after,
-    errors: Object.fromEntries([...answer.results].map((r) => [r.user, r.errorCode])),
+    errors: Object.fromEntries([...result.results].map((r) => [r.user, r.errorCode])),
   }
 }
 

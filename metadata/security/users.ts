@@ -94,7 +94,7 @@ export function decideAlterUsers(
     const [errorCode, errorMessage] = rejected.get(user) ?? [NONE, null]
     return { user, errorCode, errorMessage }
   })
-  return { records, answer: { results } }
+  return { records, result: { results } }
 }
 
 export function describeUsers(

@@ -119,10 +119,10 @@ export class ControllerFixture {
     const lives = (before?.lives ?? 0) + 1
     const registration = this.registration(id, more)
     const request = registrationRequest(registration)
-    const answer = await this.complete(this.controller.ask(brokerRegistration, request))
-    if (answer.errorCode !== 0) return answer.errorCode
+    const result = await this.complete(this.controller.ask(brokerRegistration, request))
+    if (result.errorCode !== 0) return result.errorCode
     this.brokers.set(id, {
-      epoch: answer.brokerEpoch ?? -1,
+      epoch: result.brokerEpoch ?? -1,
       lives,
       progress: 0,
       isBeating: false,
@@ -217,8 +217,8 @@ export class ControllerFixture {
       configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
     }
     const request = { topics: [topic], timeoutMs: 1000, validateOnly: false }
-    const answer = await this.complete(this.controller.ask(createTopics, request))
-    const [made] = answer.topics
+    const result = await this.complete(this.controller.ask(createTopics, request))
+    const [made] = result.topics
     assert(made?.errorCode === 0, `${name} is made (${made?.errorMessage})`)
   }
 
@@ -236,7 +236,7 @@ export class ControllerFixture {
   ) {
     const partition = this.partition(name, more.index ?? 0)
     const from = more.from ?? partition.leader
-    const answer = await this.complete(
+    const result = await this.complete(
       this.controller.ask(alterPartition, {
         brokerId: from,
         brokerEpoch: this.image.brokers.get(from)?.epoch ?? -1,
@@ -260,7 +260,7 @@ export class ControllerFixture {
         ],
       }),
     )
-    assert(answer.errorCode === 0, `the request is taken (error ${answer.errorCode})`)
-    return answer.topics[0]!.partitions[0]!
+    assert(result.errorCode === 0, `the request is taken (error ${result.errorCode})`)
+    return result.topics[0]!.partitions[0]!
   }
 }

@@ -14,7 +14,7 @@ import {
   unregistrationRecords,
 } from '../brokers/broker-registrations.ts'
 import { nextStep, type Step, stepRecords } from '../brokers/broker-states.ts'
-import { foundingRecords } from '../controller/bootstrap-records.ts'
+import { bootstrapRecords } from '../controller/bootstrap-records.ts'
 import { decideIncrementalConfigs } from '../controller/config-changes.ts'
 import type { View } from '../controller/decision.ts'
 import { replay } from '../image/apply.ts'
@@ -83,7 +83,7 @@ export class ControllerModel {
   constructor(seed: number) {
     this.#random = new SimRandom(seed)
     this.#settings = loadSettings({ flags: { 'node.id': '1', 'min.insync.replicas': '1' } })
-    this.#write(foundingRecords(this.#view, CLUSTER_ID, this.#random))
+    this.#write(bootstrapRecords(this.#view, CLUSTER_ID, this.#random))
     for (let id = 1; id <= BROKERS; id++) {
       const disks = new ModelDisks(this.#random, () => this.#newId())
       this.#machines.push({ id, isUp: false, disks })
@@ -308,8 +308,8 @@ export class ControllerModel {
       directoryIds: disks.ids,
       previousEpoch: end === 'clean' ? (before?.epoch ?? -1) : -1,
     })
-    const { records, answer } = decideRegistration(this.#view, request, false)
-    assert(answer.response.errorCode === 0 && !answer.isUnfinished, 'it is registered')
+    const { records, result } = decideRegistration(this.#view, request, false)
+    assert(result.response.errorCode === 0 && !result.isUnfinished, 'it is registered')
     this.#write(records)
     // The process may exit before it reports its replicas.
     machine.isUp = this.#random.below(10) > 0
@@ -352,8 +352,8 @@ export class ControllerModel {
       const mayLose = state === 'short' && (isUncleanAllowed || !isDurable)
       if (mayLose) this.#hurried.add(`${topicId}/${partitionIndexes[0]}`)
     }
-    const { records, answer } = decideReplicaReport(this.#view, { brokerId, brokerEpoch, groups })
-    assert(answer === 0, 'it is heard')
+    const { records, result } = decideReplicaReport(this.#view, { brokerId, brokerEpoch, groups })
+    assert(result === 0, 'it is heard')
     this.#write(records)
     disks.settle(this.image, brokerId)
   }

@@ -23,7 +23,10 @@ export function checkImage(image: MetadataImage, before?: MetadataImage): void {
   }
   assert(count === image.partitionCount, 'partitions are counted')
   if (before === undefined) return
-  assert(image.offset >= before.offset && image.epoch >= before.epoch, 'images do not go back')
+  assert(
+    image.offset >= before.offset && image.epoch >= before.epoch,
+    'the image offset and epoch must not decrease',
+  )
   assert(image.nextProducerId >= before.nextProducerId, 'producer ids are given once')
   assert(
     before.clusterId === undefined || image.clusterId === before.clusterId,
@@ -41,7 +44,7 @@ function checkPartition(topic: TopicImage, partition: PartitionImage): void {
   const isAmong = (list: readonly number[]) => list.every((id) => replicas.includes(id))
   assert(replicas.length > 0 && new Set(replicas).size === replicas.length, where)
   assert(partition.directories.length === replicas.length, where)
-  assert(leader === -1 || isr.includes(leader), `a leader is in sync: ${where}`)
+  assert(leader === -1 || isr.includes(leader), `the leader must be in the ISR: ${where}`)
   assert(isAmong(isr) && new Set(isr).size === isr.length, `the ISR is of replicas: ${where}`)
   assert(isAmong(elr) && !elr.some((id) => isr.includes(id)), `the ELR is apart: ${where}`)
   assert(isAmong(addingReplicas) && isAmong(partition.removingReplicas), where)

@@ -24,7 +24,7 @@ const countBy = <T>(values: readonly T[]) => {
 }
 
 describe('metadata/topics/placement', () => {
-  it('keeps its promises for every small cluster', () => {
+  it('upholds its invariants for every small cluster', () => {
     let cases = 0
     for (let brokers = 1; brokers <= 4; brokers++) {
       for (const cluster of clusters(brokers, 3)) {
@@ -49,7 +49,7 @@ describe('metadata/topics/placement', () => {
       random: new SimRandom(seed),
     })
     if (usable.length === 0) {
-      assert.match(String(placed), /no broker is there to take one/)
+      assert.match(String(placed), /fenced/)
       return
     }
     assert.ok(typeof placed !== 'string', JSON.stringify(cluster))
@@ -93,7 +93,7 @@ describe('metadata/topics/placement', () => {
     assert.ok(followersOfOne.size >= 4, 'more than two others take over from one')
   })
 
-  it('takes hosts for places that fail together, below the racks', () => {
+  it('treats hosts as failure domains within a rack', () => {
     // Two racks with two hosts each; two brokers on every host.
     const brokers = Array.from({ length: 8 }, (_, id) => ({
       id,
@@ -121,18 +121,19 @@ describe('metadata/topics/placement', () => {
     for (const replicas of placed) assert.equal(new Set(replicas.map((id) => id % 4)).size, 3)
   })
 
-  it('gives the same answer for the same seed', () => {
+  it('returns the same placement for the same seed', () => {
     const brokers = [0, 1, 2].map((id) => ({ id, rack: null, host: null, isFenced: false }))
     const place = (seed: number) =>
       placeReplicas({ count: 9, replicationFactor: 2, brokers, random: new SimRandom(seed) })
     assert.deepEqual(place(1), place(1))
   })
 
-  it('says why it can not place', () => {
+  it('explains why a placement is impossible', () => {
     const brokers = [{ id: 1, rack: null, host: null, isFenced: false }]
     assert.equal(
       placeReplicas({ count: 1, replicationFactor: 3, brokers, random: new SimRandom(1) }),
-      'No place for 3 replicas: there are 1 brokers, and each takes one.',
+      'Unable to replicate the partition 3 time(s): The target replication factor of 3 ' +
+        'cannot be reached because only 1 broker(s) are registered.',
     )
   })
 })

@@ -41,13 +41,19 @@ const located = (broker: PlacementBroker): Located => ({
 /** Returns the replicas of each partition, leader first, or an error message. */
 export function placeReplicas(request: PlacementRequest): number[][] | string {
   const { count, replicationFactor, brokers, random } = request
-  assert(count > 0 && replicationFactor > 0, 'something is to be placed')
-  const times = `No place for ${replicationFactor} replicas: `
+  assert(
+    count > 0 && replicationFactor > 0,
+    'the partition count and replication factor must be positive',
+  )
+  const prefix = `Unable to replicate the partition ${replicationFactor} time(s): `
   if (replicationFactor > brokers.length) {
-    return `${times}there are ${brokers.length} brokers, and each takes one.`
+    return (
+      `${prefix}The target replication factor of ${replicationFactor} cannot be reached ` +
+      `because only ${brokers.length} broker(s) are registered.`
+    )
   }
   const usable = brokers.filter((broker) => !broker.isFenced)
-  if (usable.length === 0) return `${times}no broker is there to take one.`
+  if (usable.length === 0) return `${prefix}All brokers are currently fenced.`
   const ring = interleave(usable.map(located), random)
   // Fenced brokers get replicas only if there are too few unfenced ones.
   const reserve = interleave(brokers.filter((broker) => broker.isFenced).map(located), random)
@@ -56,7 +62,7 @@ export function placeReplicas(request: PlacementRequest): number[][] | string {
   for (let partition = 0; partition < count; partition++) {
     const round = Math.floor(partition / ring.length)
     const replicas = pick(ring, reserve, start + partition, round, replicationFactor)
-    assert(new Set(replicas).size === replicationFactor, 'replicas lie on different brokers')
+    assert(new Set(replicas).size === replicationFactor, 'replicas must be on different brokers')
     placed.push(replicas)
   }
   return placed
@@ -119,7 +125,7 @@ function pick(
       if (cost(candidates[at]!, taken) < cost(candidates[best]!, taken)) best = at
     }
     const [broker] = candidates.splice(best, 1)
-    assert(broker !== undefined, 'there are enough brokers')
+    assert(broker !== undefined, 'there must be enough brokers')
     replicas.push(take(broker))
   }
   return replicas

@@ -4,6 +4,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
+import type { Refused } from '../../config/alter.ts'
 import type { DescribedSetting } from '../../config/describe.ts'
 import type { CreateTopicsRequest, CreateTopicsResponse } from '../../kafka/api/19-create-topics.ts'
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../kafka/api/20-delete-topics.ts'
@@ -38,20 +39,19 @@ import {
   partitionRecords,
   placeOn,
   planTopic,
-  type Refusal,
 } from './topic-plan.ts'
 
 /** Elements that occur more than once. */
 export function repeated<T>(values: Iterable<T>): Set<T> {
   const seen = new Set<T>()
-  const twice = new Set<T>()
-  for (const value of values) (seen.has(value) ? twice : seen).add(value)
-  return twice
+  const duplicates = new Set<T>()
+  for (const value of values) (seen.has(value) ? duplicates : seen).add(value)
+  return duplicates
 }
 
-const DUPLICATE_NAME: Refusal = {
+const DUPLICATE_NAME: Refused = {
   error: INVALID_REQUEST,
-  message: 'The topic is named more than once.',
+  message: 'Duplicate topic name.',
 }
 
 /** Each node applies a batch in one event loop iteration. A topic is never split over batches. */
@@ -94,14 +94,14 @@ export function deletionPortionsOf(
 /** Splits topics into one or more groups. `sizeOf` returns a topic's partition count. */
 function portioned<T>(topics: readonly T[], sizeOf: (topic: T) => number): T[][] {
   const portions: T[][] = [[]]
-  let room = PARTITIONS_PER_BATCH
+  let capacity = PARTITIONS_PER_BATCH
   for (const topic of topics) {
     const weight = Math.max(sizeOf(topic), TOPIC_WEIGHT)
-    if (weight > room && portions.at(-1)!.length > 0) {
+    if (weight > capacity && portions.at(-1)!.length > 0) {
       portions.push([])
-      room = PARTITIONS_PER_BATCH
+      capacity = PARTITIONS_PER_BATCH
     }
-    room -= weight
+    capacity -= weight
     portions.at(-1)!.push(topic)
   }
   return portions
@@ -114,9 +114,9 @@ export function decideCreateTopics(
   ignoresCase = false,
   mutations = UNLIMITED,
 ): Decision<CreateTopicsResponse> {
-  const asked = [...request.topics]
-  const twice = repeated(asked.map(({ name }) => name))
-  const answered = new Set<string>()
+  const requested = [...request.topics]
+  const duplicates = repeated(requested.map(({ name }) => name))
+  const handled = new Set<string>()
   const planned = new Map<string, string>()
   const lowerCase = ignoresCase ? new LowerCaseNames(image.topics.keys()) : undefined
   const described = new Map<string, readonly DescribedSetting[]>()
@@ -124,17 +124,19 @@ export function decideCreateTopics(
   const records: MetadataRecord[] = []
   const topics: CreateTopicsResponse['topics'][number][] = []
   let partitionsLeft = PARTITIONS_PER_REQUEST_MAX
-  for (const topic of asked) {
+  for (const topic of requested) {
     const { name } = topic
-    if (answered.has(name)) continue
-    answered.add(name)
-    const plan = twice.has(name) ? DUPLICATE_NAME : planTopic(topic, { ...context, partitionsLeft })
-    const refusal = 'error' in plan ? plan : mutations.change(plan.assignments.length)
-    if (refusal !== undefined) {
-      topics.push(notCreated(name, refusal))
+    if (handled.has(name)) continue
+    handled.add(name)
+    const plan = duplicates.has(name)
+      ? DUPLICATE_NAME
+      : planTopic(topic, { ...context, partitionsLeft })
+    const rejection = 'error' in plan ? plan : mutations.change(plan.assignments.length)
+    if (rejection !== undefined) {
+      topics.push(notCreated(name, rejection))
       continue
     }
-    assert(!('error' in plan), 'a topic that is not refused has a plan')
+    assert(!('error' in plan), 'an accepted topic must have a plan')
     partitionsLeft -= plan.assignments.length
     planned.set(normalizeTopicName(name), name)
     lowerCase?.add(name)
@@ -152,26 +154,26 @@ export function decideCreateTopics(
       configs: plan.described,
     })
   }
-  return { records: request.validateOnly ? [] : records, answer: { topics } }
+  return { records: request.validateOnly ? [] : records, result: { topics } }
 }
 
-function notCreated(name: string, refusal: Refusal) {
+function notCreated(name: string, rejection: Refused) {
   return {
     name,
     topicId: ZERO_UUID,
-    errorCode: refusal.error,
-    errorMessage: refusal.message,
+    errorCode: rejection.error,
+    errorMessage: rejection.message,
     configs: [],
   }
 }
 
-const GONE_BY_NAME: Refusal = {
+const UNKNOWN_NAME: Refused = {
   error: UNKNOWN_TOPIC_OR_PARTITION,
-  message: 'There is no topic of this name.',
+  message: 'This server does not host this topic-partition.',
 }
-const GONE_BY_ID: Refusal = {
+const UNKNOWN_ID: Refused = {
   error: UNKNOWN_TOPIC_ID,
-  message: 'There is no topic with this id.',
+  message: 'This server does not host this topic ID.',
 }
 
 export function decideDeleteTopics(
@@ -179,38 +181,41 @@ export function decideDeleteTopics(
   request: DeleteTopicsRequest,
   mutations = UNLIMITED,
 ): Decision<DeleteTopicsResponse> {
-  const asked = [...request.topics]
+  const requested = [...request.topics]
   const isEnabled = settings.boolean('delete.topic.enable')
-  const names = repeated(asked.flatMap(({ name }) => (name === null ? [] : [name])))
-  const named = new Set(asked.map(({ name }) => name))
-  const ids = repeated(asked.flatMap(({ name, topicId }) => (name === null ? [topicId] : [])))
-  const byId = new Set(asked.flatMap(({ name, topicId }) => (name === null ? [topicId] : [])))
+  const names = repeated(requested.flatMap(({ name }) => (name === null ? [] : [name])))
+  const named = new Set(requested.map(({ name }) => name))
+  const ids = repeated(requested.flatMap(({ name, topicId }) => (name === null ? [topicId] : [])))
+  const byId = new Set(requested.flatMap(({ name, topicId }) => (name === null ? [topicId] : [])))
   const records: MetadataRecord[] = []
   // Respond once per topic, however often the request lists it.
   const isNamedToo = (name: string | null, id: string) =>
     name === null && named.has(topicById(image, id)?.name ?? '')
   const wanted = new Map(
-    asked
+    requested
       .filter(({ name, topicId }) => !isNamedToo(name, topicId))
       .map((topic) => [`${topic.name ?? '/'}${topic.topicId}`, topic]),
   )
   const responses = [...wanted.values()].map(({ name, topicId }) => {
     const found = isEnabled
       ? topicToDelete(image, name, topicId, { names, ids, byId })
-      : { error: TOPIC_DELETION_DISABLED, message: 'delete.topic.enable is false.' }
+      : {
+          error: TOPIC_DELETION_DISABLED,
+          message: 'Topic deletion is disabled (delete.topic.enable=false).',
+        }
     if ('error' in found) {
       const { error: errorCode, message: errorMessage, id = topicId } = found
       return { name, topicId: id, errorCode, errorMessage }
     }
-    const refusal = mutations.change(found.partitions.length)
-    if (refusal !== undefined) {
-      const { error: errorCode, message: errorMessage } = refusal
+    const rejection = mutations.change(found.partitions.length)
+    if (rejection !== undefined) {
+      const { error: errorCode, message: errorMessage } = rejection
       return { name, topicId, errorCode, errorMessage }
     }
     records.push({ type: 'RemoveTopicRecord', topicId: found.id })
     return { name: found.name, topicId: found.id, errorCode: 0, errorMessage: null }
   })
-  return { records, answer: { responses } }
+  return { records, result: { responses } }
 }
 
 function topicToDelete(
@@ -218,30 +223,33 @@ function topicToDelete(
   name: string | null,
   topicId: string,
   { names, ids, byId }: Record<'names' | 'ids' | 'byId', ReadonlySet<string>>,
-): TopicImage | (Refusal & { readonly id?: string }) {
-  const refused = (message: string) => ({ error: INVALID_REQUEST, message })
+): TopicImage | (Refused & { readonly id?: string }) {
+  const rejected = (message: string) => ({ error: INVALID_REQUEST, message })
   if (name !== null && topicId !== ZERO_UUID) {
-    return refused('Give the name of a topic or its id, not both.')
+    return rejected('You may not specify both topic name and topic id.')
   }
   if (name !== null) {
     if (names.has(name)) return DUPLICATE_NAME
     const topic = image.topics.get(name)
     if (topic !== undefined && byId.has(topic.id)) {
-      return { ...refused('The topic is named by its id too.'), id: topic.id }
+      return {
+        ...rejected('The provided topic name maps to an ID that was already supplied.'),
+        id: topic.id,
+      }
     }
-    return topic ?? GONE_BY_NAME
+    return topic ?? UNKNOWN_NAME
   }
-  if (topicId === ZERO_UUID) return refused('Give the name of a topic, or its id.')
-  if (ids.has(topicId)) return refused('The topic is named more than once.')
-  return topicById(image, topicId) ?? GONE_BY_ID
+  if (topicId === ZERO_UUID) return rejected('Neither topic name nor id were specified.')
+  if (ids.has(topicId)) return rejected('Duplicate topic id.')
+  return topicById(image, topicId) ?? UNKNOWN_ID
 }
 
 /** A group's partition depends on the partition count, so adding any would orphan most groups. */
-const NEVER_GROWS: Refusal = {
+const NEVER_GROWS: Refused = {
   error: INVALID_PARTITIONS,
   message:
-    'This topic keeps the number of partitions that it was made with: what is stored in it for ' +
-    'groups would not be found any more.',
+    'Cannot add partitions to an internal topic, because its coordinator would no longer ' +
+    'find the state that is stored in it.',
 }
 
 type Growth = CreatePartitionsRequest['topics'][number]
@@ -252,30 +260,30 @@ export function decideCreatePartitions(
   request: CreatePartitionsRequest,
   mutations = UNLIMITED,
 ): Decision<CreatePartitionsResponse> {
-  const asked = [...request.topics]
-  const twice = repeated(asked.map(({ name }) => name))
-  const answered = new Set<string>()
+  const requested = [...request.topics]
+  const duplicates = repeated(requested.map(({ name }) => name))
+  const handled = new Set<string>()
   const records: MetadataRecord[] = []
   const results: CreatePartitionsResponse['results'][number][] = []
   let partitionsLeft = PARTITIONS_PER_REQUEST_MAX
-  for (const growth of asked) {
-    if (answered.has(growth.name)) continue
-    answered.add(growth.name)
-    const grown = twice.has(growth.name)
+  for (const growth of requested) {
+    if (handled.has(growth.name)) continue
+    handled.add(growth.name)
+    const grown = duplicates.has(growth.name)
       ? DUPLICATE_NAME
       : grow(view, random, growth, partitionsLeft)
-    const refusal = 'error' in grown ? grown : mutations.change(grown.length)
-    if (refusal !== undefined) {
-      const { error: errorCode, message: errorMessage } = refusal
+    const rejection = 'error' in grown ? grown : mutations.change(grown.length)
+    if (rejection !== undefined) {
+      const { error: errorCode, message: errorMessage } = rejection
       results.push({ name: growth.name, errorCode, errorMessage })
       continue
     }
-    assert(!('error' in grown), 'a topic that is not refused grows')
+    assert(!('error' in grown), 'an accepted topic must have new partitions')
     partitionsLeft -= grown.length
     for (const record of grown) records.push(record)
     results.push({ name: growth.name, errorCode: 0, errorMessage: null })
   }
-  return { records: request.validateOnly ? [] : records, answer: { results } }
+  return { records: request.validateOnly ? [] : records, result: { results } }
 }
 
 function grow(
@@ -283,10 +291,10 @@ function grow(
   random: Random,
   growth: Growth,
   partitionsLeft: number,
-): MetadataRecord[] | Refusal {
+): MetadataRecord[] | Refused {
   const { image } = view
   const topic = image.topics.get(growth.name)
-  if (topic === undefined) return GONE_BY_NAME
+  if (topic === undefined) return UNKNOWN_NAME
   // Mutation test: grow-offsets-topic
   if (INTERNAL_TOPICS.has(growth.name)) return NEVER_GROWS
   const { length } = topic.partitions
@@ -294,12 +302,15 @@ function grow(
   if (growth.count === length) return invalid(`Topic already has ${length} partition(s).`)
   if (growth.count < length) {
     return invalid(
-      `${growth.name} has ${length} partitions, and ${growth.count} are no more than that.`,
+      `The topic ${growth.name} currently has ${length} partition(s); ${growth.count} would ` +
+        'not be an increase.',
     )
   }
   const added = growth.count - length
   if (added > partitionsLeft) {
-    const message = `One request makes no more than ${PARTITIONS_PER_REQUEST_MAX} partitions.`
+    const message =
+      'Excessively large number of partitions per request; the limit is ' +
+      `${PARTITIONS_PER_REQUEST_MAX}.`
     return { error: POLICY_VIOLATION, message }
   }
   const replicationFactor = topic.partitions[0]!.replicas.length
@@ -309,9 +320,11 @@ function grow(
   }
   const given = [...growth.assignments].map(({ brokerIds }) => [...brokerIds])
   if (given.length !== added) {
-    const message = `${added} partitions are to be added, and the replicas of ${given.length} are given.`
+    const message =
+      `Attempted to add ${added} additional partition(s), but ${given.length} assignment(s) ` +
+      'were specified.'
     return { error: INVALID_REPLICA_ASSIGNMENT, message }
   }
-  const refused = checkAssignments(given, replicationFactor, length, image)
-  return refused ?? partitionRecords(topic.id, length, given, image)
+  const rejected = checkAssignments(given, replicationFactor, length, image)
+  return rejected ?? partitionRecords(topic.id, length, given, image)
 }

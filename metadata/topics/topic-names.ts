@@ -1,7 +1,8 @@
 /** Validates topic names. */
+
+import type { Refused } from '../../config/alter.ts'
 import { INVALID_REQUEST, INVALID_TOPIC_EXCEPTION } from '../../wire/errors.ts'
 import { normalizeTopicName } from '../image/image.ts'
-import type { Refusal } from './topic-plan.ts'
 
 const NAME_LENGTH_MAX = 249
 const METADATA_TOPIC = '__cluster_metadata'
@@ -14,34 +15,39 @@ export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
 ])
 
 /** Validates a name on its own, without checking for collisions. */
-export function checkTopicName(name: string): Refusal | undefined {
+export function checkTopicName(name: string): Refused | undefined {
   if (name === METADATA_TOPIC) {
-    const message = `${METADATA_TOPIC} is the cluster's own.`
+    const message = `Creation of internal topic ${METADATA_TOPIC} is prohibited.`
     return { error: INVALID_REQUEST, message }
   }
-  const fault = nameFault(name)
-  if (fault === undefined) return undefined
-  return { error: INVALID_TOPIC_EXCEPTION, message: `No topic can be called that: ${fault}` }
+  const problem = nameProblem(name)
+  if (problem === undefined) return undefined
+  return { error: INVALID_TOPIC_EXCEPTION, message: `Topic name is invalid: ${problem}` }
 }
 
-function nameFault(name: string): string | undefined {
-  if (name === '') return 'a topic needs a name'
-  if (name === '.' || name === '..') return `'${name}' means a directory`
+function nameProblem(name: string): string | undefined {
+  if (name === '') return 'the empty string is not allowed'
+  if (name === '.' || name === '..') return `'${name}' is not allowed`
   if (name.length > NAME_LENGTH_MAX) {
-    return `'${name}' has more than ${NAME_LENGTH_MAX} characters`
+    return `the length of '${name}' is longer than the max allowed length ${NAME_LENGTH_MAX}`
   }
   if (/^[a-zA-Z0-9._-]+$/.test(name)) return undefined
-  return `'${name}' may have letters and digits of ASCII, '.', '_' and '-', and nothing else`
+  return (
+    `'${name}' contains one or more characters other than ` +
+    "ASCII alphanumerics, '.', '_' and '-'"
+  )
 }
 
 /** Rejects names that would collide in metrics, where '.' is written as '_'. */
 export function checkCollision(
   name: string,
   existing: (normalized: string) => string | undefined,
-): Refusal | undefined {
+): Refused | undefined {
   const other = existing(normalizeTopicName(name))
   if (other === undefined) return undefined
-  const message = `'${name}' can not be told from ${other} where '.' is written as '_'`
+  const message =
+    `Topic '${name}' collides with existing topic: ${other} ('.' and '_' are the same in ` +
+    'metric names)'
   return { error: INVALID_TOPIC_EXCEPTION, message }
 }
 
@@ -57,10 +63,12 @@ export class LowerCaseNames {
     this.#names.set(name.toLowerCase(), name)
   }
 
-  check(name: string): Refusal | undefined {
+  check(name: string): Refused | undefined {
     const other = this.#names.get(name.toLowerCase())
     if (other === undefined) return undefined
-    const message = `'${name}' and ${other} differ in letter case only, which the disk here ignores`
+    const message =
+      `Topic '${name}' collides with existing topic: ${other} ` +
+      '(the file system is case-insensitive)'
     return { error: INVALID_TOPIC_EXCEPTION, message }
   }
 }

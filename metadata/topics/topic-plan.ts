@@ -19,7 +19,6 @@ import { placeReplicas } from './placement.ts'
 import { checkCollision, checkTopicName, type LowerCaseNames } from './topic-names.ts'
 
 export type NewTopic = CreateTopicsRequest['topics'][number]
-export type Refusal = Refused
 
 /** Replicas by partition, the preferred leader first. */
 export type Assignments = readonly (readonly number[])[]
@@ -48,25 +47,28 @@ export interface PlanContext {
 /** Limited as in Kafka, because a request must fit in one metadata batch. */
 export const PARTITIONS_PER_REQUEST_MAX = 10_000
 
-const TOO_MANY: Refusal = {
+const TOO_MANY: Refused = {
   error: POLICY_VIOLATION,
-  message: `One request makes no more than ${PARTITIONS_PER_REQUEST_MAX} partitions.`,
+  message:
+    'Excessively large number of partitions per request; the ' +
+    `limit is ${PARTITIONS_PER_REQUEST_MAX}.`,
 }
 
-export function planTopic(asked: NewTopic, context: PlanContext): TopicPlan | Refusal {
+export function planTopic(topic: NewTopic, context: PlanContext): TopicPlan | Refused {
   const { image, planned, settings, lowerCase } = context
-  const refused =
-    checkTopicName(asked.name) ??
-    checkIsNew(asked.name, image) ??
+  const rejected =
+    checkTopicName(topic.name) ??
+    checkIsNew(topic.name, image) ??
     checkCollision(
-      asked.name,
+      topic.name,
       (normalized) => planned.get(normalized) ?? image.normalizedNames.get(normalized),
     ) ??
-    lowerCase?.check(asked.name)
-  if (refused !== undefined) return refused
-  const overrides = checkNewTopicConfigs([...asked.configs], settings)
+    lowerCase?.check(topic.name)
+  if (rejected !== undefined) return rejected
+  const overrides = checkNewTopicConfigs([...topic.configs], settings)
   if ('error' in overrides) return overrides
-  const assignments = asked.assignments.length > 0 ? asAsked(asked, image) : placed(asked, context)
+  const assignments =
+    topic.assignments.length > 0 ? manualAssignments(topic, image) : placed(topic, context)
   if ('error' in assignments) return assignments
   if (assignments.length > context.partitionsLeft) return TOO_MANY
   return {
@@ -74,7 +76,7 @@ export function planTopic(asked: NewTopic, context: PlanContext): TopicPlan | Re
     configs: [...overrides].map(([name, value]) => ({
       type: 'ConfigRecord' as const,
       resourceType: RESOURCE.topic,
-      resourceName: asked.name,
+      resourceName: topic.name,
       name,
       value,
     })),
@@ -95,28 +97,28 @@ function describedOnce(
   return rows
 }
 
-function checkIsNew(name: string, image: MetadataImage): Refusal | undefined {
+function checkIsNew(name: string, image: MetadataImage): Refused | undefined {
   if (!image.topics.has(name)) return undefined
-  return { error: TOPIC_ALREADY_EXISTS, message: `There is a topic '${name}' already.` }
+  return { error: TOPIC_ALREADY_EXISTS, message: `Topic '${name}' already exists.` }
 }
 
 /** Assigns replicas automatically. A count of -1 selects the broker's default. */
-function placed(asked: NewTopic, context: PlanContext): Assignments | Refusal {
+function placed(topic: NewTopic, context: PlanContext): Assignments | Refused {
   const { settings, image, random } = context
-  if (asked.replicationFactor === 0 || asked.replicationFactor < -1) {
-    const message = 'A partition has at least one replica.'
+  if (topic.replicationFactor === 0 || topic.replicationFactor < -1) {
+    const message = 'Replication factor must be larger than 0, or -1 to use the default value.'
     return { error: INVALID_REPLICATION_FACTOR, message }
   }
-  if (asked.numPartitions === 0 || asked.numPartitions < -1) {
-    const message = 'A topic has at least one partition.'
+  if (topic.numPartitions === 0 || topic.numPartitions < -1) {
+    const message = 'Number of partitions must be larger than 0, or -1 to use the default value.'
     return { error: INVALID_PARTITIONS, message }
   }
-  const count = asked.numPartitions === -1 ? settings.number('num.partitions') : asked.numPartitions
+  const count = topic.numPartitions === -1 ? settings.number('num.partitions') : topic.numPartitions
   if (count > context.partitionsLeft) return TOO_MANY
   const replicationFactor =
-    asked.replicationFactor === -1
+    topic.replicationFactor === -1
       ? settings.number('default.replication.factor')
-      : asked.replicationFactor
+      : topic.replicationFactor
   return placeOn({ image, settings }, count, replicationFactor, random)
 }
 
@@ -129,7 +131,7 @@ export function placeOn(
   count: number,
   replicationFactor: number,
   random: Random,
-): Assignments | Refusal {
+): Assignments | Refused {
   const controllerListeners = settings.list('controller.listener.names')
   const isDedicated = (endpoints: BrokerImage['endpoints']) =>
     endpoints.length > 0 && endpoints.every(({ name }) => controllerListeners.includes(name))
@@ -159,19 +161,19 @@ function isCordoned(broker: BrokerImage): boolean {
   )
 }
 
-function asAsked(asked: NewTopic, image: MetadataImage): Assignments | Refusal {
-  const specified = 'Where the replicas are given, '
-  if (asked.replicationFactor !== -1) {
-    const message = `${specified}the replication factor is -1.`
+function manualAssignments(topic: NewTopic, image: MetadataImage): Assignments | Refused {
+  const specified = 'A manual partition assignment was specified, but '
+  if (topic.replicationFactor !== -1) {
+    const message = `${specified}replication factor was not set to -1.`
     return { error: INVALID_REQUEST, message }
   }
-  if (asked.numPartitions !== -1) {
-    return { error: INVALID_REQUEST, message: `${specified}the number of partitions is -1.` }
+  if (topic.numPartitions !== -1) {
+    return { error: INVALID_REQUEST, message: `${specified}numPartitions was not set to -1.` }
   }
   const assignments = new Map<number, readonly number[]>()
-  for (const { partitionIndex, brokerIds } of asked.assignments) {
+  for (const { partitionIndex, brokerIds } of topic.assignments) {
     if (assignments.has(partitionIndex)) {
-      const message = `The replicas of partition ${partitionIndex} are given twice`
+      const message = `Found multiple manual partition assignments for partition ${partitionIndex}`
       return { error: INVALID_REPLICA_ASSIGNMENT, message }
     }
     assignments.set(partitionIndex, [...brokerIds])
@@ -180,7 +182,7 @@ function asAsked(asked: NewTopic, image: MetadataImage): Assignments | Refusal {
   for (let index = 0; index < assignments.size; index++) {
     const replicas = assignments.get(index)
     if (replicas === undefined) {
-      const message = 'partitions are counted from 0, and none is left out'
+      const message = 'partitions should be a consecutive 0-based integer sequence'
       return { error: INVALID_REPLICA_ASSIGNMENT, message }
     }
     inOrder.push(replicas)
@@ -194,27 +196,30 @@ export function checkAssignments(
   replicationFactor: number,
   first: number,
   image: MetadataImage,
-): Refusal | undefined {
-  const refused = (message: string) => ({ error: INVALID_REPLICA_ASSIGNMENT, message })
-  const includes = 'The given replicas have'
+): Refused | undefined {
+  const rejected = (message: string) => ({ error: INVALID_REPLICA_ASSIGNMENT, message })
+  const includes = 'The manual partition assignment includes'
   for (const [at, replicas] of assignments.entries()) {
-    if (replicas.length === 0) return refused(`${includes} nobody for a partition.`)
+    if (replicas.length === 0) return rejected(`${includes} an empty replica list.`)
     const seen = new Set<number>()
     for (const id of [...replicas].sort((one, other) => one - other)) {
       if (!image.brokers.has(id)) {
-        return refused(`${includes} broker ${id}, which is not there.`)
+        return rejected(`${includes} broker ${id}, but no such broker is registered.`)
       }
-      if (seen.has(id)) return refused(`${includes} broker ${id} twice.`)
+      if (seen.has(id)) return rejected(`${includes} the broker ${id} more than once.`)
       seen.add(id)
     }
     if (replicas.length !== replicationFactor) {
-      return refused(
-        `${includes} ${replicas.length} brokers for one partition ` +
-          `and ${replicationFactor} for those before it.`,
+      return rejected(
+        `${includes} a partition with ${replicas.length} replica(s), but this is not ` +
+          `consistent with previous partitions, which have ${replicationFactor} replica(s).`,
       )
     }
     if (!replicas.some((id) => isActive(image, id))) {
-      return refused(`No broker that is given for partition ${first + at} is there to lead it.`)
+      return rejected(
+        'All brokers specified in the manual partition assignment for partition ' +
+          `${first + at} are fenced or in controlled shutdown.`,
+      )
     }
   }
   return undefined

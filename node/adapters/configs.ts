@@ -25,7 +25,7 @@ import {
 } from '../../wire/errors.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
-interface Refusal {
+interface ResourceError {
   readonly errorCode: number
   readonly errorMessage: string
 }
@@ -50,13 +50,13 @@ export class NodeConfigs implements ConfigsPort {
     request: DescribeConfigsRequest,
   ): Promise<DescribeConfigsResponse> {
     const results = request.resources.map(({ resourceType, resourceName, configurationKeys }) => {
-      const refusal = this.#refusal(resourceType, resourceName)
+      const error = this.#validate(resourceType, resourceName)
       const configs =
-        refusal === undefined ? this.#describe(resourceType, resourceName, configurationKeys) : []
+        error === undefined ? this.#describe(resourceType, resourceName, configurationKeys) : []
       return {
-        errorCode: refusal?.errorCode ?? 0,
+        errorCode: error?.errorCode ?? 0,
         // Kafka leaves the field at its schema's default here, which is not null.
-        errorMessage: refusal?.errorMessage ?? '',
+        errorMessage: error?.errorMessage ?? '',
         resourceType,
         resourceName,
         configs,
@@ -74,7 +74,7 @@ export class NodeConfigs implements ConfigsPort {
   }
 
   /** Returns the error if the resource cannot be described. */
-  #refusal(type: number, name: string): Refusal | undefined {
+  #validate(type: number, name: string): ResourceError | undefined {
     const invalid = (errorMessage: string) => ({ errorCode: INVALID_REQUEST, errorMessage })
     switch (type) {
       case RESOURCE.topic:
@@ -82,17 +82,21 @@ export class NodeConfigs implements ConfigsPort {
         return missingTopic(name)
       case RESOURCE.broker:
         if (name === '' || name === String(this.#nodeId)) return undefined
-        return invalid(`This is broker ${this.#nodeId}: ask broker ${name} for its own settings`)
+        return invalid(
+          `Unexpected broker id, expected ${this.#nodeId} or empty string, but received ${name}`,
+        )
       case RESOURCE.group:
-        return name === '' ? invalid('There is no default for each group: name one.') : undefined
+        return name === ''
+          ? invalid('Default group resources are not allowed; specify a name.')
+          : undefined
       case RESOURCE.clientMetrics:
         return name === ''
-          ? invalid('There is no default for all client metrics: name one.')
+          ? invalid('Default client metrics resources are not allowed; specify a name.')
           : undefined
       case RESOURCE.brokerLogger:
-        return invalid(`Resources of type ${type} have no settings here.`)
+        return invalid(`Broker logger resources (type ${type}) are not supported.`)
       default:
-        return invalid(`There are no settings of resources of type ${type}`)
+        return invalid(`Unsupported resource type: ${type}`)
     }
   }
 
@@ -121,9 +125,9 @@ export class NodeConfigs implements ConfigsPort {
   }
 }
 
-function missingTopic(name: string): Refusal {
+function missingTopic(name: string): ResourceError {
   const fault = topicNameFault(name)
   return fault === undefined
-    ? { errorCode: UNKNOWN_TOPIC_OR_PARTITION, errorMessage: `There is no topic ${name}.` }
+    ? { errorCode: UNKNOWN_TOPIC_OR_PARTITION, errorMessage: `The topic '${name}' does not exist.` }
     : { errorCode: INVALID_TOPIC_EXCEPTION, errorMessage: fault }
 }

@@ -24,14 +24,14 @@ describe('node/adapters/controller', () => {
     return caught.errorCode
   }
 
-  it('has a code for what a client may try again, and for what it should not', async () => {
+  it('maps failures to retriable and non-retriable error codes', async () => {
     assert.equal(await codeOf(new NotLeaderError('no node leads')), 7)
     assert.equal(await codeOf(new StorageError('ENOSPC', '/log', 'write')), 56)
     assert.equal(await codeOf(new ForwardFailure('another cluster')), -1)
     assert.equal(await codeOf(new ForwardError('too-large', 'over the limit')), 42)
   })
 
-  it('leaves answers and faults alone', async () => {
+  it('passes responses and unexpected errors through', async () => {
     const answer = { errorCode: 3, errorMessage: null }
     assert.equal(await ask(Promise.resolve(answer)), answer)
     assert.equal(await codeOf(new TypeError('a fault')), undefined)

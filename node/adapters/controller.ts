@@ -44,9 +44,9 @@ export class NodeController implements ControllerPort {
     caller?: Caller,
   ): Promise<Written<S>> {
     try {
-      const answer = await this.#controller.ask(api, request, caller)
+      const response = await this.#controller.ask(api, request, caller)
       if (TOPIC_CHANGES.has(api.key)) await this.#partitions.settled()
-      return answer
+      return response
     } catch (error) {
       const errorCode = errorCodeOf(error)
       if (errorCode === undefined) throw error

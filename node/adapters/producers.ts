@@ -45,10 +45,10 @@ export class NodeProducers implements ProducersPort {
     const topic = this.#partitions.topic(name)
     const partition = this.#partitions.find(name, partitionIndex)
     if (topic === undefined || partitionIndex >= topic.partitionCount) {
-      return refusal(partitionIndex, UNKNOWN_TOPIC_OR_PARTITION)
+      return errorResult(partitionIndex, UNKNOWN_TOPIC_OR_PARTITION)
     }
     // Followers respond too: `kafka-transactions describe-producers --broker-id` may ask one.
-    if (partition === undefined) return refusal(partitionIndex, NOT_LEADER_OR_FOLLOWER)
+    if (partition === undefined) return errorResult(partitionIndex, NOT_LEADER_OR_FOLLOWER)
     return {
       partitionIndex,
       errorCode: 0,
@@ -64,10 +64,10 @@ export class NodeProducers implements ProducersPort {
   }
 }
 
-function refusal(partitionIndex: number, errorCode: number) {
+function errorResult(partitionIndex: number, errorCode: number) {
   const errorMessage =
     errorCode === NOT_LEADER_OR_FOLLOWER
-      ? 'This node has no replica of the partition.'
-      : 'There is no such partition.'
+      ? 'This broker is neither the leader nor a follower of the partition.'
+      : 'This server does not host this topic-partition.'
   return { partitionIndex, errorCode, errorMessage, activeProducers: [] }
 }

@@ -96,9 +96,9 @@ export class NodeTopics implements TopicsPort {
       timeoutMs: CREATION_TIMEOUT_MS,
       validateOnly: false,
     }
-    const answer = await this.#controller.ask(createTopics, request, caller)
+    const result = await this.#controller.ask(createTopics, request, caller)
     return new Map(
-      answer.topics.map(({ name, errorCode }) => [
+      result.topics.map(({ name, errorCode }) => [
         name,
         // Another request created the topic first.
         errorCode === TOPIC_ALREADY_EXISTS && this.#image.topics.has(name) ? 0 : errorCode,
@@ -117,12 +117,12 @@ export class NodeTopics implements TopicsPort {
           partitions.map(async ({ partitionIndex, offset }) => {
             const timeoutMs = this.#deletionTimeoutMs(name, partitionIndex, request.timeoutMs)
             await this.#committed(name, partitionIndex, offset, timeoutMs)
-            const answer = this.#deleteRecords(name, partitionIndex, offset)
-            if (answer.errorCode !== 0) return answer
+            const result = this.#deleteRecords(name, partitionIndex, offset)
+            if (result.errorCode !== 0) return result
             // Wait for the followers, so that a leader change cannot bring the records back.
             const partition = this.#partitions.find(name, partitionIndex)!
-            const errorCode = await partition.deleted(answer.lowWatermark, timeoutMs)
-            return { ...answer, errorCode, lowWatermark: partition.lowWatermark }
+            const errorCode = await partition.deleted(result.lowWatermark, timeoutMs)
+            return { ...result, errorCode, lowWatermark: partition.lowWatermark }
           }),
         ),
       })),
@@ -142,26 +142,26 @@ export class NodeTopics implements TopicsPort {
   /** Waits for the high watermark, which may still be below records just written with acks=1. */
   #committed(name: string, index: number, offset: number, timeoutMs: number): Promise<void> {
     const partition = this.#partitions.find(name, index)
-    const isOnTheWay =
+    const isUncommitted =
       partition?.isLeader === true &&
       offset > partition.highWatermark &&
       offset <= partition.logEndOffset
-    return isOnTheWay ? partition.committed(offset, timeoutMs) : Promise.resolve()
+    return isUncommitted ? partition.committed(offset, timeoutMs) : Promise.resolve()
   }
 
-  #deleteRecords(name: string, partitionIndex: number, asked: number) {
-    const refused = (errorCode: number) => ({ partitionIndex, errorCode, lowWatermark: -1 })
-    if (INTERNAL_TOPICS.has(name)) return refused(INVALID_TOPIC_EXCEPTION)
+  #deleteRecords(name: string, partitionIndex: number, requested: number) {
+    const rejected = (errorCode: number) => ({ partitionIndex, errorCode, lowWatermark: -1 })
+    if (INTERNAL_TOPICS.has(name)) return rejected(INVALID_TOPIC_EXCEPTION)
     const topic = this.#partitions.topic(name)
     if (topic === undefined || partitionIndex < 0 || partitionIndex >= topic.partitionCount) {
-      return refused(UNKNOWN_TOPIC_OR_PARTITION)
+      return rejected(UNKNOWN_TOPIC_OR_PARTITION)
     }
     const partition = this.#partitions.find(name, partitionIndex)
-    if (partition?.isLeader !== true) return refused(NOT_LEADER_OR_FOLLOWER)
-    if (partition.state === 'failed') return refused(KAFKA_STORAGE_ERROR)
-    if (!partition.log.config.isDeleted) return refused(POLICY_VIOLATION)
-    const offset = asked === HIGH_WATERMARK ? partition.highWatermark : asked
-    if (offset < 0 || offset > partition.highWatermark) return refused(OFFSET_OUT_OF_RANGE)
+    if (partition?.isLeader !== true) return rejected(NOT_LEADER_OR_FOLLOWER)
+    if (partition.state === 'failed') return rejected(KAFKA_STORAGE_ERROR)
+    if (!partition.log.config.isDeleted) return rejected(POLICY_VIOLATION)
+    const offset = requested === HIGH_WATERMARK ? partition.highWatermark : requested
+    if (offset < 0 || offset > partition.highWatermark) return rejected(OFFSET_OUT_OF_RANGE)
     partition.deleteRecordsBefore(offset)
     return { partitionIndex, errorCode: 0, lowWatermark: partition.logStartOffset }
   }

@@ -9,7 +9,7 @@ import { NodeUsers } from './users.ts'
 describe('node/adapters/users', () => {
   const newVault = () => new Vault(randomBytes(32).toString('base64'))
 
-  it('opens what is sealed once, and not with another key file', () => {
+  it('decrypts a credential once, and fails with another key file', () => {
     let vault = newVault()
     const record: RecordOf<'UserScramCredentialRecord'> = {
       type: 'UserScramCredentialRecord',

@@ -5,7 +5,7 @@ import { batchOf } from '../../replication/testing/records.ts'
 import { PartitionCoordinatorLog } from './coordinator-log.ts'
 
 describe('node/coordination/coordinator-log', () => {
-  it('appends, tells when it is replicated, and reads', async () => {
+  it('appends, reports replication, and reads', async () => {
     const cluster = await TestCluster.start({ seed: 1 })
     const log = new PartitionCoordinatorLog(cluster.leaderOf()!)
     const { error, lastOffset } = log.append(batchOf(['a', 'b']))
@@ -23,7 +23,7 @@ describe('node/coordination/coordinator-log', () => {
     )
   })
 
-  it('takes nothing in another epoch, even where the same node leads in it', async () => {
+  it('rejects appends in another epoch, even if the same node leads', async () => {
     const cluster = await TestCluster.start({ seed: 2 })
     const log = new PartitionCoordinatorLog(cluster.leaderOf()!)
     assert.equal(log.appendError(), 0)
@@ -36,7 +36,7 @@ describe('node/coordination/coordinator-log', () => {
     assert.equal(cluster.leaderOf()!.logEndOffset, 0)
   })
 
-  it('tells of a lost leadership', async () => {
+  it('reports the loss of leadership', async () => {
     const cluster = await TestCluster.start({ seed: 3 })
     cluster.node(1).host.disk.latencyUs = (operation) => (operation === 'sync' ? 50_000 : 0)
     const log = new PartitionCoordinatorLog(cluster.leaderOf()!)
@@ -49,7 +49,7 @@ describe('node/coordination/coordinator-log', () => {
     assert.equal(told, 6)
   })
 
-  it('waits on, in order, while there are too few replicas', async () => {
+  it('keeps appends waiting in order while there are too few replicas', async () => {
     const cluster = await TestCluster.start({ seed: 4, minInsyncReplicas: 2, lagMaxMs: 200 })
     const log = new PartitionCoordinatorLog(cluster.leaderOf()!)
     cluster.world.links.cut('n0', 'n1')
@@ -67,7 +67,7 @@ describe('node/coordination/coordinator-log', () => {
     assert.deepEqual(told, ['first 0', 'second 0'])
   })
 
-  it('may not answer for what others may know better', async () => {
+  it('does not serve requests once its lease has expired', async () => {
     const cluster = await TestCluster.start({ seed: 5 })
     const log = new PartitionCoordinatorLog(cluster.leaderOf()!)
     cluster.leaseUntilMs = 0

@@ -31,7 +31,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
   #nextSlot = 0
 
   constructor(partition: Partition, table?: LogTable) {
-    assert(partition.isLeader, 'a coordinator runs where its partition is led')
+    assert(partition.isLeader, 'a coordinator must run on the leader of its partition')
     this.#partition = partition
     this.leaderEpoch = partition.leaderEpoch
     if (table !== undefined) this.table = table
@@ -76,7 +76,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
 
   onAck(slot: number, error: number): void {
     const waiting = this.#waiting.get(slot)
-    assert(waiting !== undefined, 'a wait is answered once')
+    assert(waiting !== undefined, 'an append must be acknowledged only once')
     if (error === NOT_ENOUGH_REPLICAS_AFTER_APPEND) {
       // The records are in the log and will be committed once there are enough replicas again. A
       // coordinator that discarded them now would contradict what it replays later.
@@ -135,7 +135,7 @@ export class CoordinatorReadError extends Error {
   override readonly name = 'CoordinatorReadError'
   readonly code: number
   constructor(code: number, offset: number) {
-    super(`the coordinator's log can't be read at offset ${offset} (${errorName(code)})`)
+    super(`cannot read the coordinator's log at offset ${offset} (${errorName(code)})`)
     this.code = code === 0 ? KAFKA_STORAGE_ERROR : code
   }
 }

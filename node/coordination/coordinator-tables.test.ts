@@ -14,13 +14,13 @@ import { TableModel } from './testing/table-model.ts'
 
 const SEEDS = 12
 const LIVES = 10
-/** Each of these found a fault once, in the tables or in the model. */
+/** Seeds that have found bugs in the tables or in the model. */
 const ONCE_FAILED: readonly number[] = []
-/** What so many histories have to reach; else they prove little. */
+/** Cases that the histories must reach for the test to be meaningful. */
 const REACHED = ['loads', 'topic', 'start', 'history', 'compacted', 'damaged', 'storage']
 
 describe('node/coordination/coordinator-tables', () => {
-  it(`loads as from the whole log in ${SEEDS} random histories`, async () => {
+  it(`loads the same state as a full replay in ${SEEDS} random histories`, async () => {
     const reached = new Map<string, number>()
     for (const seed of [...ONCE_FAILED, ...Array.from({ length: SEEDS }, (_, i) => i)]) {
       const model = new TableModel(seed)
@@ -38,7 +38,7 @@ describe('node/coordination/coordinator-tables', () => {
     for (const name of REACHED) assert.ok((reached.get(name) ?? 0) > 0, `${name} was reached`)
   })
 
-  it('a load ends where compaction took records for the sake of others that were lost', async () => {
+  it('finishes a load when compaction removed records whose successors were lost', async () => {
     const scheduler = new Scheduler()
     const clock = new SimClock(scheduler)
     const random = new SimRandom(1)
@@ -69,7 +69,7 @@ describe('node/coordination/coordinator-tables', () => {
     await scheduler.complete(log.sync())
     store.startMaintenance(() => log.syncedOffset)
     await scheduler.runUntil(() => log.compactions > 0, 10_000)
-    // An unclean election takes what had outdated the first record.
+    // An unclean election removes the record that superseded the first one.
     await scheduler.complete(log.truncateTo(1))
     assert.equal(log.logEndOffset, 1)
     const load = loadLog({

@@ -27,7 +27,10 @@ export class ProducerIds {
   #refill(): Promise<void> {
     this.#allocation ??= this.#allocate()
       .then(({ errorCode, producerIdStart, producerIdLen }) => {
-        if (errorCode !== NONE) throw new NotLeaderError('this broker has to register again')
+        if (errorCode !== NONE)
+          throw new NotLeaderError(
+            'cannot allocate producer IDs until this broker has registered again',
+          )
         this.#next = producerIdStart
         this.#end = producerIdStart + producerIdLen
       })

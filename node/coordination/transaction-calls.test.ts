@@ -99,7 +99,7 @@ function setUp() {
 }
 
 describe('calls about transactions', () => {
-  it('tell each partition where it is led, with one call for a node', async () => {
+  it('send each marker to its partition leader, with one call per node', async () => {
     const { scheduler, written, calls, write } = setUp()
     const told = write()
     await scheduler.runFor(1)
@@ -108,7 +108,7 @@ describe('calls about transactions', () => {
     assert.equal(calls.length, 1)
   })
 
-  it('ask again until all have it, wherever they are led then', async () => {
+  it('retry until every partition has its marker, following leader changes', async () => {
     const { scheduler, written, state, leaders, write } = setUp()
     state.isAway = true
     const told = write()
@@ -123,7 +123,7 @@ describe('calls about transactions', () => {
     assert.deepEqual([told.isDone, written.length], [true, 3])
   })
 
-  it('need no answer of a partition that is gone, and stop when nobody wants it', async () => {
+  it('skip deleted partitions, and stop when the marker is no longer wanted', async () => {
     const { scheduler, topics, state, calls, write } = setUp()
     state.markerError = 6
     const told = write()
@@ -167,7 +167,7 @@ describe('calls about transactions', () => {
     assert.deepEqual([told.isDone, nodes[0]!.stalled, nodes[0]!.failed], [true, 0, 6])
   })
 
-  it('refuse markers that a later call has overtaken', async () => {
+  it('reject markers that arrive after a newer call', async () => {
     const { scheduler, nodes, calls, written, write } = setUp()
     write()
     await scheduler.runFor(1)
@@ -179,7 +179,7 @@ describe('calls about transactions', () => {
     assert.equal(written.length, 6)
   })
 
-  it('refuse markers for a partition that was led elsewhere meanwhile', async () => {
+  it('reject markers that were sent for another leader epoch', async () => {
     const { scheduler, nodes, leaders, epochs, state, calls, written, write } = setUp()
     state.isLate = true
     const told = write()
@@ -198,7 +198,7 @@ describe('calls about transactions', () => {
     assert.deepEqual(written, all)
   })
 
-  it('ask the coordinator for a partition, and say what old producers understand', async () => {
+  it('verify a partition with the coordinator, using codes that old producers know', async () => {
     const { nodes, asked, state } = setUp()
     const producer = { transactionalId: 't', producerId: 7, producerEpoch: 0 }
     const admission = { ...producer, topic: 'orders', partition: 1 }
@@ -223,7 +223,7 @@ describe('calls about transactions', () => {
     assert.equal(await nodes[0]!.admit({ ...admission, adds: true }), 19)
   })
 
-  it('add no partition to a transaction before its coordinator knows that there is one', async () => {
+  it('add no partition that the coordinator does not know yet', async () => {
     const { nodes, asked, state } = setUp()
     const producer = { transactionalId: 't', producerId: 7, producerEpoch: 0 }
     const admission = { ...producer, topic: 'orders', partition: 0, adds: true }

@@ -79,7 +79,7 @@ export interface TransactionCallsDeps {
   writeMarkers(request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>
 }
 
-interface Ending {
+interface PendingEnd {
   readonly end: TransactionEnd
   readonly isWanted: () => boolean
   readonly done: () => void
@@ -87,8 +87,8 @@ interface Ending {
 }
 
 /** A marker that has yet to be written to one partition. */
-interface Telling {
-  readonly ending: Ending
+interface PendingMarker {
+  readonly ending: PendingEnd
   readonly topic: string
   readonly index: number
   /** The epoch of the leader to which the marker is sent. */
@@ -102,9 +102,9 @@ interface Telling {
 export class TransactionCalls implements MarkerWriter {
   failed = 0
   readonly #deps: TransactionCallsDeps
-  readonly #stalled = new Set<Telling>()
+  readonly #stalled = new Set<PendingMarker>()
   /** Markers waiting for the next call, by node. A node has an entry while a call is in flight. */
-  readonly #waiting = new Map<number, Telling[]>()
+  readonly #waiting = new Map<number, PendingMarker[]>()
   readonly #timers: Timers
   #sequence = 0
   /** The latest marker call received from each node. */
@@ -131,8 +131,8 @@ export class TransactionCalls implements MarkerWriter {
     const { transactionalId, producerId, producerEpoch, topic, partition, adds } = admission
     const { knowsAbortable = adds } = admission
     const topics = [{ name: topic, partitions: [partition] }]
-    const asked = { transactionalId, producerId, producerEpoch, verifyOnly: !adds, topics }
-    const error = await this.#ask(asked)
+    const transaction = { transactionalId, producerId, producerEpoch, verifyOnly: !adds, topics }
+    const error = await this.#ask(transaction)
     switch (error) {
       case TRANSACTION_ABORTABLE:
         return knowsAbortable ? error : INVALID_TXN_STATE
@@ -159,57 +159,57 @@ export class TransactionCalls implements MarkerWriter {
     const { leaderId } = partitions.leader(topic, index)
     if (leaderId === self.nodeId) return this.#deps.addPartitions(transaction)
     if (leaderId < 0) return COORDINATOR_NOT_AVAILABLE
-    const answer = await this.#call(leaderId, addPartitionsToTxn, { transactions: [transaction] })
-    const results = answer?.resultsByTransaction[0]?.topicResults[0]?.resultsByPartition
+    const reply = await this.#call(leaderId, addPartitionsToTxn, { transactions: [transaction] })
+    const results = reply?.resultsByTransaction[0]?.topicResults[0]?.resultsByPartition
     return results?.[0]?.partitionErrorCode ?? NETWORK_EXCEPTION
   }
 
   write(end: TransactionEnd, isWanted: () => boolean, done: () => void): void {
-    const ending: Ending = { end, isWanted, done, remaining: 1 }
+    const ending: PendingEnd = { end, isWanted, done, remaining: 1 }
     for (const [topic, indexes] of end.partitions) {
       for (const index of indexes) {
         ending.remaining++
-        this.#tell({ ending, topic, index, leaderEpoch: -1 })
+        this.#enqueue({ ending, topic, index, leaderEpoch: -1 })
       }
     }
     this.#settle(ending)
   }
 
-  #settle(ending: Ending): void {
+  #settle(ending: PendingEnd): void {
     ending.remaining--
     if (ending.remaining === 0 && ending.isWanted()) ending.done()
   }
 
-  #tell(telling: Telling): void {
+  #enqueue(marker: PendingMarker): void {
     const { partitions } = this.#deps
-    const topic = partitions.topic(telling.topic)
-    if (topic === undefined || telling.index >= topic.partitionCount) {
-      this.#finish(telling) // the partition was deleted
+    const topic = partitions.topic(marker.topic)
+    if (topic === undefined || marker.index >= topic.partitionCount) {
+      this.#finish(marker) // the partition was deleted
       return
     }
-    const { leaderId, leaderEpoch } = partitions.leader(topic, telling.index)
+    const { leaderId, leaderEpoch } = partitions.leader(topic, marker.index)
     if (leaderId < 0) {
-      this.#tellLater(telling, LEADER_NOT_AVAILABLE)
+      this.#retryLater(marker, LEADER_NOT_AVAILABLE)
       return
     }
-    telling.leaderEpoch = leaderEpoch
+    marker.leaderEpoch = leaderEpoch
     const waiting = this.#waiting.get(leaderId)
     if (waiting !== undefined) {
-      waiting.push(telling)
+      waiting.push(marker)
       return
     }
-    this.#waiting.set(leaderId, [telling])
+    this.#waiting.set(leaderId, [marker])
     void this.#serve(leaderId)
   }
 
-  #finish(telling: Telling): void {
-    this.#stalled.delete(telling)
-    this.#settle(telling.ending)
+  #finish(marker: PendingMarker): void {
+    this.#stalled.delete(marker)
+    this.#settle(marker.ending)
   }
 
-  #isWanted(telling: Telling): boolean {
-    if (telling.ending.isWanted()) return true
-    this.#stalled.delete(telling)
+  #isWanted(marker: PendingMarker): boolean {
+    if (marker.ending.isWanted()) return true
+    this.#stalled.delete(marker)
     return false
   }
 
@@ -217,33 +217,33 @@ export class TransactionCalls implements MarkerWriter {
    * The topic takes no transactional records, so there is nothing for a marker to end. Earlier
    * releases let a producer add such a topic to its transaction.
    */
-  #skip(telling: Telling, errorCode: number): void {
+  #skip(marker: PendingMarker, errorCode: number): void {
     this.failed++
     this.#deps.logger.warn('Skipping a transaction marker for a topic that cannot hold one', {
       event: 'transaction.marker_skipped',
-      ...logFields(telling, errorCode),
+      ...logFields(marker, errorCode),
     })
-    this.#finish(telling)
+    this.#finish(marker)
   }
 
   /** Giving up would leave the transaction open in the partition, so the retries never end. */
-  #tellLater(telling: Telling, errorCode: number): void {
+  #retryLater(marker: PendingMarker, errorCode: number): void {
     const { clock, logger } = this.#deps
-    telling.failingSinceMs ??= clock.monotonicMs()
-    const failingMs = clock.monotonicMs() - telling.failingSinceMs
-    if (failingMs >= STALLED_AFTER_MS && !this.#stalled.has(telling)) {
-      this.#stalled.add(telling)
+    marker.failingSinceMs ??= clock.monotonicMs()
+    const failingMs = clock.monotonicMs() - marker.failingSinceMs
+    if (failingMs >= STALLED_AFTER_MS && !this.#stalled.has(marker)) {
+      this.#stalled.add(marker)
       this.failed++
       logger.warn('Failed to write a transaction marker; still retrying', {
         event: 'transaction.marker_stalled',
-        ...logFields(telling, errorCode),
+        ...logFields(marker, errorCode),
       })
     }
-    telling.backoff ??= new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
+    marker.backoff ??= new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
     const again = new ScheduledTask(() => {
-      if (this.#isWanted(telling)) this.#tell(telling)
+      if (this.#isWanted(marker)) this.#enqueue(marker)
     })
-    this.#timers.set(again, telling.backoff.next())
+    this.#timers.set(again, marker.backoff.next())
   }
 
   /** Keeps one call in flight per node, and batches the markers that arrive in the meantime. */
@@ -251,7 +251,7 @@ export class TransactionCalls implements MarkerWriter {
     await Promise.resolve() // let all markers of a transaction join the first call
     for (;;) {
       const waiting = this.#waiting.get(nodeId)!
-      const now = waiting.splice(0, MARKERS_MAX).filter((telling) => this.#isWanted(telling))
+      const now = waiting.splice(0, MARKERS_MAX).filter((marker) => this.#isWanted(marker))
       if (now.length === 0 && waiting.length === 0) {
         this.#waiting.delete(nodeId)
         return
@@ -260,22 +260,22 @@ export class TransactionCalls implements MarkerWriter {
     }
   }
 
-  async #send(nodeId: number, tellings: readonly Telling[]): Promise<void> {
+  async #send(nodeId: number, markers: readonly PendingMarker[]): Promise<void> {
     const { self, writeMarkers } = this.#deps
-    const request = { markers: tellings.map(markerOf) }
-    const answer =
+    const request = { markers: markers.map(markerOf) }
+    const reply =
       nodeId === self.nodeId
         ? await writeMarkers(request)
         : await this.#call(nodeId, writeTxnMarkers, request, {
             sequence: ++this.#sequence,
-            leaderEpochs: tellings.map(({ leaderEpoch }) => leaderEpoch),
+            leaderEpochs: markers.map(({ leaderEpoch }) => leaderEpoch),
           })
-    tellings.forEach((telling, i) => {
-      const errorCode = answer?.markers[i]?.topics[0]?.partitions[0]?.errorCode ?? NETWORK_EXCEPTION
+    markers.forEach((marker, i) => {
+      const errorCode = reply?.markers[i]?.topics[0]?.partitions[0]?.errorCode ?? NETWORK_EXCEPTION
       // INVALID_PRODUCER_EPOCH: a later epoch has written there, so the transaction has ended.
-      if (errorCode === NONE || errorCode === INVALID_PRODUCER_EPOCH) this.#finish(telling)
-      else if (errorCode === INVALID_TOPIC_EXCEPTION) this.#skip(telling, errorCode)
-      else this.#tellLater(telling, errorCode)
+      if (errorCode === NONE || errorCode === INVALID_PRODUCER_EPOCH) this.#finish(marker)
+      else if (errorCode === INVALID_TOPIC_EXCEPTION) this.#skip(marker, errorCode)
+      else this.#retryLater(marker, errorCode)
     })
   }
 
@@ -291,13 +291,17 @@ export class TransactionCalls implements MarkerWriter {
       const hello = helloOf(self, nodeId)
       const encoded = encodeRequest(api, request)
       const bytes = transactRequest.encode({ hello, request: encoded, ...order })
-      const answer = await peer(nodeId).call(CLUSTER_TRANSACT, bytes, RESPOND_WITHIN_MS)
-      return decodeResponse(api, transactResponse.decode(answer).response as Buffer)
+      const reply = await peer(nodeId).call(CLUSTER_TRANSACT, bytes, RESPOND_WITHIN_MS)
+      return decodeResponse(api, transactResponse.decode(reply).response as Buffer)
     } catch (error) {
       const isOfPeer = error instanceof ProtocolError || error instanceof ForwardError
       if (!(error instanceof RpcError) && !isOfPeer) throw error
       const { message } = error
-      logger.debug('A node did not answer about a transaction.', { node: nodeId, error: message })
+      logger.debug('A node did not respond to a transaction request', {
+        event: 'transaction.call_failed',
+        node: nodeId,
+        error: message,
+      })
       return undefined
     }
   }
@@ -306,14 +310,14 @@ export class TransactionCalls implements MarkerWriter {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
-    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    if (rejection !== undefined) throw new RpcError('denied', rejection)
     // Mutation test: accept-late-marker
     if (sequence > 0 && this.#isLate(hello!, sequence)) {
-      throw new RpcError('denied', 'a later call has overtaken this one')
+      throw new RpcError('denied', 'a newer marker request has already arrived')
     }
     try {
-      const response = await this.#answer(request as Buffer, leaderEpochs)
+      const response = await this.#handle(request as Buffer, leaderEpochs)
       return transactResponse.encode({ hello: helloOf(self, hello?.nodeId ?? ANY_NODE), response })
     } catch (error) {
       if (error instanceof ForwardError) throw new RpcError('denied', error.message)
@@ -328,14 +332,17 @@ export class TransactionCalls implements MarkerWriter {
     return false
   }
 
-  async #answer(bytes: Buffer, leaderEpochs: readonly number[]): Promise<Buffer> {
+  async #handle(bytes: Buffer, leaderEpochs: readonly number[]): Promise<Buffer> {
     const { api, version, request } = decodeRequest(bytes)
     if (api.key === writeTxnMarkers.key) {
       const response = await this.#writeMarkers(request as WriteTxnMarkersRequest, leaderEpochs)
       return encodeResponse(writeTxnMarkers, version, response)
     }
     if (api.key !== addPartitionsToTxn.key) {
-      throw new ForwardError('unsupported', `${api.name} is not asked among nodes`)
+      throw new ForwardError(
+        'unsupported',
+        `${api.name} is not a transaction request between nodes`,
+      )
     }
     const { transactions } = request as { transactions: readonly AddedTransaction[] }
     const resultsByTransaction = await Promise.all(
@@ -371,9 +378,9 @@ export class TransactionCalls implements MarkerWriter {
       return partitions.leader(topic, partitionIndexes[0] ?? -1).leaderEpoch !== leaderEpochs[i]
     })
     const written = await writeMarkers({ markers: markers.filter((_, i) => !isMoved[i]) })
-    const answers = written.markers.values()
+    const results = written.markers.values()
     return {
-      markers: markers.map((one, i) => (isMoved[i] ? movedAnswer(one) : answers.next().value!)),
+      markers: markers.map((one, i) => (isMoved[i] ? notLeaderResult(one) : results.next().value!)),
     }
   }
 
@@ -388,22 +395,26 @@ export class TransactionCalls implements MarkerWriter {
 
 const NO_PLACE = { name: '', partitionIndexes: [] }
 
-function movedAnswer({ producerId, topics }: WriteTxnMarkersRequest['markers'][number]) {
-  const refused = topics.map(({ name, partitionIndexes }) => ({
+function notLeaderResult({ producerId, topics }: WriteTxnMarkersRequest['markers'][number]) {
+  const rejected = topics.map(({ name, partitionIndexes }) => ({
     name,
     partitions: partitionIndexes.map((partitionIndex) => {
       return { partitionIndex, errorCode: NOT_LEADER_OR_FOLLOWER }
     }),
   }))
-  return { producerId, topics: refused }
+  return { producerId, topics: rejected }
 }
 
-function logFields({ ending, topic, index }: Telling, errorCode: number) {
+function logFields({ ending, topic, index }: PendingMarker, errorCode: number) {
   const { transactionalId, producerId } = ending.end
   return { transactionalId, producerId, topic, partition: index, error: errorName(errorCode) }
 }
 
-function markerOf({ ending, topic, index }: Telling): WriteTxnMarkersRequest['markers'][number] {
+function markerOf({
+  ending,
+  topic,
+  index,
+}: PendingMarker): WriteTxnMarkersRequest['markers'][number] {
   const { producerId, producerEpoch, coordinatorEpoch, isCommit, version } = ending.end
   return {
     producerId,

@@ -46,19 +46,19 @@ export class TransactionMarkers {
   /** Responds in request order, once every marker is replicated or rejected. */
   async write({ markers }: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse> {
     const timestampMs = this.#clock.nowMs()
-    const answers = markers.map(async (asked) => {
-      const { producerId, producerEpoch, coordinatorEpoch } = asked
+    const results = markers.map(async (requested) => {
+      const { producerId, producerEpoch, coordinatorEpoch } = requested
       const marker = { producerId, producerEpoch, coordinatorEpoch, timestampMs }
       // In transaction version 2, a marker's epoch is one higher than that of its records.
-      const recordsEpoch = asked.transactionVersion >= 2 ? producerEpoch - 1 : producerEpoch
+      const recordsEpoch = requested.transactionVersion >= 2 ? producerEpoch - 1 : producerEpoch
       const append = (topic: string, partition: number) => {
         const isAbort =
-          !asked.transactionResult ||
+          !requested.transactionResult ||
           this.#findHanging({ topic, partition, producerId, producerEpoch: recordsEpoch }) !==
             undefined
         return this.#append(topic, partition, { ...marker, isAbort })
       }
-      const topics = asked.topics.map(async ({ name, partitionIndexes }) => ({
+      const topics = requested.topics.map(async ({ name, partitionIndexes }) => ({
         name,
         partitions: await Promise.all(
           partitionIndexes.map(async (partitionIndex) => ({
@@ -69,12 +69,13 @@ export class TransactionMarkers {
       }))
       return { producerId, topics: await Promise.all(topics) }
     })
-    return { markers: await Promise.all(answers) }
+    return { markers: await Promise.all(results) }
   }
 
   /**
-   * Aborts a transaction of an earlier epoch that is still open in the partition, so that it does not
-   * become part of the one that the coordinator has just verified. Returns 0 or a retriable error.
+   * Aborts a transaction of an earlier epoch that is still open in the partition, so that it does
+   * not become part of the one that the coordinator has just verified. Returns 0 or a retriable
+   * error.
    */
   async abortHanging(writer: Writer): Promise<number> {
     const hanging = this.#findHanging(writer)
@@ -90,8 +91,8 @@ export class TransactionMarkers {
   }
 
   /**
-   * A coordinator starts a transaction only after all markers of the previous one are replicated, so
-   * an open transaction of an earlier epoch is one that it has lost. The caller must abort it.
+   * A coordinator starts a transaction only after all markers of the previous one are replicated,
+   * so an open transaction of an earlier epoch is one that it has lost. The caller must abort it.
    */
   #findHanging({ topic, partition, producerId, producerEpoch }: Writer) {
     const replica = this.#partitions.find(topic, partition)

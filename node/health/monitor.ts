@@ -15,7 +15,10 @@ import { OpenTransactions } from './open-transactions.ts'
 import { replicaSymptoms, STALL_MS } from './replicas.ts'
 import { Shortages } from './shortages.ts'
 
-/** A follower of the metadata log may be installing a snapshot, during which its offset rests. */
+/**
+ * A follower of the metadata log may be installing a snapshot, during which its offset does not
+ * advance.
+ */
 const FOLLOWER_STALL_MS = 15_000
 
 export interface HealthMonitorDeps {
@@ -91,7 +94,9 @@ function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Sympto
     yield {
       ...own,
       explain: () => ({
-        evidence: `The node knows no active controller; its metadata ends at offset ${highWatermark}.`,
+        evidence:
+          'The node does not know of an active controller; ' +
+          `its metadata ends at offset ${highWatermark}.`,
         action: 'Start a majority of the voters, and check that this node can reach them.',
       }),
     }
@@ -99,7 +104,9 @@ function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Sympto
     yield {
       ...own,
       explain: () => ({
-        evidence: `The metadata log ends at offset ${nextOffset}, but is committed and applied only up to ${highWatermark}.`,
+        evidence:
+          `The metadata log ends at offset ${nextOffset}, but is committed and applied only up ` +
+          `to ${highWatermark}.`,
         action:
           'Run `odradek cluster quorum`, and check the disks and logs of the voters that lag.',
       }),
@@ -116,14 +123,18 @@ function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Sympto
       graceMs: FOLLOWER_STALL_MS,
       position: endOffset,
       explain: () => ({
-        evidence: `Node ${id} serves clients, but its metadata log stays at offset ${endOffset} while ${highWatermark} is committed.`,
+        evidence:
+          `Node ${id} serves clients, but its metadata log stays at offset ${endOffset} while ` +
+          `${highWatermark} is committed.`,
         action: `Check the metadata disk and the log of node ${id}.`,
       }),
     }
   }
 }
 
-/** A node whose disk was replaced is listed once per directory ID; the highest offset is current. */
+/**
+ * A node whose disk was replaced is listed once per directory ID; the highest offset is current.
+ */
 function followerOffsets(quorum: RaftQuorum): Map<number, number> {
   const { voters, observers } = quorum.describe()
   const offsets = new Map<number, number>()

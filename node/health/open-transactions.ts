@@ -1,7 +1,7 @@
 /**
  * Detects a last stable offset that is stuck. An open transaction may hold it back legitimately
  * until the transaction times out, and only the coordinator knows that timeout. A leader whose last
- * stable offset rests therefore asks the coordinators about the blocking producer. The offset is
+ * stable offset stalls therefore asks the coordinators about the blocking producer. The offset is
  * stuck if the transaction is overdue, or if no coordinator knows it (a hanging transaction,
  * KIP-664). While a coordinator cannot be asked, `transaction.max.timeout.ms` is the limit.
  */
@@ -18,7 +18,7 @@ import { helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 import type { Explanation, Symptom } from './findings.ts'
 import { nameOf, STALL_MS } from './replicas.ts'
 
-/** How long an offset rests before the coordinators are asked, and how often they are asked. */
+/** How long an offset stalls before the coordinators are asked, and how often they are asked. */
 const ASK_AFTER_MS = 5000
 const RESPONSE_TIMEOUT_MS = 2000
 const QUESTIONS_MAX = 5000
@@ -86,7 +86,7 @@ export class OpenTransactions {
     }
   }
 
-  /** Asks the coordinators about offsets that have rested for a while. */
+  /** Asks the coordinators about offsets that have stalled for a while. */
   investigate(): void {
     const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs < this.#askAtMs) return
@@ -140,8 +140,8 @@ export class OpenTransactions {
     const { self } = this.#deps
     const { hello, transactions } = ownersRequest.decode(bytes)
     if (hello === null) throw new RpcError('denied', 'no hello')
-    const refusal = rejectionReason(self, hello, { identity })
-    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    const rejection = rejectionReason(self, hello, { identity })
+    if (rejection !== undefined) throw new RpcError('denied', rejection)
     if (transactions.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many transactions')
     const found = this.#search(transactions)
     return ownersResponse.encode({ hello: helloOf(self, hello.nodeId), ...found })

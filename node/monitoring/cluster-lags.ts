@@ -57,8 +57,8 @@ export class ClusterLags {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, local } = this.#deps
     const { hello, positions } = lagRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
-    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    if (rejection !== undefined) throw new RpcError('denied', rejection)
     if (positions.length > REQUEST_POSITIONS_MAX) throw new RpcError('denied', 'too many offsets')
     const lags = await local.measure(positions)
     return lagResponse.encode({ hello: helloOf(self, hello?.nodeId ?? ANY_NODE), lags })

@@ -22,7 +22,7 @@ const selfOf = (nodeId: number, clusterId = 'c'): SelfIdentity => ({
   clusterId: () => clusterId,
 })
 
-/** Of one topic, whose partition k is led by node k + 1. */
+/** An image with one topic, whose partition k is led by node k + 1. */
 function image(): MetadataImage {
   const topics = EMPTY_IMAGE.topics.draft()
   const partitions = IDS.map((leader) => ({ index: leader - 1, leader }))
@@ -31,7 +31,7 @@ function image(): MetadataImage {
   return { ...EMPTY_IMAGE, topics: topics.finish(), brokers: brokers as never }
 }
 
-/** So many records a second for 20 s into each partition. */
+/** Feeds each partition at the given rate for 20 s. */
 function meterOf(nodeId: number, rates: Readonly<Record<number, number>>): ThroughputMeter {
   const meter = new ThroughputMeter(nodeId)
   const flows = Object.keys(rates).map((index) => {
@@ -47,7 +47,7 @@ function meterOf(nodeId: number, rates: Readonly<Record<number, number>>): Throu
   return meter
 }
 
-/** Node 1 of three, which reaches those that are not `away`. */
+/** Node 1 of three, which can reach all nodes except those in `away`. */
 function cluster(meters: readonly ThroughputMeter[], away: readonly number[]) {
   const nodes: ClusterThroughput[] = []
   for (const [at, meter] of meters.entries()) {
@@ -88,7 +88,7 @@ describe('node/monitoring/cluster-throughput', () => {
     assert.deepEqual(found.unheard, [])
   })
 
-  it('names who did not answer', async () => {
+  it('lists the nodes that did not respond', async () => {
     const meters = [meterOf(1, { 0: 100 }), meterOf(2, { 1: 50 }), meterOf(3, { 2: 7 })]
     const found = await cluster(meters, [3]).read()
     assert.deepEqual(found.unheard, [3])
@@ -105,13 +105,13 @@ describe('node/monitoring/cluster-throughput', () => {
     assert.equal(found.total.recordsPerSecond, 150)
   })
 
-  it('is not told to nodes of another cluster', async () => {
+  it('is not reported to nodes of another cluster', async () => {
     const stranger = { hello: helloOf(selfOf(9, 'another'), 1) }
     const asked = cluster([meterOf(1, { 0: 1 })], []).answer(throughputRequest.encode(stranger))
     await assert.rejects(asked, (error) => error instanceof RpcError && error.code === 'denied')
   })
 
-  it('of three nodes is the same wherever it is asked for', async () => {
+  it('is the same on each of three nodes', async () => {
     const world = new SimWorld(SEED)
     const starts = IDS.map((id) =>
       Node.start(world.host(`node-${id}`).boot(), settingsOf(id), (error) => {

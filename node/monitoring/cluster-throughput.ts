@@ -28,7 +28,7 @@ export interface ThroughputOfCluster extends Throughput {
 
 export class ClusterThroughput {
   readonly #deps: ClusterThroughputDeps
-  #underWay: Promise<ThroughputOfCluster> | undefined
+  #inFlight: Promise<ThroughputOfCluster> | undefined
 
   constructor(deps: ClusterThroughputDeps) {
     this.#deps = deps
@@ -36,18 +36,18 @@ export class ClusterThroughput {
 
   /** Never rejects. Concurrent calls share one result. */
   read(): Promise<ThroughputOfCluster> {
-    this.#underWay ??= this.#read().finally(() => {
-      this.#underWay = undefined
+    this.#inFlight ??= this.#read().finally(() => {
+      this.#inFlight = undefined
     })
-    return this.#underWay
+    return this.#inFlight
   }
 
   /** Returns this node's rates to a peer. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, meter } = this.#deps
     const { hello } = throughputRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
-    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    if (rejection !== undefined) throw new RpcError('denied', rejection)
     const { partitions, history } = meter.read()
     return throughputResponse.encode({
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
@@ -64,7 +64,7 @@ export class ClusterThroughput {
       ({ id, isFenced }) => id !== self.nodeId && !isFenced,
     )
     const unheard: number[] = []
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       others.map(async ({ id }) => {
         const response = await this.#ask(id)
         if (response === undefined) unheard.push(id)
@@ -74,7 +74,7 @@ export class ClusterThroughput {
     const own = meter.read()
     const rates = [...own.partitions]
     const history = own.history.map((entry) => ({ ...entry }))
-    for (const { id, response } of answers) {
+    for (const { id, response } of responses) {
       for (const rate of response?.partitions ?? []) rates.push({ ...rate, leader: id })
       addFromTheEnd(history, response?.history ?? [])
     }

@@ -6,7 +6,7 @@ const flowOf = (index: number, isLeader = true) => {
 }
 
 describe('node/monitoring/throughput', () => {
-  it('gives rates a partition, and a total that is their sum', () => {
+  it('reports a rate per partition, and their sum as the total', () => {
     const meter = new ThroughputMeter(1)
     const flows = [0, 1].map((index) => flowOf(index))
     for (let second = 0; second < 30; second++) {
@@ -39,7 +39,7 @@ describe('node/monitoring/throughput', () => {
     assert.equal(meter.read().total.recordsPerSecond, 0)
   })
 
-  it('counts for a leader that returns what came since, from the first second on', () => {
+  it('measures a returning leader from its first second', () => {
     const meter = new ThroughputMeter(1)
     const flow = { ...flowOf(0), recordsIn: 1_000_000 }
     meter.sample([flow], 0, 0)
@@ -52,7 +52,7 @@ describe('node/monitoring/throughput', () => {
     assert.equal(meter.read().total.recordsPerSecond, 70)
   })
 
-  it('forgets a partition that does not lie here any more', () => {
+  it('forgets a partition that is no longer hosted', () => {
     const meter = new ThroughputMeter(1)
     meter.sample([flowOf(0)], 0, 0)
     meter.sample([], 1000, 1000)

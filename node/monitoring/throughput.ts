@@ -111,7 +111,7 @@ export class ThroughputMeter {
     const newest = (this.#samples - 1) % this.#times.length
     const oldest = (this.#samples - 1 - steps) % this.#times.length
     const seconds = (this.#times[newest]! - this.#times[oldest]!) / 1000
-    assert(seconds >= 0, 'monotonic time does not go back')
+    assert(seconds >= 0, 'monotonic time must not decrease')
     return seconds === 0 ? 0 : (counts[newest]! - counts[oldest]!) / seconds
   }
 }

@@ -60,8 +60,8 @@ export class LogEnds {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, logs } = logEndsRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
-    if (refusal !== undefined) throw new RpcError('denied', refusal)
+    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    if (rejection !== undefined) throw new RpcError('denied', rejection)
     if (logs.length > QUESTIONS_MAX)
       throw new RpcError('denied', `the request names more than ${QUESTIONS_MAX} logs`)
     return logEndsResponse.encode({

@@ -43,9 +43,9 @@ export class RangeReads {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, ...range } = readRangeRequest.decode(bytes)
-    const refusal = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
     // Not 'denied', which the caller takes for a release without this call.
-    if (refusal !== undefined) throw new RpcError('unavailable', refusal)
+    if (rejection !== undefined) throw new RpcError('unavailable', rejection)
     const copy = await this.#deps.copy(range)
     return readRangeResponse.encode({
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),

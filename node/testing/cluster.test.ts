@@ -79,13 +79,13 @@ describe('node/testing', () => {
     assert.equal(new Set(await Promise.all(ids)).size, 2)
   })
 
-  it('elects another leader when one stands still', async () => {
+  it('elects another leader when one is paused', async () => {
     const kafka = kafkaOf(cluster.nodes)
     const admin = kafka.admin()
     await makeTopic(admin)
     const { topics } = await admin.fetchTopicMetadata({ topics: ['t'] })
     const first = cluster.nodes[topics[0]!.partitions[0]!.leader - 1]!
-    // One that lives is asked: kafkajs goes to any, and waits a second for the one that stands still.
+    // Ask a running node, because kafkajs may pick the paused one and wait a second.
     const other = cluster.nodes.find((node) => node !== first)!
     const [host, port] = other.bootstrap.split(':') as [string, string]
     const options = { host, port: Number(port), clientId: 'test', timeoutMs: 30_000 }

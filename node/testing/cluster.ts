@@ -59,9 +59,9 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
 }
 
 function checkOptions(options: TestClusterOptions): void {
-  const odd = Object.keys(options).find((name) => !OPTIONS.includes(name))
-  if (odd !== undefined) {
-    throw new UserError(`startCluster has no option ${odd}; it takes ${OPTIONS.join(', ')}`)
+  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
+  if (unknown !== undefined) {
+    throw new UserError(`startCluster has no option ${unknown}; it takes ${OPTIONS.join(', ')}`)
   }
   const { nodes = 1 } = options
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX) {
@@ -207,14 +207,14 @@ export class TestNode {
 
   /** Restarts a killed node from its disk. Resolves when it serves clients. */
   async start(): Promise<void> {
-    assert(!this.isRunning, 'a node runs once')
+    assert(!this.isRunning, 'the node is already running')
     await this.#bridge.open()
     const serves = this.boot()
     this.#deps.pump.wake()
     await serves
   }
 
-  /** Pauses the node as SIGSTOP would: connections stay open, but nothing is answered. */
+  /** Pauses the node as SIGSTOP would: connections stay open, but it does not respond. */
   pause(): void {
     this.#host.freeze()
   }
@@ -267,7 +267,7 @@ export class TestNode {
       this.#host.disk.tell(settle) // deferred while the process is paused
       pump.wake()
     }
-    return new FolderDisk({ disk: new RealDisk(), folder, tell })
+    return new FolderDisk({ disk: new RealDisk(), folder, deliver: tell })
   }
 
   #settings() {

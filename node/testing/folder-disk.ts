@@ -1,6 +1,6 @@
 /**
  * A simulated machine's disk, backed by a real directory, for the lifetime of one process. Results
- * of thread pool calls re-enter the simulation through `tell`. Invariant: after `end` is called,
+ * of thread pool calls re-enter the simulation through `deliver`. Invariant: after `end` is called,
  * nothing is modified and no result is delivered; when it resolves, nothing is open.
  */
 import type {
@@ -17,7 +17,7 @@ export interface FolderDiskDeps {
   /** The absolute path that serves as the machine's '/'. */
   readonly folder: string
   /** Delivers the result of a thread pool call to the simulated process that made it. */
-  tell(settle: () => void): void
+  deliver(settle: () => void): void
 }
 
 export class FolderDisk implements Disk {
@@ -118,7 +118,7 @@ export class FolderDisk implements Disk {
       this.#calls.add(call)
       const back = (settle: () => void) => {
         this.#calls.delete(call)
-        if (!this.#hasEnded) this.#deps.tell(settle)
+        if (!this.#hasEnded) this.#deps.deliver(settle)
       }
       call.then(
         (value) => back(() => resolve(value)),

@@ -27,7 +27,7 @@ export class Pump {
   }
 
   start(): void {
-    assert(this.#ended === undefined, 'started once')
+    assert(this.#ended === undefined, 'the pump must be started only once')
     this.#offsetMs = this.#scheduler.nowMs - this.#clock.monotonicMs()
     this.#ended = this.#loop()
   }

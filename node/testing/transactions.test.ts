@@ -38,7 +38,10 @@ describe('node/testing: transactions of our own client', () => {
     return producer
   }
 
-  /** Up to the watermarks: markers follow the answer to a commit, so stable ends may lag. */
+  /**
+   * Reads up to the high watermarks. Markers are written after the commit response, so the last
+   * stable offsets may lag.
+   */
   const read = async (topic: string, isolation: 'committed' | 'uncommitted' = 'committed') => {
     const consumer = new Consumer(cluster, { startAt: 'earliest', isolation, maxWaitMs: 50 })
     await consumer.assign([0, 1].map((partition) => ({ topic, partition })))
@@ -98,7 +101,7 @@ describe('node/testing: transactions of our own client', () => {
     await member.close()
   })
 
-  it('fences the one before, whose open transaction leaves nothing', async () => {
+  it('fences the previous producer and aborts its open transaction', async () => {
     const old = await open('one')
     old.begin()
     await old.send('audit', [record('old')])
@@ -114,7 +117,7 @@ describe('node/testing: transactions of our own client', () => {
     assert.deepEqual(await read('audit'), ['new'])
   })
 
-  it('aborts a transaction that no partition got into, and goes on', async () => {
+  it('aborts a transaction without partitions, and continues', async () => {
     const deliveryTimeoutMs = 1000
     const producer = new TransactionalProducer(cluster, {
       transactionalId: 'late',
@@ -140,7 +143,7 @@ describe('node/testing: transactions of our own client', () => {
     assert.deepEqual(await read('there'), ['c'])
   })
 
-  it('finds out whether a transaction was committed when the answer was lost', async () => {
+  it('finds out whether a transaction was committed when the response was lost', async () => {
     let isDeaf = false
     const network: Network = {
       listen: (options, accept) => realNetwork.listen(options, accept),

@@ -15,7 +15,7 @@ export interface Sometimes {
 const of = (name: string, message: string): Sometimes => ({ name, message })
 
 const SOMETIMES: readonly Sometimes[] = [
-  of('a controller fails over', 'This node is the controller.'),
+  of('a controller fails over', 'controller.elected'),
   of('a broker is fenced', 'controller.broker_fenced'),
   of('a process is known to be dead', 'peer.process_exited'),
   of('an ISR changes', 'isr.change_proposed'),
@@ -36,7 +36,7 @@ const SOMETIMES: readonly Sometimes[] = [
   of('a store fails', 'coordinator.snapshot_store_failed'),
   of('a group rebalances', 'group.rebalance_started'),
   of('a member is given up', 'group.member_expired'),
-  of('preferred leaders come back', 'Preferred leaders are restored.'),
+  of('preferred leaders come back', 'controller.preferred_leaders_elected'),
   of('a controller is waited for', 'isr.change_timed_out'),
 ]
 

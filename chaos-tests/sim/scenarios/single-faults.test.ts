@@ -124,7 +124,7 @@ describe('chaos-tests/sim: node and cluster identity', () => {
     day.cluster.wipe(node)
     await leavesAndReturns(day, node, () => day.cluster.start(node))
     const controller = day.cluster.controller()!
-    await day.says(controller, /^warn A broker came back without directories that it had/)
+    await day.says(controller, /^warn .*controller\.directories_lost/)
     await day.says(node, /^warn .*raft\.voter_directory_changed/)
     await day.until('it votes again', () => {
       return /raft\.voters_changed/.test(day.lines(node).join())
@@ -139,7 +139,7 @@ describe('chaos-tests/sim: node and cluster identity', () => {
       const sentence = /^warn .*peer\.duplicate_id.* as node 1,/
       await day.says(second!, sentence)
       await day.says(third!, sentence)
-      await day.says(twin!, /^warn Waiting for a majority .*node 1 is already running/)
+      await day.says(twin!, /^warn .*node\.waiting_for_quorum.*node 1 is already running/)
       await day.expectProgress()
       day.cluster.kill(twin!)
     },
