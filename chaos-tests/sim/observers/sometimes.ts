@@ -8,7 +8,7 @@ import { FAULT_NAMES } from '../runner/plan.ts'
 
 export interface Sometimes {
   readonly name: string
-  /** The message of a node's line. */
+  /** The event name to look for in the logs, or part of the message. */
   readonly message: string
 }
 
@@ -17,7 +17,7 @@ const of = (name: string, message: string): Sometimes => ({ name, message })
 const SOMETIMES: readonly Sometimes[] = [
   of('a controller fails over', 'controller.elected'),
   of('a broker is fenced', 'controller.broker_fenced'),
-  of('a process is known to be dead', 'peer.process_exited'),
+  of('a peer process exits', 'peer.process_exited'),
   of('an ISR changes', 'isr.change_proposed'),
   of('a follower cuts its log', 'log.truncated'),
   of('a torn end is cut', 'The end of a log was cut at an unfinished write.'),
@@ -27,13 +27,13 @@ const SOMETIMES: readonly Sometimes[] = [
   of('a log fails', 'log.offline'),
   of('a failed sync is made up for', 'A sync had failed: what followed is written again.'),
   of('a disk is full', 'Rejected records because the node is out of disk space'),
-  of('corruption is found', 'Records are corrupt or missing, and are not served'),
-  of('corruption is repaired', 'Repaired corrupt records from other replicas'),
+  of('corruption is found', 'log.corrupt_range'),
+  of('corruption is repaired', 'log.range_repaired'),
   of('a log is compacted', 'log.compacted'),
   of('a coordinator is loaded', 'coordinator.loaded'),
-  of('a coordinator is loaded with a table', 'coordinator.snapshot_loaded'),
-  of('a table is not believed', 'coordinator.snapshot_discarded'),
-  of('a store fails', 'coordinator.snapshot_store_failed'),
+  of('a coordinator loads a snapshot', 'coordinator.snapshot_loaded'),
+  of('a coordinator snapshot is discarded', 'coordinator.snapshot_discarded'),
+  of('a snapshot store fails', 'coordinator.snapshot_store_failed'),
   of('a group rebalances', 'group.rebalance_started'),
   of('a member is given up', 'group.member_expired'),
   of('preferred leaders come back', 'controller.preferred_leaders_elected'),
