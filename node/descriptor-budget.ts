@@ -13,7 +13,9 @@ export interface DescriptorBudget {
   readonly clientConnections: number
 }
 
-/** Clients get at least half of the limit. `limit` is undefined if the system does not report one. */
+/**
+ * Clients get at least half of the limit. `limit` is undefined if the system does not report one.
+ */
 export function descriptorBudget(limit = Number.POSITIVE_INFINITY): DescriptorBudget {
   const quarter = Math.max(1, Math.floor(limit / 4))
   const logFiles = Math.min(OPEN_FILES_MAX, quarter)

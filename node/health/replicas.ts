@@ -52,7 +52,9 @@ function notOpen({ store }: ReplicaSources, topic: string, index: number): Sympt
     if (store.isMissing(topic, index)) {
       return {
         evidence: 'The directory of the log is missing.',
-        action: `Restore it and restart the node, or give up its records with \`odradek partition elect --unclean ${topic}:${index}\`.`,
+        action:
+          `Restore it and restart the node, or give up its records with \`odradek partition ` +
+          `elect --unclean ${topic}:${index}\`.`,
       }
     }
     const failed = store.failedLogs().find((one) => one.topic === topic && one.partition === index)
@@ -96,7 +98,8 @@ function* corruption(replica: Partition): Generator<Symptom> {
       offsets,
       evidence: `Offsets ${offsets} are corrupt or missing in ${log.directory}.`,
       action:
-        'The repair is automatic; bring all replicas online so that it can use their copies. Only ' +
+        'The repair is automatic; bring all replicas online so ' +
+        'that it can use their copies. Only ' +
         'if every replica reports the same offsets, restore a backup or give them up with ' +
         `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${listed[0]}\`.`,
     }
@@ -111,22 +114,32 @@ function blockedWrites(replica: Partition): Symptom | undefined {
   // This check comes first because `refusal` would count it as a rejected request.
   if (replica.isLeader && isr.length < minIsr) {
     const explain = () => ({
-      evidence: `The leader rejects acks=all with NOT_ENOUGH_REPLICAS: the ISR is [${isr}] and min.insync.replicas is ${minIsr}.`,
-      action: `Bring back the replicas on nodes [${replica.replicas.filter((id) => !isr.includes(id))}].`,
+      evidence:
+        `The leader rejects acks=all with NOT_ENOUGH_REPLICAS: the ISR is [${isr}] and ` +
+        `min.insync.replicas is ${minIsr}.`,
+      action:
+        'Bring back the replicas on nodes ' +
+        `[${replica.replicas.filter((id) => !isr.includes(id))}].`,
     })
     return { kind, resource: nameOf(replica), graceMs: 0, explain }
   }
   const error = replica.appendError(ACKS_ALL)
   if (error !== NONE) {
     const explain = () => ({
-      evidence: `The metadata names this node as the leader, but it rejects acks=all with ${errorName(error)} (replica state: ${replica.state}).`,
-      action: `Check this node's log and its connection to the controller; see \`odradek topic describe ${topic}\`.`,
+      evidence:
+        'The metadata names this node as the leader, but it rejects acks=all with ' +
+        `${errorName(error)} (replica state: ${replica.state}).`,
+      action:
+        `Check this node's log and its connection to the controller; see \`odradek topic ` +
+        `describe ${topic}\`.`,
     })
     return { kind, resource: nameOf(replica), graceMs: STALL_MS, explain }
   }
   if (highWatermark >= logEndOffset) return undefined
   const explain = () => ({
-    evidence: `acks=all does not complete: the high watermark stays at ${highWatermark} while the log ends at ${logEndOffset}.`,
+    evidence:
+      `acks=all does not complete: the high watermark stays at ${highWatermark} while the log ` +
+      `ends at ${logEndOffset}.`,
     action: adviceForStall(replica),
   })
   return { kind, resource: nameOf(replica), graceMs: STALL_MS, position: highWatermark, explain }
@@ -151,8 +164,13 @@ function unavailableCoordinator(replica: Partition, phase: string): Symptom {
     resource: nameOf(replica),
     graceMs: hasFailed ? 0 : STALL_MS,
     explain: () => ({
-      evidence: `The coordinator ${hasFailed ? 'failed to load' : 'has not finished loading'} offsets ${log.logStartOffset} to ${log.logEndOffset}, so its groups or transactions cannot commit.`,
-      action: `Resolve the other findings for ${topic}-${index} first; this node's log has the load error, if there is one.`,
+      evidence:
+        `The coordinator ${hasFailed ? 'failed to load' : 'has not finished loading'} offsets ` +
+        `${log.logStartOffset} to ${log.logEndOffset}, so its groups or transactions ` +
+        'cannot commit.',
+      action:
+        `Resolve the other findings for ${topic}-${index} first; this node's log has the load ` +
+        'error, if there is one.',
     }),
   }
 }

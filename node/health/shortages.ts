@@ -70,7 +70,8 @@ export class Shortages {
         explain: () => ({
           evidence: isOutOfFiles
             ? 'Opening a file failed with EMFILE; new connections and segments fail too.'
-            : 'New connections are rejected because clients hold all descriptors that the logs do not need.',
+            : 'New connections are rejected because clients hold all descriptors that the logs ' +
+              'do not need.',
           action: 'Close surplus client connections, or raise the open file limit (LimitNOFILE).',
         }),
       }
@@ -84,7 +85,8 @@ export class Shortages {
     }
     if (!isAnyFull && this.#isRecent(this.#noSpaceAtMs)) {
       const evidence =
-        'Writes were rejected for lack of space, although the disk reports free space; check quotas and inodes.'
+        'Writes were rejected for lack of space, although the disk reports free space; check ' +
+        'quotas and inodes.'
       yield diskFull(directories.join(','), evidence)
     }
   }
