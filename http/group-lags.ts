@@ -3,12 +3,12 @@
  * a scrape first awaits `refresh` and the families then read its results.
  */
 import type { Clock } from '../base/clock.ts'
-import type { GroupFigures } from '../coordinator/group/group-reads.ts'
+import type { GroupStats } from '../coordinator/group/group-reads.ts'
 import type { CommittedPosition, PartitionLag } from '../node/monitoring/cluster-lags.ts'
 
 export interface GroupLagsDeps {
   readonly clock: Clock
-  groups(): Iterable<GroupFigures>
+  groups(): Iterable<GroupStats>
   measure(positions: readonly CommittedPosition[]): Promise<readonly PartitionLag[]>
 }
 

@@ -53,13 +53,13 @@ import type { Shard } from '../shard.ts'
 import {
   describe,
   describeError,
-  figures,
-  type GroupFigures,
   GroupFilter,
   type GroupSnapshot,
+  type GroupStats,
   type ListedGroup,
   list,
   snapshot,
+  stats,
 } from './group-reads.ts'
 import { Groups } from './groups.ts'
 import { type FetchedGroup, fetchOffsets, type TopicLookup } from './offset-fetch.ts'
@@ -162,10 +162,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   /** Yields the same groups as `snapshot`, in a cheaper form for metrics. */
-  *figures(): Generator<GroupFigures> {
+  *stats(): Generator<GroupStats> {
     for (const { state: groups } of this.#runtime.shards()) {
       if (groups === undefined) continue
-      for (const group of groups.all()) yield figures(groups, group)
+      for (const group of groups.all()) yield stats(groups, group)
     }
   }
 

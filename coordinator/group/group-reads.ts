@@ -110,7 +110,7 @@ export interface GroupSnapshot {
 }
 
 /** A group's values for metrics. The offsets are referenced, not copied. */
-export interface GroupFigures {
+export interface GroupStats {
   readonly groupId: string
   readonly kind: string
   readonly state: string
@@ -120,7 +120,7 @@ export interface GroupFigures {
   readonly offsets: GroupOffsets
 }
 
-export function figures(groups: Groups, group: Group): GroupFigures {
+export function stats(groups: Groups, group: Group): GroupStats {
   return {
     groupId: group.groupId,
     kind: group.kind,

@@ -60,7 +60,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
       movedAway: 0,
     },
     server: { probe: new ServerProbe() },
-    groups: { probe: new CoordinatorProbe(), lateRequests: { rejected: 0 }, figures: () => [] },
+    groups: { probe: new CoordinatorProbe(), lateRequests: { rejected: 0 }, stats: () => [] },
     lags: { measure: () => Promise.resolve([]) },
     transactions: {
       transactions: new TransactionProbe(),

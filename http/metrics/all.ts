@@ -32,7 +32,7 @@ export const FAMILIES: readonly Family[] = [
 export function sourceOf(node: ScrapedNode, deps: SourceDeps): Source {
   const lags = new GroupLags({
     clock: deps.clock,
-    groups: () => node.groups.figures(),
+    groups: () => node.groups.stats(),
     measure: (positions) => node.lags.measure(positions),
   })
   return new Source(node, { ...deps, lags })

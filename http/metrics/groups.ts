@@ -1,6 +1,6 @@
 /** Metrics for the consumer groups that this node coordinates, including their lag. */
 import type { Labels } from '../../base/metrics.ts'
-import type { GroupFigures } from '../../coordinator/group/group-reads.ts'
+import type { GroupStats } from '../../coordinator/group/group-reads.ts'
 import { MISMATCHES } from '../../coordinator/snapshots/log-table.ts'
 import { STORE_OPERATIONS } from '../../coordinator/timed-kv.ts'
 import { errorName } from '../../wire/errors.ts'
@@ -16,7 +16,7 @@ const GROUPS: readonly Family[] = [
     help: 'Number of groups coordinated by this node, by state and protocol.',
     collect({ node }, emit) {
       const counts = new Map<string, { labels: Labels; count: number }>()
-      for (const { state, kind } of node.groups.figures()) {
+      for (const { state, kind } of node.groups.stats()) {
         const key = `${state} ${kind}`
         const row = counts.get(key) ?? { labels: { state, protocol: kind }, count: 0 }
         row.count++
@@ -30,7 +30,7 @@ const GROUPS: readonly Family[] = [
     type: 'gauge',
     help: 'Number of members in the group.',
     collect({ node }, emit) {
-      for (const { groupId: group, memberCount } of node.groups.figures()) {
+      for (const { groupId: group, memberCount } of node.groups.stats()) {
         emit({ group }, memberCount)
       }
     },
@@ -148,7 +148,7 @@ const LAG: readonly Family[] = [
     help: 'Age of the oldest record that a group has not committed yet.',
     collect(source, emit) {
       if (source.level === 'none') return
-      for (const group of source.node.groups.figures()) {
+      for (const group of source.node.groups.stats()) {
         for (const topic of group.offsets.keys()) {
           const ageMs = oldestMs(source, group, topic)
           if (ageMs !== undefined) emit({ group: group.groupId, topic }, ageMs / 1000)
@@ -168,7 +168,7 @@ interface Committed {
 }
 
 function* committed({ node, lags }: Source): Generator<Committed> {
-  for (const { groupId: group, offsets } of node.groups.figures()) {
+  for (const { groupId: group, offsets } of node.groups.stats()) {
     for (const [topic, partitions] of offsets) {
       for (const [index, { offset }] of partitions) {
         const labels = { group, topic, partition: String(index) }
@@ -181,14 +181,14 @@ function* committed({ node, lags }: Source): Generator<Committed> {
 function hasPartitionSeries(source: Source): boolean {
   if (source.level !== 'partition') return false
   let count = 0
-  for (const { offsets } of source.node.groups.figures()) {
+  for (const { offsets } of source.node.groups.stats()) {
     for (const partitions of offsets.values()) count += partitions.size
   }
   return count <= OFFSET_SERIES_MAX
 }
 
 function* sumsByTopic({ node, lags }: Source): Generator<[Labels, number]> {
-  for (const { groupId: group, offsets } of node.groups.figures()) {
+  for (const { groupId: group, offsets } of node.groups.stats()) {
     for (const [topic, partitions] of offsets) {
       let sum: number | undefined
       for (const [index, { offset }] of partitions) {
@@ -203,7 +203,7 @@ function* sumsByTopic({ node, lags }: Source): Generator<[Labels, number]> {
 /** Returns the age of the oldest unread record: 0 if there is none, undefined if unknown. */
 function oldestMs(
   { lags }: Source,
-  { groupId, offsets }: GroupFigures,
+  { groupId, offsets }: GroupStats,
   topic: string,
 ): number | undefined {
   let oldest: number | undefined

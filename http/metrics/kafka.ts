@@ -108,7 +108,7 @@ const EXPORTER_GROUPS: readonly Family[] = [
     type: 'gauge',
     help: 'Number of members in the consumer group.',
     collect({ node }, emit) {
-      for (const { groupId, memberCount } of node.groups.figures()) {
+      for (const { groupId, memberCount } of node.groups.stats()) {
         emit({ consumergroup: groupId }, memberCount)
       }
     },
@@ -369,7 +369,7 @@ function eachCommitted(
   ) => void,
 ): void {
   if (source.level !== 'partition') return
-  for (const { groupId: consumergroup, offsets } of source.node.groups.figures()) {
+  for (const { groupId: consumergroup, offsets } of source.node.groups.stats()) {
     for (const [topic, committed] of offsets) {
       for (const [index, { offset }] of committed) {
         const lag = source.lags.records(consumergroup, topic, index, offset)

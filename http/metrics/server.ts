@@ -73,7 +73,7 @@ const REQUESTS: readonly Family[] = [
       let produces = 0
       for (const partition of node.partitions.all()) produces += partition.waitingProduces
       let joins = 0
-      for (const group of node.groups.figures()) joins += group.waitingJoins
+      for (const group of node.groups.stats()) joins += group.waitingJoins
       emit({ operation: 'produce' }, produces)
       emit({ operation: 'fetch' }, node.server.probe.waitingFetches)
       emit({ operation: 'join' }, joins)

@@ -7,7 +7,7 @@ import type { Disk, DiskSpace } from '../../base/disk.ts'
 import type { Histogram, Labels, MetricType } from '../../base/metrics.ts'
 import { FixedLabels } from '../../base/real/exposition.ts'
 import type { World } from '../../base/world.ts'
-import type { GroupFigures } from '../../coordinator/group/group-reads.ts'
+import type { GroupStats } from '../../coordinator/group/group-reads.ts'
 import type { CoordinatorProbe } from '../../coordinator/probe.ts'
 import type { TablesProbe } from '../../coordinator/snapshots/table-store.ts'
 import type { MarkerProbe, TransactionProbe } from '../../coordinator/transaction/options.ts'
@@ -95,7 +95,7 @@ export interface ScrapedNode {
   readonly groups: {
     readonly probe: CoordinatorProbe
     readonly lateRequests: { readonly rejected: number }
-    figures(): Iterable<GroupFigures>
+    stats(): Iterable<GroupStats>
   }
   readonly lags: Pick<ClusterLags, 'measure'>
   readonly transactions: {
