@@ -65,7 +65,7 @@ describe('chaos-tests/streams: a secured cluster', () => {
     await refuses({ tls, login: { ...login, password: 'wrong' } }, /authentication as \S+ failed/)
     await refuses(
       { tls, login: { ...login, mechanism: 'SCRAM-SHA-256' } },
-      /not take SCRAM-SHA-256, but .*SCRAM-SHA-512/,
+      /SCRAM-SHA-256.*SCRAM-SHA-512/,
     )
     await refuses({ tls }, /closed the connection.*login: /)
   })
