@@ -17,7 +17,7 @@ import { LeaderEpochs } from './leader-epochs.ts'
 import type { LogProbe } from './probe.ts'
 import { Producers } from './producers/producer-state.ts'
 import { Segment } from './segment/segment.ts'
-import type { CorruptRange, Verification } from './segment/stretches.ts'
+import type { CorruptRange, SalvagedPiece, Verification } from './segment/stretches.ts'
 import { type FullDiskGate, ShortageRetries } from './shortage.ts'
 import type { LogFile, LogShared } from './store/shared-resources.ts'
 
@@ -119,6 +119,8 @@ export class LogState {
   openReplacements = 0
   /** See `PartitionLog.cutBytes`. */
   cutBytes = 0
+  /** See `PartitionLog.salvage`. */
+  salvage: readonly SalvagedPiece[] = []
   /** Files were created or removed since the directory was last fsynced. */
   isDirectoryDirty = false
   /** Number of truncations. Data read before a truncation may belong to a divergent history. */

@@ -28,11 +28,12 @@ import { LogWork } from './log-work.ts'
 import { LogReader, type ReadPlan } from './reader.ts'
 import type { QuarantineCopy } from './recovery/quarantine.ts'
 import { newState, openState } from './recovery/recovery.ts'
+import { discardSalvage, readSalvage } from './recovery/salvage.ts'
 import { removeNote } from './recovery/truncated-end.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
 import { type ScrubPace, scrubSegments } from './repair/scrubber.ts'
 import { isPossibleGap } from './repair/verification.ts'
-import type { CorruptRange } from './segment/stretches.ts'
+import type { CorruptRange, SalvagedPiece } from './segment/stretches.ts'
 import { type FoundOffset, searchMaxTimestamp, searchTime } from './segment/time-search.ts'
 import type { ShortageRetries } from './shortage.ts'
 import {
@@ -252,6 +253,26 @@ export class PartitionLog implements CleanableLog {
     return new LogRepair(this.#state, this.#work).run(options)
   }
 
+  /** The intact batches that recovery found after a torn write, in offset order. */
+  get salvage(): readonly SalvagedPiece[] {
+    return this.#state.salvage
+  }
+
+  /** Throws StorageError. */
+  readSalvage(piece: SalvagedPiece): Buffer {
+    return readSalvage(this.#state, piece)
+  }
+
+  /** Waits out shortages. Rejects with StorageError. */
+  discardSalvage(): Promise<void> {
+    return this.retries.run(() => discardSalvage(this.#state))
+  }
+
+  /** Marks the last batch, at `offset`, as corrupt because it should carry `epoch`. */
+  correctLastEpoch(offset: number, epoch: number): Promise<void> {
+    return new LogRepair(this.#state, this.#work).correctLastEpoch(offset, epoch)
+  }
+
   /** True if the hole at `offset` may just be a compaction gap whose `.sums` file is lost. */
   isPossibleGap(offset: number): boolean {
     const state = this.#state
@@ -327,6 +348,10 @@ export class PartitionLog implements CleanableLog {
   appendAsFollower(source: Buffer, start: number, end: number): void {
     const appender = this.#work.writable()
     if (appender === undefined) {
+      if (this.isEndChanging && !this.isFailed) {
+        const reason = 'the log is being truncated or repaired'
+        throw new StorageError('UNKNOWN', this.directory, 'append to', { reason })
+      }
       const code = this.isFailed ? 'UNKNOWN' : (this.shortage?.code ?? 'UNKNOWN')
       throw new StorageError(code, this.directory, 'append to', { cause: this.failure })
     }

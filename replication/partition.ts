@@ -48,6 +48,7 @@ import type { ReplicaDeps } from './role.ts'
 import { type FollowLink, type Leadership, NOBODY, type ReplicaState } from './role.ts'
 import type { Subscribe } from './stream/messages.ts'
 import { SyncLoop, type SyncOwner } from './sync-loop.ts'
+import { TailRepair } from './tail-repair.ts'
 import { Watermark } from './watermark.ts'
 
 /** Bytes per fsync while a follower catches up. A larger fsync would delay other partitions. */
@@ -104,6 +105,7 @@ export class Partition
   readonly hold: Hold
   readonly #yielding: Yielding
   readonly #repair: Repair
+  readonly #tailRepair: TailRepair
   skippable: readonly CorruptRange[] = []
   #failure: unknown
   #isClosed = false
@@ -138,6 +140,7 @@ export class Partition
     })
     this.tail = new LogTail(options.deps.tails)
     this.#repair = new Repair(this, options.nodeId, options.deps)
+    this.#tailRepair = new TailRepair(this, options.nodeId, options.deps)
     options.log.onCorruption(() => this.#repair.start())
     this.#impairment.isEndUncertain = options.log.cutBytes > 0
     this.#impairment.isFrontLost = options.log.isFrontLost
@@ -148,6 +151,13 @@ export class Partition
     if (this.#failure !== undefined) return 'failed'
     if (this.end.isChanging) return 'truncating'
     return this.#leader === undefined ? 'following' : 'leading'
+  }
+
+  /** Whether other nodes may read the log and ask where it ends. */
+  get isLogReadable(): boolean {
+    const { state } = this
+    if (state === 'truncating') return this.#tailRepair.isRunning
+    return state === 'leading' || state === 'following'
   }
 
   /** Whether this replica is the leader, even if its storage has since failed. */
@@ -224,6 +234,8 @@ export class Partition
     if (isNewEpoch) this.#following.forgetWatermark()
     const isIn = (isr: readonly number[]) => isr.includes(this.#nodeId)
     if (isIn(next.isr) && !isIn(known.isr)) this.watermark.join(this.log.writtenOffset)
+    if (known === NOBODY && this.#tailRepair.isNeeded) this.end.repair(() => this.#tailRepair.run())
+    else this.#tailRepair.wake()
     if (isNewEpoch) this.#changeRole()
     else if (this.#leader !== undefined) {
       const { replicas, isr, partitionEpoch } = next
@@ -669,7 +681,7 @@ export class Partition
 
   /** Reads a range of records for another replica that is repairing its log. */
   async copyRange({ fromOffset, toOffset, isVerifyOnly }: RangeRequest): Promise<RangeCopy> {
-    if (this.state !== 'leading' && this.state !== 'following') return noCopy('UNAVAILABLE')
+    if (!this.isLogReadable) return noCopy('UNAVAILABLE')
     const copy = await copyRange(this.log, fromOffset, toOffset)
     return isVerifyOnly ? noCopy(copy.state, copy.nextOffset) : copy
   }
@@ -711,6 +723,7 @@ export class Partition
     if (this.#isClosed) return
     this.#isClosed = true
     this.#repair.stop()
+    this.#tailRepair.stop()
     this.log.onCorruption(undefined)
     this.#syncs.close()
     this.tail.clear()

@@ -80,6 +80,8 @@ export interface ReplicaDeps {
   isEligible(nodeId: number): boolean
   /** Reads a range from another node's replica. Never rejects. */
   readRange(nodeId: number, request: RangeRequest): Promise<RangeCopy>
+  /** The partition's leader epoch, or -1 while this node's metadata may be out of date. */
+  currentLeaderEpoch?(topicId: string, index: number): number
   /** All brokers that are not fenced. */
   brokerIds?(): readonly number[]
 }

@@ -29,6 +29,7 @@ import {
 import { forgetIndexes, forgetSaved, loadSaved, mayHaveGaps } from '../segment/segment-indexes.ts'
 import { forgetFailedSync, hasFailedSync, writeAgain } from './failed-sync.ts'
 import { producersAt } from './rebuild.ts'
+import { saveSalvage } from './salvage.ts'
 import { noteCut } from './truncated-end.ts'
 
 interface TailStart {
@@ -304,6 +305,10 @@ class Tail {
     const segment = state.segments[i]!
     const lostBytes = segment.writtenBytes - position
     await noteCut(state, state.cutBytes + lostBytes)
+    const sources = state.segments.slice(i).map((one) => {
+      return { segment: one, position: one === segment ? position : 0 }
+    })
+    await saveSalvage(state, sources, offset)
     for (const later of state.segments.splice(i + 1).reverse()) await removeSegment(state, later)
     await state.syncNames()
     const file = segment.file.pin()

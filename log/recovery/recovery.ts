@@ -30,6 +30,7 @@ import { hasFailedSync, noteFailedSync } from './failed-sync.ts'
 import { rebuildEpochs, rebuildSegment } from './rebuild.ts'
 import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
+import { loadSalvage, saveSalvage } from './salvage.ts'
 import { CUT_NOTE, notedBytes } from './truncated-end.ts'
 
 const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
@@ -89,6 +90,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   if (!areEpochsIntact(state)) await rebuildEpochs(state)
   state.epochs.truncateFromStart(state.logStartOffset)
   for (const segment of state.corruption.suspects) await state.corruption.verify(segment)
+  await loadSalvage(state)
   state.checkOrder()
   assert(state.syncedOffset === state.logEndOffset, 'an open log is durable')
 }
@@ -185,6 +187,9 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
     ...state.fields(),
     baseOffset: first.baseOffset,
   })
+  state.active.nextOffset = Number.MAX_SAFE_INTEGER
+  const sources = state.segments.map((segment) => ({ segment, position: 0 }))
+  await saveSalvage(state, sources, least)
   for (const segment of state.segments.splice(0).reverse()) await removeSegment(state, segment)
   await state.syncNames()
   const fresh = state.newSegment(least)

@@ -19,7 +19,7 @@ import type { LogState } from '../log-state.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { Stretch } from '../segment/stretches.ts'
 import type { Donation, RangeCopy } from './donation.ts'
-import { exactCopy } from './exact-copy.ts'
+import { completePrefix, exactCopy } from './exact-copy.ts'
 
 /** Another node that may have a copy of the partition. */
 export interface Donor {
@@ -126,8 +126,14 @@ export class Donors {
       return this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
     }
     if (wanted === undefined) return undefined
-    const exact = exactCopy(wanted.segment, wanted.hole, copy, fromOffset)
-    if (exact !== undefined || wanted.isGivenUp !== true) return exact
+    const state = this.#state
+    // A copy with a record for every offset has lost no tombstone. It can bring back a deleted
+    // record only if this log has dropped tombstones that the donor has not.
+    const isDonorAhead = copy.tombstonesFrom >= state.tombstones.from
+    const safe =
+      exactCopy(wanted.segment, wanted.hole, copy, fromOffset, state.deps.disk) ??
+      (isDonorAhead ? completePrefix(copy, fromOffset) : undefined)
+    if (safe !== undefined || wanted.isGivenUp !== true) return safe
     return this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
   }
 
@@ -159,6 +165,15 @@ export class Donors {
     }
     return true
   }
+}
+
+/** Splits `records` into batches, up to the first one that is incomplete or fails its CRC. */
+export function intactBatches(records: Buffer): Buffer[] {
+  const batches: Buffer[] = []
+  for (let at = 0; isIntact(records, at); at += batchSizeAt(records, at)) {
+    batches.push(records.subarray(at, at + batchSizeAt(records, at)))
+  }
+  return batches
 }
 
 function isIntact(records: Buffer, at: number): boolean {

@@ -2,10 +2,22 @@
  * Extracts from a donor's copy exactly the batches that a hole used to hold. Restoring those is
  * safe however differently the two replicas have been compacted.
  */
-import { baseOffsetAt, batchSizeAt, lastOffsetAt, recordCountAt } from '../format/batch-layout.ts'
+import type { Disk } from '../../base/disk.ts'
+import {
+  ATTRIBUTES_AT,
+  baseOffsetAt,
+  batchSizeAt,
+  crcAt,
+  lastOffsetAt,
+  recordCountAt,
+} from '../format/batch-layout.ts'
 import type { Segment } from '../segment/segment.ts'
+import { storedSums } from '../segment/segment-indexes.ts'
 import type { Stretch } from '../segment/stretches.ts'
 import type { Donation } from './donation.ts'
+
+/** Larger holes are not compared with a copy, since a response could not cover them anyway. */
+const COMPARED_BYTES_MAX = 16 * 1024 * 1024
 
 /** Undefined unless it is certain what the hole held from `fromOffset` on, and the copy has it. */
 export function exactCopy(
@@ -13,6 +25,7 @@ export function exactCopy(
   hole: Stretch,
   copy: Donation,
   fromOffset: number,
+  disk: Disk,
 ): Donation | undefined {
   if (segment.isMissing) return undefined
   const batches: Buffer[] = []
@@ -21,10 +34,25 @@ export function exactCopy(
     if (lastOffsetAt(batch, 0) < hole.toOffset) batches.push(batch)
   }
   const nextOffset = Math.min(copy.nextOffset, hole.toOffset)
+  const span = { fromOffset, nextOffset }
   const kept = segment.hasGaps
-    ? indexedBatches(segment, hole, batches, { fromOffset, nextOffset })
-    : uncompactedBatches(batches, { fromOffset, nextOffset })
+    ? (indexedBatches(segment, hole, batches, span) ??
+      recognizedBatches(segment, hole, batches, span, disk))
+    : uncompactedBatches(batches, span)
   return kept && { records: Buffer.concat(kept), nextOffset }
+}
+
+/** The first batches of the copy, for as long as they have a record for every offset. */
+export function completePrefix({ records }: Donation, fromOffset: number): Donation | undefined {
+  let nextOffset = fromOffset
+  let at = 0
+  for (; at < records.length; at += batchSizeAt(records, at)) {
+    const endOffset = lastOffsetAt(records, at) + 1
+    if (baseOffsetAt(records, at) !== nextOffset) break
+    if (nextOffset + recordCountAt(records, at) !== endOffset) break
+    nextOffset = endOffset
+  }
+  return at === 0 ? undefined : { records: records.subarray(0, at), nextOffset }
 }
 
 interface Span {
@@ -67,4 +95,43 @@ function indexedBatches(
   }
   // With an index that lacks some batches, the sizes above do not match.
   return kept.length > 0 ? kept : undefined
+}
+
+/**
+ * Without an index, the corrupt bytes themselves identify the batches: a flipped bit leaves either
+ * the CRC or the rest of a batch as it was. The batches must account for every byte of the hole.
+ */
+function recognizedBatches(
+  segment: Segment,
+  hole: Stretch,
+  batches: Buffer[],
+  span: Span,
+  disk: Disk,
+): Buffer[] | undefined {
+  const sizeBytes = hole.toPosition - hole.fromPosition
+  if (sizeBytes === 0 || sizeBytes > COMPARED_BYTES_MAX) return undefined
+  if (span.nextOffset < hole.toOffset) return undefined
+  // The hole may also have held batches that were truncated from the end of the file.
+  const isAtEnd = hole.toPosition === segment.writtenBytes
+  if (isAtEnd && storedSums(segment, disk)?.logBytes !== segment.writtenBytes) return undefined
+  // If the copy was never compacted and is no larger than the hole, the hole held all of it.
+  const copyBytes = batches.reduce((sum, { length }) => sum + length, 0)
+  const isWholeHole = span.fromOffset <= hole.fromOffset
+  if (isWholeHole && copyBytes === sizeBytes && uncompactedBatches(batches, span)) return batches
+  const bytes = Buffer.alloc(sizeBytes)
+  segment.file.use().read(bytes, 0, sizeBytes, hole.fromPosition)
+  let at = 0
+  const kept = batches.filter((batch) => {
+    if (!isRemnantOf(batch, bytes.subarray(at, at + batch.length))) return false
+    at += batch.length
+    return true
+  })
+  return at === sizeBytes ? kept : undefined
+}
+
+function isRemnantOf(batch: Buffer, bytes: Buffer): boolean {
+  if (bytes.length !== batch.length) return false
+  if (crcAt(bytes, 0) === crcAt(batch, 0)) return true
+  const hasSameOffset = baseOffsetAt(bytes, 0) === baseOffsetAt(batch, 0)
+  return hasSameOffset && bytes.subarray(ATTRIBUTES_AT).equals(batch.subarray(ATTRIBUTES_AT))
 }

@@ -7,6 +7,7 @@ import { discard, Replacement } from '../compaction/replacement.ts'
 import type { LogState } from '../log-state.ts'
 import type { LogWork } from '../log-work.ts'
 import type { Segment } from '../segment/segment.ts'
+import { saveEpochs } from '../segment/segment-files.ts'
 import type { CorruptRange, Verification } from '../segment/stretches.ts'
 import { type Donor, Donors } from './donors.ts'
 import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
@@ -63,6 +64,23 @@ export class LogRepair {
       if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]!.fromOffset
     }
     return result
+  }
+
+  /**
+   * Replaces the last entry of the epoch cache. The batch at `offset` then contradicts the cache,
+   * and is repaired like any other corrupt batch. Rejects with StorageError.
+   */
+  async correctLastEpoch(offset: number, epoch: number): Promise<void> {
+    const state = this.#state
+    await this.#work.changeEnd(async () => () => {
+      state.epochs.truncateFromEnd(offset)
+      state.epochs.assign(epoch, offset)
+      return state.retries.run(() => saveEpochs(state))
+    })
+    const segment = state.segments[state.segmentIndexOf(offset)]!
+    state.deps.probe.corruptSegments++
+    state.corruption.suspect(segment)
+    await state.corruption.verify(segment)
   }
 
   async #verified(segment: Segment): Promise<Verification | undefined> {

@@ -2,9 +2,11 @@
 
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { CORRUPT_MESSAGE } from '../../wire/errors.ts'
+import { lastOffsetAt } from '../format/batch-layout.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { ReadPlan } from '../reader.ts'
 import type { RangeCopy, RangeState } from './donation.ts'
+import { intactBatches } from './donors.ts'
 
 /** Size of one response, unless a single batch is larger. */
 const COPY_BYTES = 1_048_576
@@ -22,6 +24,7 @@ export async function copyRange(
 ): Promise<RangeCopy> {
   if (log.isClosed || log.isEndChanging) return noCopy('UNAVAILABLE')
   if (fromOffset < log.logStartOffset) return noCopy('DELETED', log.logStartOffset)
+  if (fromOffset >= log.logEndOffset) return salvagedCopy(log, fromOffset, toOffset)
   const upTo = Math.min(toOffset, log.writtenOffset)
   if (fromOffset >= upTo) return noCopy('ABSENT')
   const plan = new ReadPlan()
@@ -40,6 +43,24 @@ export async function copyRange(
     return intactCopy(log, target.subarray(0, length), plan.nextOffset)
   } catch (error) {
     if (error instanceof CorruptionError) return corruptCopy(log, fromOffset)
+    if (error instanceof StorageError) return noCopy('UNAVAILABLE')
+    throw error
+  }
+}
+
+/** Past the log end, only the batches that recovery found after a torn write are available. */
+function salvagedCopy(log: PartitionLog, fromOffset: number, toOffset: number): RangeCopy {
+  const piece = log.salvage.find((one) => one.toOffset > fromOffset)
+  if (piece === undefined) return noCopy('ABSENT')
+  if (piece.fromOffset > fromOffset) return noCopy('ABSENT', piece.fromOffset)
+  try {
+    const batches = intactBatches(log.readSalvage(piece)).filter((batch) => {
+      return lastOffsetAt(batch, 0) >= fromOffset && lastOffsetAt(batch, 0) < toOffset
+    })
+    if (batches.length === 0) return noCopy('ABSENT')
+    const nextOffset = lastOffsetAt(batches.at(-1)!, 0) + 1
+    return { ...intactCopy(log, Buffer.concat(batches), nextOffset), epoch: piece.epoch }
+  } catch (error) {
     if (error instanceof StorageError) return noCopy('UNAVAILABLE')
     throw error
   }

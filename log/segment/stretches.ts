@@ -25,3 +25,12 @@ export interface Verification {
   readonly cuts: number
   readonly isSealed: boolean
 }
+
+/** Consecutive batches of one leader epoch in the salvage file (recovery/salvage.ts). */
+export interface SalvagedPiece {
+  readonly position: number
+  readonly fromOffset: number
+  readonly epoch: number
+  sizeBytes: number
+  toOffset: number
+}

@@ -11,7 +11,7 @@ import type { LogDirectory } from './log-directory.ts'
 const LOG_FILES = [
   /^\d{20}\.(log|index|timeindex|txnindex|snapshot|sums)$/,
   /^(leader-epoch|log-start-offset)-checkpoint$/,
-  /^(partition\.metadata|tombstones-from|sync-failed|end-cut)$/,
+  /^(partition\.metadata|tombstones-from|sync-failed|end-cut|salvage)$/,
 ]
 /** Suffixes of the checksum files and temporary files that belong to those. */
 const SUFFIXES = /(\.(sum|tmp|cleaned|swap|deleted))+$/

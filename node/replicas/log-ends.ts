@@ -83,8 +83,7 @@ export const NO_LOG: LogEnd = {
 /** Returns the log end of a hosted replica. */
 export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   const { log, leaderEpoch, highWatermark } = partition
-  const isKnown = partition.state === 'leading' || partition.state === 'following'
-  if (!isKnown) return { ...NO_LOG, state: 'UNREADABLE' }
+  if (!partition.isLogReadable) return { ...NO_LOG, state: 'UNREADABLE' }
   const state = partition.isLeader ? 'LEADING' : 'STORED'
   if (epoch === NEWEST_EPOCH) return { ...endOfLog(log), state, leaderEpoch, highWatermark }
   const isCorrupt = log.needsRepair

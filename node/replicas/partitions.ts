@@ -182,6 +182,10 @@ export class Partitions implements DataPort {
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
       readRange: deps.readRange,
+      currentLeaderEpoch: (topicId, index) => {
+        if (this.#brokerEpoch < 0) return -1
+        return topicById(this.#image, topicId)?.partitions[index]?.leaderEpoch ?? -1
+      },
       brokerIds: () => servingIds(this.#image),
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),

@@ -131,6 +131,14 @@ export class LogEnd {
     this.#deps.logger.info(message, { event, topic, partition, endOffset, offset, leaderEpoch })
   }
 
+  /** Defers leading and following until `repair` has settled where the log ends. */
+  repair(repair: () => Promise<void>): void {
+    this.#change(repair).catch((error: unknown) => {
+      // A storage failure has already been reported by the replica.
+      if (!(error instanceof StorageError)) throw error
+    })
+  }
+
   async #change(change: () => Promise<void>): Promise<void> {
     const owner = this.#owner
     assert(owner.state !== 'leading', 'a leader does not truncate its log')

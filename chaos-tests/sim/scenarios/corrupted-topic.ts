@@ -22,6 +22,7 @@ import type { Operated } from './operated-cluster.ts'
 const TOPIC_RESOURCE = 2
 const CHECKPOINT_MS = 6000
 const SECTOR_BYTES = 512
+const FAULT_KINDS = ['flip', 'header', 'other-flip', 'other-delete', 'delete', 'shorten', 'zero']
 
 /** A batch as it is stored on one node. */
 interface StoredBatch {
@@ -191,9 +192,19 @@ export class CorruptedTopic {
   }
 
   /** Flips a bit in a batch's leader epoch, which its CRC does not cover. */
-  flipEpoch(id: number, offset: number): void {
+  flipEpoch(id: number, offset: number, bit = 3): void {
     const { path, position } = this.#batch(id, offset)
-    this.#all.node(id).host.disk.flip(path, position + LEADER_EPOCH_AT + 3, 3)
+    this.#all.node(id).host.disk.flip(path, position + LEADER_EPOCH_AT + 3, bit)
+  }
+
+  /** The file does not exist before the first checkpoint. */
+  flipEpochCheckpoint(id: number): void {
+    const path = this.files(id).find((one) => one.endsWith('leader-epoch-checkpoint'))
+    if (path !== undefined) this.#all.node(id).host.disk.flip(path, 2)
+  }
+
+  flipIndex(id: number, offset: number): void {
+    this.#all.node(id).host.disk.flip(this.#batch(id, offset).path.replace('.log', '.index'), 6)
   }
 
   /** Zeroes a sector that begins after the start of a batch, which looks like a torn write. */
@@ -240,12 +251,11 @@ export class CorruptedTopic {
   }
 
   /** One random fault in any file of the node's log, unless it would destroy a last copy. */
-  harm(id: number, random: SimRandom, mayLoseData: boolean): void {
+  harm(id: number, random: SimRandom): void {
     const { disk } = this.#all.node(id).host
     const stored = this.#stored.get(id)!
     const batch = random.pick(stored)
-    const kinds = ['flip', 'header', 'other-flip', 'other-delete']
-    const kind = random.pick(mayLoseData ? [...kinds, 'delete', 'shorten', 'zero'] : kinds)
+    const kind = random.pick(FAULT_KINDS)
     if (kind.startsWith('other')) {
       const path = random.pick(this.files(id).filter((one) => !one.endsWith('.log')))
       if (kind === 'other-delete') disk.replace(path, undefined)
@@ -255,10 +265,7 @@ export class CorruptedTopic {
     }
     const { path } = batch
     if (!disk.exists(path) || disk.sizeOf(path) < batch.position + batch.sizeBytes) return
-    // Only the epoch and the base offset are outside the CRC; after a crash they have no witness.
-    const first = mayLoseData ? 0 : 16
-    let from =
-      batch.position + random.between(first, (kind === 'header' ? 61 : batch.sizeBytes) - 1)
+    let from = batch.position + random.between(0, (kind === 'header' ? 61 : batch.sizeBytes) - 1)
     let to = from + 1
     if (kind === 'delete') from = 0
     if (kind === 'shorten') from = random.pick([from, batch.position])

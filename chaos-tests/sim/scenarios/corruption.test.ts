@@ -194,13 +194,64 @@ describe('chaos-tests/sim: corruption', () => {
     await topic.stop(ALL, 'clean')
     for (const id of ALL) {
       topic.flipEpoch(id, 15 * id)
-      all.node(id).host.disk.flip('/data/t-0/leader-epoch-checkpoint', 2)
+      topic.flipEpochCheckpoint(id)
     }
     await all.start(...ALL)
     await topic.write(1)
     assert.deepEqual(await topic.read(), topic.values)
     await topic.repaired()
   })
+
+  for (const [how, bit] of [
+    ['clean', 0],
+    ['clean', 3],
+    ['kill', 3],
+  ] as const) {
+    story(`bit ${bit} of the last batch's epoch is corrupt (${how})`, async (topic, all) => {
+      await topic.write(30)
+      await topic.stop(ALL, how)
+      for (const id of ALL) topic.flipEpochCheckpoint(id)
+      for (const id of [1, 2]) topic.flipEpoch(id, 29, bit + id - 1)
+      await all.start(...ALL)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.repaired()
+    })
+  }
+
+  story('an impossible epoch in a last batch that began an epoch', async (topic, all) => {
+    await topic.write(10)
+    await all.moved('t', [2, 3])
+    await all.moved('t', ALL)
+    await topic.write(1)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) topic.flipEpochCheckpoint(id)
+    for (const id of [1, 2]) topic.flipEpoch(id, 10, 6)
+    await all.start(...ALL)
+    await topic.write(1)
+    assert.deepEqual(await topic.read(), topic.values)
+    await topic.repaired()
+  })
+
+  for (const [how, offset] of [
+    ['clean', 29],
+    ['kill', 29],
+    ['kill', 25],
+  ] as const) {
+    story(`a single replica reports the epoch of batch ${offset} (${how})`, async (topic, all) => {
+      await topic.keepOnly(1)
+      await topic.write(30)
+      await topic.stop([1], how)
+      topic.flipEpochCheckpoint(1)
+      topic.flipEpoch(1, offset)
+      await all.start(1)
+      await topic.write(1)
+      assert.deepEqual(topic.replica(1)!.log.damage, [{ fromOffset: offset, toOffset: offset + 1 }])
+      await topic.configure({ 'corrupt.skip.ranges': `0:${offset}-${offset}` })
+      await topic.repaired()
+      assert.deepEqual(await topic.read(), topic.values.toSpliced(offset, 1))
+    })
+  }
 
   /** Only node 1 compacts, and it has dropped a tombstone. */
   function withDroppedTombstone(name: string, corrupt: (topic: CorruptedTopic) => void): void {
@@ -230,6 +281,18 @@ describe('chaos-tests/sim: corruption', () => {
   withDroppedTombstone('differently compacted replicas repair each other', (topic) => {
     topic.flip(1, 10)
     for (const id of [2, 3]) topic.flip(id, 30)
+  })
+
+  withDroppedTombstone('a corrupt batch is recognized without its index', (topic) => {
+    topic.flip(1, 4)
+    topic.flipIndex(1, 4)
+    for (const id of [2, 3]) topic.deleteSegment(id, 40)
+  })
+
+  withDroppedTombstone('a compacted copy without gaps replaces a lost segment', (topic) => {
+    topic.zeroSector(1, 1)
+    topic.flipIndex(1, 1)
+    for (const id of [2, 3]) topic.deleteSegment(id, 30)
   })
 
   withDroppedTombstone('a differently compacted copy disproves a gap', (topic) => {
@@ -269,13 +332,74 @@ describe('chaos-tests/sim: corruption', () => {
     },
   )
 
-  story('if every replica looks torn after a crash, the longest log leads', async (topic, all) => {
+  for (const offsets of [
+    [10, 20, 30],
+    [30, 20, 10],
+  ]) {
+    story(`sectors zeroed just before a crash, at offsets ${offsets}`, async (topic, all) => {
+      await topic.write(50, 100)
+      await topic.stop(ALL, 'kill')
+      for (const id of ALL) topic.zeroSector(id, offsets[id - 1]!)
+      await all.start(...ALL)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.repaired()
+      for (const id of ALL) assert.ok(!topic.files(id).some((path) => path.includes('salvage')))
+    })
+  }
+
+  for (const offsets of [
+    [0, 25, 50],
+    [50, 0, 25],
+    [25, 50, 0],
+  ]) {
+    story(`segments lost just before a crash, at offsets ${offsets}`, async (topic, all) => {
+      await topic.write(60)
+      await topic.stop(ALL, 'kill')
+      for (const id of ALL) topic.deleteSegment(id, offsets[id - 1]!)
+      await all.start(...ALL)
+      await topic.repaired()
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+    })
+  }
+
+  story('the batches after a zeroed sector survive a second crash', async (topic, all) => {
     await topic.write(50, 100)
     await topic.stop(ALL, 'kill')
     for (const id of ALL) topic.zeroSector(id, 10 * id)
+    for (const id of ALL) {
+      all.boot(id)
+      await all.cluster.sim.runFor(8000)
+      all.kill(id)
+    }
     await all.start(...ALL)
-    await topic.repaired()
-    assert.deepEqual((await topic.read()).slice(0, 30), topic.values.slice(0, 30))
+    await topic.write(1)
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('a torn write does not wait long for a replica that stays down', async (topic, all) => {
+    all.kill(3)
+    await topic.write(50, 100)
+    await topic.stop([1, 2], 'kill')
+    for (const id of [1, 2]) topic.zeroSector(id, 45)
+    await all.start(1, 2)
+    const startedMs = all.cluster.nowMs
+    await topic.write(1)
+    assert.ok(all.cluster.nowMs - startedMs < 10_000)
+    assert.deepEqual((await topic.read()).slice(0, 45), topic.values.slice(0, 45))
+  })
+
+  story('a single replica truncates a torn write without waiting', async (topic, all) => {
+    await topic.keepOnly(1)
+    await topic.write(50, 100)
+    await topic.stop([1], 'kill')
+    topic.zeroSector(1, 45)
+    await all.start(1)
+    const startedMs = all.cluster.nowMs
+    await topic.write(1)
+    assert.ok(all.cluster.nowMs - startedMs < 1000)
+    assert.equal(topic.events(1, 'replica.tail_dropped').length, 1)
   })
 
   story("the leader's cache serves no aborted record after compaction", async (topic, all) => {
@@ -393,8 +517,7 @@ describe('chaos-tests/sim: corruption', () => {
       await topic.transact(30, random, keys)
       const how = random.pick(['clean', 'clean', 'kill', 'kill-late'] as const)
       await topic.stop(ALL, how)
-      // Directly after a crash, missing data cannot be told from data that was never written.
-      for (let i = 0; i < 9; i++) topic.harm(ALL[i % 3]!, random, how !== 'kill')
+      for (let i = 0; i < 9; i++) topic.harm(ALL[i % 3]!, random)
       await all.start(...ALL)
       await topic.write(1)
       const check = async () => {

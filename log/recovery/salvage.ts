@@ -1,0 +1,141 @@
+/**
+ * The intact batches that recovery found after a torn write, kept in a file of their own.
+ *
+ * A zeroed sector or a lost file after the recovery point looks exactly like a torn write, so
+ * recovery truncates the log there. The later batches may nevertheless be the last copies of
+ * acknowledged records. They are kept until the replica has asked the others for the missing range
+ * (see replication/tail-repair.ts), and other replicas can read them meanwhile.
+ *
+ * Invariants: the file is durable before the log is truncated, and it is durably removed before the
+ * log takes any other records. The log and its salvage are therefore parts of the same history.
+ */
+import { isShortage } from '../../base/errors.ts'
+import { batchSizeAt, leaderEpochAt } from '../format/batch-layout.ts'
+import type { LogState } from '../log-state.ts'
+import { scanIntact, type VisitBatch } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
+import { removeIfThere } from '../segment/segment-files.ts'
+import type { SalvagedPiece } from '../segment/stretches.ts'
+
+export const SALVAGE_FILE = 'salvage'
+const PIECE_BYTES = 65_536
+
+/** The bytes of a segment from `position` on. */
+export interface SalvageSource {
+  readonly segment: Segment
+  readonly position: number
+}
+
+/**
+ * Saves the intact batches from `offset` on, followed by any that an earlier start saved. Does
+ * nothing on a full disk, where the log must still open. Rejects with StorageError.
+ */
+export async function saveSalvage(
+  state: LogState,
+  sources: readonly SalvageSource[],
+  offset: number,
+): Promise<void> {
+  // A log without checkpoints is not a replica, so nothing could fill the hole.
+  if (state.shared.checkpoints === undefined) return
+  const { disk, logger } = state.deps
+  const temporary = `${pathOf(state)}.tmp`
+  try {
+    if ((await copyIntact(state, sources, offset, temporary)) === 0) return
+    disk.rename(temporary, pathOf(state))
+    await state.syncNames()
+  } catch (error) {
+    if (!isShortage(error)) throw error
+    logger.warn('Failed to keep the batches that follow a torn write', {
+      event: 'log.salvage_failed',
+      ...state.fields(),
+      error: error.message,
+    })
+    await removeIfThere(state, temporary)
+  }
+}
+
+/** Returns the number of bytes copied. The file is created only if there are any. */
+async function copyIntact(
+  state: LogState,
+  sources: readonly SalvageSource[],
+  offset: number,
+  path: string,
+): Promise<number> {
+  const target = state.shared.files.file(path, 'write')
+  let nextOffset = offset
+  let sizeBytes = 0
+  const copy: VisitBatch = (buffer, at, end, _position, baseOffset, lastOffset) => {
+    if (baseOffset < nextOffset) return
+    target.use().write(buffer, at, end, sizeBytes)
+    target.isDirty = true
+    sizeBytes += end - at
+    nextOffset = lastOffset + 1
+  }
+  try {
+    for (const { segment, position } of sources) await scanIntact(segment, position, copy)
+    await scanSalvage(state, copy)
+    if (sizeBytes === 0) return 0
+    const file = target.pin()
+    await file.sync().finally(() => target.unpin())
+    return sizeBytes
+  } finally {
+    target.isDirty = false
+    target.close()
+  }
+}
+
+/** Sets `state.salvage` from the file, if there is one. Rejects with StorageError. */
+export async function loadSalvage(state: LogState): Promise<void> {
+  const pieces: SalvagedPiece[] = []
+  const exists = await scanSalvage(state, (buffer, at, end, position, fromOffset, lastOffset) => {
+    const epoch = leaderEpochAt(buffer, at)
+    const last = pieces.at(-1)
+    const isNext = last?.toOffset === fromOffset && last.position + last.sizeBytes === position
+    if (isNext && last.epoch === epoch && last.sizeBytes < PIECE_BYTES) {
+      last.sizeBytes += batchSizeAt(buffer, at)
+      last.toOffset = lastOffset + 1
+    } else {
+      pieces.push({ position, fromOffset, epoch, sizeBytes: end - at, toOffset: lastOffset + 1 })
+    }
+  })
+  if (!exists) return
+  state.salvage = pieces
+  if (!pieces.some(({ toOffset }) => toOffset > state.logEndOffset)) await discardSalvage(state)
+}
+
+/** Returns false if there is no file. */
+async function scanSalvage(state: LogState, visit: VisitBatch): Promise<boolean> {
+  const { disk } = state.deps
+  const path = pathOf(state)
+  if (!disk.exists(path)) return false
+  const file = state.shared.files.file(path, 'read')
+  const segment = state.newSegment(state.segments[0]!.baseOffset, file)
+  segment.writtenBytes = disk.sizeOf(path)
+  segment.nextOffset = Number.MAX_SAFE_INTEGER
+  try {
+    await scanIntact(segment, 0, visit)
+  } finally {
+    file.close()
+  }
+  return true
+}
+
+/** Reads a piece without verifying it again. Throws StorageError. */
+export function readSalvage(state: LogState, { position, sizeBytes }: SalvagedPiece): Buffer {
+  const file = state.deps.disk.open(pathOf(state), 'read')
+  try {
+    const bytes = Buffer.allocUnsafe(sizeBytes)
+    return bytes.subarray(0, file.read(bytes, 0, sizeBytes, position))
+  } finally {
+    file.close()
+  }
+}
+
+/** Rejects with StorageError. */
+export async function discardSalvage(state: LogState): Promise<void> {
+  state.salvage = []
+  await removeIfThere(state, pathOf(state))
+  await state.syncNames()
+}
+
+const pathOf = (state: LogState): string => `${state.directory}/${SALVAGE_FILE}`
