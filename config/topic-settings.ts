@@ -194,7 +194,7 @@ export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
   list(SKIP_RANGES, '', skipRanges, MEDIUM, CLUSTER).is(
     'Offset ranges that a replica drops if they are corrupt and no other replica has an intact ' +
-      'copy. `odradek partition skip-corrupt` adds to this list.',
+      'copy. `odradek partition skip-corrupt` adds a range, and removes it once it is skipped.',
   ),
   text('flush', 'group', oneOf('group', 'interval', 'none'), MEDIUM, CLUSTER).is(
     'When a record counts as written. With `group`, each replica must fsync it. With ' +

@@ -1,15 +1,22 @@
 /** odradek partition skip-corrupt */
 import type { Command } from 'commander'
+import { delay } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { parseSkipRange, SKIP_RANGES } from '../../config/skip-ranges.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { healthOfNode, type NodeHealth } from '../client/node-health.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { printStatus } from '../output.ts'
+import { brokersOf } from './cluster.ts'
 
 const TOPIC_RESOURCE = 2
 const APPEND = 2
+const SUBTRACT = 3
+const POLL_MS = 500
+/** Each replica has to rewrite a whole segment. */
+const WAIT_MS = 60_000
 
 interface SkipOptions extends SharedOptions {
   readonly offsets: string
@@ -19,6 +26,13 @@ interface SkipOptions extends SharedOptions {
 interface TopicPartition {
   readonly topic: string
   readonly index: number
+}
+
+interface Target {
+  /** The partition as health findings name it. */
+  readonly resource: string
+  readonly replicas: readonly number[]
+  readonly range: { readonly fromOffset: number; readonly toOffset: number }
 }
 
 export function addSkipCorruptCommand(
@@ -43,7 +57,8 @@ async function skip(
   { offsets, yes }: SkipOptions,
 ): Promise<void> {
   const value = `${index}:${/^\d+$/.test(offsets) ? `${offsets}-${offsets}` : offsets}`
-  if (parseSkipRange(value) === undefined) {
+  const range = parseSkipRange(value)
+  if (range === undefined) {
     throw new UserError(`--offsets must be a range such as 240-259, not '${offsets}'`, EXIT.usage)
   }
   const partitions = (await cluster.metadata([topic])).topics[0]?.partitions ?? []
@@ -57,9 +72,28 @@ async function skip(
       `Nothing is dropped until the offline replicas (${offline}) are back, or reassigned away.`,
     )
   }
-  const what = `corrupt records at offsets ${offsets} of ${topic}:${index}`
+  const noun = offsets.includes('-') ? 'offsets' : 'offset'
+  const what = `corrupt records at ${noun} ${offsets} of ${topic}:${index}`
   await ask(`permanently drop the ${what}?`, yes === true)
-  const configs = [{ name: SKIP_RANGES, configOperation: APPEND, value }]
+  await alterSkipRanges(cluster, topic, APPEND, value)
+  const target = { resource: `${topic}-${index}`, replicas: partition.replicaNodes, range }
+  if (partition.offlineReplicas.length === 0 && (await waitUntilIntact(cluster, target))) {
+    // A range that stayed in the setting would also drop records that become corrupt later.
+    await alterSkipRanges(cluster, topic, SUBTRACT, value)
+    printStatus(`No replica has ${what} any more.`)
+    return
+  }
+  printStatus(`Not every replica has confirmed yet that it has dropped the ${what}.`)
+  printStatus(`The range stays in ${SKIP_RANGES}. Run this command again later to remove it.`)
+}
+
+async function alterSkipRanges(
+  cluster: Cluster,
+  topic: string,
+  configOperation: number,
+  value: string,
+): Promise<void> {
+  const configs = [{ name: SKIP_RANGES, configOperation, value }]
   const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: topic, configs }]
   const controller = await cluster.controller()
   const { responses } = await controller.request(
@@ -68,6 +102,36 @@ async function skip(
     cluster.options.timeoutMs,
   )
   for (const { errorCode, errorMessage } of responses) check(errorCode, errorMessage ?? topic)
-  printStatus(`Each replica now drops the ${what}, unless it can get an intact copy.`)
-  printStatus('Run `odradek cluster health` to see when the partition is readable again.')
+}
+
+/** Returns false if a replica cannot be asked, or still reports the range after `WAIT_MS`. */
+async function waitUntilIntact(cluster: Cluster, target: Target): Promise<boolean> {
+  const { clock } = cluster
+  const deadlineMs = clock.monotonicMs() + WAIT_MS
+  while (clock.monotonicMs() < deadlineMs) {
+    await delay(clock, POLL_MS)
+    const { brokers } = await brokersOf(cluster)
+    const replicas = brokers.filter(({ brokerId }) => target.replicas.includes(brokerId))
+    const nodes = await Promise.all(replicas.map((broker) => healthOfNode(cluster, broker)))
+    const checked = nodes.filter(({ status }) => status === 'checked')
+    if (checked.length < target.replicas.length) return false
+    if (!nodes.some((node) => mayBeCorrupt(node, target))) return true
+  }
+  return false
+}
+
+/** A node lists only its first findings, and only the first ranges of each. */
+export function mayBeCorrupt(
+  { findings, findingCount }: NodeHealth,
+  { resource, range }: Pick<Target, 'resource' | 'range'>,
+): boolean {
+  const corrupt = findings.filter(({ kind }) => kind === 'corrupt-records')
+  const finding = corrupt.find((one) => one.resource === resource)
+  if (finding === undefined) return corrupt.length > 0 && findingCount > findings.length
+  for (const listed of finding.offsets.split(',')) {
+    if (listed === '...') return true
+    const [first = 0, last = first] = listed.split('-').map(Number)
+    if (last >= range.fromOffset) return first < range.toOffset
+  }
+  return false
 }

@@ -94,9 +94,10 @@ function* corruption(replica: Partition): Generator<Symptom> {
       return toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`
     })
     const offsets = listed.join(',') + (ranges.length > listed.length ? ',...' : '')
+    const subject = /^\d+$/.test(offsets) ? `Offset ${offsets} is` : `Offsets ${offsets} are`
     return {
       offsets,
-      evidence: `Offsets ${offsets} are corrupt or missing in ${log.directory}.`,
+      evidence: `${subject} corrupt or missing in ${log.directory}.`,
       action:
         'The repair is automatic; bring all replicas online so ' +
         'that it can use their copies. Only ' +
