@@ -253,17 +253,21 @@ describe('chaos-tests/sim: corruption', () => {
     })
   }
 
-  /** Only node 1 compacts, and it has dropped a tombstone. */
+  /** Only node 1 compacts. It drops the record at offset 5 and its tombstone at offset 60. */
+  async function dropTombstone(topic: CorruptedTopic, all: Operated): Promise<void> {
+    await topic.configure(COMPACTED)
+    await topic.write(60)
+    await topic.writeTombstone('k5')
+    while (topic.replica(1)!.log.tombstonesFrom === 0) {
+      await topic.write(4, 2)
+      await all.cluster.sim.runFor(6000)
+    }
+    await topic.stop(ALL, 'clean')
+  }
+
   function withDroppedTombstone(name: string, corrupt: (topic: CorruptedTopic) => void): void {
     const play: Story = async (topic, all) => {
-      await topic.configure(COMPACTED)
-      await topic.write(40)
-      await topic.writeTombstone('k5')
-      while (topic.replica(1)!.log.tombstonesFrom === 0) {
-        await topic.write(4, 2)
-        await all.cluster.sim.runFor(6000)
-      }
-      await topic.stop(ALL, 'clean')
+      await dropTombstone(topic, all)
       corrupt(topic)
       await all.start(...ALL)
       await topic.repaired()
@@ -286,7 +290,7 @@ describe('chaos-tests/sim: corruption', () => {
   withDroppedTombstone('a corrupt batch is recognized without its index', (topic) => {
     topic.flip(1, 4)
     topic.flipIndex(1, 4)
-    for (const id of [2, 3]) topic.deleteSegment(id, 40)
+    for (const id of [2, 3]) topic.deleteSegment(id, 60)
   })
 
   withDroppedTombstone('a compacted copy without gaps replaces a lost segment', (topic) => {
@@ -294,6 +298,25 @@ describe('chaos-tests/sim: corruption', () => {
     topic.flipIndex(1, 1)
     for (const id of [2, 3]) topic.deleteSegment(id, 30)
   })
+
+  story(
+    'a record is not restored if its tombstone may be lost',
+    async (topic, all) => {
+      await dropTombstone(topic, all)
+      topic.zeroSector(1, 1)
+      topic.flipIndex(1, 1)
+      for (const id of [2, 3]) topic.deleteSegment(id, 60)
+      await all.start(...ALL)
+      await all.cluster.sim.runFor(20_000)
+      const covers = (id: number, offset: number) => {
+        const { damage } = topic.replica(id)!.log
+        return damage.some(({ fromOffset, toOffset }) => fromOffset <= offset && offset < toOffset)
+      }
+      assert.deepEqual([covers(1, 5), covers(2, 60), covers(3, 60)], [true, true, true])
+    },
+    3,
+    [1],
+  )
 
   withDroppedTombstone('a differently compacted copy disproves a gap', (topic) => {
     topic.shorten(1, 10)
