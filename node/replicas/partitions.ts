@@ -182,10 +182,7 @@ export class Partitions implements DataPort {
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
       readRange: deps.readRange,
-      currentLeaderEpoch: (topicId, index) => {
-        if (this.#brokerEpoch < 0) return -1
-        return topicById(this.#image, topicId)?.partitions[index]?.leaderEpoch ?? -1
-      },
+      currentLeaderEpoch: (topicId, index) => this.#currentLeaderEpoch(topicId, index),
       brokerIds: () => servingIds(this.#image),
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
@@ -203,6 +200,12 @@ export class Partitions implements DataPort {
       },
       followerThrottles: new FollowerThrottles(() => this.#image),
     })
+  }
+
+  /** The image is known to be current once it contains this process's registration. */
+  #currentLeaderEpoch(topicId: string, index: number): number {
+    if (this.#brokerEpoch < 0) return -1
+    return topicById(this.#image, topicId)?.partitions[index]?.leaderEpoch ?? -1
   }
 
   #rackOf(nodeId: number): string | undefined {
