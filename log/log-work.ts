@@ -15,7 +15,7 @@ import { discard, prepareReplacement, swapIn } from './compaction/replacement.ts
 import { Lock } from './concurrency.ts'
 import { Housekeeping } from './housekeeping.ts'
 import type { LogState } from './log-state.ts'
-import { noteFailedSync } from './recovery/failed-sync.ts'
+import { markFailedSync } from './recovery/failed-sync.ts'
 import { copyToQuarantine, type QuarantineCopy } from './recovery/quarantine.ts'
 import type { Segment } from './segment/segment.ts'
 import type { Flushable } from './store/flush-schedule.ts'
@@ -142,7 +142,7 @@ export class LogWork {
     this.#failure = error
     if (this.#isClosed) return // Its directory was removed.
     this.#appender?.abandon()
-    noteFailedSync(this.#state)
+    markFailedSync(this.#state)
     const { deps } = this.#state
     deps.probe.failedLogs++
     deps.logger.error('Log is offline after a storage failure', {

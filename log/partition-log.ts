@@ -29,7 +29,7 @@ import { LogReader, type ReadPlan } from './reader.ts'
 import type { QuarantineCopy } from './recovery/quarantine.ts'
 import { newState, openState } from './recovery/recovery.ts'
 import { discardSalvage, readSalvage } from './recovery/salvage.ts'
-import { removeNote } from './recovery/truncated-end.ts'
+import { removeTruncationMarker } from './recovery/truncated-end.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
 import { type ScrubPace, scrubSegments } from './repair/scrubber.ts'
 import { isPossibleGap } from './repair/verification.ts'
@@ -311,7 +311,7 @@ export class PartitionLog implements CleanableLog {
   /** Resets `cutBytes` once the truncation has been handled. */
   async forgetCut(): Promise<void> {
     this.#state.cutBytes = 0
-    await removeNote(this.#state)
+    await removeTruncationMarker(this.#state)
   }
 
   /**

@@ -15,23 +15,24 @@ export class Impairment {
   isEndUncertain = false
   /** The first records are lost, so the whole log has to be refetched. */
   isFrontLost = false
-  readonly #of: { readonly topic: string; readonly index: number }
+  readonly #replica: { readonly topic: string; readonly index: number }
   readonly #deps: { readonly clock: Clock; readonly logger: Logger }
-  readonly #damageLine = new RepeatedLine()
+  readonly #readErrorLine = new RepeatedLine()
   readonly #fullLine = new RepeatedLine()
   readonly #descriptorsLine = new RepeatedLine()
   #fullInEpoch = -1
 
   constructor(
-    of: { readonly topic: string; readonly index: number },
+    replica: { readonly topic: string; readonly index: number },
     deps: { readonly clock: Clock; readonly logger: Logger },
   ) {
-    this.#of = of
+    this.#replica = replica
     this.#deps = deps
   }
 
-  note(offset: number): void {
-    assert(offset >= 0, 'an offset of the log')
+  /** Lowers `corruptFrom` to `offset`. */
+  markCorruptFrom(offset: number): void {
+    assert(offset >= 0, 'a corrupt offset is not negative')
     this.corruptFrom = Math.min(this.corruptFrom ?? Number.POSITIVE_INFINITY, offset)
   }
 
@@ -39,10 +40,10 @@ export class Impairment {
     return this.corruptFrom === undefined && !this.isEndUncertain && !this.isFrontLost
   }
 
-  sayDamaged(error: Error): void {
+  logReadError(error: Error): void {
     const { logger, clock } = this.#deps
-    const { topic, index: partition } = this.#of
-    this.#damageLine.write(clock, (leftOut) => {
+    const { topic, index: partition } = this.#replica
+    this.#readErrorLine.write(clock, (leftOut) => {
       const fields = { topic, partition, error: error.message, leftOut }
       if (isShortage(error)) {
         const message = `Failed to read records because the node is out of ${shortageOf(error)}`
@@ -52,9 +53,9 @@ export class Impairment {
     })
   }
 
-  sayFull(cause: StorageError | undefined): void {
+  logShortage(cause: StorageError | undefined): void {
     const { logger, clock } = this.#deps
-    const { topic, index: partition } = this.#of
+    const { topic, index: partition } = this.#replica
     const line = cause?.code === 'EMFILE' ? this.#descriptorsLine : this.#fullLine
     line.write(clock, (leftOut) => {
       const lacking = cause === undefined ? 'disk space' : shortageOf(cause)
@@ -70,7 +71,7 @@ export class Impairment {
   }
 
   /** Returns true once per epoch, since another replica may have space in the next one. */
-  isFullNews(leaderEpoch: number): boolean {
+  shouldReportFull(leaderEpoch: number): boolean {
     if (this.#fullInEpoch === leaderEpoch) return false
     this.#fullInEpoch = leaderEpoch
     return true

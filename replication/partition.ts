@@ -269,7 +269,9 @@ export class Partition
     // Mutation test: new-leader-exposes-tail
     this.watermark.lead(this.log.logEndOffset)
     const hasFutureEpochs = this.log.latestEpoch > leaderEpoch
-    if (hasFutureEpochs) this.#impairment.note(this.log.endOffsetForEpoch(leaderEpoch).endOffset)
+    if (hasFutureEpochs) {
+      this.#impairment.markCorruptFrom(this.log.endOffsetForEpoch(leaderEpoch).endOffset)
+    }
     const term = {
       nodeId: this.#nodeId,
       epoch: leaderEpoch,
@@ -466,9 +468,9 @@ export class Partition
 
   /** Asks the controller, once per epoch, to move leadership to a replica that may have space. */
   protected override onFull(): void {
-    this.#impairment.sayFull(this.log.shortage)
+    this.#impairment.logShortage(this.log.shortage)
     if (this.#leader === undefined || this.isr.length < 2) return
-    if (!this.#impairment.isFullNews(this.leaderEpoch)) return
+    if (!this.#impairment.shouldReportFull(this.leaderEpoch)) return
     void this.#deps.onImpairment(this, 'full')
   }
 
@@ -676,7 +678,7 @@ export class Partition
   onCorruption(error: unknown): void {
     const known = error instanceof CorruptionError || error instanceof StorageError
     if (!known) throw error
-    this.#impairment.sayDamaged(error)
+    this.#impairment.logReadError(error)
   }
 
   /** Reads a range of records for another replica that is repairing its log. */
@@ -698,7 +700,7 @@ export class Partition
 
   refetchFrom(offset: number): void {
     const isNews = this.#impairment.corruptFrom === undefined
-    this.#impairment.note(offset)
+    this.#impairment.markCorruptFrom(offset)
     if (isNews) this.#handleCorruption()
   }
 

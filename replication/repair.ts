@@ -61,8 +61,8 @@ export class Repair {
 
   get #isWanted(): boolean {
     const { state, log, replicas } = this.#owner
-    const isInService = state !== 'closed' && state !== 'failed' && !log.isClosed
-    return log.needsRepair && isInService && replicas.length > 0
+    const isOnline = state !== 'closed' && state !== 'failed' && !log.isClosed
+    return log.needsRepair && isOnline && replicas.length > 0
   }
 
   #schedule(delayMs: number): void {

@@ -23,7 +23,7 @@ const CONFIGS: Readonly<Record<string, LogConfig>> = {
   transactions: PLAIN,
   compacted: { ...PLAIN, isCompacted: true, isDeleted: false, minCleanableDirtyRatio: 0 },
 }
-/** Of files, by the end of their names: flips in each are noticed. */
+/** File name suffixes. The test must detect a flipped bit in each kind of file. */
 const KINDS = [
   'log',
   'index',
@@ -40,8 +40,8 @@ const TARGET = Buffer.alloc(100_000)
 
 type Files = ReadonlyMap<string, Buffer>
 
-/** What a log answered before anything was flipped. */
-interface Answers {
+/** The results of reading and querying a log. */
+interface Results {
   readonly startOffset: number
   readonly endOffset: number
   readonly values: ReadonlyMap<number, string>
@@ -134,8 +134,8 @@ class Bench {
     return found
   }
 
-  /** Undefined: the log said that it can't answer. */
-  async answers(topic: string): Promise<Answers> {
+  /** Undefined if the log reported an error. */
+  async results(topic: string): Promise<Results> {
     const log = this.log(topic)
     const times: unknown[] = []
     for (let at = 0; at < 40; at += 7) {
@@ -190,11 +190,11 @@ class Bench {
     }
   }
 
-  /** Lines about damage, and about the end of a log after a crash, when they are counted too. */
-  said(): string[] {
+  /** The log lines that report corruption or a truncation during recovery. */
+  reports(): string[] {
     const { probe } = this.store
-    const lines = this.logger.lines.filter(({ level, message }) => {
-      return level === 'warn' || level === 'error' || /was cut/.test(message)
+    const lines = this.logger.lines.filter(({ level, fields }) => {
+      return level === 'warn' || level === 'error' || fields['event'] === 'log.torn_write'
     })
     const counters = [
       probe.corruptReads,
@@ -211,8 +211,8 @@ class Bench {
   }
 }
 
-/** A store with all kinds of files, after an orderly stop or after the end of its process. */
-async function template(isClean: boolean): Promise<{ files: Files; before: Map<string, Answers> }> {
+/** Builds a store with every kind of file, as a clean shutdown or a crash leaves it. */
+async function template(isClean: boolean): Promise<{ files: Files; before: Map<string, Results> }> {
   const bench = new Bench(1)
   await bench.open()
   for (const topic of TOPICS) {
@@ -229,8 +229,8 @@ async function template(isClean: boolean): Promise<{ files: Files; before: Map<s
   assert.ok((await cleaner.clean(compacted, FIRST_MS)).droppedRecords > 0)
   await bench.store.checkpoint()
   bench.fill(30, 40)
-  const before = new Map<string, Answers>()
-  for (const topic of TOPICS) before.set(topic, await bench.answers(topic))
+  const before = new Map<string, Results>()
+  for (const topic of TOPICS) before.set(topic, await bench.results(topic))
   if (isClean) await bench.store.close()
   else for (const topic of TOPICS) await bench.log(topic).sync()
   return { files: bench.files(), before }
@@ -240,7 +240,7 @@ function isLogOf(topic: string, path: string): boolean {
   return path.startsWith(`${ROOT}/${topic}-0/`) && path.endsWith('.log')
 }
 
-function check(topic: string, path: string, now: Answers, before: Answers): boolean {
+function check(topic: string, path: string, now: Results, before: Results): boolean {
   for (const [offset, value] of now.values) {
     const expected = before.values.get(offset)
     const mayBeBack = offset < before.startOffset && path.includes('log-start')
@@ -253,13 +253,13 @@ function check(topic: string, path: string, now: Answers, before: Answers): bool
   if (path.includes('log-start')) return now.startOffset !== before.startOffset
   assert.deepEqual(now.times, before.times, topic)
   assert.equal(now.startOffset, before.startOffset, topic)
-  // Where compaction took all records of an epoch, only the damaged file knew of it.
+  // If compaction removed all records of an epoch, only the corrupt file recorded that epoch.
   const isEpochLost = topic === 'compacted' && path.includes('leader-epoch')
   if (!isEpochLost) assert.deepEqual(now.epochs, before.epochs, topic)
   return now.aborted === undefined
 }
 
-async function flipOne(seed: number, files: Files, before: Map<string, Answers>): Promise<string> {
+async function flipOne(seed: number, files: Files, before: Map<string, Results>): Promise<string> {
   const random = new SimRandom(seed)
   const path = random.pick([...files.keys()].filter((name) => files.get(name)!.length > 0))
   const bench = Bench.of(files, seed)
@@ -268,7 +268,7 @@ async function flipOne(seed: number, files: Files, before: Map<string, Answers>)
   assert.deepEqual(bench.store.failedLogs(), [], 'every log opens')
   let isMissed = false
   for (const topic of TOPICS) {
-    if (check(topic, path, await bench.answers(topic), before.get(topic)!)) isMissed = true
+    if (check(topic, path, await bench.results(topic), before.get(topic)!)) isMissed = true
   }
   for (const topic of TOPICS) await bench.log(topic).maintain(FIRST_MS, EVERYTHING)
   if (!path.endsWith('.log')) {
@@ -277,22 +277,22 @@ async function flipOne(seed: number, files: Files, before: Map<string, Answers>)
     const aborted = bench.log('transactions').abortedTransactions(0, EVERYTHING)
     assert.equal(aborted.length, 8, 'what was missed is made again')
   }
-  if (isMissed) assert.ok(bench.said().length > 0, 'what is missing is said')
+  if (isMissed) assert.ok(bench.reports().length > 0, 'what is missing is said')
   for (const topic of TOPICS) {
-    // No CRC covers the leader epoch of a batch: one from the future ends a log's service.
+    // No CRC covers a batch's leader epoch, and only the replica can tell that it is too high.
     const isOutOfService = bench.append(topic, 'more').error !== 0
     if (isOutOfService) assert.ok(bench.log(topic).isFailed && isLogOf(topic, path), topic)
     else await bench.log(topic).sync()
   }
   await bench.store.close().catch((error: unknown) => assert.ok(error instanceof StorageError))
   const kind = /[a-z_]+$/.exec(path)![0]
-  return bench.said().length > 0 ? `${kind} said` : `${kind} unseen`
+  return bench.reports().length > 0 ? `${kind} said` : `${kind} unseen`
 }
 
 describe('log under flipped bits', () => {
   for (const isClean of [true, false]) {
-    const how = isClean ? 'an orderly stop' : 'the end of the process'
-    it(`never serves what one of ${FLIPS / 2} random flips made, after ${how}`, async () => {
+    const how = isClean ? 'a clean shutdown' : 'the end of the process'
+    it(`serves no wrong data for any of ${FLIPS / 2} random bit flips, after ${how}`, async () => {
       const { files, before } = await template(isClean)
       const seen = new Map<string, number>()
       for (let seed = 0; seed < FLIPS / 2; seed++) {

@@ -52,7 +52,7 @@ function valuesOf(log: PartitionLog): string[] {
 
 describe('log/recovery/failed-sync', () => {
   for (let seed = 0; seed < 20; seed++) {
-    it(`what a failed sync left is durable after the next start, seed ${seed}`, async () => {
+    it(`records of a failed fsync are durable after a restart, seed ${seed}`, async () => {
       const disk = new SimDisk({ random: new SimRandom(seed) })
       disk.makeDirectory('data')
       await disk.syncDirectory('')
@@ -80,7 +80,7 @@ describe('log/recovery/failed-sync', () => {
     })
   }
 
-  it('a sync that fails while a log is opened is not forgotten either', async () => {
+  it('an fsync that fails during recovery is also repeated by the next recovery', async () => {
     const disk = new SimDisk({ random: new SimRandom(1) })
     disk.makeDirectory('data')
     await disk.syncDirectory('')

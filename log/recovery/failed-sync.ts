@@ -15,13 +15,14 @@ const NAME = 'sync-failed'
 const CHUNK_BYTES = 65_536
 
 /** Creates the marker file, if the disk allows it. */
-export function noteFailedSync(state: LogState): void {
+export function markFailedSync(state: LogState): void {
   const { disk, logger } = state.deps
   try {
     disk.open(pathOf(state), 'write').close()
   } catch (error) {
     if (!(error instanceof StorageError)) throw error
-    logger.error('That a sync failed can not be noted.', {
+    logger.error('Failed to create the marker file for a failed fsync', {
+      event: 'log.sync_marker_failed',
       ...state.fields(),
       error: error.message,
     })
@@ -33,7 +34,7 @@ export function hasFailedSync(state: LogState): boolean {
 }
 
 /** Rewrites the log from `position` in segment `first` to dirty its pages. The caller fsyncs. */
-export function writeAgain(state: LogState, first: number, position: number): void {
+export function rewriteFrom(state: LogState, first: number, position: number): void {
   const { disk, logger } = state.deps
   let from = position
   let bytes = 0
@@ -54,11 +55,15 @@ export function writeAgain(state: LogState, first: number, position: number): vo
     }
     from = 0
   }
-  logger.warn('A sync had failed: what followed is written again.', { ...state.fields(), bytes })
+  logger.warn('Rewrote the end of the log because an earlier fsync failed', {
+    event: 'log.tail_rewritten',
+    ...state.fields(),
+    bytes,
+  })
 }
 
 /** Removes the marker file once the rewritten bytes are durable. */
-export async function forgetFailedSync(state: LogState): Promise<void> {
+export async function removeFailedSyncMarker(state: LogState): Promise<void> {
   await removeIfThere(state, pathOf(state))
 }
 

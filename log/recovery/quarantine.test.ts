@@ -56,7 +56,7 @@ class Bench {
     return names.filter((name) => name.endsWith(ending)).map((name) => `${ROOT}/${name}`)
   }
 
-  /** Offsets of all records in its segments, by the names of those. */
+  /** The offsets of all records in the folder's segments, in the order of the file names. */
   offsets(folder: string): number[] {
     return this.disk.list(folder).flatMap(({ name }) => {
       if (!name.endsWith('.log')) return []
@@ -76,7 +76,7 @@ const from = (first: number, end: number) =>
   Array.from({ length: end - first }, (_, i) => first + i)
 
 describe('log/recovery/quarantine', () => {
-  it('copies whole batches from the one that holds the offset, over all segments', async () => {
+  it('copies whole batches from the one that holds the offset, across segments', async () => {
     const bench = new Bench(1)
     await bench.open()
     const log = await bench.fill(40)
@@ -93,7 +93,7 @@ describe('log/recovery/quarantine', () => {
     await bench.complete(bench.store.close())
   })
 
-  it('leaves a whole copy or none when power goes, and starts pass it by', async () => {
+  it('leaves a complete copy or none after a power loss, and startup ignores it', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const bench = new Bench(`power ${seed}`)
       await bench.open()
@@ -117,7 +117,7 @@ describe('log/recovery/quarantine', () => {
     }
   })
 
-  it('leaves nothing behind when there is no room, or when it is not wanted any more', async () => {
+  it('leaves no partial copy if the disk is full or the copy is cancelled', async () => {
     const bench = new Bench(2)
     await bench.open()
     const log = await bench.fill(40)
@@ -138,7 +138,7 @@ describe('log/recovery/quarantine', () => {
     assert.deepEqual(folders, [{ name: 't-0', isDirectory: true }])
   })
 
-  it('finds a name for a copy of the longest topic', async () => {
+  it('names the copy correctly for a topic name of maximum length', async () => {
     const bench = new Bench(3)
     await bench.open()
     const log = await bench.fill(1, 't'.repeat(249))

@@ -19,7 +19,7 @@ const PIECE_BYTES = 256 * 1024
 /** Bytes between fsyncs. A larger fsync would delay those of other logs. */
 const SYNC_BYTES = 4 * 1024 * 1024
 /** Free space that the copy must leave for other writers. */
-const ROOM_LEFT_BYTES = 16 * 1024 * 1024
+const FREE_BYTES_MIN = 16 * 1024 * 1024
 
 export interface QuarantineCopy {
   readonly directory: string
@@ -38,32 +38,32 @@ interface Part {
 
 /**
  * Copies the batch that contains `offset` and all later written batches. Returns undefined if
- * `goesOn` returns false. Rejects with StorageError, leaving no partial copy. The caller ensures
+ * `isWanted` returns false. Rejects with StorageError, leaving no partial copy. The caller ensures
  * that no segment is replaced or removed meanwhile.
  */
 export async function copyToQuarantine(
   state: LogState,
   offset: number,
-  goesOn: () => boolean,
+  isWanted: () => boolean,
 ): Promise<QuarantineCopy | undefined> {
   const { disk } = state.deps
   const parts = partsFrom(state, offset)
   const sizeBytes = parts.reduce((sum, one) => sum + one.endPosition - one.position, 0)
   const parent = parentOf(state.directory)
   const { freeBytes } = await disk.space(parent)
-  if (freeBytes < sizeBytes + ROOM_LEFT_BYTES) {
-    const reason = `${sizeBytes} bytes are to be copied, and ${freeBytes} are free`
-    throw new StorageError('ENOSPC', parent, 'set records aside in', { reason })
+  if (freeBytes < sizeBytes + FREE_BYTES_MIN) {
+    const reason = `${sizeBytes} bytes have to be copied, but only ${freeBytes} are free`
+    throw new StorageError('ENOSPC', parent, 'quarantine records in', { reason })
   }
-  const [unfinished, directory] = freeNames(state, offset)
+  const [unfinished, directory] = unusedNames(state, offset)
   let isDone = false
   try {
     disk.makeDirectory(unfinished)
     await copyTopicId(state, unfinished)
     for (const part of parts)
-      if (!(await copyPart(state, part, unfinished, goesOn))) return undefined
+      if (!(await copyPart(state, part, unfinished, isWanted))) return undefined
     await disk.syncDirectory(unfinished)
-    if (!goesOn()) return undefined
+    if (!isWanted()) return undefined
     disk.rename(unfinished, directory)
     isDone = true
     await disk.syncDirectory(parent)
@@ -74,7 +74,7 @@ export async function copyToQuarantine(
 }
 
 function partsFrom(state: LogState, offset: number): Part[] {
-  assert(offset <= state.logEndOffset, 'an offset of the log')
+  assert(offset <= state.logEndOffset, 'the offset is within the log')
   const at = state.segmentIndexOf(offset)
   const first = state.segments[at]!
   const found = new Found()
@@ -90,7 +90,7 @@ function partsFrom(state: LogState, offset: number): Part[] {
 }
 
 /** Returns unused temporary and final directory names. Only the final one names the log. */
-function freeNames({ directory, deps }: LogState, offset: number): [string, string] {
+function unusedNames({ directory, deps }: LogState, offset: number): [string, string] {
   const parent = parentOf(directory)
   const stem = removedStem(directory.slice(parent.length + 1))
   const hex = (value: number) => value.toString(16).padStart(16, '0')
@@ -121,7 +121,7 @@ async function copyPart(
   { deps: { disk } }: LogState,
   { segment, position, endPosition, baseOffset }: Part,
   directory: string,
-  goesOn: () => boolean,
+  isWanted: () => boolean,
 ): Promise<boolean> {
   const source = segment.file.pin()
   let target: DiskFile | undefined
@@ -137,7 +137,7 @@ async function copyPart(
         from,
       )
       if (length === 0) throw new StorageError('EIO', segment.file.path, 'read the end of')
-      if (!goesOn()) return false
+      if (!isWanted()) return false
       target.write(piece, 0, length, from - position)
       from += length
       unsyncedBytes += length
@@ -145,7 +145,7 @@ async function copyPart(
       await target.sync()
       unsyncedBytes = 0
     }
-    return goesOn()
+    return isWanted()
   } finally {
     target?.close()
     segment.file.unpin()

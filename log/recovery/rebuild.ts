@@ -18,7 +18,7 @@ import {
   syncFile,
 } from '../segment/segment-files.ts'
 import { forgetIndexes } from '../segment/segment-indexes.ts'
-import { noteCut } from './truncated-end.ts'
+import { markTruncation } from './truncated-end.ts'
 
 /**
  * Rebuilds the leader epochs after their checkpoint was lost. The epochs of corrupt records cannot
@@ -28,14 +28,17 @@ import { noteCut } from './truncated-end.ts'
 export async function rebuildEpochs(state: LogState): Promise<void> {
   const { deps, epochs } = state
   deps.probe.rebuiltCheckpoints++
-  deps.logger.warn('The leader epochs were read again from the records.', state.fields())
+  deps.logger.warn('Rebuilding the leader epoch cache from the records', {
+    event: 'log.epochs_rebuilt',
+    ...state.fields(),
+  })
   epochs.clear()
   const first = state.segmentIndexOf(state.logStartOffset)
-  let damagedBytes = 0
+  let corruptBytes = 0
   // No CRC covers a batch's epoch, so the epoch counts only if the next batch's is not lower.
   let last = { epoch: -1, baseOffset: -1 }
   for (const segment of state.segments.slice(first)) {
-    damagedBytes += await scanIntact(segment, 0, (buffer, at, _end, _position, baseOffset) => {
+    corruptBytes += await scanIntact(segment, 0, (buffer, at, _end, _position, baseOffset) => {
       const epoch = leaderEpochAt(buffer, at)
       if (epoch < epochs.latest) return
       epochs.assign(Math.min(last.epoch, epoch), last.baseOffset)
@@ -44,14 +47,14 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   }
   epochs.assign(last.epoch, last.baseOffset)
   epochs.truncateFromStart(state.logStartOffset)
-  if (damagedBytes === 0) return
-  await noteCut(state, state.cutBytes + damagedBytes)
-  state.cutBytes += damagedBytes
+  if (corruptBytes === 0) return
+  await markTruncation(state, state.cutBytes + corruptBytes)
+  state.cutBytes += corruptBytes
 }
 
 /** Rebuilds the offset, time and transaction indexes of a closed segment from its records. */
 export async function rebuildSegment(state: LogState, segment: Segment): Promise<void> {
-  assert(segment.isSealed, 'the active segment has its indexes in memory')
+  assert(segment.isSealed, 'only a closed segment has its indexes rebuilt')
   // Running out of file descriptors must not interrupt the scan and leave partial indexes.
   const isPinned = !segment.isEmpty
   if (isPinned) segment.file.pin()
@@ -72,7 +75,8 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
     return
   }
   deps.probe.rebuiltIndexes++
-  deps.logger.warn('The indexes of a segment were made again from its records.', {
+  deps.logger.warn('Rebuilding the indexes of a segment from its records', {
+    event: 'log.indexes_rebuilt',
     ...state.fields(),
     baseOffset: segment.baseOffset,
   })
@@ -138,7 +142,8 @@ export async function producersAt(
       if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, nowMs)
     })
   }
-  assert(from <= offset || state.segments[0]!.baseOffset > offset, 'a snapshot is not from later')
+  const isBeforeLog = state.segments[0]!.baseOffset > offset
+  assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')
   return producers
 }
 
@@ -157,8 +162,8 @@ export async function rebuildProducers(state: LogState): Promise<void> {
  */
 export async function ensureSnapshots(state: LogState, bases: readonly number[]): Promise<void> {
   const ensure = async (offset: number) => {
-    const isRight = loadSnapshot(state, offset, new Producers())
-    if (isRight) await syncFile(state, snapshotPath(state, offset))
+    const isValid = loadSnapshot(state, offset, new Producers())
+    if (isValid) await syncFile(state, snapshotPath(state, offset))
     else await makeSnapshot(state, offset)
   }
   await allOf(bases.map((offset) => state.shared.upkeepSyncs.run(() => ensure(offset))))

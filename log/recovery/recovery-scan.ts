@@ -27,10 +27,10 @@ import {
   writeSnapshot,
 } from '../segment/segment-files.ts'
 import { forgetIndexes, forgetSaved, loadSaved, mayHaveGaps } from '../segment/segment-indexes.ts'
-import { forgetFailedSync, hasFailedSync, writeAgain } from './failed-sync.ts'
+import { hasFailedSync, removeFailedSyncMarker, rewriteFrom } from './failed-sync.ts'
 import { producersAt } from './rebuild.ts'
 import { saveSalvage } from './salvage.ts'
-import { noteCut } from './truncated-end.ts'
+import { markTruncation } from './truncated-end.ts'
 
 interface TailStart {
   readonly segmentIndex: number
@@ -68,14 +68,14 @@ export async function recoverTail(
   state.active.nextOffset = end
   // Mutation test: reuse-offsets
   state.logEndOffset = end
-  if (end < recoveryPoint) goOnBehind(state, recoveryPoint, end)
+  if (end < recoveryPoint) continueAtRecoveryPoint(state, recoveryPoint, end)
   for (const offset of listing.snapshots) {
     if (offset > state.logEndOffset) await removeIfThere(state, snapshotPath(state, offset))
   }
-  const mustWriteAgain = options.hasFailedSync === true || hasFailedSync(state)
-  if (mustWriteAgain) writeAgain(state, start.segmentIndex, start.position)
+  const mustRewrite = options.hasFailedSync === true || hasFailedSync(state)
+  if (mustRewrite) rewriteFrom(state, start.segmentIndex, start.position)
   await syncAll(state, start.segmentIndex)
-  if (mustWriteAgain) await forgetFailedSync(state)
+  if (mustRewrite) await removeFailedSyncMarker(state)
   state.syncedOffset = state.logEndOffset
 }
 
@@ -85,8 +85,8 @@ async function findStart(state: LogState, recoveryPoint: number): Promise<TailSt
   const next = state.segments.findIndex(({ baseOffset }) => baseOffset === recoveryPoint)
   const before = state.segments[next - 1]
   if (before !== undefined && isComplete(before, disk)) {
-    before.areIndexesDurable = false // it may have been closed after the checkpoint
-    startAnew(state.segments[next]!, disk)
+    before.areIndexesDurable = false // It may have been closed after the checkpoint.
+    resetIndexes(state.segments[next]!, disk)
     return { segmentIndex: next, position: 0, offset: recoveryPoint, savedOffset: recoveryPoint }
   }
   // A segment that ends at the recovery point is scanned too if its indexes are incomplete.
@@ -102,7 +102,7 @@ async function findStart(state: LogState, recoveryPoint: number): Promise<TailSt
       return { segmentIndex, ...start, savedOffset }
     }
   }
-  startAnew(segment, disk)
+  resetIndexes(segment, disk)
   const { baseOffset } = segment
   return { segmentIndex, position: 0, offset: baseOffset, savedOffset: baseOffset }
 }
@@ -125,16 +125,16 @@ async function restoreProducers(
 /** Whether the saved indexes and checksums of a closed segment are complete and valid. */
 function isComplete(segment: Segment, disk: Disk): boolean {
   const sums = loadSaved(segment, disk)
-  const isRight =
+  const isValid =
     sums !== undefined &&
     sums.logBytes === segment.writtenBytes &&
     sums.nextOffset === segment.nextOffset &&
     segment.aborted !== undefined
   segment.unloadIndexes()
-  return isRight
+  return isValid
 }
 
-function startAnew(segment: Segment, disk: Disk): void {
+function resetIndexes(segment: Segment, disk: Disk): void {
   forgetIndexes(segment)
   forgetSaved(segment)
   segment.aborted = []
@@ -162,7 +162,7 @@ function continueIndex(
   const isTimed = time.count > 0
   segment.maxTimestampMs = isTimed ? time.timestampAt(time.count - 1) : -1
   segment.maxTimestampOffset = isTimed ? segment.baseOffset + time.offsetAt(time.count - 1) : -1
-  segment.bytesSinceIndexEntry = Number.MAX_SAFE_INTEGER // the entry comes back with its batch
+  segment.bytesSinceIndexEntry = Number.MAX_SAFE_INTEGER // The scan adds the entry again.
   segment.aborted = segment.aborted!.filter(({ lastOffset }) => lastOffset < limit)
   return { position, offset: batch.baseOffset }
 }
@@ -214,11 +214,11 @@ class Tail {
         continue
       }
       if (offset >= this.#recoveryPoint && this.#isKnown) {
-        await this.#cut(i, end.position, offset)
+        await this.#truncate(i, end.position, offset)
         return offset
       }
       if (!this.#segment.hasGaps && offset < next.baseOffset) {
-        this.#damaged(offset, next.baseOffset)
+        this.#reportCorrupt(offset, next.baseOffset)
       }
       offset = Math.max(offset, next.baseOffset)
     }
@@ -244,15 +244,15 @@ class Tail {
       const isTorn = this.#isTorn(segment, end, isLast)
       const next = isTorn ? undefined : this.#resync(segment, end)
       if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {
-        await this.#cut(i, end.position, end.offset)
+        await this.#truncate(i, end.position, end.offset)
         return undefined
       }
       if (next === undefined) {
         const endOffset = isLast ? this.#recoveryPoint : segment.nextOffset
-        this.#damaged(end.offset, Math.max(endOffset, end.offset))
+        this.#reportCorrupt(end.offset, Math.max(endOffset, end.offset))
         return { ...end, offset: Math.max(endOffset, end.offset) }
       }
-      this.#damaged(end.offset, next.baseOffset)
+      this.#reportCorrupt(end.offset, next.baseOffset)
       this.#expected = next.baseOffset
       from = { ...from, position: next.position, offset: next.baseOffset, epoch: end.epoch }
     }
@@ -288,8 +288,8 @@ class Tail {
   /**
    * Reports corruption. The range can be empty if misdirected batches overwrote part of the log.
    */
-  #damaged(fromOffset: number, toOffset: number): void {
-    assert(fromOffset <= toOffset, 'damage ends behind its beginning')
+  #reportCorrupt(fromOffset: number, toOffset: number): void {
+    assert(fromOffset <= toOffset, 'a corrupt range does not end before it starts')
     if (!this.#segment.isMissing) this.#state.deps.probe.corruptSegments++
     this.#segment.mayLackAborts ||= toOffset > this.#savedOffset
     this.#state.corruption.suspect(this.#segment)
@@ -299,12 +299,12 @@ class Tail {
    * Truncates segment `i` at `position`. Later segments are deleted first, so that recovery repeats
    * the truncation after another crash.
    */
-  async #cut(i: number, position: number, offset: number): Promise<void> {
+  async #truncate(i: number, position: number, offset: number): Promise<void> {
     const state = this.#state
     const { probe, logger } = state.deps
     const segment = state.segments[i]!
     const lostBytes = segment.writtenBytes - position
-    await noteCut(state, state.cutBytes + lostBytes)
+    await markTruncation(state, state.cutBytes + lostBytes)
     const sources = state.segments.slice(i).map((one) => {
       return { segment: one, position: one === segment ? position : 0 }
     })
@@ -324,8 +324,12 @@ class Tail {
     probe.truncatedTails++
     probe.truncatedTailBytes += lostBytes
     state.cutBytes += lostBytes
-    const message = 'The end of a log was cut at an unfinished write.'
-    logger.info(message, { ...state.fields(), offset, lostBytes })
+    logger.info('Truncated the log at a torn write', {
+      event: 'log.torn_write',
+      ...state.fields(),
+      offset,
+      lostBytes,
+    })
   }
 }
 
@@ -341,10 +345,10 @@ async function saveSnapshot(state: LogState, offset: number): Promise<void> {
 }
 
 /** Continues the log at the recovery point, so that the offsets of lost records are not reused. */
-function goOnBehind(state: LogState, recoveryPoint: number, end: number): void {
+function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: number): void {
   const { deps } = state
   const old = state.active
-  assert(old.baseOffset < recoveryPoint, 'the log ends in its last segment')
+  assert(old.baseOffset < recoveryPoint, 'the last segment starts below the recovery point')
   // In a segment with gaps, missing offsets at the end would be mistaken for compaction.
   const isSeparate = old.hasGaps && end > old.baseOffset
   old.nextOffset = isSeparate ? end : recoveryPoint

@@ -26,12 +26,12 @@ import {
 import { forgetIndexes, loadSaved, readSums } from '../segment/segment-indexes.ts'
 import { LEADER_EPOCHS, readChecked } from '../store/checkpoints.ts'
 import { LogShared } from '../store/shared-resources.ts'
-import { hasFailedSync, noteFailedSync } from './failed-sync.ts'
+import { hasFailedSync, markFailedSync } from './failed-sync.ts'
 import { rebuildEpochs, rebuildSegment } from './rebuild.ts'
 import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
 import { loadSalvage, saveSalvage } from './salvage.ts'
-import { CUT_NOTE, notedBytes } from './truncated-end.ts'
+import { markedBytes, TRUNCATION_MARKER } from './truncated-end.ts'
 
 const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
 
@@ -55,14 +55,14 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   state.savedLogStart = options.logStartOffset
   let names = await listNames(state)
   if (await finishSwaps(state, names)) names = await listNames(state)
-  if (names.includes(CUT_NOTE)) state.cutBytes = notedBytes(state)
+  if (names.includes(TRUNCATION_MARKER)) state.cutBytes = markedBytes(state)
   const { compactedTo = 0 } = options
   if (compactedTo > 0 || names.includes(TOMBSTONES_FROM)) state.tombstones.load(compactedTo)
   state.wasCompacted = compactedTo > 0
   const listing = sortNames(names)
   for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
   if (state.isDirectoryDirty) await state.syncNames()
-  makeSegments(state, listing, options)
+  createSegments(state, listing, options)
   await dropNeverSynced(state, options)
   loadEpochs(state)
   findMissingSegments(state, options)
@@ -73,7 +73,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
     try {
       await recoverTail(state, options, listing)
     } catch (error) {
-      if (error instanceof StorageError) noteFailedSync(state)
+      if (error instanceof StorageError) markFailedSync(state)
       throw error
     }
     probe.recoveredLogs++
@@ -85,7 +85,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
     if (!state.isUntouched) await state.syncNames()
   }
   state.writtenOffset = state.logEndOffset
-  if (state.logStartOffset > state.logEndOffset) await startOver(state)
+  if (state.logStartOffset > state.logEndOffset) await restartAtLogStart(state)
   await rebuildMissing(state, listing)
   if (!areEpochsIntact(state)) await rebuildEpochs(state)
   state.epochs.truncateFromStart(state.logStartOffset)
@@ -144,7 +144,7 @@ function sortNames(names: readonly string[]): Listing {
   return { segmentBases, snapshots, summed, orphans }
 }
 
-function makeSegments(state: LogState, listing: Listing, options: LogOptions): void {
+function createSegments(state: LogState, listing: Listing, options: LogOptions): void {
   const { disk, clock } = state.deps
   for (const baseOffset of listing.segmentBases) {
     const segment = state.newSegment(baseOffset)
@@ -183,7 +183,8 @@ async function dropNeverSynced(state: LogState, options: LogOptions): Promise<vo
   if (state.shared.checkpoints === undefined || options.recoveryPoint < 0) return
   if (options.recoveryPoint > least || first.baseOffset <= least) return
   const { clock, logger } = state.deps
-  logger.info('Records without predecessors were dropped after a crash.', {
+  logger.info('Dropped segments whose predecessors did not survive a crash', {
+    event: 'log.unsynced_segments_dropped',
     ...state.fields(),
     baseOffset: first.baseOffset,
   })
@@ -226,7 +227,7 @@ function openClean(state: LogState, listing: Listing, options: LogOptions): bool
   const isKnown = newest === endOffset && loadSnapshot(state, newest)
   if (!isKnown && endOffset > 0) return reset(active)
   state.logEndOffset = endOffset
-  state.isDirectoryDirty = true // a name may be newer than the last sync of the directory
+  state.isDirectoryDirty = true // A file may be newer than the last fsync of the directory.
   state.snapshotOffset = isKnown ? endOffset : -1
   return true
 }
@@ -254,9 +255,10 @@ function areEpochsIntact(state: LogState): boolean {
 }
 
 /** Restarts the log, empty, at a log start offset that is past all surviving records. */
-async function startOver(state: LogState): Promise<void> {
+async function restartAtLogStart(state: LogState): Promise<void> {
   const { logger, clock } = state.deps
-  logger.warn('No record is left behind the start of the log; it begins anew there.', {
+  logger.warn('No records remain after the log start offset; restarting the log there', {
+    event: 'log.restarted_at_start_offset',
     ...state.fields(),
     logStartOffset: state.logStartOffset,
     logEndOffset: state.logEndOffset,

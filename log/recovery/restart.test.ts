@@ -12,7 +12,7 @@ import { LogStore } from '../store/store.ts'
 const BATCH_BYTES = 500_000
 const BATCHES = 40
 const CHECKPOINT_MS = 5000
-/** Pieces in which a start reads: as `CHUNK_BYTES` in scan.ts. */
+/** The size of each read during recovery, equal to `CHUNK_BYTES` in scan.ts. */
 const PIECE_BYTES = 1_048_576
 
 class Bench {
@@ -23,7 +23,7 @@ class Bench {
 
   constructor() {
     const { scheduler } = this
-    // A power loss may tear the index, which no sync made durable: with this seed it does not.
+    // A power loss can tear the index, which is never fsynced. With this seed it does not.
     this.disk = new SimDisk({ random: new SimRandom(3).split('disk'), scheduler })
   }
 
@@ -53,7 +53,7 @@ class Bench {
     await this.scheduler.complete(log.sync())
   }
 
-  /** Reads of record bytes until the store is open. */
+  /** Restarts the store and returns the number of record bytes that recovery read. */
   async restart(): Promise<number> {
     let reads = 0
     this.disk.fault = (operation, path) => {
@@ -83,7 +83,7 @@ describe('log/recovery/restart', () => {
     await bench.scheduler.complete(bench.store.close())
   })
 
-  it('reads after a crash what came since the last checkpoint, not the segment', async () => {
+  it('reads only the records since the last checkpoint after a crash', async () => {
     await bench.append(2)
     bench.disk.killProcess()
     const reads = await bench.restart()
@@ -91,7 +91,7 @@ describe('log/recovery/restart', () => {
     assert.ok(reads * PIECE_BYTES < 8 * BATCH_BYTES, `${reads} reads`)
   })
 
-  it('reads no more after a power loss', async () => {
+  it('reads only the records since the last checkpoint after a power loss', async () => {
     await bench.append(2)
     bench.disk.powerLoss()
     const reads = await bench.restart()
@@ -99,7 +99,7 @@ describe('log/recovery/restart', () => {
     assert.ok(reads * PIECE_BYTES < 8 * BATCH_BYTES, `${reads} reads`)
   })
 
-  it('waits for no disk at an orderly stop when the records are durable', async () => {
+  it('does not fsync at a clean shutdown if the records are durable', async () => {
     await bench.append(1)
     const synced: string[] = []
     bench.disk.fault = (operation, path) => {
@@ -112,7 +112,7 @@ describe('log/recovery/restart', () => {
     assert.equal(bench.store.get('t', 0)!.logEndOffset, BATCHES + 1)
   })
 
-  it('reads little when the power fails after an orderly stop', async () => {
+  it('reads little when the power fails after a clean shutdown', async () => {
     await bench.append(2)
     await bench.scheduler.complete(bench.store.close())
     bench.disk.powerLoss()
@@ -121,7 +121,7 @@ describe('log/recovery/restart', () => {
     assert.ok(reads * PIECE_BYTES < 8 * BATCH_BYTES, `${reads} reads`)
   })
 
-  it('reads no more when it crashed in the middle of a checkpoint', async () => {
+  it('reads little after a crash in the middle of a checkpoint', async () => {
     await bench.append(BATCHES)
     const points = 'recovery-point-offset-checkpoint'
     let hasCrashed = false

@@ -8,12 +8,12 @@ import type { LogState } from '../log-state.ts'
 import { isFull, removeIfThere, sayFull } from '../segment/segment-files.ts'
 import { readIfThere } from '../store/checkpoints.ts'
 
-export const CUT_NOTE = 'end-cut'
+export const TRUNCATION_MARKER = 'end-cut'
 
 /**
  * Writes the marker, unless the log is not a replica (no checkpoints). Rejects with StorageError.
  */
-export async function noteCut(state: LogState, bytes: number): Promise<void> {
+export async function markTruncation(state: LogState, bytes: number): Promise<void> {
   if (state.shared.checkpoints === undefined) return
   try {
     await state.deps.disk.replaceFile(pathOf(state), Buffer.from(`${bytes}\n`))
@@ -24,14 +24,14 @@ export async function noteCut(state: LogState, bytes: number): Promise<void> {
 }
 
 /** Returns the number of truncated bytes recorded in an existing marker. */
-export function notedBytes(state: LogState): number {
+export function markedBytes(state: LogState): number {
   const text = readIfThere(state.deps.disk, pathOf(state))?.toString('latin1') ?? ''
   // A corrupt marker still proves that a truncation happened.
   return /^[1-9]\d{0,14}\n$/.test(text) ? Number(text) : 1
 }
 
 /** Removes the marker. If that fails, the next startup reports the truncation again. */
-export async function removeNote(state: LogState): Promise<void> {
+export async function removeTruncationMarker(state: LogState): Promise<void> {
   try {
     await removeIfThere(state, pathOf(state))
   } catch (error) {
@@ -39,4 +39,4 @@ export async function removeNote(state: LogState): Promise<void> {
   }
 }
 
-const pathOf = (state: LogState): string => `${state.directory}/${CUT_NOTE}`
+const pathOf = (state: LogState): string => `${state.directory}/${TRUNCATION_MARKER}`

@@ -25,11 +25,11 @@ export class Corruption {
   /** Reports a fault outside the known holes, so the segment has to be verified again. */
   suspect(segment: Segment): void {
     if (segment.isGone) return
-    const isNews = this.#suspects?.has(segment) !== true || !segment.needsVerification
+    const isNew = this.#suspects?.has(segment) !== true || !segment.needsVerification
     this.#suspects ??= new Set()
     this.#suspects.add(segment)
     segment.needsVerification = true
-    if (isNews) this.onSuspect?.()
+    if (isNew) this.onSuspect?.()
   }
 
   /** The segments that are corrupt or await verification, in offset order. */
@@ -94,7 +94,7 @@ export class Corruption {
     segment.undecided = undecided
     segment.mayLackAborts ||= segment.isMissing || segment.aborted === undefined
     segment.aborted ??= aborted
-    const isNews = this.#suspects?.has(segment) !== true
+    const isNew = this.#suspects?.has(segment) !== true
     this.#suspects ??= new Set()
     this.#suspects.add(segment)
     for (const { fromOffset, toOffset } of verification.holes) {
@@ -106,7 +106,7 @@ export class Corruption {
         toOffset,
       })
     }
-    if (isNews) this.onSuspect?.()
+    if (isNew) this.onSuspect?.()
     return verification
   }
 }

@@ -31,7 +31,7 @@ export interface Donor {
 }
 
 /** No donor has the requested offset. Asking again before `retryOffset` is pointless. */
-export interface Refusal {
+export interface Miss {
   readonly records: undefined
   readonly retryOffset: number
   /** Every other replica has deleted the offset through retention or DeleteRecords. */
@@ -80,7 +80,7 @@ export class Donors {
    * The first batches of the range. In a log that was never compacted, a donor's gap is accepted
    * only for a hole, and only if no other donor has records there.
    */
-  async fetch(range: WantedRange, wanted: WantedHole | undefined): Promise<Donation | Refusal> {
+  async fetch(range: WantedRange, wanted: WantedHole | undefined): Promise<Donation | Miss> {
     const { fromOffset, toOffset } = range
     let retryOffset = toOffset
     let deletions = 0

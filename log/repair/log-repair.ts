@@ -179,7 +179,7 @@ export class LogRepair {
     const { logger } = this.#state.deps
     const fields = this.#state.fields()
     for (const range of rewrite.skipped) {
-      const message = 'Skipped corrupt records on the order of an operator'
+      const message = 'Skipped corrupt records at the request of an operator'
       logger.error(message, { event: 'log.range_skipped', ...fields, ...range })
     }
     const lost = [...rewrite.unavailable, ...rewrite.skipped]

@@ -12,11 +12,11 @@ import { LogStore } from '../store/store.ts'
 const LENGTH_AT = 8
 const HEADER_BYTES = 61
 
-/** Counts what is read of segments. */
+/** Counts the reads of segment files. */
 class CountingDisk extends SimDisk {
   readBytes = 0
   readonly readPaths = new Set<string>()
-  /** Before the reader of a segment goes on. */
+  /** Called before a read of a segment returns. */
   onRead: (() => Promise<void>) | undefined
 
   override open(...call: Parameters<SimDisk['open']>): ReturnType<SimDisk['open']> {
@@ -34,7 +34,7 @@ class CountingDisk extends SimDisk {
   }
 }
 
-/** A store with closed segments of some batches each, read through in the background. */
+/** A store with a running scrubber, and a log whose closed segments have a few batches each. */
 class Bench {
   readonly scheduler = new Scheduler()
   readonly disk: CountingDisk
@@ -82,7 +82,7 @@ class Bench {
     return files.map(({ name }) => `/data/t-0/${name}`)
   }
 
-  /** The segments that are read in so much time. */
+  /** Runs for `durationMs` and returns the segments that were read meanwhile. */
   async readIn(durationMs: number): Promise<string[]> {
     this.disk.readPaths.clear()
     await this.scheduler.runFor(durationMs)
@@ -116,7 +116,7 @@ describe('scrubber', () => {
     }
   })
 
-  it('finds a flipped bit in the active segment, of a log that has no other', async () => {
+  it('finds a flipped bit in the active segment of a log without closed segments', async () => {
     const bench = new Bench()
     await bench.open({ segmentBytes: 1_000_000 })
     assert.equal(bench.log.segmentCount(), 1)
@@ -128,12 +128,12 @@ describe('scrubber', () => {
     await bench.scheduler.complete(bench.store.close())
   })
 
-  it('finds nothing in an active segment that is cut while it is read', async () => {
+  it('finds nothing in an active segment that is truncated while it is read', async () => {
     const bench = new Bench()
     await bench.open({ segmentBytes: 3_000_000, value: 'x'.repeat(1000), batches: 600 })
     let cuts = 0
     bench.disk.onRead = async () => {
-      // Before the place to which was read so far, so that the next piece begins within a batch.
+      // Truncate below the scrubber's position, so that its next read starts inside a batch.
       await bench.log.truncateTo(150)
       for (let i = 0; i < 450; i++) bench.append(`${'y'.repeat(900 + 7 * cuts)} ${i}`)
       cuts++
@@ -170,7 +170,7 @@ describe('scrubber', () => {
     await bench.scheduler.complete(bench.store.close())
   })
 
-  it('reads a segment after a start, after it was closed, then once an interval', async () => {
+  it('reads a segment after startup, after it is closed, and then once per interval', async () => {
     const bench = new Bench()
     bench.intervalMs = 600_000
     const value = 'x'.repeat(4000)

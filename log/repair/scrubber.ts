@@ -117,8 +117,12 @@ export class Scrubber {
         if (!(error instanceof StorageError)) throw error
         if (log.isClosed) continue
         const { topic, partition } = log
-        const fields = { topic, partition, error: error.message }
-        this.#deps.logger.warn('A log can not be read through in the background.', fields)
+        this.#deps.logger.warn('The scrubber failed to read a log', {
+          event: 'log.scrub_failed',
+          topic,
+          partition,
+          error: error.message,
+        })
       }
     }
   }

@@ -12,7 +12,7 @@ import type { Segment } from '../segment/segment.ts'
 import type { CorruptRange, Stretch, Verification } from '../segment/stretches.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
 import type { Donation } from './donation.ts'
-import type { Donors, Refusal } from './donors.ts'
+import type { Donors, Miss } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
 import { replayTransactions } from './transaction-state.ts'
 import { isPossibleGap } from './verification.ts'
@@ -42,7 +42,7 @@ export interface RewriteDeps {
 export class SegmentRewrite {
   /** Ranges that remain holes in the replacement. */
   readonly unavailable: CorruptRange[] = []
-  /** Ranges that were dropped on the operator's order. */
+  /** Ranges that were dropped on the operator's request. */
   readonly skipped: CorruptRange[] = []
   readonly #deps: RewriteDeps
   readonly #cuts: number
@@ -160,10 +160,7 @@ export class SegmentRewrite {
     const least = fromOffset === state.logStartOffset ? leastOffset : fromOffset
     const range = { fromOffset, toOffset, leastOffset: Math.max(least, segment.baseOffset) }
     const isGivenUp = this.#skippableAt(fromOffset) !== undefined
-    const result: Donation | Refusal = await donors.fetch(
-      range,
-      hole && { segment, hole, isGivenUp },
-    )
+    const result: Donation | Miss = await donors.fetch(range, hole && { segment, hole, isGivenUp })
     this.#checkCurrent()
     return result
   }
@@ -173,32 +170,32 @@ export class SegmentRewrite {
   }
 
   /** A possible gap is accepted if no donor has records there, or knows that there were some. */
-  #isGap(offset: number, { isKnownLoss }: Refusal): boolean {
+  #isGap(offset: number, { isKnownLoss }: Miss): boolean {
     return !isKnownLoss && isPossibleGap(this.#deps.state, this.#deps.segment, offset)
   }
 
-  #skipEnd(offset: number, refusal: Refusal): number {
-    const { retryOffset, isCertain } = refusal
+  #skipEnd(offset: number, miss: Miss): number {
+    const { retryOffset, isCertain } = miss
     if (!isCertain) return offset
-    if (this.#isGap(offset, refusal)) return retryOffset
+    if (this.#isGap(offset, miss)) return retryOffset
     const range = this.#skippableAt(offset)
     return range === undefined ? offset : Math.min(range.toOffset, retryOffset)
   }
 
   /** The next offset after `offset` that a donor may have, or that may be skipped. */
-  #nextChance(offset: number, { retryOffset }: Refusal): number {
+  #nextChance(offset: number, { retryOffset }: Miss): number {
     const starts = this.#deps.skippable.map(({ fromOffset }) => fromOffset)
     return Math.min(retryOffset, ...starts.filter((start) => start > offset))
   }
 
-  async #skip(refusal: Refusal, hole: Stretch): Promise<boolean> {
+  async #skip(miss: Miss, hole: Stretch): Promise<boolean> {
     const { state, segment } = this.#deps
     const fromOffset = this.#offset
-    const toOffset = Math.min(this.#skipEnd(fromOffset, refusal), hole.toOffset)
+    const toOffset = Math.min(this.#skipEnd(fromOffset, miss), hole.toOffset)
     if (toOffset === fromOffset) return false
     this.#offset = toOffset
     const range = { fromOffset, toOffset }
-    if (this.#isGap(fromOffset, refusal)) {
+    if (this.#isGap(fromOffset, miss)) {
       const message = 'No replica has records in an unverifiable range; treating it as compacted'
       state.deps.logger.warn(message, { event: 'log.gap_accepted', ...state.fields(), ...range })
       return true
@@ -213,9 +210,9 @@ export class SegmentRewrite {
   }
 
   /** The corrupt bytes are kept, in case someone wants to salvage records from them. */
-  async #leaveHole(hole: Stretch, refusal: Refusal, hasMarked: boolean): Promise<void> {
+  async #leaveHole(hole: Stretch, miss: Miss, hasMarked: boolean): Promise<void> {
     const fromOffset = this.#offset
-    const toOffset = Math.min(this.#nextChance(fromOffset, refusal), hole.toOffset)
+    const toOffset = Math.min(this.#nextChance(fromOffset, miss), hole.toOffset)
     this.unavailable.push({ fromOffset, toOffset })
     this.#offset = this.#endOffset = toOffset
     this.#target.appendInvalid(FILLER)

@@ -1,6 +1,6 @@
 /**
- * A partition whose replicas are corrupted on purpose, all at the same time. It tracks which offsets
- * each replica has lost, so that random faults can leave every record one intact copy.
+ * A partition whose replicas are corrupted on purpose, all at the same time. It tracks which
+ * offsets each replica has lost, so that random faults can leave every record one intact copy.
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
@@ -251,7 +251,7 @@ export class CorruptedTopic {
   }
 
   /** One random fault in any file of the node's log, unless it would destroy a last copy. */
-  harm(id: number, random: SimRandom): void {
+  corruptRandomly(id: number, random: SimRandom): void {
     const { disk } = this.#all.node(id).host
     const stored = this.#stored.get(id)!
     const batch = random.pick(stored)

@@ -540,7 +540,7 @@ describe('chaos-tests/sim: corruption', () => {
       await topic.transact(30, random, keys)
       const how = random.pick(['clean', 'clean', 'kill', 'kill-late'] as const)
       await topic.stop(ALL, how)
-      for (let i = 0; i < 9; i++) topic.harm(ALL[i % 3]!, random)
+      for (let i = 0; i < 9; i++) topic.corruptRandomly(ALL[i % 3]!, random)
       await all.start(...ALL)
       await topic.write(1)
       const check = async () => {
