@@ -246,7 +246,9 @@ describe('chaos-tests/sim: corruption', () => {
       topic.flipEpoch(1, offset)
       await all.start(1)
       await topic.write(1)
-      assert.deepEqual(topic.replica(1)!.log.damage, [{ fromOffset: offset, toOffset: offset + 1 }])
+      assert.deepEqual(topic.replica(1)!.log.corruptRanges, [
+        { fromOffset: offset, toOffset: offset + 1 },
+      ])
       await topic.configure({ 'corrupt.skip.ranges': `0:${offset}-${offset}` })
       await topic.repaired()
       assert.deepEqual(await topic.read(), topic.values.toSpliced(offset, 1))
@@ -309,8 +311,8 @@ describe('chaos-tests/sim: corruption', () => {
       await all.start(...ALL)
       await all.cluster.sim.runFor(20_000)
       const covers = (id: number, offset: number) => {
-        const { damage } = topic.replica(id)!.log
-        return damage.some(({ fromOffset, toOffset }) => fromOffset <= offset && offset < toOffset)
+        const ranges = topic.replica(id)!.log.corruptRanges
+        return ranges.some(({ fromOffset, toOffset }) => fromOffset <= offset && offset < toOffset)
       }
       assert.deepEqual([covers(1, 5), covers(2, 60), covers(3, 60)], [true, true, true])
     },
