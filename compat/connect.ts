@@ -1,7 +1,7 @@
-/*
- * Kafka Connect, distributed, with the connectors for files that it brings along, and with
- * `exactly.once.source.support`. Its worker is killed while the source's file grows: each line is in
- * the topic once, in order, and the sink's file has them all.
+/**
+ * Runs distributed Kafka Connect with its bundled file connectors and
+ * `exactly.once.source.support`, and kills the worker while the source file grows. Each line must
+ * be in the topic once and in order, and the sink file must contain every line.
  *
  *   node dist/compat/connect.js KAFKA_LIBS
  */
@@ -63,7 +63,7 @@ async function worker(): Promise<JavaProgram> {
   return new JavaProgram('connect', kafkaLibs, className, [file])
 }
 
-/** The answer's body; undefined while the worker is not there, or is busy with its group. */
+/** Calls the REST API. Returns the body, or undefined while the worker is down or rebalancing. */
 async function ask(method: string, path: string, body?: object): Promise<unknown> {
   try {
     const answer = await fetch(`${url}${path}`, {
@@ -80,7 +80,7 @@ async function ask(method: string, path: string, body?: object): Promise<unknown
 
 async function connector(name: string, config: Readonly<Record<string, string>>): Promise<void> {
   const isMade = async () => (await ask('PUT', `/connectors/${name}/config`, config)) !== undefined
-  await waitFor(isMade, LIMIT_MS, () => `the connector ${name} is made`)
+  await waitFor(isMade, LIMIT_MS, () => `the connector ${name} is created`)
 }
 
 const lines = Array.from({ length: LINES }, (_, i) => `line ${i}`)
@@ -101,7 +101,7 @@ async function waitForLines(read: () => Promise<string[]>, count: number): Promi
     if (found < count) states = JSON.stringify(await ask('GET', '/connectors?expand=status'))
     return found >= count
   }
-  await waitFor(areThere, LIMIT_MS, () => `${count} lines, ${found} are there: ${states}`)
+  await waitFor(areThere, LIMIT_MS, () => `expected ${count} lines, found ${found}: ${states}`)
 }
 
 async function makeConnectors(): Promise<void> {
@@ -132,7 +132,7 @@ await check('Kafka Connect copies a file exactly once while its worker is killed
   for (let i = 0; i < LINES; i += LINES_AT_ONCE) {
     await appendFile(sourceFile, `${lines.slice(i, i + LINES_AT_ONCE).join('\n')}\n`)
     if (i === 0 || i % killEvery !== 0) continue
-    await waitForLines(linesInTopic, i - killEvery / 2) // it is at work
+    await waitForLines(linesInTopic, i - killEvery / 2) // the connector is copying
     await program.end('SIGKILL')
     program.start()
   }
@@ -140,7 +140,7 @@ await check('Kafka Connect copies a file exactly once while its worker is killed
   await waitForLines(linesInSink, LINES)
   await program.end('SIGTERM')
   assert.deepEqual(await linesInTopic(), lines)
-  // The sink of files writes a line again when it had no time to commit its offset.
+  // The file sink repeats a line if it was killed before it committed the offset.
   assert.deepEqual([...new Set(await linesInSink())], lines)
   return `${LINES} lines, ${KILLS} kills`
 })

@@ -1,7 +1,7 @@
-/*
- * What the drivers written in TypeScript share with those in other languages: one JSON line a check
- * on stdout, the set of records that every client writes for the others, and the story of a group
- * whose members are processes of their own.
+/**
+ * Shared code of the TypeScript drivers, mirrored in the other languages. It prints one JSON line
+ * per check, defines the records that each client writes for the others to read, and runs the
+ * consumer group scenario with members in separate processes.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -9,12 +9,12 @@ import { createInterface } from 'node:readline'
 export const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 export type CodecName = (typeof CODECS)[number]
 export const CROSS_COUNT = 20
-/** Recent, or retention removes the records; the same for all drivers of a run. */
-/** Replication factor of the topics that the checks make. */
+/** The base timestamp is recent, so that retention keeps the records. All drivers share it. */
+/** The replication factor of the topics that the checks create. */
 export const REPLICAS = Number(process.env['INTEROP_REPLICAS'] ?? 1)
 export const BASE_TIMESTAMP_MS = Number(process.env['INTEROP_BASE_TIMESTAMP_MS'] ?? 0)
 
-/** One line of a driver. `produced` says that the shared set was written and how. */
+/** One line of driver output. `produced` reports where the shared records were written. */
 export interface DriverLine {
   check?: string
   ok?: boolean
@@ -84,12 +84,12 @@ export async function waitFor(
 ): Promise<void> {
   const until = Date.now() + limitMs
   while (!(await condition())) {
-    if (Date.now() > until) throw new Error(`not within ${limitMs} ms: ${what()}`)
+    if (Date.now() > until) throw new Error(`timed out after ${limitMs} ms: ${what()}`)
     await new Promise((resolve) => setTimeout(resolve, 50))
   }
 }
 
-/** Runs and expects an error whose text has one of the fragments; gives the text. */
+/** Expects an error whose text contains one of the fragments, and returns the text. */
 export async function expectError(
   run: () => Promise<unknown>,
   ...fragments: string[]
@@ -108,7 +108,7 @@ export async function expectError(
   throw new Error(`expected an error with one of ${fragments.join(', ')}, got ${shown}`)
 }
 
-/** Record i of the shared set of a client and codec. */
+/** Returns record i of the shared set for a client and codec. */
 export function crossRecord(client: string, codec: CodecName, i: number): CrossRecord {
   return {
     partition: CODECS.indexOf(codec),
@@ -141,7 +141,9 @@ function expectCross(source: CrossSource, records: readonly CrossRecord[]): void
   }
 }
 
-/** Says what was written, waits for the runner's list and reads what every client wrote. */
+/**
+ * Reports what this client wrote, waits for the runner's list, and reads every client's records.
+ */
 export async function cross(
   mine: CrossSource,
   read: (topic: string, count: number, source: CrossSource) => Promise<CrossRecord[]>,
@@ -182,7 +184,7 @@ export function assignmentOfLine(line: string): number[] | undefined {
   return (JSON.parse(line) as { assigned: number[] }).assigned
 }
 
-/** Three members share twelve partitions; one leaves, then one dies; the last has them all. */
+/** Three members share twelve partitions. One leaves and one is killed; the last must own all. */
 export async function groupStory(start: () => Member): Promise<void> {
   const members = [start(), start(), start()]
   const shared = (alive: readonly Member[], each: number) => () =>

@@ -1,6 +1,6 @@
-/*
- * kafkajs against one node, run as a process of its own. It speaks old, non-flexible versions of
- * the protocol, so it proves the low ends of the version ranges.
+/**
+ * The kafkajs driver, run as a separate process. kafkajs uses old, non-flexible protocol versions,
+ * so it tests the low end of the supported version ranges.
  */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
@@ -36,7 +36,7 @@ const kafka = new kafkajs.Kafka({
   retry: { retries: 5, initialRetryTime: 100 },
 })
 
-// kafkajs brings gzip alone and has a door for the others.
+// kafkajs includes only gzip, and lets applications register the other codecs.
 const codecTable = kafkajs.CompressionCodecs as unknown as Record<number, () => unknown>
 for (const codec of ['snappy', 'lz4', 'zstd'] as const) {
   codecTable[compressionOf(codec)] = () => ({
@@ -67,7 +67,7 @@ async function send(
 
 type Read = KafkaMessage & { partition: number }
 
-/** The first `count` records: kafkajs can only read within a group. */
+/** Reads the first `count` records. kafkajs can only consume as part of a group. */
 async function read(topic: string, count: number, limitMs = 25_000): Promise<Read[]> {
   const groupId = `${prefix}-read-${Math.random().toString(36).slice(2)}`
   const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 200 })
@@ -139,7 +139,7 @@ async function records(admin: Admin): Promise<void> {
     assert.deepEqual(found, expected)
     return undefined
   })
-  await check('1 MB record; a larger one is refused', async () => {
+  await check('1 MB record; a larger one is rejected', async () => {
     const topic = await create(admin, 'big')
     const value = Buffer.alloc(1_000_000, 'abcdefg')
     await send(topic, [{ value }])
@@ -268,7 +268,7 @@ async function adminChecks(admin: Admin): Promise<void> {
     const topic = await create(admin, 'records')
     const messages = numbers(0, 10).map((value) => ({ value }))
     await send(topic, messages)
-    await admin.fetchTopicOffsets(topic) // kafkajs looks for the leader in what it knows already
+    await admin.fetchTopicOffsets(topic) // kafkajs looks up the leader in its cached metadata
     await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '4' }] })
     assert.deepEqual(texts(await read(topic, 6)), numbers(4, 10))
     return undefined
@@ -367,7 +367,7 @@ async function readCross(topic: string, count: number): Promise<CrossRecord[]> {
   }))
 }
 
-/** A member of the group story: prints its assignment until it is told to end. */
+/** A member for the group scenario. It prints its assignment until it is stopped. */
 async function member(topic: string, groupId: string): Promise<void> {
   const consumer = kafka.consumer({
     groupId,
@@ -397,7 +397,7 @@ async function main(): Promise<void> {
   }
   await adminChecks(admin)
   await refusals(admin)
-  await check('writes for the others', async () => {
+  await check('writes records for the other clients', async () => {
     await crossWrite(admin)
     return undefined
   })

@@ -1,6 +1,6 @@
-/*
- * kcat (librdkafka of a Linux distribution) against one node. kcat has no admin commands, so topics
- * are made through kafkajs; it can't set timestamps.
+/**
+ * The kcat driver, which tests the distribution's librdkafka. kcat has no admin commands, so
+ * kafkajs creates the topics. kcat cannot set timestamps either.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -24,7 +24,7 @@ const settings = driverSettings()
 const prefix = `${settings.run}-kcat`
 const RUN_LIMIT_MS = 30_000
 
-/** Runs kcat to its end; throws with its messages when it fails. */
+/** Runs kcat to completion. Throws with its error output if it fails. */
 async function kcat(kcatArguments: readonly string[], input = ''): Promise<string> {
   const child = spawn('kcat', ['-b', settings.bootstrap, ...kcatArguments])
   const timer = setTimeout(() => child.kill('SIGKILL'), RUN_LIMIT_MS)
@@ -42,7 +42,7 @@ async function kcat(kcatArguments: readonly string[], input = ''): Promise<strin
     child.once('close', resolve)
   })
   clearTimeout(timer)
-  if (code !== 0) throw new Error(`kcat ${kcatArguments.join(' ')} ended with ${code}: ${errors}`)
+  if (code !== 0) throw new Error(`kcat ${kcatArguments.join(' ')} exited with ${code}: ${errors}`)
   return output
 }
 
@@ -187,7 +187,7 @@ await records(admin)
 await offsets(admin)
 await groups(admin)
 const topic = await create(admin, 'cross', CODECS.length)
-await check('writes for the others', async () => {
+await check('writes records for the other clients', async () => {
   for (const codec of CODECS) await writeCross(topic, codec)
   return undefined
 })

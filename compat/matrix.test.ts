@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 
-/** Where each client's checks are written. */
+/** The source files that contain each client's checks. */
 const DRIVERS: Readonly<Record<string, readonly string[]>> = {
   'Java clients': ['java/ClientChecks.java'],
   kafkajs: ['kafkajs.ts', 'driver.ts'],
@@ -33,7 +33,7 @@ function matrix(): { clients: readonly string[]; rows: readonly (readonly string
 }
 
 describe('the matrix of docs/clients.md', () => {
-  it('says of each client the checks that its driver has', () => {
+  it('lists exactly the checks that each driver has', () => {
     const { clients, rows } = matrix()
     assert.deepEqual(clients, Object.keys(DRIVERS))
     assert.ok(rows.length >= 12)

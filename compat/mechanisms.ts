@@ -1,7 +1,7 @@
-/*
- * Each way to prove who one is, by the clients that know it, against one node: certificates, passwords in
- * three forms, and tokens of an identity provider. Logins end after two seconds, so clients that write for
- * longer have renewed theirs, or connected again. The node has its key in Java's form.
+/**
+ * Tests each authentication method with the clients that support it: client certificates, PLAIN,
+ * SCRAM and OAuth tokens. Sessions expire after two seconds, so a client that produces for longer
+ * must have re-authenticated or reconnected. The node uses a Java key store.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -47,7 +47,7 @@ const LOGIN = 'org.apache.kafka.common.security'
 
 interface Stage {
   readonly directory: string
-  /** By how clients come in. */
+  /** The listener ports, by security protocol. */
   readonly ports: Readonly<Record<'SSL' | 'SASL_SSL', number>>
   readonly authority: string
   readonly certificate: string
@@ -57,7 +57,7 @@ interface Stage {
   readonly tokenEnds: number
 }
 
-/** `clients` are those to try, named as for `--only`. */
+/** `clients` selects the clients to test, by the names that `--only` uses. */
 export async function runMechanisms(
   report: Report,
   logDirectory: string,
@@ -73,7 +73,7 @@ export async function runMechanisms(
     for (const [client, write, hows = HOWS] of CLIENTS) {
       if (!clients.has(client)) continue
       const check = (how: How) =>
-        report.check(client, `logs in by ${how}`, () => write(how, made.stage))
+        report.check(client, `authenticates with ${how}`, () => write(how, made.stage))
       await Promise.all(hows.map(check))
     }
     for (const [client, write] of Object.entries({
@@ -81,7 +81,7 @@ export async function runMechanisms(
       'franz-go': franzGoByToken,
     })) {
       if (!clients.has(client)) continue
-      await report.check(client, 'logs in by a delegation token', () => write(made.stage))
+      await report.check(client, 'authenticates with a delegation token', () => write(made.stage))
     }
   } catch (error) {
     report.fail('secured', 'a node with all mechanisms', String(error))
@@ -91,7 +91,7 @@ export async function runMechanisms(
   }
 }
 
-/** What makes tokens: its keys, and where they are. */
+/** Starts a fake token issuer, which signs tokens and serves its keys. */
 async function startProvider(): Promise<Server & { sign(user: string): Promise<string> }> {
   const { publicKey, privateKey } = await generateKeyPair('RS256')
   const keys = [{ ...(await exportJWK(publicKey)), kid: 'one', alg: 'RS256' }]
@@ -172,7 +172,7 @@ async function prepare(
   return { server, stage }
 }
 
-/** A JKS where there is keytool, else PKCS12. */
+/** Creates a JKS key store if keytool is installed, and a PKCS12 one otherwise. */
 function storeOf(directory: string, name: string, own: { certificate: string; key: string }) {
   const made = join(directory, `${name}.p12`)
   const pass = ['-passout', `pass:${STORE_PASSWORD}`]
@@ -185,7 +185,7 @@ function storeOf(directory: string, name: string, own: { certificate: string; ke
     '-out',
     made,
   ])
-  if (status !== 0) throw new Error(`openssl made no store: ${stderr}`)
+  if (status !== 0) throw new Error(`openssl failed to create the key store: ${stderr}`)
   const store = join(directory, `${name}.jks`)
   const passwords = ['-srcstorepass', STORE_PASSWORD, '-deststorepass', STORE_PASSWORD]
   const stores = ['-srckeystore', made, '-destkeystore', store, '-deststoretype', 'JKS']
@@ -197,7 +197,7 @@ type Write = (how: How, stage: Stage) => Promise<void>
 
 const portFor = (how: How, { ports }: Stage) => (how === 'SSL' ? ports.SSL : ports.SASL_SSL)
 
-/** A file of settings for Java, with `login` as the options of its module. */
+/** Writes a Java client properties file. `login` has the options of its JAAS module. */
 function javaSettings(how: How, stage: Stage, login: string): string {
   const token = join(stage.directory, 'token')
   writeFileSync(token, stage.token)
@@ -266,7 +266,7 @@ async function makeDelegationToken(stage: Stage): Promise<{ id: string; hmac: st
   return { id, hmac }
 }
 
-/** A second password for a while (KIP-48): Kafka's tool makes it, shows it, and ends it. */
+/** Creates, describes and expires a delegation token (KIP-48) with Kafka's tool. */
 async function javaByToken(stage: Stage): Promise<void> {
   const how = 'SCRAM-SHA-256'
   const ask = (...words: string[]) => tokenTool(stage, words)
@@ -282,10 +282,10 @@ async function javaByToken(stage: Stage): Promise<void> {
     () => false,
     (error: unknown) => /SaslAuthenticationException/.test(String(error)),
   )
-  if (!isOver) throw new Error('a token that was ended still lets in')
+  if (!isOver) throw new Error('an expired token was accepted')
 }
 
-/** All but where a token comes from, which each binding has its own way for. */
+/** Returns the librdkafka settings, except the token source, which differs in each binding. */
 function librdkafkaSettings(how: How, stage: Stage): Record<string, string> {
   const common = {
     'bootstrap.servers': `127.0.0.1:${portFor(how, stage)}`,
@@ -304,7 +304,7 @@ async function expectSuccess(command: string, words: readonly string[]): Promise
   if (code !== 0) throw new Error(`${code}: ${stdout}${stderr}`)
 }
 
-/** A program whose last arguments are the mechanism and, in JSON, what it needs to come in. */
+/** Runs a program whose last arguments are the mechanism and its credentials as JSON. */
 const program =
   (prepareCommand: () => Promise<readonly [string, ...string[]]>, login: object = {}): Write =>
   async (how, stage) => {
@@ -347,7 +347,7 @@ const kcat: Write = async (how, stage) => {
   await prepareKcat()
   const settings = { ...librdkafkaSettings(how, stage), 'message.timeout.ms': '30000' }
   const flags = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`])
-  // kcat reads its input by the kilobyte. Without -E it ends when its only connection does.
+  // kcat reads its input in kilobytes. Without -E, it exits when its only connection closes.
   const lines = `for i in $(seq ${WRITE_SECONDS}); do printf '%01024d\\n' $i; sleep 1; done`
   await expectSuccess('sh', ['-c', `${lines} | kcat -P -E -t ${TOPIC} "$@"`, 'sh', ...flags])
 }
@@ -388,7 +388,7 @@ const CLIENTS: readonly (readonly [client: string, write: Write, hows?: readonly
   ['java', java],
   ['confluent-kafka', python('confluent-kafka')],
   ['confluent-js', confluentJs],
-  // kcat can't be handed a token, and Debian's is built without the means to fetch one.
+  // kcat cannot be given a token, and Debian's build cannot fetch one.
   ['kcat', kcat, HOWS.filter((how) => how !== 'OAUTHBEARER')],
   ['franz-go', go('franz-go')],
   ['sarama', go('sarama')],

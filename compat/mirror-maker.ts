@@ -1,7 +1,7 @@
-/*
- * MirrorMaker 2 from Apache Kafka into the cluster under test, and from there out again, with
- * `exactly.once.source.support`. It is killed on the way. Records arrive once and in order, topics
- * with their configs, and groups go on where they were.
+/**
+ * Runs MirrorMaker 2 from Apache Kafka to the cluster under test and back out, with
+ * `exactly.once.source.support`, and kills it while it copies. Records must arrive once and in
+ * order, and topic configs and group offsets must be mirrored.
  *
  *   node dist/compat/mirror-maker.js KAFKA_LIBS
  */
@@ -17,7 +17,7 @@ import { freePorts, startServer } from '../chaos-tests/cluster/processes.ts'
 import { Producer } from '../kafka/client/producer.ts'
 import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
 
-/** Kafka is both where the records come from and where they go, under two names. */
+/** One Kafka cluster is both the source and the final target, under two aliases. */
 const TOPIC = 'orders'
 const HERE = `old.${TOPIC}`
 const BACK = `here.${HERE}`
@@ -79,7 +79,7 @@ async function mirrorMaker(kafka: string): Promise<JavaProgram> {
 const adminOf = (bootstrap: string): Admin =>
   new kafkajs.Kafka({ brokers: bootstrap.split(','), logLevel: 0 }).admin()
 
-/** One cluster, and what its readers see of a topic. */
+/** A client for one of the clusters. */
 class Side {
   readonly admin: Admin
   readonly #client
@@ -100,7 +100,7 @@ class Side {
     }
   }
 
-  /** By partition. */
+  /** Reads a topic, and returns its records by partition. */
   async read(topic: string, from: readonly number[] = []): Promise<number[][]> {
     const partitions = Array.from({ length: PARTITIONS }, async (_, partition) => {
       const records = await readCommitted(this.#client, topic, partition)
@@ -111,7 +111,7 @@ class Side {
     return Promise.all(partitions)
   }
 
-  /** Where the group reads on, by partition; -1 where it has not been. */
+  /** Returns the group's committed offset for each partition, or -1 if there is none. */
   async positions(topic: string): Promise<number[]> {
     const [found] = await this.admin.fetchOffsets({ groupId: GROUP, topics: [topic] })
     const positions = new Array<number>(PARTITIONS).fill(-1)
@@ -142,7 +142,7 @@ const expected = (from: number, to: number) =>
     ),
   )
 
-/** Until `look` gives `wanted`; a topic may not be there yet. */
+/** Polls until the callback returns `wanted`. Errors are retried: a topic may not exist yet. */
 async function waitForEqual(what: string, look: () => Promise<unknown>, wanted: unknown) {
   const text = JSON.stringify(wanted)
   let seen = ''
@@ -157,7 +157,7 @@ const kafka = await startServer({ peer: 'kafka', kafkaLibs })
 const far = new Side(kafka.bootstrap)
 const near = new Side(settings.bootstrap)
 const program = await mirrorMaker(kafka.bootstrap)
-/** The copies, in the order in which they are made. */
+/** The mirrored topics, in the order in which MirrorMaker creates them. */
 const COPIES: readonly (readonly [side: Side, topic: string])[] = [
   [near, HERE],
   [far, BACK],

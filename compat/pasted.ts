@@ -1,6 +1,6 @@
-/*
- * For each client, the program around the lines that `odradek dev --secure` prints: the imports
- * before them, and after them one record that has to be acknowledged.
+/**
+ * Wraps each connection snippet that `odradek dev --secure` prints in a program, which adds the
+ * imports and produces one record.
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,10 +19,10 @@ import {
 export const TOPIC = 'pasted'
 const LIMIT = { limitMs: 120_000 }
 
-/** Runs the lines; source files go into `directory`. */
+/** Runs a snippet. Source files are written to `directory`. */
 export type Runner = (lines: string, directory: string) => Promise<Output>
 
-/** What the scripts of Kafka's distribution start. */
+/** The main classes behind Kafka's shell scripts. */
 const TOOLS: Readonly<Record<string, string>> = {
   'kafka-topics.sh': 'org.apache.kafka.tools.TopicCommand',
   'kafka-configs.sh': 'kafka.admin.ConfigCommand',
@@ -57,7 +57,7 @@ const java: Runner = async (lines, directory) => {
   return run('java', ['-XX:TieredStopAtLevel=1', '-cp', `${libs}/*`, file], LIMIT)
 }
 
-/** `send` sets `err`. */
+/** The code in `send` must set `err`. */
 const go =
   (packages: readonly string[], send: string): Runner =>
   async (lines, directory) => {
@@ -77,7 +77,7 @@ const go =
 
 const franzGo = go(
   ['context', 'github.com/twmb/franz-go/pkg/kgo', 'github.com/twmb/franz-go/pkg/sasl/scram'],
-  // A record would wait for a login for ever; a ping says why there is none.
+  // A produce call would retry authentication forever, while a ping returns the error.
   `if err = client.Ping(context.Background()); err == nil {
     err = client.ProduceSync(context.Background(), &kgo.Record{Topic: "${TOPIC}"}).FirstErr()
   }`,
@@ -95,7 +95,7 @@ const python =
 
 export const kafkaPython = python('kafka-python')
 
-/** Packages are found from `cwd`. */
+/** Packages are resolved from `cwd`. */
 function javaScript(
   source: string,
   { node, ...options }: { node: string; cwd: string; limitMs?: number },
@@ -117,7 +117,7 @@ const kafkajs: Runner = (line) => {
 
 const confluentJs: Runner = async (line) => {
   const source = `import { KafkaJS } from '@confluentinc/kafka-javascript'${sendAsKafkajs(line)}`
-  // After a failed login it says why, and does not end.
+  // After an authentication failure, this client prints the error but does not exit.
   const limitMs = 20_000
   return javaScript(source, { node: process.execPath, cwd: await prepareConfluentJs(), limitMs })
 }
@@ -131,7 +131,7 @@ const platformatic: Runner = async (line) => {
   return javaScript(source, { node, cwd: directory })
 }
 
-/** By the heading of the lines; the client is named as for `--only`. */
+/** The runners by snippet heading, each with the client name that `--only` uses. */
 export const PASTED: Readonly<Record<string, readonly [client: string, runner: Runner]>> = {
   "Kafka's tools": ['java', kafkaTool],
   kcat: ['kcat', kcat],

@@ -1,4 +1,4 @@
-/* Prints the checks of the interop suite as they end, then the failures in full and one line of totals. */
+/** Prints each interop check as it finishes, followed by the failure details and the totals. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Unavailable } from '../chaos-tests/cluster/toolchains.ts'
@@ -61,7 +61,7 @@ export class Report {
     print(`skip ${client}: ${check}, skipped: ${reason}`)
   }
 
-  /** The failures in full and the totals, which are the last line. */
+  /** Prints the failure details, and the totals as the last line. */
   finish(): void {
     for (const { client, check, detail } of this.#failures) {
       print(`\nFAIL ${client}: ${check}\n${detail.trimEnd()}`)

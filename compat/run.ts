@@ -1,7 +1,7 @@
-/*
- * The interop suite: real clients in five languages against real nodes. It prepares what each
- * client needs, runs the clients' drivers a few at a time, then lets each client read what every
- * other one wrote. See `--help` for the flags.
+/**
+ * The interop suite runs real clients in five languages against real nodes. It prepares each
+ * client, runs their drivers a few at a time, and then has each client read what all the others
+ * wrote. See `--help` for the flags.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createWriteStream, existsSync } from 'node:fs'
@@ -33,19 +33,19 @@ import { runSecured } from './secured.ts'
 import { runSuite, SUITES } from './suites/run-suite.ts'
 
 const HELP = `npm run interop -- [flags]
-  --bootstrap HOST:PORT   test a node that runs already
+  --bootstrap HOST:PORT   test a node that is already running
   --data DIRECTORY        its log directory, for the check with DumpLogSegments
   --peer kafka            start Apache Kafka from its published jars instead of Odradek
   --nodes N               number of nodes (1); from 3 on, topics have 3 replicas
-  --only NAME,NAME        some clients: CLIENTS
-  --secured               only TLS and logins, which are tried without flags too; takes --only
-  --fast                  leave out the stories of groups, which wait for session time-outs
+  --only NAME,NAME        select clients: CLIENTS
+  --secured               run only the TLS and SASL checks, which also run by default; takes --only
+  --fast                  skip the consumer group scenarios, which wait for session timeouts
   --transactions refused|supported   what to expect of a transactional id (supported)
-  --jobs N                drivers at once (3)
-  --differential          ask Apache Kafka and a node of ours the same and compare the answers
-  --suite NAME --checkout DIRECTORY   the client's own test suite instead: SUITES
-  --filter TEXT           part of that suite in the words of its runner, or of the differential`
-/** For a driver's own checks, and again for what the others wrote; not for waiting for them. */
+  --jobs N                drivers to run in parallel (3)
+  --differential          send the same requests to Apache Kafka and Odradek, and compare responses
+  --suite NAME --checkout DIRECTORY   run the client's own test suite instead: SUITES
+  --filter TEXT           select tests of that suite (in its runner's syntax) or of --differential`
+/** The timeout for each of a driver's two phases. Waiting for other drivers does not count. */
 const DRIVER_LIMIT_MS = 5 * 60_000
 /** Three brokers on a busy machine take a while. */
 const READY_LIMIT_MS = 3 * 60_000
@@ -61,7 +61,7 @@ interface Settings {
   kafkaLibs: string | undefined
 }
 
-/** A client's driver: how to prepare it, and the command that prepare gives. */
+/** A client's driver. `prepare` installs it and returns the command that runs it. */
 interface Client {
   name: string
   prepare: () => Promise<string[]>
@@ -87,7 +87,7 @@ const olderJava = (version: string): Client => {
   }
 }
 
-/** A driver of ours, around a program of Apache Kafka that does its work in transactions. */
+/** A driver that runs one of Apache Kafka's transactional applications. */
 const kafkaProgram = (name: string): Client => ({
   name,
   prepare: async () => [process.execPath, here(`${name}.js`), await prepareKafkaLibs()],
@@ -95,7 +95,7 @@ const kafkaProgram = (name: string): Client => ({
 })
 
 const CLIENTS: readonly Client[] = [
-  { name: 'issue', prepare: python('issue_program.py'), hasCross: false },
+  { name: 'docs-example', prepare: python('docs_example.py'), hasCross: false },
   {
     name: 'java',
     prepare: async () => {
@@ -150,7 +150,7 @@ const CLIENTS: readonly Client[] = [
   },
 ]
 
-/** One driver process. It ends its own checks with `produced`, then waits for the others' list. */
+/** A driver process. It reports `produced` after its own checks, then waits for the others. */
 class Driver {
   readonly client: Client
   produced: CrossSource | undefined
@@ -185,9 +185,13 @@ class Driver {
       child.once('error', () => resolve())
       child.once('close', (code, signal) => {
         clearTimeout(this.#limit)
-        if (code !== 0) report.fail(client.name, 'the driver ends', `${code ?? signal}`)
+        if (code !== 0) report.fail(client.name, 'the driver exits', `${code ?? signal}`)
         else if (client.hasCross && this.produced === undefined) {
-          report.fail(client.name, 'the driver writes for the others', 'it ended before')
+          report.fail(
+            client.name,
+            'the driver writes the shared records',
+            'the driver exited early',
+          )
         }
         resolve()
       })
@@ -225,7 +229,7 @@ function driverEnvironment(settings: Settings): NodeJS.ProcessEnv {
     INTEROP_BASE_TIMESTAMP_MS: `${BASE_TIMESTAMP_MS}`,
     INTEROP_DATA_DIRECTORY: settings.dataDirectory ?? '',
     INTEROP_LOG_DIRECTORY: settings.logDirectory,
-    // Libraries that a JVM unpacks for itself go with the logs.
+    // Keep the native libraries that a JVM unpacks in the log directory, so they are removed too.
     JAVA_TOOL_OPTIONS: `-Djava.io.tmpdir=${settings.logDirectory}`,
     PYTHONDONTWRITEBYTECODE: '1',
   }
@@ -281,7 +285,7 @@ function parseFlags() {
   const names = values.only?.split(',')
   const unknown = names?.filter((name) => !CLIENTS.some((client) => client.name === name)) ?? []
   if (unknown.length > 0) {
-    print(`there is no client ${unknown.join(', ')}; see --help`)
+    print(`unknown client ${unknown.join(', ')}; see --help`)
     process.exit(2)
   }
   return { ...values, clients: CLIENTS.filter((client) => names?.includes(client.name) ?? true) }
@@ -333,7 +337,7 @@ async function main(): Promise<void> {
     const isFast = flags.fast === true
     await runClients(flags.clients, Number(flags.jobs), { ...settings, isFast }, report)
     for (const node of group?.nodes ?? []) {
-      if (!node.isRunning) report.fail('node', 'it lives to the end', node.logTail(100))
+      if (!node.isRunning) report.fail('node', 'is still running at the end', node.logTail(100))
     }
   } finally {
     await group?.stop()
@@ -345,7 +349,7 @@ async function main(): Promise<void> {
   }
   report.finish()
   const hasFailed = report.failedCount > 0
-  if (hasFailed) for (const node of group?.nodes ?? []) print(`a node's log is ${node.logFile}`)
+  if (hasFailed) for (const node of group?.nodes ?? []) print(`node log: ${node.logFile}`)
   if (!hasFailed) {
     await group?.remove()
     if (existsSync(logDirectory)) await rm(logDirectory, { recursive: true })

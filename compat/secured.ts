@@ -1,7 +1,6 @@
-/*
- * The lines that `odradek dev --secure` prints, and those of docs/security.md, run as they are by
- * the clients that they are for; with a wrong password, or as somebody who is not there, none gets
- * in.
+/**
+ * Runs the connection snippets from `odradek dev --secure` and docs/security.md unchanged, each
+ * with its client. Every snippet must fail with a wrong password or an unknown user.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -17,17 +16,17 @@ const MAIN = fileURLToPath(new URL('../cli/main.js', import.meta.url))
 const READY_MS = 60_000
 const PORT = 18_000 + (process.pid % 90) * 5
 const CLIENT_FILE = 'client.properties'
-/** Not every client passes on the words of the node. */
+/** Not every client reports the broker's error message. */
 const NO_LOGIN = /invalid credentials|SASL authentication failed/i
 const NO_RIGHT = /AuthorizationFailed/
 
-/** `clients` are those to try, named as for `--only`. */
+/** `clients` selects the clients to test, by the names that `--only` uses. */
 export async function runSecured(
   report: Report,
   logDirectory: string,
   clients: ReadonlySet<string>,
 ): Promise<void> {
-  // The lines have to quote such a path, each in its language.
+  // The apostrophe and the space test that each snippet quotes paths correctly.
   const root = join(logDirectory, "alice's cluster")
   const args = [MAIN, 'dev', '--secure', '--data', root, '--port', String(PORT)]
   const dev = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
@@ -39,7 +38,7 @@ export async function runSecured(
     await cluster.makeTopic()
     for (const [heading, [client, runner]] of Object.entries(PASTED)) {
       if (!clients.has(client)) continue
-      await report.check(client, `the lines for ${heading}`, async () => {
+      await report.check(client, `the snippet for ${heading}`, async () => {
         const lines = printed.get(heading)!
         await cluster.accepts(runner, lines)
         await cluster.refuses(runner, cluster.withLogin(lines, { password: 'wrong' }), NO_LOGIN)
@@ -55,7 +54,7 @@ export async function runSecured(
   }
 }
 
-/** The page makes alice; she may write to no topic that no ACL gives her. */
+/** Runs the docs' examples. They create the user alice, who needs an ACL to write to a topic. */
 async function checkPage(report: Report, cluster: DevCluster, producer: string): Promise<void> {
   const type = (shown: string) => {
     const line = shown.replace('HOST:9092', `127.0.0.1:${PORT}`)
@@ -64,7 +63,7 @@ async function checkPage(report: Report, cluster: DevCluster, producer: string):
   for (const shown of linesOfPage()) {
     await report.check('java', shown.replace(/ .*client.properties/, ''), () => type(shown))
   }
-  await report.check('java', 'AclCommand gives kafka-python a right and takes it', async () => {
+  await report.check('java', 'AclCommand grants and revokes access for kafka-python', async () => {
     const alices = cluster.withLogin(producer, { user: 'alice', password: 'SECRET' })
     const acl =
       `kafka-acls.sh --bootstrap-server HOST:9092 --command-config ${CLIENT_FILE} ` +
@@ -86,7 +85,7 @@ class DevCluster {
     this.clientFile = join(root, 'security', CLIENT_FILE)
   }
 
-  /** Some clients ask for no topic to be made. */
+  /** Creates the topic, because some clients do not request auto-creation. */
   async makeTopic(): Promise<void> {
     const access = ['-b', `127.0.0.1:${PORT}`, '--command-config', this.clientFile]
     const made = await run(process.execPath, [MAIN, 'topic', 'create', TOPIC, ...access])
@@ -104,7 +103,7 @@ class DevCluster {
     assert.ok(code !== 0 && reason.test(said), `expected ${reason} of ${lines}\n${code}: ${said}`)
   }
 
-  /** The lines with another login, whether it stands in them or in the file that they name. */
+  /** Replaces the credentials in a snippet, or in the file that it refers to. */
   withLogin(lines: string, login: { user?: string; password?: string }): string {
     const settings = readFileSync(this.clientFile, 'utf8')
     const [, user = '', password = ''] = /username="(.+)" password="(.+)"/.exec(settings) ?? []

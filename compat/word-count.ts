@@ -1,7 +1,6 @@
-/*
- * The word count that Kafka Streams brings along (`WordCountDemo`), with `exactly_once_v2`: two
- * instances, each killed once while lines come in. Each word is counted from 1 up, without a gap and
- * without a number that comes twice.
+/**
+ * Runs two instances of Kafka Streams' `WordCountDemo` with `exactly_once_v2`, and kills each once
+ * while input arrives. Each word's counts must rise from 1 without gaps or duplicates.
  *
  *   node dist/compat/word-count.js KAFKA_LIBS
  */
@@ -19,7 +18,7 @@ import {
 import { Producer } from '../kafka/client/producer.ts'
 import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
 
-/** Those of the program. */
+/** The topic names that the demo uses. */
 const LINES = 'streams-plaintext-input'
 const COUNTS = 'streams-wordcount-output'
 const WORDS = ['fig', 'pear', 'plum']
@@ -48,7 +47,7 @@ const admin = new Kafka({ brokers: settings.bootstrap.split(','), logLevel: 0 })
 const client = clientOf(settings.bootstrap)
 const producer = new Producer(client)
 
-/** All numbers that each word was given, in their order. */
+/** Returns the counts that were emitted for each word, in order. */
 async function counts(): Promise<Map<string, number[]>> {
   const found = new Map<string, number[]>(WORDS.map((word) => [word, []]))
   for (const { key, value } of await readCommitted(client, COUNTS)) {

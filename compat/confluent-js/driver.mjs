@@ -1,5 +1,5 @@
-// @confluentinc/kafka-javascript, librdkafka for Node: records, and transactions. The argument is
-// the directory of the package. The other checks of librdkafka are in the driver for Python.
+// Tests records and transactions with @confluentinc/kafka-javascript (librdkafka for Node). The
+// argument is the package directory. The Python driver has the other librdkafka checks.
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { createRequire } from 'node:module'
@@ -37,7 +37,7 @@ const send = (producer, topic, ...values) =>
 
 const transactional = (id) => connected(kafka.producer({ 'transactional.id': id }))
 
-/** The values up to `last`, and the consumer, which stays in its group. */
+/** Reads values up to `last`. Returns them with the consumer, which stays in its group. */
 async function readUpTo(topic, last, options = {}) {
   const consumer = await connected(
     kafka.consumer({

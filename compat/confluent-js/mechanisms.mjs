@@ -1,4 +1,5 @@
-// @confluentinc/kafka-javascript produces for some seconds to a secured node: PACKAGE HOW JSON.
+// Produces to a secure node for a few seconds with @confluentinc/kafka-javascript. Arguments:
+// PACKAGE MECHANISM JSON.
 import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 

@@ -1,7 +1,7 @@
-/*
- * What a client is told that has some rights and lacks others. Both servers begin open, since no
- * ACL names anything; then each topic, group and transactional id gets its own, and at last the
- * cluster is closed.
+/**
+ * Compares the responses to a client that has only some permissions. Both servers start without
+ * ACLs, so everything is allowed. Each topic, group and transactional ID then gets its own ACLs,
+ * and finally the cluster resource is restricted.
  */
 import { produce } from '../../kafka/api/00-produce.ts'
 import { fetch } from '../../kafka/api/01-fetch.ts'
@@ -61,7 +61,7 @@ const ME = 'User:ANONYMOUS'
 const LONG_AGO_MS = 1_700_000_000_000
 const LIMIT = { timeoutMs: 10_000 }
 
-/** By the end of a name: what the client may do. */
+/** The operations that the client is allowed, by the suffix of the resource name. */
 const GRANTS = {
   all: ['all'],
   read: ['read'],
@@ -88,7 +88,7 @@ const acl = (given: Partial<Creation>): Creation => ({
   ...given,
 })
 
-/** `there` and `gone`: topics that exist, and that do not. */
+/** Topics named `there-*` exist, and topics named `gone-*` do not. */
 const TOPICS = ENDS.flatMap((end) => [`there-${end}`, `gone-${end}`])
 
 async function prepare(side: Side): Promise<void> {
@@ -145,7 +145,7 @@ async function prepare(side: Side): Promise<void> {
   await side.until(isClosed, 'the ACLs')
 }
 
-/** Each version is asked the same. */
+/** Sends the same request at every version. */
 async function each<Q extends Struct, S extends Struct>(
   side: Side,
   label: string,
@@ -158,11 +158,11 @@ async function each<Q extends Struct, S extends Struct>(
   }
 }
 
-/** What depends on rights for topics, groups and transactional ids. */
+/** Requests that depend on topic, group and transactional ID permissions. */
 async function ofResources(side: Side): Promise<void> {
   const named = TOPICS.map((name) => ({ name }))
   const ids = ENDS.map((end) => side.topicId(`there-${end}`))
-  // Before v4 all that is missing is made.
+  // Before v4, Metadata auto-creates every missing topic.
   const kept = named.filter(({ name }) => !/^gone-(all|read|write|delete|alter|desc)/.test(name))
   await each(side, 'topics', metadata, (version) => ({
     topics: version < 4 ? kept : named,
@@ -206,7 +206,7 @@ async function ofResources(side: Side): Promise<void> {
   }))
 }
 
-/** Topics again, for those who look after them, and settings. */
+/** Administrative requests for topics and configs. */
 async function ofAdministration(side: Side): Promise<void> {
   const named = TOPICS.map((name) => ({ name }))
   await each(side, 'topics', describeProducers, () => ({
@@ -337,7 +337,7 @@ async function ofTransactions(side: Side): Promise<void> {
   }
 }
 
-/** What makes topics, or ends them: last of all. */
+/** Requests that create or delete topics. They run last. */
 async function ofLives(side: Side): Promise<void> {
   await each(side, 'topics, to validate', createTopics, () => ({
     topics: TOPICS.map((name) => ({
@@ -358,7 +358,7 @@ async function ofLives(side: Side): Promise<void> {
   )
 }
 
-/** What takes rights for the cluster. */
+/** Requests that need a permission on the cluster. */
 async function ofCluster(side: Side): Promise<void> {
   const filter = { operation: 1, permissionType: 1, resourceTypeFilter: 1, patternTypeFilter: 1 }
   const any = { ...filter, resourceNameFilter: null, principalFilter: null, hostFilter: null }
@@ -379,7 +379,7 @@ async function ofCluster(side: Side): Promise<void> {
   }))
 }
 
-/** Only where they are refused. */
+/** Requests that are compared only when they are denied. */
 async function ofClosedCluster(side: Side): Promise<void> {
   await each(side, 'closed', describeLogDirs, () => ({ topics: null }))
   await each(side, 'closed', listConfigResources, () => ({}))
@@ -418,7 +418,7 @@ export async function rights(side: Side): Promise<void> {
   await ofTransactions(side)
   await ofLives(side)
   await ofCluster(side)
-  // Kafka's own nodes are the same to it as this client.
+  // Kafka's own nodes authenticate as the same principal as this client.
   const closing = acl({
     resourceType: RESOURCES.cluster,
     resourceName: 'kafka-cluster',

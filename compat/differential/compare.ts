@@ -1,6 +1,6 @@
-/*
- * Makes two brokers' answers comparable (ids, times, addresses and words for people become what
- * kind of thing they are; lists in no promised order become maps) and finds where they differ.
+/**
+ * Normalizes the responses of two brokers and finds their differences. IDs, times, addresses and
+ * error messages become placeholders, and unordered lists become maps.
  */
 import { decodeBatches } from '../../log/format/records.ts'
 import { errorName } from '../../wire/errors.ts'
@@ -9,7 +9,7 @@ import type { Outcome, Side } from './side.ts'
 type Plain = string | { readonly [key: string]: Plain }
 
 export interface Difference {
-  /** Story, label and API. */
+  /** The scenario, label and API of the request. */
   readonly question: string
   readonly path: string
   readonly kafka: string
@@ -17,7 +17,7 @@ export interface Difference {
   readonly versions: readonly number[]
 }
 
-/** The first of these that an element has names it within its list. */
+/** A list element is identified by the first of these fields that it has. */
 const IDENTITIES = [
   ['resourceType', 'resourceName'],
   ['name'],
@@ -36,7 +36,7 @@ const IDENTITIES = [
   ['entityType'],
   ['entity'],
 ]
-/** Of names that are not there. */
+/** Values that mean that an element has no name. */
 const ABSENT: ReadonlySet<Plain | undefined> = new Set([undefined, '""', 'null'])
 const DROPPED = new Set(['throttleTimeMs', 'finalizedFeaturesEpoch', 'usableBytes', 'totalBytes'])
 const WORDS = new Set(['errorMessage', 'batchIndexErrorMessage', 'documentation'])
@@ -45,11 +45,11 @@ const TIMES = new Set(['timestamp', 'logAppendTimeMs', 'lastTimestamp', 'baseTim
 const ADDRESSES = new Set(['host', 'clusterId', 'logDir', 'clientHost'])
 const ERROR = /[eE]rrorCode$/
 const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g
-/** Begins or ends names that stories make for one version. */
+/** Matches the version marker in resource names that a scenario creates for one API version. */
 const VERSION_MARK = /\bv\d+(?=-)/g
 const RECENT_MS = 3_600_000
 
-/** All questions of both sides whose answers differ, versions that differ alike as one. */
+/** Returns the requests whose responses differ. Versions with the same difference are merged. */
 export function differences(kafka: Side, ours: Side): Difference[] {
   const found = new Map<string, Difference>()
   for (const [key, theirs] of kafka.transcript) {
@@ -82,7 +82,7 @@ function* compare(
     return
   }
   const keys = [...new Set([...Object.keys(kafka), ...Object.keys(ours)])]
-  // What goes with another error is another answer: the error is the difference.
+  // If the error codes differ, report only that, since the other fields follow from it.
   const error = keys.find((key) => ERROR.test(key) && kafka[key] !== ours[key])
   for (const key of error === undefined ? keys : [error]) {
     const below = path === '' ? key : `${path}.${key}`
@@ -118,12 +118,12 @@ function plain(value: unknown, field: string, side: Side): Plain {
   return general(String(value))
 }
 
-/** Without what differs between runs and between versions. */
+/** Removes the parts that vary between runs and versions. */
 function general(text: string): string {
   return text.replaceAll(UUID, 'UUID').replaceAll(VERSION_MARK, 'v')
 }
 
-/** A map by what names each element; scalars by themselves, so order does not count. */
+/** Turns a list into a map keyed by each element's identity, so that order is ignored. */
 function list(values: readonly unknown[], field: string, side: Side): Plain {
   const entries: Record<string, Plain> = {}
   for (const value of values) {

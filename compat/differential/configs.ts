@@ -1,4 +1,4 @@
-/* Settings of topics, brokers, groups and loggers: described, and altered in both ways. */
+/** Describes and alters topic, broker, group and logger configs, with both alter APIs. */
 import { apiVersions } from '../../kafka/api/18-api-versions.ts'
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { alterConfigs } from '../../kafka/api/33-alter-configs.ts'
@@ -14,7 +14,7 @@ const [SET, DELETE, APPEND, SUBTRACT] = [0, 1, 2, 3]
 type Setting = readonly [name: string, value: string | null, operation?: number]
 type Changed = readonly [type: number, resource: string, ...settings: Setting[]]
 
-/** Changes by label; `v` begins what only this version may touch. */
+/** Returns config changes by label, for resources that only one API version touches. */
 function changes(topic: string): Record<string, Changed[]> {
   const on = (...settings: Setting[]): Changed[] => [[TOPIC, topic, ...settings]]
   const ofBroker = (...settings: Setting[]): Changed[] => [[BROKER, '1', ...settings]]
@@ -89,7 +89,7 @@ export async function alteringConfigs(side: Side): Promise<void> {
     const topic = `v${at[1]}-whole`
     await side.makeTopics([{ name: topic }])
     for (const [label, asked] of Object.entries(changes(topic))) {
-      // Kafka never answers: once is enough.
+      // Kafka never responds to this, so send it at only one version.
       if (label === 'a resource twice' && at[1] !== alterConfigs.versions[1]) continue
       const resources = asked.map(([resourceType, resourceName, ...settings]) => ({
         resourceType,
@@ -117,7 +117,7 @@ export async function alteringConfigs(side: Side): Promise<void> {
   }
 }
 
-/** What came of the changes. */
+/** Describes the configs that the changes have overridden. */
 async function overridden(side: Side, label: string, topic: string): Promise<void> {
   const resource = (resourceType: number, resourceName: string) => ({
     resourceType,

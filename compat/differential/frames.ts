@@ -1,4 +1,4 @@
-/* Frames as no good client sends them: who is answered, who is cut off, and who waits for ever. */
+/** Sends malformed frames, and compares whether a broker responds, disconnects or waits. */
 import { connect } from 'node:net'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { fetch } from '../../kafka/api/01-fetch.ts'
@@ -25,10 +25,10 @@ const int32 = (value: number) => {
 const text = (value: string) => Buffer.concat([int16(Buffer.byteLength(value)), Buffer.from(value)])
 const hex = (bytes: string) => Buffer.from(bytes.replaceAll(' ', ''), 'hex')
 
-/** Fetch v4 of nothing, which waits for nothing. */
+/** A Fetch v4 body without partitions or a wait time. */
 const NO_FETCH = hex('ffffffff 00000000 00000000 00000000 00 00000000')
 
-/** Header v1, and the empty tagged section of v2 where the version has one. */
+/** Builds a v1 request header, or a v2 header with no tagged fields for flexible versions. */
 function header(key: number, version: number, isFlexible = false, clientId = text('raw')): Buffer {
   const tags = isFlexible ? hex('00') : hex('')
   return Buffer.concat([int16(key), int16(version), int32(CORRELATION_ID), clientId, tags])
@@ -39,7 +39,7 @@ const framed = (...parts: Buffer[]) => {
   return Buffer.concat([int32(body.length), body])
 }
 
-/** Sends bytes on a connection of their own and says in a word what came of it. */
+/** Sends bytes on a new connection, and returns a short description of the outcome. */
 async function outcomeOf(port: number, bytes: Buffer): Promise<string> {
   const socket = connect({ host: '127.0.0.1', port })
   const received: Buffer[] = []

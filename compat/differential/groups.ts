@@ -1,4 +1,4 @@
-/* Classic groups and their offsets: a member's life, and each way to be refused. */
+/** Compares classic groups and offset commits: a member's life cycle and each error case. */
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
 import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
@@ -31,7 +31,7 @@ function join(groupId: string, rest: Partial<Join> = {}): Join {
   }
 }
 
-/** A joined member of a group of its own: its id. */
+/** Joins a new group, and returns the member ID. */
 async function joined(side: Side, groupId: string, groupInstanceId?: string): Promise<string> {
   const body = join(groupId, groupInstanceId === undefined ? {} : { groupInstanceId })
   const first = await side.probe(joinGroup, body)

@@ -1,10 +1,10 @@
-/* Differences that are known and wanted, each with its reason. One that no longer occurs is told. */
+/** The intended differences from Kafka, with reasons. Entries that no longer occur are reported. */
 import type { Difference } from './compare.ts'
 
 export interface Known {
   readonly question: RegExp
   readonly path: RegExp
-  /** What Kafka and we say there; absent: anything. */
+  /** Patterns for Kafka's value and ours. A missing pattern matches anything. */
   readonly kafka?: RegExp
   readonly ours?: RegExp
   readonly reason: string
@@ -15,19 +15,19 @@ export const KNOWN: readonly Known[] = [
     question: /ApiVersions/,
     path: /^(apiKeys\.\d+|(supported|finalized)Features\.[a-z.]+)$/,
     ours: /^absent$/,
-    reason: 'what is not there yet (newer groups) is not advertised',
+    reason: 'unimplemented APIs (the newer group types) are not advertised',
   },
   {
     question: /(below null|odd isolation.*|wrong order|a tag twice|not UTF-8) \| (frame|Fetch)/,
     path: /^$/,
     ours: /^(closed|no answer: closed)$/,
-    reason: 'what the protocol does not allow costs the connection',
+    reason: 'a protocol violation closes the connection',
   },
   {
     question: /bytes behind a produce \| frame/,
     path: /^$/,
     ours: /^closed$/,
-    reason: 'bytes behind a Produce may be records that a wrong count leaves out',
+    reason: 'trailing bytes in a Produce request may be records omitted by a wrong count',
   },
   {
     question: /CreateTopics|DescribeConfigs/,
@@ -39,7 +39,7 @@ export const KNOWN: readonly Known[] = [
     question: /DescribeConfigs/,
     path: /\.configs\.controlled\.shutdown\.max\.wait\.ms/,
     kafka: /^absent$/,
-    reason: 'controlled.shutdown.max.wait.ms, which bounds how long a node hands over its leaders',
+    reason: 'controlled.shutdown.max.wait.ms, which limits the leadership handover at shutdown',
   },
   {
     question: /DescribeConfigs/,
@@ -49,79 +49,79 @@ export const KNOWN: readonly Known[] = [
   {
     question: /DescribeConfigs/,
     path: /\.configs\.(min\.insync\.replicas|broker\.(session|heartbeat)\.[a-z.]+)\./,
-    reason: 'defaults of ours: two replicas have a record, and a dead broker is noticed in 1.2 s',
+    reason: 'different defaults: min.insync.replicas is 2, and dead brokers are detected in 1.2 s',
   },
   {
     question: /DescribeConfigs/,
     path: /\.configs\.(controller\.listener\.names|process\.roles)\.synonyms/,
     kafka: /^absent$/,
-    reason: 'what Kafka wants to be told has a default',
+    reason: 'settings that Kafka requires have a default',
   },
   {
     question: /DescribeConfigs/,
     path: /\.configs\.(share\.coordinator\.state\.topic\.|listener\.security\.protocol\.map)/,
-    reason: 'only Kafka was told these when it was started',
+    reason: 'only Kafka was started with these settings',
   },
   {
     question: /^/,
     path: /[eE]rrorMessage$/,
     kafka: /^(null|"")$/,
     ours: /^words$/,
-    reason: 'a reason in words where Kafka gives the code alone',
+    reason: 'an error message where Kafka returns only the code',
   },
   {
     question: /(without a transaction|after the end) \| Produce/,
     path: /errorMessage$/,
     ours: /^null$/,
-    reason: 'no words for records that are in no transaction: the code says it',
+    reason: 'no error message for records outside a transaction: the code is enough',
   },
   {
     question: /no time \| CreateTopics/,
     path: /errorCode$/,
     kafka: /^REQUEST_TIMED_OUT$/,
-    reason: 'a topic is made even if nobody waits: time-outs bound the answer, not the decision',
+    reason: 'a topic is created even with a zero timeout, which limits only the response',
   },
   {
     question: /ListConfigResources/,
     path: /\.2 v-t(#\d)?$/,
     kafka: /^absent$/,
-    reason: 'the topics that were made though nobody waited',
+    reason: 'the topics that were created with a zero timeout',
   },
   {
     question: /to validate \| CreateTopics/,
     path: /topicId$/,
-    reason: 'no id for a topic that is not made',
+    reason: 'no topic ID for a topic that is not created',
   },
   {
     question: /Metadata/,
     path: /auto\.errorCode$/,
     kafka: /^UNKNOWN_TOPIC_OR_PARTITION$/,
     ours: /^NONE$/,
-    reason: 'a topic that Metadata makes is in the same answer, not only in the next',
+    reason: 'a topic that Metadata auto-creates is in the same response, not only in the next',
   },
   {
     question: /by (an unknown )?(id|id and name|neither) \| Metadata/,
     path: /^(brokers\.1|clusterId|controllerId)$/,
     kafka: /^(absent|null|-1)$/,
-    reason: 'topics asked for by id before v12 are refused one by one, the rest is answered',
+    reason: 'before v12, topics requested by ID fail individually, and the others are returned',
   },
   {
     question: /(by neither \| Metadata|bad names \| DescribeTopicPartitions|unknown operation)/,
     path: /./,
-    reason: 'what makes no sense is refused by name where Kafka says UNKNOWN_SERVER_ERROR',
+    reason: 'invalid requests get a specific error where Kafka returns UNKNOWN_SERVER_ERROR',
   },
   {
     question: /null records \| Produce/,
     path: /^$/,
     kafka: /^no answer: timeout$/,
-    reason: 'records that are null are refused: Kafka never answers',
+    reason: 'null records are rejected, where Kafka never responds',
   },
   {
     question: /no time \| Produce/,
     path: /errorCode$/,
     kafka: /^NONE$/,
     ours: /^REQUEST_TIMED_OUT$/,
-    reason: 'acks=all waits for the disk, which takes longer than no time',
+    reason: 'acks=all waits for an fsync, which exceeds a zero timeout',
   },
   {
     question: /record-offset-delta-(one|negative) \| Produce/,
@@ -131,7 +131,7 @@ export const KNOWN: readonly Known[] = [
   {
     question: /batch: .* \| Produce/,
     path: /baseOffset$/,
-    reason: 'so what follows them has lower offsets',
+    reason: 'later records have lower offsets, because those records were not stored',
   },
   {
     question: /larger than a segment \| Produce/,
@@ -145,25 +145,25 @@ export const KNOWN: readonly Known[] = [
     path: /logStartOffset$/,
     kafka: /^-1$/,
     ours: /^0$/,
-    reason: "the log's start is told in a refusal too",
+    reason: 'an error response also includes the log start offset',
   },
   {
     question: /first again \| Produce/,
     path: /logAppendTimeMs$/,
-    reason: 'a repeated batch is answered as it was the first time',
+    reason: 'a duplicate batch gets the same response as the original',
   },
   {
     question: /an unknown broker.* \| .*AlterConfigs/,
     path: /errorCode$/,
     kafka: /^INVALID_REQUEST$/,
     ours: /^BROKER_ID_NOT_REGISTERED$/,
-    reason: 'any broker takes the settings of another one, if there is such a broker',
+    reason: 'any broker accepts config changes for another existing broker',
   },
   {
     question: /a resource twice.* \| AlterConfigs/,
     path: /^$/,
     kafka: /^no answer: timeout$/,
-    reason: 'a resource that is named twice is refused: Kafka never answers',
+    reason: 'a duplicate resource is rejected, where Kafka never responds',
   },
   {
     question: /a logger.* \| IncrementalAlterConfigs/,
@@ -174,31 +174,31 @@ export const KNOWN: readonly Known[] = [
     question: /(unknown member|a stranger) \| JoinGroup/,
     path: /^memberId$/,
     kafka: /^""$/,
-    reason: 'a refused member is told the id that it gave',
+    reason: 'a rejected member gets back the member ID that it sent',
   },
   {
     question: /as an? .*follower \| Fetch/,
     path: /errorCode$/,
     ours: /^TOPIC_AUTHORIZATION_FAILED$/,
-    reason: "who comes through a clients' listener is no replica, whatever it says",
+    reason: 'a fetcher on a client listener is never treated as a replica',
   },
   {
     question: /a partition twice \| Fetch/,
     path: /^responses\.f\.partitions\.0/,
-    reason: 'without a session a partition is answered as often as it is named',
+    reason: 'without a fetch session, a partition is returned as often as it is requested',
   },
   {
     question: /Fetch$/,
     path: /abortedTransactions$/,
     kafka: /^\{\}$/,
     ours: /^null$/,
-    reason: 'no list of aborted transactions with a refusal',
+    reason: 'an error response has no list of aborted transactions',
   },
   {
     question: /no partitions \| OffsetCommit/,
     path: /^topics\./,
     kafka: /^absent$/,
-    reason: 'a topic without partitions is in the answer as in the request',
+    reason: 'a topic without partitions is echoed in the response',
   },
 ]
 

@@ -1,4 +1,4 @@
-/* Quotas of users, client ids and addresses: altered, and described by each kind of filter. */
+/** Alters user, client ID and IP quotas, and describes them with each kind of filter. */
 import { describeClientQuotas } from '../../kafka/api/48-describe-client-quotas.ts'
 import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
 import { type Side, versionsOf } from './side.ts'

@@ -1,4 +1,4 @@
-/* Records produced, fetched, found and deleted, and the ways in which each is refused. */
+/** Compares Produce, Fetch, ListOffsets and DeleteRecords, including each error case. */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { produce } from '../../kafka/api/00-produce.ts'
@@ -73,7 +73,7 @@ export async function producing(side: Side): Promise<void> {
       'unknown topic': into('nope', batch()),
       'unknown partition': into('p', batch(), 9),
       'a partition below zero': into('p', batch(), -1),
-      // Kafka never answers: once is enough.
+      // Kafka never responds to this, so send it at only one version.
       ...(at[1] === produce.versions[1] && { 'null records': into('p', null) }),
       'no records': into('p', Buffer.alloc(0)),
       'two batches': into('p', Buffer.concat([batch(), batch()])),
@@ -106,7 +106,7 @@ export async function producing(side: Side): Promise<void> {
   await sequencing(side)
 }
 
-/** A topic that is deleted and made again is another one, for whoever knew the first. */
+/** A topic that is deleted and recreated is a different topic to clients of the old one. */
 export async function recreatedTopics(side: Side): Promise<void> {
   const name = 'again'
   const configs = { 'retention.ms': '-1' }
@@ -151,7 +151,7 @@ async function askingForOld(side: Side, name: string, before: string): Promise<v
   await side.ask('where the new one ends', [listOffsets, 9], { replicaId: -1, topics })
 }
 
-/** The batches that are damaged or odd. */
+/** Produces corrupt and unusual batches. */
 async function breaking(side: Side): Promise<void> {
   await side.makeTopics([{ name: 'broken' }])
   const lines = readFileSync(BROKEN, 'utf8').trim().split('\n')
@@ -167,7 +167,7 @@ async function breaking(side: Side): Promise<void> {
   }
 }
 
-/** Idempotent producers. */
+/** Checks the sequence numbers and epochs of idempotent producers. */
 async function sequencing(side: Side): Promise<void> {
   await side.makeTopics([{ name: 'seq' }])
   const newId = () =>

@@ -1,6 +1,6 @@
-/*
- * Apache Kafka and one node of ours are asked the same, API by API and version by version, and
- * their answers are compared field by field.
+/**
+ * Sends the same requests to Apache Kafka and an Odradek node, for every API and version, and
+ * compares the responses field by field.
  */
 
 import { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
@@ -36,9 +36,9 @@ const READY_LIMIT_MS = 3 * 60_000
 
 type Stories = Readonly<Record<string, (side: Side) => Promise<void>>>
 
-/** Each asks both sides the same; a story's names and groups are its own. */
+/** Each scenario sends the same requests to both brokers, and uses its own topics and groups. */
 const OPEN: Stories = {
-  // First, while there are no other topics to be listed.
+  // This runs first, while there are no other topics to list.
   'describing topics': describingTopics,
   'describing partitions': describingPartitions,
   'joining groups': joiningGroups,
@@ -59,12 +59,13 @@ const OPEN: Stories = {
   'remaking topics': recreatedTopics,
   'finding offsets': findingOffsets,
   'deleting records': deletingRecords,
-  // Last: it makes Kafka's topics for transactions and share groups, of 50 partitions each.
+  // This runs last, because Kafka creates its transaction and share group topics, each with 50
+  // partitions.
   'finding coordinators': findingCoordinators,
   transactions,
 }
 
-/** Servers of their own, which check rights. */
+/** Scenarios that run on separate servers with authorization enabled. */
 const GUARDED: Stories = { rights }
 const GUARD = {
   'authorizer.class.name': AUTHORIZER,
@@ -83,7 +84,7 @@ async function start(
     readyTimeoutMs: READY_LIMIT_MS,
     properties: {
       'group.initial.rebalance.delay.ms': '0',
-      // Kafka stands still for minutes when it makes the 50 partitions that are its default.
+      // Kafka stalls for minutes while it creates the default 50 partitions.
       'offsets.topic.num.partitions': '1',
       'transaction.state.log.num.partitions': '1',
       'share.coordinator.state.topic.num.partitions': '1',
@@ -93,7 +94,7 @@ async function start(
   })
 }
 
-/** Gives the exit code. `filter`: stories whose names have it. */
+/** Runs the scenarios whose names contain `filter`, and returns the exit code. */
 export async function runDifferential(filter: string | undefined): Promise<number> {
   const first = await compareSides(OPEN, {}, filter)
   const second = await compareSides(GUARDED, GUARD, filter)
@@ -128,7 +129,7 @@ async function compareSides(
         }),
       )
       print(
-        `asked: ${name}, ${kafka.transcript.size} questions by ${Math.round(performance.now())} ms`,
+        `ran ${name}: ${kafka.transcript.size} requests after ${Math.round(performance.now())} ms`,
       )
     }
   } finally {
@@ -139,11 +140,11 @@ async function compareSides(
   const found = differences(kafka, ours)
   const isWanted = found.every((difference) => knownOf(difference) !== undefined)
   if (isWanted) await Promise.all(groups.map((group) => group.remove()))
-  else for (const group of groups) print(`a node's log is ${group.nodes[0]!.logFile}`)
+  else for (const group of groups) print(`node log: ${group.nodes[0]!.logFile}`)
   return { questions: kafka.transcript.size, found }
 }
 
-/** Prints the differences; gives how many are not wanted. */
+/** Prints the differences, and returns the number of unexpected ones. */
 function report(found: readonly Difference[], isWhole: boolean): number {
   const seen = new Map<Known, number>()
   const unwanted: Difference[] = []

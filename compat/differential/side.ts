@@ -1,6 +1,6 @@
-/*
- * One broker of the differential check and what it said: each request under a label, with its
- * answer as it was decoded, or how it ended without one.
+/**
+ * One broker in the differential test, with a transcript of each labelled request and its decoded
+ * response or failure.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -27,7 +27,7 @@ export interface NewTopic {
 export class Side {
   readonly name: string
   readonly port: number
-  /** What was said, by story, label, API and version; in the order of the questions. */
+  /** The outcomes in request order, keyed by scenario, label, API and version. */
   readonly transcript = new Map<string, Outcome>()
   /** Names of topics by their ids. */
   readonly topicNames = new Map<string, string>()
@@ -40,14 +40,14 @@ export class Side {
     this.port = port
   }
 
-  /** Labels that follow belong to this story. */
+  /** Starts a scenario, to which the following labels belong. */
   begin(story: string): void {
     this.#story = story
   }
 
   /**
-   * Asks and keeps the outcome. Undefined where this version can't say `body`, and where no answer
-   * came. Requests under one `lane` share a connection.
+   * Sends a request and records the outcome. Returns undefined if this version cannot encode
+   * `body`, or if there was no response. Requests with the same `lane` share a connection.
    */
   async ask<Q extends Struct, S extends Struct>(
     label: string,
@@ -74,12 +74,12 @@ export class Side {
     }
   }
 
-  /** Keeps what came of something that is no request of an API. */
+  /** Records the outcome of something other than an API request. */
   note(label: string, answer: unknown): void {
     this.#keep(label, 'frame', 0, { answer })
   }
 
-  /** Asks on the side, without keeping: what a story needs to go on. Throws without an answer. */
+  /** Sends a setup request without recording it. Throws if there is no response. */
   async probe<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     body: Written<Q>,
@@ -88,7 +88,7 @@ export class Side {
     return await connection.request(api, body, RESPONSE_TIMEOUT_MS, api.versions[1])
   }
 
-  /** Makes topics that a story needs and waits until they have leaders. */
+  /** Creates the topics for a scenario, and waits until they have leaders. */
   async makeTopics(topics: readonly NewTopic[]): Promise<void> {
     const answer = await this.probe(createTopics, {
       topics: topics.map(({ name, partitions = 1, configs = {} }) => ({
@@ -115,7 +115,7 @@ export class Side {
       })
       this.#learn(answer)
       if (answer.topics.some(({ errorCode }) => errorCode !== 0)) return false
-      // A leader that is known may not know it yet.
+      // A broker may be listed as the leader before it knows that it leads.
       const ends = await this.probe(listOffsets, {
         replicaId: -1,
         topics: answer.topics.map(({ name, partitions }) => ({
@@ -131,7 +131,7 @@ export class Side {
   async until(condition: () => Promise<boolean>, what: string): Promise<void> {
     const end = performance.now() + READY_LIMIT_MS
     while (!(await condition())) {
-      if (performance.now() > end) throw new Error(`${this.name}: waited too long for ${what}`)
+      if (performance.now() > end) throw new Error(`${this.name}: timed out waiting for ${what}`)
       await new Promise((resolve) => setTimeout(resolve, POLL_AGAIN_MS))
     }
   }
@@ -166,7 +166,7 @@ export class Side {
     return made
   }
 
-  /** Topic ids differ between the sides; each is shown by its name. */
+  /** Remembers topic IDs. They differ between the brokers, so they are compared by topic name. */
   #learn(value: unknown): void {
     if (Array.isArray(value)) for (const element of value) this.#learn(element)
     if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return
@@ -184,7 +184,7 @@ export class Side {
   }
 }
 
-/** Each version of an API that is served, the newest last. */
+/** Returns each supported version of an API, oldest first. */
 export function versionsOf<Q extends Struct, S extends Struct>(
   api: Api<Q, S>,
 ): (readonly [api: Api<Q, S>, version: number])[] {

@@ -1,4 +1,4 @@
-/* Topics made, described, grown and deleted, with what is wrong in each way that there is. */
+/** Creates, describes, expands and deletes topics, with valid and invalid requests. */
 import { metadata } from '../../kafka/api/03-metadata.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
@@ -23,7 +23,7 @@ const assigned = (...assignments: number[][]) => ({
   assignments: assignments.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds })),
 })
 
-/** What CreateTopics is asked, by label; `p` begins the names. */
+/** Returns CreateTopics inputs by label. `p` is the prefix of the topic names. */
 function creations(p: string): Record<string, Creatable[]> {
   return {
     plain: [topic(`${p}plain`)],
@@ -66,7 +66,7 @@ function creations(p: string): Record<string, Creatable[]> {
   }
 }
 
-/** The same with settings of topics. */
+/** Returns CreateTopics inputs that have topic configs. */
 function configured(p: string): Record<string, Creatable[]> {
   return {
     'with configs': [

@@ -1,4 +1,4 @@
-/* Transactions: what a producer may do, and each way in which it is refused. */
+/** Compares the transaction APIs, including each error case. */
 import { produce } from '../../kafka/api/00-produce.ts'
 import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
 import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
@@ -14,7 +14,7 @@ import { type Side, versionsOf } from './side.ts'
 const TOPIC = 'tx'
 const GROUP_KEY = 0
 const TIMEOUT = { transactionTimeoutMs: 60_000 }
-/** The newest version of clients that name partitions before they write. */
+/** The newest version in which clients add partitions to a transaction explicitly. */
 const BY_CLIENTS = 3
 const TRANSACTIONAL_SINCE = 3
 const BY_NAME = 12
@@ -25,7 +25,7 @@ interface Producer {
   readonly producerEpoch: number
 }
 
-/** Whoever had the id before is fenced. */
+/** Initializes a producer, which fences any earlier one with this transactional ID. */
 async function begin(side: Side, transactionalId: string): Promise<Producer> {
   const made = { producerId: -1, producerEpoch: -1 }
   const isMade = async () => {
@@ -37,7 +37,7 @@ async function begin(side: Side, transactionalId: string): Promise<Producer> {
   return { transactionalId, ...made }
 }
 
-/** Until all partitions know how the last transaction ended. */
+/** Waits until the markers of the last transaction have reached all partitions. */
 async function settle(side: Side, id: string): Promise<void> {
   const isSettled = async () => {
     const { transactionStates } = await side.probe(describeTransactions, { transactionalIds: [id] })
@@ -53,7 +53,7 @@ const partitionsOf = (producer: Producer, name = TOPIC, partition = 0) => ({
   v3AndBelowTopics: [{ name, partitions: [partition] }],
 })
 
-/** Opens a transaction as clients of version 1 do. */
+/** Opens a transaction as a client does under transaction version 1. */
 async function add(side: Side, producer: Producer, label: string): Promise<void> {
   await side.ask(label, [addPartitionsToTxn, BY_CLIENTS], partitionsOf(producer))
 }
@@ -66,7 +66,7 @@ const others = (producer: Producer): Readonly<Record<string, Producer>> => ({
   'in an earlier epoch': { ...producer, producerEpoch: producer.producerEpoch - 1 },
 })
 
-/** What an earlier producer of the id has made: so that there is an earlier epoch. */
+/** Initializes the transactional ID twice, so that an earlier epoch exists. */
 async function second(side: Side, id: string): Promise<Producer> {
   await begin(side, id)
   return begin(side, id)

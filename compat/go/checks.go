@@ -103,7 +103,7 @@ func compression(codec string) kgo.Opt {
 	}[codec])
 }
 
-// Sends numbers to a new topic and reads them again.
+// Produces numbers to a new topic and consumes them.
 func roundTrip(name string, count int, options ...kgo.Opt) error {
 	topic, err := create(name, 1)
 	if err != nil {
@@ -162,7 +162,7 @@ func big() error {
 		return err
 	}
 	if !bytes.Equal(records[0].Value, value) {
-		return errors.New("another value came back")
+		return errors.New("the consumed value differs from the produced one")
 	}
 	err = send(topic, []*kgo.Record{{Value: make([]byte, 1_500_000)}}, limit, plain)
 	return expectError(err, kerr.MessageTooLarge)
@@ -276,7 +276,7 @@ func adminTopics() error {
 		}
 		return "absent"
 	}
-	// A broker of Kafka answers from metadata that lag behind the controller's.
+	// A Kafka broker responds from metadata that can lag behind the controller's.
 	if err := waitFor(5*time.Second, retention, func() bool { return retention() == "120000" }); err != nil {
 		return err
 	}
@@ -393,7 +393,7 @@ func transactions() error {
 	err = produce("abort", kgo.TryAbort)
 	if !hasTransactions {
 		if err == nil {
-			return errors.New("a transactional id was taken")
+			return errors.New("the transactional ID was accepted")
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("a time-out instead of an error: %w", err)
@@ -416,7 +416,7 @@ func transactions() error {
 	return nil
 }
 
-// Copies a topic as a member of a group whose offsets go into the transactions.
+// Copies a topic as a group member that commits its offsets in transactions.
 func transactionalOffsets() error {
 	ctx, cancel := limited()
 	defer cancel()
@@ -500,7 +500,7 @@ func runChecks() {
 		})
 	}
 	check("keys, headers, null values", shapes)
-	check("1 MB record; a larger one is refused", big)
+	check("1 MB record; a larger one is rejected", big)
 	check("idempotent producer", func() error { return roundTrip("idempotent", 2000) })
 	check("producer without idempotence, acks=1", func() error {
 		return roundTrip("acks-1", 500, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
@@ -522,6 +522,6 @@ func runChecks() {
 	if hasTransactions {
 		check("offsets in a transaction", transactionalOffsets)
 	}
-	check("writes for the others", crossWrite)
+	check("writes records for the other clients", crossWrite)
 	cross(prefix + "-cross")
 }

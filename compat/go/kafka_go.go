@@ -1,5 +1,5 @@
-// segmentio/kafka-go: writer, reader of a group, and its client for administration. The client makes
-// the topics too: for some seconds its writers do not look for those that others make.
+// Tests the writer, group reader and admin client of segmentio/kafka-go. The client also creates
+// the topics, because its writers take several seconds to discover topics created by others.
 package main
 
 import (
@@ -72,7 +72,7 @@ func kafkaGoTake(ctx context.Context, topic string, count int) error {
 	return nil
 }
 
-// A second reader of the group gets what came after the commits of the first, and no more.
+// A second reader in the group must get exactly the records after the first one's commits.
 func kafkaGoGroup(codec string, at int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -117,7 +117,7 @@ func kafkaGoAdmin() error {
 
 func runKafkaGo() {
 	for at, codec := range codecs {
-		check("produce, consume in a group, go on after commits: "+codec, func() error {
+		check("produce, consume in a group, resume after commits: "+codec, func() error {
 			return kafkaGoGroup(codec, at)
 		})
 	}

@@ -1,5 +1,6 @@
-// The clients of Go: one JSON line a check. franz-go also writes the shared set of records and reads
-// what every other client wrote; sarama and kafka-go have a shorter list, asked for by an argument.
+// The driver for the Go clients, which prints one JSON line per check. franz-go also writes the
+// shared records and reads those of all other clients. An argument selects the shorter checks for
+// sarama or kafka-go.
 package main
 
 import (
@@ -76,7 +77,7 @@ func waitFor(limit time.Duration, what func() string, condition func() bool) err
 	until := time.Now().Add(limit)
 	for !condition() {
 		if time.Now().After(until) {
-			return fmt.Errorf("not within %v: %s", limit, what())
+			return fmt.Errorf("timed out after %v: %s", limit, what())
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -198,7 +199,7 @@ func shared(members []*member, each int) func() bool {
 	}
 }
 
-// Three members share twelve partitions; one leaves, then one dies; the last has them all.
+// Three members share twelve partitions. One leaves and one is killed; the last must own all.
 func groupStory(topic, group string) {
 	members := []*member{startMember(topic, group), startMember(topic, group), startMember(topic, group)}
 	what := func() string {

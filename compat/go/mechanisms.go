@@ -1,4 +1,4 @@
-// Produces for some seconds to a secured node: mechanisms CLIENT HOW JSON.
+// Produces to a secure node for a few seconds. Usage: mechanisms CLIENT MECHANISM JSON.
 package main
 
 import (
@@ -61,7 +61,7 @@ func franzSender(how string, given access) func() {
 	}
 }
 
-// sarama leaves SCRAM to another library.
+// Adapts xdg-go/scram for sarama, which has no SCRAM implementation.
 type saramaScram struct {
 	hash xdg.HashGeneratorFcn
 	*xdg.ClientConversation

@@ -1,5 +1,5 @@
-// sarama: producers, consumers, a group and the admin client, at the oldest protocol that Kafka 4
-// still speaks with it and at its newest.
+// Tests sarama's producers, consumers, groups and admin client, at its newest protocol version and
+// at the oldest one that Kafka 4 supports.
 package main
 
 import (
@@ -118,7 +118,7 @@ func saramaJoin(config *sarama.Config, topic string, m *saramaMember) (func() er
 	}, nil
 }
 
-// Two members share what is there; who comes later goes on after what they committed.
+// Two members share a topic, and a later member resumes from their committed offsets.
 func saramaGroup(version sarama.KafkaVersion) error {
 	topic, err := create(fmt.Sprintf("sarama-%s-group", version), 6)
 	if err != nil {
@@ -197,7 +197,7 @@ func runSarama() {
 		check("idempotent producer"+told, func() error {
 			return saramaRoundTrip(version, "none", 0, true)
 		})
-		check("two members share a topic, and go on after their commits"+told, func() error {
+		check("two members share a topic and resume from their commits"+told, func() error {
 			return saramaGroup(version)
 		})
 		check("admin: topics, configs, groups"+told, func() error { return saramaAdmin(version) })

@@ -12,7 +12,7 @@ import org.apache.kafka.clients.consumer.CloseOptions;
 import org.apache.kafka.clients.consumer.CloseOptions.GroupMembershipOperation;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 
-/** What the checks need and what clients before 4.x call by other names (older/ClientApi.java). */
+/** Client calls whose names changed in 4.x. older/ClientApi.java has the earlier ones. */
 final class ClientApi {
   enum Ending { CLOSE, LEAVE, DIE }
 

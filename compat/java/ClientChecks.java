@@ -36,7 +36,7 @@ import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Producer, consumer and admin client. */
+/** Checks for the Java producer, consumer and admin client. */
 final class ClientChecks {
   private final Admin admin = Admin.create(Map.of("bootstrap.servers", Suite.BOOTSTRAP));
 
@@ -45,12 +45,12 @@ final class ClientChecks {
       Suite.check("produce and consume: " + codec, () -> codec(codec));
     }
     Suite.check("keys, headers, null values", this::shapes);
-    Suite.check("1 MB record; a larger one is refused", this::big);
+    Suite.check("1 MB record; a larger one is rejected", this::big);
     Suite.check("idempotent producer", this::idempotent);
     Suite.check("timestamps and offsets for times", this::timestamps);
     if (!Suite.IS_FAST) {
       for (String assignor : List.of("RangeAssignor", "CooperativeStickyAssignor")) group(assignor);
-      Suite.check("group: a static member comes back", this::staticMember);
+      Suite.check("group: a static member rejoins", this::staticMember);
     }
     Suite.check("commit, resume, reset", this::commitResume);
     Suite.check("admin: topics and configs", this::adminTopics);
@@ -199,7 +199,7 @@ final class ClientChecks {
     }
   }
 
-  /** A member in its own thread; its consumer may leave or go silent without a goodbye. */
+  /** A group member in its own thread. It can leave the group, or stop without leaving. */
   private static final class Member implements Runnable, ConsumerRebalanceListener {
     final Set<Integer> assigned = new ConcurrentSkipListSet<>();
     final AtomicReference<ClientApi.Ending> ending = new AtomicReference<>();
@@ -332,7 +332,7 @@ final class ClientChecks {
     expected.put("retention.ms", "120000");
     expected.put("cleanup.policy", "delete,compact");
     expected.put("max.message.bytes", "1048588");
-    // Each node applies changes in its own time.
+    // Nodes apply metadata changes asynchronously.
     AtomicReference<Config> config = new AtomicReference<>();
     Suite.waitFor(10_000, "the settings " + expected, () -> {
       config.set(admin.describeConfigs(List.of(resource)).all().get().get(resource));
@@ -417,7 +417,7 @@ final class ClientChecks {
         } catch (org.apache.kafka.common.KafkaException error) {
           return;
         }
-        throw new AssertionError("a transactional id was taken");
+        throw new AssertionError("the transactional ID was accepted");
       }
       String topic = create("transactions", 1);
       producer.initTransactions();
@@ -466,7 +466,7 @@ final class ClientChecks {
 
   void cross() throws Exception {
     String topic = Suite.PREFIX + "-cross";
-    Suite.check("writes for the others", () -> crossWrite(create("cross", Suite.CODECS.size())));
+    Suite.check("writes records for the other clients", () -> crossWrite(create("cross", Suite.CODECS.size())));
     Suite.say(Map.of("produced",
         Map.of("client", Suite.CLIENT, "topic", topic, "codecs", Suite.CODECS, "timestamps", true, "headers", true)));
     for (JsonNode source : Suite.readCrossSources()) {

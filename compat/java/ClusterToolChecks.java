@@ -24,9 +24,9 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * Kafka's tools for the cluster as a whole: leaders, replicas, the quorum, features, settings of
- * brokers, and the resets of groups. What a tool changed is waited for, since the node that answers
- * the next question may learn of it a little later.
+ * Tests Kafka's cluster-wide tools: leader election, reassignment, the quorum, features, broker
+ * configs and offset resets. The checks wait for each change, because the node that handles the
+ * next request may apply it slightly later.
  */
 final class ClusterToolChecks {
   private static final String TOOLS = "org.apache.kafka.tools.";
@@ -53,9 +53,9 @@ final class ClusterToolChecks {
     onManyNodes("kafka-reassign-partitions: generate, execute, verify", this::reassign);
     onManyNodes("kafka-reassign-partitions: cancel", this::cancelReassignment);
     Suite.check("kafka-metadata-quorum", this::quorum);
-    Suite.check("kafka-features: describe, a refused downgrade", this::features);
+    Suite.check("kafka-features: describe, a rejected downgrade", this::features);
     Suite.check("kafka-cluster: id, endpoints, unregister an unknown node", this::cluster);
-    Suite.check("kafka-configs: one broker and the default of all", this::brokerConfigs);
+    Suite.check("kafka-configs: per-broker and cluster-wide configs", this::brokerConfigs);
     Suite.check("kafka-get-offsets: by timestamp", this::offsetsByTime);
     Suite.check("kafka-consumer-groups: members", this::members);
     Suite.check("kafka-consumer-groups: reset by time and by shift", this::resets);
@@ -77,21 +77,21 @@ final class ClusterToolChecks {
     return ToolChecks.tool(className, arguments);
   }
 
-  /** kafka-cluster wants its action before the address. */
+  /** kafka-cluster expects its action before the address. */
   private static String clusterTool(String action, String... arguments) throws Exception {
     List<String> all = new ArrayList<>(List.of(action, "--bootstrap-server", Suite.BOOTSTRAP));
     all.addAll(List.of(arguments));
     return ToolChecks.plainTool("", CLUSTER, all.toArray(new String[0]));
   }
 
-  /** What the tool says, which has to fail. */
+  /** Runs a tool that must fail, and returns its output. */
   private static String refusal(Suite.Check run) throws Exception {
     try {
       run.run();
     } catch (AssertionError error) {
       return error.getMessage();
     }
-    throw new AssertionError("the tool succeeded, a refusal was expected");
+    throw new AssertionError("the tool succeeded, but an error was expected");
   }
 
   private static void waitForText(String what, String part, Output output) throws Exception {
@@ -122,7 +122,7 @@ final class ClusterToolChecks {
     }
   }
 
-  /** Partition 0 alone, in the form that the reassignment tool reads. */
+  /** Writes an assignment for partition 0 in the format of the reassignment tool. */
   private static Path assignment(String topic, List<Integer> replicas) throws Exception {
     Path file = Files.createTempFile("reassign", ".json");
     file.toFile().deleteOnExit();
@@ -145,7 +145,7 @@ final class ClusterToolChecks {
         unknown, "UnknownTopicOrPartitionException");
   }
 
-  /** The replicas in another order: another one is preferred, and leads only after the election. */
+  /** Reorders the replicas. The new preferred replica must lead only after the election. */
   private void preferredElection() throws Exception {
     int first = nodes.get(0);
     int second = nodes.get(1);
@@ -188,7 +188,7 @@ final class ClusterToolChecks {
         String.valueOf(UNKNOWN_NODE));
   }
 
-  /** Slowed down, so that the move is still under way when it is cancelled. */
+  /** Throttles the reassignment, so that it is still in progress when it is cancelled. */
   private void cancelReassignment() throws Exception {
     int from = nodes.get(0);
     String topic = createTopic("-cancelled", Map.of(0, List.of(from)));
@@ -232,7 +232,7 @@ final class ClusterToolChecks {
     return found.group(1);
   }
 
-  /** To a level below the lowest that is supported: Kafka has a lower lowest than we. */
+  /** Downgrades to a level that neither broker supports. Kafka's minimum is lower than ours. */
   private void features() throws Exception {
     String before = tool(FEATURES, "describe");
     Suite.expectContains(before, "Feature: metadata.version", "SupportedMaxVersion:", "FinalizedVersionLevel:");
@@ -295,7 +295,7 @@ final class ClusterToolChecks {
     return new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
   }
 
-  /** Ten records in partition 0, one a minute: record i is `10 - i` minutes before `endMs`. */
+  /** Produces ten records to partition 0. Record i is dated `10 - i` minutes before `endMs`. */
   private String minutes(String suffix, long endMs) throws Exception {
     String topic = createTopic(suffix, Map.of(0, nodes.subList(0, Math.min(nodes.size(), Suite.REPLICAS))));
     try (KafkaProducer<byte[], byte[]> producer = producer()) {
@@ -343,7 +343,7 @@ final class ClusterToolChecks {
     waitForText("the member has left", "Empty", () -> tool(GROUPS, "--describe", "--group", topic, "--state"));
   }
 
-  /** Some refusals end the tool with 0 and are only said. */
+  /** Returns the output in either case, because the tool prints some errors but exits with 0. */
   private static String refusalOrText(Output output) throws Exception {
     try {
       return output.text();
@@ -360,7 +360,7 @@ final class ClusterToolChecks {
     reset(topic, 5, "--shift-by", "-2");
     reset(topic, 8, "--shift-by", "3");
     reset(topic, 10, "--shift-by", "100"); // no further than the end
-    // Half a minute off the records, so that the time that the test takes does not count.
+    // The target is half a minute from any record, so the duration of the test does not matter.
     reset(topic, 6, "--by-duration", "PT4M25S");
     String dateTime = DateTimeFormatter.ofPattern("yyyy-MM-dd'T'HH:mm:ss.SSS'Z'").withZone(ZoneOffset.UTC)
         .format(Instant.ofEpochMilli(nowMs - 7 * MINUTE_MS - MINUTE_MS / 2));

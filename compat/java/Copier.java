@@ -15,12 +15,13 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * Copies each partition to the same of another topic until it has read so many records of it, in
- * transactions that have the offsets too. Before every fifth there is one that it aborts at once. After
- * an error it aborts and goes on, as the documentation of the producer says; being fenced ends it, since
- * nobody else has its transactional ids.
+ * Copies a number of records from each input partition to the same output partition, committing the
+ * offsets in the transactions. Before every fifth transaction, it starts and aborts an extra one.
+ * After an error it aborts and continues, as the producer's documentation recommends. It exits if
+ * it is fenced, because no other producer uses its transactional IDs.
  *
- * Arguments: bootstrap, input topic, output topic, partitions, records of each, records of a transaction
+ * Arguments: bootstrap, input topic, output topic, partitions, records per partition, records per
+ * transaction.
  */
 public final class Copier {
   private static final Duration WAIT = Duration.ofMillis(500);
@@ -86,7 +87,7 @@ public final class Copier {
     }
   }
 
-  /** As many as a transaction has; fewer when no more come for a while. */
+  /** Reads the records for one transaction, or fewer if no more arrive for a while. */
   private static List<ConsumerRecord<byte[], byte[]>> read(
       KafkaConsumer<byte[], byte[]> consumer, int size) {
     List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();

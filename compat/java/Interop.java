@@ -5,7 +5,7 @@ public final class Interop {
   private Interop() {}
 
   public static void main(String[] arguments) throws Exception {
-    // The tools end with System.exit and leave hooks behind: here neither may happen.
+    // The tools call System.exit and register shutdown hooks. Intercept both.
     Exit.setExitProcedure((code, message) -> {
       throw ToolChecks.exit(code, message);
     });

@@ -24,8 +24,8 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 
 /**
- * A word count of Kafka Streams (at least once): it makes its own topics for repartitioning, whose
- * records it deletes, and for the state, from which a new instance is restored.
+ * Runs an at-least-once Kafka Streams word count. It creates a repartition topic, whose records it
+ * deletes, and a changelog topic, from which a new instance restores its state.
  */
 public final class StreamsChecks {
   private static final String LINES = Suite.PREFIX + "-lines";
@@ -41,14 +41,14 @@ public final class StreamsChecks {
     }
     try (KafkaStreams one = start()) {
       Suite.check("streams: a word count", () -> countTo(20));
-      Suite.check("streams: a second instance takes a part", () -> {
+      Suite.check("streams: a second instance takes over some tasks", () -> {
         try (KafkaStreams two = start()) {
           Suite.waitFor(LIMIT_MS, "both have tasks", () -> hasTasks(one) && hasTasks(two));
           countTo(40);
         }
       });
     }
-    Suite.check("streams: a new instance goes on with the state", () -> {
+    Suite.check("streams: a new instance restores the state", () -> {
       try (KafkaStreams three = start()) {
         countTo(60);
       }

@@ -13,7 +13,9 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 import org.apache.kafka.streams.kstream.TimeWindows;
 
-/** The same work as `bench/streams/streams-work.ts`: BOOTSTRAP WORK GUARANTEE STATE. */
+/**
+ * Runs the workloads of `bench/streams/streams-work.ts`. Arguments: BOOTSTRAP WORK GUARANTEE STATE.
+ */
 public final class StreamsLoad {
   private static final ObjectMapper JSON = new ObjectMapper();
 

@@ -14,7 +14,7 @@ import java.util.Objects;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 
-/** What the Java checks share: settings, one JSON line a check on the real stdout, expectations. */
+/** Shared code of the Java checks: settings, assertions, and one JSON line per check on stdout. */
 final class Suite {
   interface Check {
     void run() throws Exception;
@@ -98,7 +98,7 @@ final class Suite {
   static void waitFor(long limitMs, String what, Condition condition) throws Exception {
     long until = System.nanoTime() + limitMs * 1_000_000;
     while (!condition.holds()) {
-      if (System.nanoTime() > until) throw new AssertionError("not within " + limitMs + " ms: " + what);
+      if (System.nanoTime() > until) throw new AssertionError("timed out after " + limitMs + " ms: " + what);
       Thread.sleep(50);
     }
   }

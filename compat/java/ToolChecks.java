@@ -15,7 +15,7 @@ import java.util.stream.Stream;
 
 /** Kafka's command-line tools, called through their main methods with captured output. */
 final class ToolChecks {
-  /** What Exit.exit does while a tool runs. */
+  /** Thrown in place of Exit.exit while a tool runs. */
   static final class ToolExit extends RuntimeException {
     final int code;
 
@@ -25,7 +25,7 @@ final class ToolChecks {
     }
   }
 
-  /** The first code of the running tool: some catch what stands for the end and exit again. */
+  /** The running tool's first exit code. Some tools catch ToolExit and then exit again. */
   private static Integer exitCode;
 
   static ToolExit exit(int code, String message) {
@@ -42,7 +42,7 @@ final class ToolChecks {
   private static final Pattern COMPLAINTS = Pattern.compile(
       "(?i)isvalid: false|mismatch|non-consecutive|invalid|exception|could not|corrupt|not found|unexpected");
 
-  /** What the tools want done at the end of the JVM. */
+  /** The shutdown hooks that the tools have registered. */
   static final List<Runnable> HOOKS = new ArrayList<>();
 
   private final String topic = Suite.PREFIX + "-tools";
@@ -57,7 +57,7 @@ final class ToolChecks {
     Suite.check("kafka-delete-records", this::deleteRecords);
     Suite.check("kafka-log-dirs", this::logDirs);
     Suite.check("kafka-producer-perf-test, kafka-consumer-perf-test", this::performance);
-    Suite.check("kafka-configs for quotas, and clients that they hold back", this::quotas);
+    Suite.check("kafka-configs for quotas, and throttled clients", this::quotas);
     Suite.check("kafka-verifiable-producer, kafka-verifiable-consumer", this::verifiable);
     Suite.check("kafka-broker-api-versions, kafka-cluster, kafka-groups", this::cluster);
     if (Suite.DATA_DIRECTORY.isEmpty()) return;
@@ -68,7 +68,9 @@ final class ToolChecks {
         () -> dumpAll("__cluster_metadata-", "--cluster-metadata-decoder"));
   }
 
-  /** Runs a tool with `--bootstrap-server`; its output, or an error when it ends with another code. */
+  /**
+   * Runs a tool with `--bootstrap-server` and returns its output. Throws on a non-zero exit code.
+   */
   static String tool(String className, String... arguments) throws Exception {
     List<String> all = new ArrayList<>(List.of("--bootstrap-server", Suite.BOOTSTRAP));
     all.addAll(List.of(arguments));
@@ -99,7 +101,7 @@ final class ToolChecks {
         return null;
       });
     } catch (ToolExit exit) {
-      // exitCode has it
+      // The code is already in exitCode.
     } catch (RuntimeException error) {
       if (exitCode == null) thrown = error;
     } finally {
@@ -169,7 +171,8 @@ final class ToolChecks {
     Suite.expectContains(tool(GROUPS, "--describe", "--group", topic, "--state"), "Empty");
     Suite.waitFor(ALL_GROUPS_LIMIT_MS, "all groups are described", () -> {
       String all = tool(GROUPS, "--describe", "--all-groups");
-      // The tool gives up when a group of another client goes while it describes them: that alone passes.
+      // The tool fails if another client's group is deleted meanwhile. Only that error is
+      // tolerated.
       boolean isOtherGone = all.contains("GroupIdNotFoundException") && !all.contains("Group " + topic + " not found");
       if (!isOtherGone) Suite.expectContains(all, topic);
       return !isOtherGone;
@@ -229,7 +232,7 @@ final class ToolChecks {
     Suite.expect(Pattern.compile(", 2\\d{4}, ").matcher(consumed).find(), consumed);
   }
 
-  /** What ten seconds of its quota bring may be used at once: 1 MB here. */
+  /** A client may use ten seconds of its quota in one burst, which is 1 MB here. */
   private void quotas() throws Exception {
     String client = Suite.PREFIX + "-slow";
     String[] entity = {"--entity-type", "clients", "--entity-name", client};
@@ -243,7 +246,8 @@ final class ToolChecks {
     Suite.expectContains(tool(CONFIGS, with(address, "--describe")), "10.1.2.3", "connection_creation_rate=7.0");
     Suite.expectError(() -> tool(CONFIGS, with(entity, "--alter", "--add-config", "producer_byte_rate=-1")), "AssertionError");
 
-    // One leader, and few large records: a quota is that of a node, and refills while a slow client sends.
+    // Use one leader and a few large records: quotas are per node, and refill while a slow client
+    // sends.
     String slowTopic = perfTopic + "-slow";
     tool(TOPICS, "--create", "--topic", slowTopic, "--partitions", "1");
     String produced = plainTool("", TOOLS + "ProducerPerformance", "--topic", slowTopic, "--num-records", "150",
@@ -285,8 +289,8 @@ final class ToolChecks {
   }
 
   /**
-   * The dump tool stumbles over the index of a segment without records, and takes the zeros behind
-   * the last entry of a preallocated index (10 MB, as Kafka's active ones) for entries.
+   * The dump tool fails on the index of an empty segment. It also reads the zeros after the last
+   * entry of a preallocated index (10 MB, like Kafka's active ones) as entries.
    */
   private static boolean isUnreadableIndex(Path file) throws Exception {
     String name = file.getFileName().toString();
@@ -300,9 +304,9 @@ final class ToolChecks {
     return found == null ? new File[0] : found;
   }
 
-  /** Every file that Kafka's own dump tool understands, of the partitions that begin with `prefix`. */
+  /** Runs Kafka's dump tool on every supported file of the partitions that start with `prefix`. */
   private void dumpAll(String prefix, String decoder) throws Exception {
-    // Other clients delete topics meanwhile: a directory that has gone has no files.
+    // Other clients delete topics concurrently, so treat a missing directory as empty.
     List<Path> files = new ArrayList<>();
     for (File directory : filesIn(new File(Suite.DATA_DIRECTORY))) {
       String name = directory.getName();
@@ -323,12 +327,12 @@ final class ToolChecks {
       try {
         printed = plainTool("", TOOLS + "DumpLogSegments", arguments.toArray(new String[0]));
       } catch (AssertionError error) {
-        if (!Files.exists(file)) continue; // retention was quicker
+        if (!Files.exists(file)) continue; // retention deleted the file
         throw error;
       }
       for (String line : printed.split("\n")) {
         boolean isRecord = line.startsWith("| offset:") && !decoder.equals("--deep-iteration");
-        // The tool expects each file to begin at offset 0, so a later segment's begin is not a gap.
+        // The tool expects each file to start at offset 0, so a later segment's start is not a gap.
         if (line.startsWith("Non-consecutive offsets in")) continue;
         Matcher gap = FOLLOWED.matcher(line);
         boolean isGap = gap.find() && Long.parseLong(gap.group(2)) != baseOffset(file);

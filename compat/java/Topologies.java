@@ -46,13 +46,13 @@ import org.apache.kafka.streams.state.BuiltInDslStoreSuppliers;
 import org.apache.kafka.streams.test.TestRecord;
 
 /**
- * Builds what `chaos-tests/streams/compared/topology.ts` describes with the Streams DSL, and runs it
- * on TopologyTestDriver: a case a line in, what came of it a line out.
+ * Builds the topologies of `chaos-tests/streams/compared/topology.ts` with the Streams DSL, and
+ * runs them on TopologyTestDriver. It reads one test case per line and prints one result per line.
  */
 public final class Topologies {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final Duration RETENTION = Duration.ofDays(1);
-  /** Whatever it is: as text, in the same words as the interpreter in TypeScript. */
+  /** Serializes any value as text, in the same format as the TypeScript interpreter. */
   private static final Serde<Object> TEXT =
       Serdes.serdeFrom(
           (topic, value) -> value == null ? null : text(value).getBytes(StandardCharsets.UTF_8),
@@ -63,7 +63,7 @@ public final class Topologies {
   }
 
   private final StreamsBuilder builder = new StreamsBuilder();
-  /** Streams and tables, in the order in which the operators give them. */
+  /** The streams and tables, in the order in which the operators produce them. */
   private final List<Object> made = new ArrayList<>();
   private final Map<Object, Final> finals = new HashMap<>();
   private final Map<Object, KTable<Object, Object>> ended = new HashMap<>();
@@ -195,7 +195,7 @@ public final class Topologies {
     }
   }
 
-  /** Where Odradek leaves out records without a value, and Kafka Streams does not. */
+  /** Drops records with a null value where Odradek does so and Kafka Streams does not. */
   private KStream<Object, Object> valued(KStream<Object, Object> stream) {
     return isAsWritten ? stream : stream.filter((key, value) -> value != null);
   }
@@ -255,7 +255,7 @@ public final class Topologies {
       make = (strategy, store) -> {
         var emitting = windowed.emitStrategy(strategy);
         Materialized kept = Materialized.as(store).withKeySerde((Serde) TEXT).withRetention(RETENTION);
-        // The one in memory has another order than the usual one.
+        // The in-memory store iterates in a different order than the default one.
         if (!store.equals(name)) kept.withStoreType(BuiltInDslStoreSuppliers.ROCKS_DB);
         return switch (kind) {
           case "count" -> (KTable) emitting.count(kept.withValueSerde(COUNT));
@@ -282,7 +282,7 @@ public final class Topologies {
     finals.put(table, make);
   }
 
-  /** In a store of its own: one that tells results when their time is over does not tell updates. */
+  /** Uses a separate store, because a store that emits on window close does not emit updates. */
   private KTable<Object, Object> finished(JsonNode operator, String store) {
     Object table = made.get(operator.get("from").intValue());
     return ended.computeIfAbsent(table, key -> finals.get(key).on(EmitStrategy.onWindowClose(), store));
@@ -319,7 +319,7 @@ public final class Topologies {
     return "k" + (sum(value) + n) % 4;
   }
 
-  /** Tells the order of what it joins. Now and then there is nothing left. */
+  /** Joins values so that the result shows their order. It sometimes returns null. */
   private static Object join(Object sum, Object value, int n) {
     String joined = text(sum) + text(value);
     if (n % 4 == 0 && joined.length() > 9) return null;

@@ -42,7 +42,7 @@ async function check(name, run) {
 async function waitFor(condition, limitMs, what) {
   const until = Date.now() + limitMs
   while (!(await condition())) {
-    if (Date.now() > until) throw new Error(`not within ${limitMs} ms: ${what()}`)
+    if (Date.now() > until) throw new Error(`timed out after ${limitMs} ms: ${what()}`)
     await new Promise((resolve) => setTimeout(resolve, 50))
   }
 }
@@ -152,7 +152,7 @@ async function records() {
       [null, 'no key', []],
     ])
   })
-  await check('1 MB record; a larger one is refused', async () => {
+  await check('1 MB record; a larger one is rejected', async () => {
     const topic = await create('big')
     const value = 'abcdefghij'.repeat(100_000)
     await send(topic, [{ value }])
@@ -254,7 +254,7 @@ async function transactions() {
   })
 }
 
-/** Reads a message as a member, and commits its offset with what is written for it. */
+/** Consumes a message as a group member, and commits its offset in the output's transaction. */
 async function transactionalOffsets() {
   const topic = await create('transactional-offsets')
   await send(topic, toMessages(['a']))
@@ -281,7 +281,7 @@ async function transactionalOffsets() {
   await using(producer, () => using(consumer, copy))
 }
 
-/** A member of the group story: prints its assignment until it is told to end. */
+/** A member for the group scenario. It prints its assignment until it is stopped. */
 async function member(topic, groupId) {
   const timing = { sessionTimeout: 6000, heartbeatInterval: 500, rebalanceTimeout: 6000 }
   const consumer = new Consumer({ ...common, groupId, ...timing, maxWaitTime: 200 })
@@ -374,7 +374,7 @@ async function main() {
   )
   await check('transactional id', transactions)
   if (hasTransactions) await check('offsets in a transaction', transactionalOffsets)
-  await check('writes for the others', crossWrite)
+  await check('writes records for the other clients', crossWrite)
   const topic = `${prefix}-cross`
   const mine = { client: 'platformatic', topic, codecs: ownCodecs, timestamps: true, headers: true }
   say({ produced: mine })

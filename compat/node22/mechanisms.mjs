@@ -1,4 +1,4 @@
-// @platformatic/kafka produces for some seconds to a secured node: HOW JSON.
+// Produces to a secure node for a few seconds with @platformatic/kafka. Arguments: MECHANISM JSON.
 import { readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Producer } from '@platformatic/kafka'

@@ -101,7 +101,7 @@ async def big():
     except Exception as error:
         expect('TooLarge' in type(error).__name__, repr(error))
         return type(error).__name__
-    raise AssertionError('a record above the limit was taken')
+    raise AssertionError('a record above the size limit was accepted')
 
 
 async def idempotent():
@@ -172,7 +172,7 @@ async def admin_topics():
         async def count():
             return len((await admin.describe_topics([topic]))[0]['partitions'])
 
-        # A broker of Kafka answers from metadata that lag behind the controller's.
+        # A Kafka broker responds from metadata that can lag behind the controller's.
         await until(retention, '120000')
         await admin.create_partitions({topic: NewPartitions(5)})
         await until(count, 5)
@@ -184,7 +184,7 @@ async def admin_topics():
     except RuntimeError as error:
         expect('17' in str(error), str(error))
     else:
-        raise AssertionError('a bad name was taken')
+        raise AssertionError('an invalid name was accepted')
 
 
 async def admin_records():
@@ -224,7 +224,7 @@ async def transactions():
             return repr(error)
         finally:
             await producer.stop()
-        raise AssertionError('a transactional id was taken')
+        raise AssertionError('the transactional ID was accepted')
     topic = await create('transactions')
     await producer.start()
     for outcome in ('abort', 'commit'):
@@ -292,7 +292,7 @@ else:
     codecs()
     for name, run in {
         'keys, headers, null values': shapes,
-        '1 MB record; a larger one is refused': big,
+        '1 MB record; a larger one is rejected': big,
         'idempotent producer': idempotent,
         'timestamps and offsets for times': timestamps,
     }.items():
@@ -307,7 +307,7 @@ else:
         'unknown topic': refusals,
         'transactional id': transactions,
         **({'offsets in a transaction': transactional_offsets} if common.HAS_TRANSACTIONS else {}),
-        'writes for the others': cross_write,
+        'writes records for the other clients': cross_write,
     }.items():
         check(name, lambda: wait(run()))
     common.cross('aiokafka', f'{PREFIX}-cross', CODECS, cross_read)

@@ -1,5 +1,5 @@
-"""What the Python drivers share: one JSON line a check on stdout, the records that every client
-writes for the others to read, and the story of a group whose members are processes of their own."""
+"""Shared code of the Python drivers. It prints one JSON line per check, defines the records that
+each client writes for the others to read, and runs the consumer group scenario."""
 import json
 import os
 import subprocess
@@ -15,7 +15,7 @@ HAS_TRANSACTIONS = os.environ.get('INTEROP_TRANSACTIONS') == 'supported'
 IS_FAST = os.environ.get('INTEROP_FAST') == '1'
 CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 CROSS_COUNT = 20
-# Recent, or retention removes the records; the same for all drivers of a run.
+# The timestamp is recent, so that retention keeps the records. All drivers of a run share it.
 BASE_TIMESTAMP_MS = int(os.environ.get('INTEROP_BASE_TIMESTAMP_MS', '0'))
 
 
@@ -35,7 +35,7 @@ def expect_equal(actual, expected, what):
 
 
 def expect_error(run, *fragments):
-    """Runs and expects an exception whose text has one of the fragments; gives it back."""
+    """Expects an exception whose text contains one of the fragments, and returns it."""
     try:
         result = run()
     except Exception as error:
@@ -50,7 +50,7 @@ def wait_for(condition, limit_s, what):
     until = time.monotonic() + limit_s
     while not condition():
         if time.monotonic() > until:
-            raise AssertionError(f'not within {limit_s} s: {what() if callable(what) else what}')
+            raise AssertionError(f'timed out after {limit_s} s: {what() if callable(what) else what}')
         time.sleep(0.05)
 
 
@@ -98,7 +98,7 @@ def expect_cross(source, records):
 
 
 def cross(client, topic, codecs, read, timestamps=True, headers=True):
-    """Says what was written, waits for the runner's list, and reads what every client wrote."""
+    """Reports what this client wrote, waits for the runner's list, and reads all records."""
     say(produced={'client': client, 'topic': topic, 'codecs': codecs, 'timestamps': timestamps,
                   'headers': headers})
     line = sys.stdin.readline()
@@ -127,7 +127,7 @@ class Member:
 
 
 def group_story(script, topic, group):
-    """Three members share twelve partitions; one leaves, then one dies; the last has them all."""
+    """Three members share 12 partitions. One leaves and one is killed; the last must own all."""
     members = [Member(script, topic, group) for _ in range(3)]
 
     def owned(alive):

@@ -1,12 +1,12 @@
-"""A librdkafka consumer for the benchmark: reads so many records of a topic from its beginning, and
-prints the seconds that it took."""
+"""A librdkafka consumer for the benchmark. It reads a number of records from the start of a
+topic, and prints the elapsed seconds."""
 import sys
 import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
 bootstrap, topic, left = sys.argv[1], sys.argv[2], int(sys.argv[3])
-# By default it rests for a second whenever its queue is full, whatever the broker could give.
+# By default, librdkafka pauses fetching for a second whenever its queue is full.
 consumer = Consumer({'bootstrap.servers': bootstrap, 'group.id': 'backlog', 'enable.auto.commit': False,
                      'fetch.queue.backoff.ms': 5})
 partitions = consumer.list_topics(topic, 30).topics[topic].partitions

@@ -38,7 +38,7 @@ def create(name, partitions=1, configs=None):
 
 
 def send(with_close, topic, records):
-    """Produces dicts, waits for every report, gives the offsets."""
+    """Produces the records, waits for every delivery report, and returns the offsets."""
     offsets = []
     errors = []
 
@@ -285,7 +285,7 @@ else:
     admin = AdminClient({'bootstrap.servers': BOOTSTRAP})
     codecs()
     check('keys, headers, null values', shapes)
-    check('1 MB record; a larger one is refused', big)
+    check('1 MB record; a larger one is rejected', big)
     check('idempotent producer', idempotent)
     check('timestamps and offsets for times', timestamps)
     if not common.IS_FAST:
@@ -298,5 +298,5 @@ else:
     check('transactional id', transactions)
     if common.HAS_TRANSACTIONS:
         check('offsets in a transaction', transactional_offsets)
-    check('writes for the others', cross_write)
+    check('writes records for the other clients', cross_write)
     common.cross('confluent-kafka', f'{PREFIX}-cross', CODECS, cross_read)

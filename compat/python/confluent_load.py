@@ -1,5 +1,5 @@
-"""An idempotent librdkafka producer for the kill test: numbers its records in each partition, and at
-SIGTERM flushes and writes the acknowledged offsets by partition and number to a file."""
+"""An idempotent librdkafka producer for the kill test. It numbers its records per partition. On
+SIGTERM, it flushes and writes the offset of each acknowledged record to a file."""
 import json
 import signal
 import sys

@@ -224,7 +224,7 @@ def quotas():
     alter_quota(client_id, 10_000)
     with_close = producer(client_id=client_id)
     started = time.monotonic()
-    # Few large records: what a slow client sends in ten seconds is free.
+    # Use a few large records, because a slow client would stay within the ten-second burst.
     for _ in range(16):
         with_close.send(topic, value=b'x' * 10_000)
     with_close.flush()
@@ -232,7 +232,7 @@ def quotas():
     throttled_ms = with_close.metrics()['producer-metrics']['throttle-time-max']
     with_close.close()
     alter_quota(client_id, None)
-    expect(throttled_ms > 0, 'the client was not told to wait')
+    expect(throttled_ms > 0, 'the client was not throttled')
     return f'160 kB in {took_s:.1f} s'
 
 
@@ -299,14 +299,15 @@ def cross_read(topic, count):
 
 
 def member(topic, group):
-    """Prints its assignment until it is told to end."""
+    """A group member that prints its assignment until it is stopped."""
     stopped = []
     signal.signal(signal.SIGTERM, lambda *_: stopped.append(1))
     with_close = consumer(topic, group_id=group, session_timeout_ms=6000, heartbeat_interval_ms=500)
     last = None
     while not stopped:
-        # Long enough for a join: kafka-python 3.0.12 may forget one whose last answer comes between two
-        # polls, and then has no partitions, sends no heartbeat and joins no more.
+        # Poll long enough for a join. kafka-python 3.0.12 can lose a join whose last response
+        # arrives between two polls; it then has no partitions, stops heartbeating and never
+        # rejoins.
         with_close.poll(timeout_ms=3000)
         now = sorted(p.partition for p in with_close.assignment())
         if now != last:
@@ -321,7 +322,7 @@ else:
     admin = KafkaAdminClient(bootstrap_servers=BOOTSTRAP)
     codecs()
     check('keys, headers, null values', shapes)
-    check('1 MB record; a larger one is refused', big)
+    check('1 MB record; a larger one is rejected', big)
     check('idempotent producer', idempotent)
     check('timestamps and offsets for times', timestamps)
     if not common.IS_FAST:
@@ -335,6 +336,6 @@ else:
     check('transactional id', transactions)
     if common.HAS_TRANSACTIONS:
         check('offsets in a transaction', transactional_offsets)
-    check('writes for the others', cross_write)
+    check('writes records for the other clients', cross_write)
     common.cross('kafka-python', f'{PREFIX}-cross', CODECS, cross_read)
     admin.close()

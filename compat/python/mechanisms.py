@@ -1,4 +1,5 @@
-"""Produces for some seconds to a secured node and prints how many records: CLIENT HOW JSON."""
+"""Produces to a secure node for a few seconds and prints the record count. Arguments: CLIENT
+MECHANISM JSON."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Runs a line that `odradek dev --secure` prints, as somebody pastes it: CLIENT LINE."""
+"""Runs a snippet that `odradek dev --secure` prints, unchanged. Arguments: CLIENT LINE."""
 
 import asyncio
 import logging
@@ -37,5 +37,5 @@ def confluent_kafka(line):
 
 
 CLIENTS = {"kafka-python": kafka_python, "aiokafka": aiokafka, "confluent-kafka": confluent_kafka}
-logging.basicConfig()  # why a login failed may be in the log alone
+logging.basicConfig()  # authentication errors may appear only in the log
 CLIENTS[sys.argv[1]](sys.argv[2])

@@ -1,4 +1,4 @@
-/* aiokafka: pytest, with a plugin of ours in place of the container that it starts. */
+/** Runs aiokafka's pytest suite, with a plugin that replaces the container it would start. */
 import { join } from 'node:path'
 import { COMPAT_SOURCES } from '../../chaos-tests/cluster/toolchains.ts'
 import { readJunit, type Suite } from './suite.ts'
@@ -25,7 +25,7 @@ export const aiokafkaSuite: Suite = {
         'pytest',
         ...pytest,
         '--timeout=120',
-        // Its settings make errors of warnings, and newer versions of pytest have more of them.
+        // The suite treats warnings as errors, and newer pytest versions emit more of them.
         '-W',
         'default',
         // The suite reads the version from the name of the image.

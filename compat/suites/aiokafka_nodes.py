@@ -1,8 +1,7 @@
-"""A plugin of pytest for aiokafka's own suite: gives its fixtures nodes that run already.
+"""A pytest plugin that points aiokafka's own suite at nodes that are already running.
 
-The suite starts Kafka in a container of its own. Its fixtures come from its conftest, which no
-plugin may replace, so they are answered here before they run.
-"""
+The suite normally starts Kafka in a container. A plugin cannot override the fixtures in its
+conftest, so this one supplies their values before they run."""
 
 import os
 from types import SimpleNamespace
@@ -10,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 HOST, PORT = os.environ["SUITE_BOOTSTRAP"].split(":")
-# A port where nobody listens: TLS and SASL.
+# The TLS and SASL fixtures get a port on which nothing listens.
 CLOSED_PORT = 1
 
 NODE = SimpleNamespace(

@@ -1,4 +1,4 @@
-/* franz-go: a test program of one of its packages (`go test -c`), kgo or kadm, that runs by itself. */
+/** Runs franz-go's tests from a test binary of its kgo or kadm package (`go test -c`). */
 import { join } from 'node:path'
 import { plain, type Suite, type TestOutcome } from './suite.ts'
 
@@ -17,7 +17,7 @@ export const franzGoSuite: Suite = {
   command({ checkout, bootstrap, filter }) {
     return {
       command: join(checkout, 'kgo.test'),
-      // Those of transactions wait for ever.
+      // The `Txn` tests are not run; see docs/clients.md.
       commandArguments: [
         '-test.v',
         '-test.timeout=14m',
@@ -35,14 +35,14 @@ export const franzGoSuite: Suite = {
   read: readGoTests,
 }
 
-/** Reads what a test program of Go prints with `-test.v`. */
+/** Parses the output of a Go test binary run with `-test.v`. */
 export function readGoTests(report: string): TestOutcome[] {
   const lines = report.split('\n')
   return lines.flatMap((line, at): TestOutcome[] => {
     const [, word, name] = LINE.exec(line) ?? []
     if (word === undefined || name === undefined) return []
     const state = word === 'PASS' ? 'passed' : word === 'FAIL' ? 'failed' : 'skipped'
-    // What it said comes before, mixed with that of tests beside it.
+    // A test's output precedes its result, mixed with the output of parallel tests.
     return [{ name, state, message: plain(lines.slice(Math.max(0, at - 4), at).join(' ')) }]
   })
 }

@@ -1,10 +1,10 @@
-/* kafka-python: the integration tests of pytest, against brokers that run already. */
+/** Runs kafka-python's pytest integration tests against brokers that are already running. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { toolDirectory } from './kafka-tools.ts'
 import { readJunit, type Suite } from './suite.ts'
 
-/** The other two start brokers of their own. */
+/** The other two test files start their own brokers. */
 const FILES = ['admin', 'consumer', 'producer']
   .map((name) => `test/integration/test_${name}_integration.py`)
   .join(' ')
@@ -12,7 +12,7 @@ const FILES = ['admin', 'consumer', 'producer']
 export const kafkaPythonSuite: Suite = {
   name: 'kafka-python',
   firstNodeId: 0,
-  // Its own brokers take sessions of a second.
+  // The suite expects brokers to allow a session timeout of one second.
   properties: { 'num.partitions': '4', 'group.min.session.timeout.ms': '1000' },
   limitMs: 12 * 60_000,
   notHere: [
@@ -42,7 +42,7 @@ export const kafkaPythonSuite: Suite = {
       environment: {
         KAFKA_URI: `kafka://${bootstrap[0]}`,
         KAFKA_VERSION: '4.3.0',
-        // It only looks whether the directory is there.
+        // The suite only checks that this directory exists.
         KAFKA_ROOT: await toolDirectory(outDirectory, kafkaLibs),
       },
       reportFile,

@@ -1,4 +1,4 @@
-/* Kafka's tools under the names of its distribution, for suites that call them. */
+/** Creates wrapper scripts for Kafka's tools, for suites that call them. */
 import { chmod, mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
@@ -9,7 +9,7 @@ const TOOLS: Readonly<Record<string, string>> = {
   'kafka-consumer-groups.sh': 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand',
 }
 
-/** Gives a directory with `bin`, like that of an installed Kafka. */
+/** Returns a directory with a `bin` folder, like a Kafka installation. */
 export async function toolDirectory(
   parent: string,
   kafkaLibs: string | undefined,
@@ -18,7 +18,8 @@ export async function toolDirectory(
   await mkdir(join(directory, 'bin'), { recursive: true })
   for (const [name, className] of Object.entries(TOOLS)) {
     const flags = '-Xmx256M -XX:TieredStopAtLevel=1 -Dlog4j2.level=OFF'
-    const line = `exec env JAVA_TOOL_OPTIONS= java ${flags} -cp '${kafkaLibs ?? ''}/*' ${className} "$@"`
+    const line =
+      `exec env JAVA_TOOL_OPTIONS= java ${flags} ` + `-cp '${kafkaLibs ?? ''}/*' ${className} "$@"`
     const file = join(directory, 'bin', name)
     await writeFile(file, `#!/bin/sh\n${line}\n`)
     await chmod(file, 0o755)

@@ -1,4 +1,4 @@
-/* kafkajs: jest; three brokers at the ports that its test helpers name, node ids 0, 1 and 2. */
+/** Runs kafkajs's jest suite. It needs brokers 0, 1 and 2 on the ports in its test helpers. */
 import { join } from 'node:path'
 import { plain, type Suite, type TestOutcome } from './suite.ts'
 
@@ -10,7 +10,7 @@ interface JestReport {
   }[]
 }
 
-/** Those whose tests speak with brokers. */
+/** The folders whose tests connect to brokers. */
 const FOLDERS = 'src/(admin|broker|cluster|consumer|network|producer)/'
 
 export const kafkajsSuite: Suite = {
@@ -46,7 +46,7 @@ export const kafkajsSuite: Suite = {
         ...jest,
         `--outputFile=${reportFile}`,
         `--testPathPattern=${filter ?? FOLDERS}`,
-        // Each of their tests waits for a SASL listener.
+        // All of these tests wait for a SASL listener.
         '--testPathIgnorePatterns=Acls.spec',
       ],
       cwd: checkout,

@@ -1,4 +1,4 @@
-/* librdkafka: its `tests/test-runner`, in quick mode, without the tests that need no broker. */
+/** Runs librdkafka's `tests/test-runner` in quick mode, without the tests that need no broker. */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toolDirectory } from './kafka-tools.ts'
@@ -8,7 +8,7 @@ interface Report {
   tests: Record<string, { state: string; extra: string; duration: number }>
 }
 
-/** What is not run at all; a test that fails ends some others with it. */
+/** Tests that are not run at all, because a failing test can abort others. */
 const LEFT_OUT = ['0081', '0098', '0103', '0115', '0119', '0129']
 
 export const librdkafkaSuite: Suite = {
@@ -34,7 +34,7 @@ export const librdkafkaSuite: Suite = {
       environment: {
         RDKAFKA_TEST_CONF: configuration,
         LD_LIBRARY_PATH: `${join(checkout, 'src')}:${join(checkout, 'src-cpp')}`,
-        // From 4.2 on it asks for share groups.
+        // From version 4.2 on, the suite would use share groups.
         TEST_KAFKA_VERSION: '4.1.0',
         TEST_CONSUMER_GROUP_PROTOCOL: 'classic',
         TEST_REPORT: reportFile,
@@ -48,7 +48,7 @@ export const librdkafkaSuite: Suite = {
     }
   },
   read(report) {
-    // Its author's printer leaves a comma where there is nothing more.
+    // The report has trailing commas, which are not valid JSON.
     const { tests } = JSON.parse(report.replaceAll(/,(\s*[}\]])/g, '$1')) as Report
     return Object.entries(tests).map(([name, { state, extra }]): TestOutcome => {
       if (state === 'PASSED') return { name, state: 'passed', message: '' }

@@ -1,4 +1,4 @@
-/* The nodes that a client's suite speaks to, where and how its sources expect them. */
+/** Starts the nodes for a client's own suite, with the ports and settings that it expects. */
 import {
   freePorts,
   type Peer,
@@ -13,7 +13,7 @@ export interface NodesOptions {
   readonly kafkaLibs: string | undefined
 }
 
-/** Starts one cluster, at the suite's own ports where it has some, and its single node. */
+/** Starts the cluster, and a standalone node if the suite needs one. */
 export async function startNodes(suite: Suite, options: NodesOptions): Promise<ServerProcess[]> {
   const { nodes, peer, kafkaLibs } = options
   const singles = suite.singlePort === undefined ? 0 : 1

@@ -1,6 +1,6 @@
-/*
- * @platformatic/kafka: Node's test runner, a cluster of three and a node that stands alone, at the
- * ports that its test helpers name.
+/**
+ * Runs @platformatic/kafka's suite with Node's test runner. It needs a three-node cluster and a
+ * standalone node, on the ports in its test helpers.
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,13 +10,13 @@ export const platformaticSuite: Suite = {
   name: 'platformatic',
   ports: [9011, 9012, 9013],
   singlePort: 9001,
-  // Its containers have the shipped default.
+  // The suite's containers use Kafka's default.
   properties: { 'default.replication.factor': '1' },
   limitMs: 15 * 60_000,
   notHere: [
     { reason: 'ACLs', match: /acls/i },
     { reason: 'SASL', match: /sasl|scram|credential provider|session_lifetime|:19002/i },
-    // A file whose tests of SASL end it.
+    // The SASL tests in this file abort the whole file.
     { reason: 'SASL', match: /network\/connection\.test\.ts/ },
     { reason: 'quotas', match: /quota/i },
     { reason: 'a schema registry', match: /registry/i },
@@ -27,7 +27,7 @@ export const platformaticSuite: Suite = {
       match: /(commit|abort|addConsumer|addOffset|consume-transform-produce) .*\n.*FindCoordinator/,
     },
     { reason: 'the directories of its containers', match: /\/var\/lib\/kafka/ },
-    { reason: 'a network beyond this machine', match: /non-existent broker/ },
+    { reason: 'needs external network access', match: /non-existent broker/ },
   ],
   command({ checkout, outDirectory, filter }) {
     const reportFile = join(outDirectory, 'junit.xml')

@@ -1,7 +1,6 @@
-/*
- * Runs a client's own suite against nodes of ours (or of Apache Kafka, to compare): starts the
- * nodes where the suite looks for them, runs its command, reads its report, and says apart what
- * failed and what this release does not have.
+/**
+ * Runs a client's own test suite against Odradek, or against Apache Kafka for comparison. It starts
+ * the nodes, runs the suite, parses its report, and separates failures from excluded tests.
  */
 import { spawn } from 'node:child_process'
 import { createWriteStream, existsSync } from 'node:fs'
@@ -42,7 +41,7 @@ export interface SuiteFlags {
   readonly filter: string | undefined
 }
 
-/** Runs the command to its end or its limit; gives what it printed. */
+/** Runs the command until it exits or times out, and returns its output. */
 async function runCommand(command: SuiteCommand, limitMs: number, logFile: string) {
   const child = spawn(command.command, command.commandArguments, {
     cwd: command.cwd,
@@ -76,7 +75,7 @@ interface Totals {
   readonly passed: number
   readonly skipped: number
   readonly failed: readonly TestOutcome[]
-  /** How many tests failed for each reason that is none of ours. */
+  /** The number of failed tests that each exclusion rule matched, by reason. */
   readonly notHere: ReadonlyMap<string, number>
 }
 
@@ -95,11 +94,11 @@ export function sortOutcomes(suite: Suite, outcomes: readonly TestOutcome[]): To
   return { passed: count('passed'), skipped: count('skipped'), failed, notHere }
 }
 
-/** Gives the exit code. */
+/** Runs the suite and returns the exit code. */
 export async function runSuite(flags: SuiteFlags): Promise<number> {
   const suite = SUITES.find(({ name }) => name === flags.suite)
   if (suite === undefined) {
-    print(`there is no suite ${flags.suite}: ${SUITES.map(({ name }) => name).join(', ')}`)
+    print(`unknown suite ${flags.suite}; choose from ${SUITES.map(({ name }) => name).join(', ')}`)
     return 2
   }
   const outDirectory = temporaryDirectory(`suite-${suite.name}`)
@@ -127,7 +126,7 @@ export async function runSuite(flags: SuiteFlags): Promise<number> {
   }
   const { reportFile } = command
   if (reportFile !== undefined && !existsSync(reportFile)) {
-    print(`FAIL ${suite.name} ended without a report; what it said is in ${outDirectory}`)
+    print(`FAIL ${suite.name} exited without a report; its output is in ${outDirectory}`)
     return 1
   }
   const report = reportFile === undefined ? printed : await readFile(reportFile, 'utf8')
@@ -135,8 +134,8 @@ export async function runSuite(flags: SuiteFlags): Promise<number> {
   await writeFile(join(outDirectory, 'outcomes.json'), JSON.stringify(outcomes, undefined, 1))
   const { passed, skipped, failed, notHere } = sortOutcomes(suite, outcomes)
   for (const { name, message } of failed) print(`FAIL ${name}\n     ${message}`)
-  for (const server of dead) print(`FAIL a node ended\n${server.logTail(40)}`)
-  for (const [reason, count] of notHere) print(`not here: ${count} for ${reason}`)
+  for (const server of dead) print(`FAIL a node exited\n${server.logTail(40)}`)
+  for (const [reason, count] of notHere) print(`excluded: ${count} for ${reason}`)
   print(`report and logs: ${outDirectory}`)
   for (const server of servers) print(`a node's log: ${server.logFile}`)
   const sum = [...notHere.values()].reduce((total, one) => total + one, 0)

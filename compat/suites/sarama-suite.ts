@@ -1,6 +1,6 @@
-/*
- * sarama: its functional tests, compiled (`go test -c -tags functional`). They want five nodes in
- * racks of their own, behind proxies that toxiproxy serves, and stop some with `docker compose`.
+/**
+ * Runs sarama's compiled functional tests (`go test -c -tags functional`). They expect five nodes
+ * in separate racks behind Toxiproxy, and stop some of them with `docker compose`.
  */
 import { delimiter, join } from 'node:path'
 import { readGoTests } from './franz-go-suite.ts'
@@ -30,7 +30,7 @@ export const saramaSuite: Suite = {
       commandArguments: [
         '-test.v',
         '-test.timeout=14m',
-        // Transactions, and what runs Java in a container.
+        // The transaction tests are not run, nor are those that start Java in a container.
         '-test.skip=Txn|TestJava',
         `-test.run=${filter ?? '.'}`,
       ],

@@ -1,7 +1,7 @@
-/*
- * What sarama's functional tests have around their brokers, on one HTTP server: the part of
- * toxiproxy's API that they use, over links of ours, and a command `docker` whose
- * `compose stop|start|logs kafka-N` is done here.
+/**
+ * Fakes the environment of sarama's functional tests with one HTTP server. It implements the part
+ * of Toxiproxy's API that they use, and backs a fake `docker` command that supports `compose
+ * stop|start|logs kafka-N`.
  */
 import { chmod, writeFile } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
@@ -12,7 +12,7 @@ import type { ServerProcess } from '../../chaos-tests/cluster/processes.ts'
 
 const LOG_LINES = 10_000
 
-/** The words of a path; `kafka3` and `kafka-3` are the third node. */
+/** Parses a request path. Both `kafka3` and `kafka-3` mean the third node. */
 const ROUTE = /^\/(\w+)(?:\/kafka-?(\d+))?(\/toxics)?$/
 
 interface Toxic {
@@ -36,7 +36,7 @@ export class SaramaSurroundings {
     })
   }
 
-  /** Node k is reached at the k-th of `ports`; the command `docker` is put into `directory`. */
+  /** Proxies node k on `ports[k]`, and writes the fake `docker` command to `directory`. */
   static async open(
     servers: readonly ServerProcess[],
     ports: readonly number[],
@@ -90,7 +90,7 @@ function poison(link: Link, { type, attributes }: Toxic): void {
   else throw new Error(`unknown toxic: ${type}`)
 }
 
-/** Takes the word after `compose` and the last one, which is the node. */
+/** The script forwards the argument after `compose`, and the last one, which names the node. */
 function dockerScript(address: string): string {
   const ask = `fetch(process.argv[1]).then(async (answer) => {
   process.stdout.write(await answer.text())

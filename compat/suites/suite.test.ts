@@ -5,10 +5,11 @@ import { librdkafkaSuite } from './librdkafka-suite.ts'
 import { sortOutcomes } from './run-suite.ts'
 import { readJunit } from './suite.ts'
 
-describe('the reports of suites', () => {
-  it('reads the form of JUnit', () => {
+describe('parsing suite reports', () => {
+  it('parses JUnit XML', () => {
     const report = `<testsuite><testcase classname="a" name="one" time="1"/>
-      <testcase classname="a" name="two &lt;x&gt;"><failure message="not &quot;3&quot;">at</failure></testcase>
+      <testcase classname="a" name="two &lt;x&gt;">
+        <failure message="not &quot;3&quot;">at</failure></testcase>
       <testcase name="three"><skipped message="no"/></testcase></testsuite>`
     assert.deepEqual(
       readJunit(report).map(({ name, state }) => [name, state]),
@@ -21,16 +22,18 @@ describe('the reports of suites', () => {
     assert.match(readJunit(report)[1]!.message, /not "3"/)
   })
 
-  it('reads that of librdkafka, in which what still ran at the end has failed', () => {
-    const report = `{ "tests": {"0001_a": {"name": "0001_a", "state": "PASSED", "extra": "", "report": []},
-      "0002_b": {"state": "RUNNING", "extra": ""}, "0003_c": {"state": "DNS", "extra": ""}, }, "duration": 1 }`
+  it('parses a librdkafka report, and counts unfinished tests as failed', () => {
+    const report = `{ "tests": {
+      "0001_a": {"name": "0001_a", "state": "PASSED", "extra": "", "report": []},
+      "0002_b": {"state": "RUNNING", "extra": ""},
+      "0003_c": {"state": "DNS", "extra": ""}, }, "duration": 1 }`
     assert.deepEqual(
       librdkafkaSuite.read(report).map(({ name, state }) => `${name} ${state}`),
       ['0001_a passed', '0002_b failed', '0003_c skipped'],
     )
   })
 
-  it('reads what tests of Go print, with the words before a failure', () => {
+  it('parses Go test output, with the lines before a failure', () => {
     const report = `=== RUN   TestOne
 --- PASS: TestOne (0.01s)
 === RUN   TestTwo
@@ -45,7 +48,7 @@ describe('the reports of suites', () => {
     assert.match(outcomes[1]!.message, /got 3/)
   })
 
-  it('tells what failed from what is not here', () => {
+  it('separates failures from excluded tests', () => {
     const outcomes = [
       { name: 'a', state: 'failed', message: 'connect ECONNREFUSED 127.0.0.1:9094' },
       { name: 'b', state: 'failed', message: 'expected 1' },

@@ -1,15 +1,14 @@
-/*
- * A client's own test suite, run against our nodes from a checkout that somebody made: what it
- * needs of a cluster, the command that runs it, and how its report is read. What a suite asks of a
- * broker that this release does not have is told apart from what fails: each such rule has a
- * reason, and a rule is never about a single test that we merely fail.
+/**
+ * Describes how to run a client's own test suite from a checkout: the cluster that it needs, its
+ * command, and its report format. Exclusion rules separate some failures from the rest. Each rule
+ * has a reason, and a rule must never hide a single test merely because Odradek fails it.
  */
 import type { ServerProcess } from '../../chaos-tests/cluster/processes.ts'
 
 export interface SuiteSettings {
-  /** The client's sources, its dependencies installed and its programs built as it says. */
+  /** The client's checkout, with its dependencies installed and its tests built. */
   readonly checkout: string
-  /** The nodes themselves, for suites that stop and start some. */
+  /** The node processes, for suites that stop and start them. */
   readonly servers: readonly ServerProcess[]
   /** Host and port of each node. */
   readonly bootstrap: readonly string[]
@@ -18,7 +17,7 @@ export interface SuiteSettings {
   readonly outDirectory: string
   /** Apache Kafka's jars, where a suite calls Kafka's tools. */
   readonly kafkaLibs: string | undefined
-  /** Part of the suite, in the words of its own runner. */
+  /** Selects tests, in the syntax of the suite's own runner. */
   readonly filter: string | undefined
 }
 
@@ -27,23 +26,23 @@ export interface SuiteCommand {
   readonly commandArguments: readonly string[]
   readonly cwd: string
   readonly environment: Readonly<Record<string, string>>
-  /** The file with the report; without one it is what the command prints. */
+  /** The report file. If it is absent, the command's output is the report. */
   readonly reportFile?: string
-  /** Ends what the command needed beside the nodes. */
+  /** Stops any helper services that the command needed. */
   close?(): Promise<void>
 }
 
 export interface TestOutcome {
   readonly name: string
   readonly state: 'passed' | 'failed' | 'skipped'
-  /** The first lines of what a failed test says. */
+  /** The first lines of a failed test's output. */
   readonly message: string
 }
 
-/** What this release refuses, or what the suite's own environment has and this run has not. */
+/** An exclusion rule, for a feature or a test environment that this run does not cover. */
 export interface NotHere {
   readonly reason: string
-  /** Matched against the test's name and its message, one a line. */
+  /** Matched against the test's name and its message, joined by a newline. */
   readonly match: RegExp
 }
 
@@ -51,14 +50,14 @@ export interface Suite {
   readonly name: string
   /** Fixed ports, where the suite has them in its sources. */
   readonly ports?: readonly number[]
-  /** What the nodes advertise in place of their own ports: those of proxies before them. */
+  /** The proxy ports that the nodes advertise instead of their own. */
   readonly advertisedPorts?: readonly number[]
-  /** Port of one more node, which is a cluster of its own. */
+  /** The port of an additional standalone node. */
   readonly singlePort?: number
   readonly firstNodeId?: number
-  /** Settings of the nodes beyond those of the interop suite. */
+  /** Node settings in addition to those of the interop suite. */
   readonly properties: Readonly<Record<string, string>>
-  /** Those in which the nodes differ, by their place. */
+  /** Returns the settings that are specific to the node at this index. */
   propertiesOf?(at: number): Readonly<Record<string, string>>
   readonly needsKafkaLibs?: boolean
   readonly limitMs: number
@@ -69,7 +68,7 @@ export interface Suite {
 
 const MESSAGE_LENGTH_MAX = 600
 
-/** Without the colours of a terminal, in one line. */
+/** Removes terminal colours and joins the text into one line. */
 export function plain(text: string): string {
   const escapeCharacter = String.fromCharCode(27)
   return text
@@ -79,7 +78,7 @@ export function plain(text: string): string {
     .slice(0, MESSAGE_LENGTH_MAX)
 }
 
-/** Reads a report in the form of JUnit, as pytest and Node's runner write it. */
+/** Parses a JUnit XML report, as written by pytest and Node's test runner. */
 export function readJunit(report: string): TestOutcome[] {
   const cases = report.matchAll(/<testcase\b([^>]*?)(?:\/>|>([\s\S]*?)<\/testcase>)/g)
   return [...cases].map(([, attributes, body]) => {

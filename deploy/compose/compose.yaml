@@ -1,9 +1,9 @@
-# Three nodes, Prometheus and Grafana; with the profile "demo" also a producer and a consumer. From the
-# root of the repository:
+# Three nodes, Prometheus and Grafana. The "demo" profile adds a producer and a consumer. Run from
+# the root of the repository:
 #   docker compose -f deploy/compose/compose.yaml up -d --build
 #   docker compose -f deploy/compose/compose.yaml --profile demo up -d
-# Clients inside the network use node1:29092, clients on this machine localhost:9092: each listener
-# tells its clients the address under which they can reach it.
+# Clients inside the Compose network use node1:29092, and clients on the host use localhost:9092.
+# Each listener advertises an address that its own clients can reach.
 x-node: &node
   build:
     context: ../..

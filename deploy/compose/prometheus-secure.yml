@@ -1,4 +1,4 @@
-# What secure.yaml gives Prometheus: prometheus.yml with a login.
+# The Prometheus configuration for secure.yaml: prometheus.yml plus credentials.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s

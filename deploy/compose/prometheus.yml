@@ -1,4 +1,4 @@
-# What compose.yaml gives Prometheus: the three nodes by name, the rules of ../prometheus.
+# The Prometheus configuration for compose.yaml. The rules come from ../prometheus.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s

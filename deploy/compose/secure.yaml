@@ -1,8 +1,8 @@
-# On top of compose.yaml: TLS and a login for clients, certificates between nodes, rights, and a login
-# for the HTTP pages. From the root of the repository:
+# An overlay for compose.yaml that adds TLS and SASL for clients, mutual TLS between nodes, ACLs and
+# HTTP authentication. Run from the root of the repository:
 #   deploy/local/secrets.sh secrets 1=node1,localhost 2=node2,localhost 3=node3,localhost
 #   docker compose -f deploy/compose/compose.yaml -f deploy/compose/secure.yaml up -d --build
-# SECRETS names another directory, by its absolute path.
+# To use another secrets directory, set SECRETS to its absolute path.
 x-node: &node
   env_file: ['${SECRETS:-../../secrets}/node.env']
   environment:
@@ -32,7 +32,8 @@ services:
     <<: *node
     secrets: [ca.pem, {source: node-3.pem, target: node.pem}]
 
-  # Makes the user of Prometheus, and ends. HTTP is not encrypted, so that is not the super user.
+  # Creates the user for Prometheus and exits. HTTP is not encrypted, so Prometheus must not use the
+  # super user.
   metrics-user:
     image: ${ODRADEK_IMAGE:-odradek:local}
     depends_on: [node1, node2, node3]

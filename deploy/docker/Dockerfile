@@ -1,6 +1,6 @@
-# One node of Odradek. Build from the root of the repository:
+# The image of an Odradek node. Build it from the root of the repository:
 #   docker build -f deploy/docker/Dockerfile -t odradek:local .
-# BASE builds: any image with Node 20.19 or newer and npm. RUNTIME runs: it needs Node alone.
+# BASE is the build image, which needs npm and Node 20.19 or newer. RUNTIME needs only Node.
 ARG BASE=node:22-bookworm-slim
 ARG RUNTIME=${BASE}
 
@@ -9,8 +9,8 @@ WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
-# With the flag of the node below: V8 takes what it has compiled under the same flags alone.
-# What only tests and tools of this repository need stays behind.
+# Build with the same V8 flag as the entry point, because V8 accepts a code cache only under the
+# flags that created it. Tests and repository tools are left out of the image.
 RUN NODE_OPTIONS=--max-semi-space-size=16 npm run build \
  && npm prune --omit=dev --ignore-scripts \
  && chmod 755 dist/node/odradek.cjs \
@@ -40,10 +40,10 @@ WORKDIR /var/lib/odradek
 VOLUME /var/lib/odradek
 EXPOSE 9092 9093 9644
 STOPSIGNAL SIGTERM
-# The first start may wait for other nodes, or read long logs.
+# The first start may have to wait for other nodes or recover large logs.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30m --retries=3 \
   CMD ["node", "/etc/odradek/healthcheck.js"]
-# The node starts no processes, so there is nothing to reap; `docker run --init` and `init: true` are
-# good for a signal in the first instants, before it listens to signals.
+# The node starts no child processes, so it needs no init process to reap them. `docker run --init`
+# or `init: true` only helps with a signal that arrives before the node installs its handlers.
 ENTRYPOINT ["node", "--max-semi-space-size=16", "/opt/odradek/dist/node/odradek.cjs"]
 CMD ["start", "/etc/odradek/server.properties"]

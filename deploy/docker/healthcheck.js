@@ -1,6 +1,6 @@
-// Healthy when clients can use this node; exit code 1 says that they can't. Who asks may end a container that is not, so one that
-// catches up, or that the others do without, is healthy: for a rolling update ask /readyz. It runs every few seconds, so it loads
-// no more than it needs: `fetch` alone would cost three times as much.
+// Exits with code 1 if clients cannot use this node. An orchestrator may kill an unhealthy
+// container, so a node that is catching up or is out of the ISR counts as healthy. Use /readyz for
+// rolling updates. This runs every few seconds, so it avoids `fetch`, which would triple its cost.
 const address = process.env.ODRADEK_HTTP_ADDRESS ?? ':9644'
 const port = address.slice(address.lastIndexOf(':') + 1)
 import('node:http').then(({ get }) => {
@@ -11,6 +11,6 @@ import('node:http').then(({ get }) => {
     })
     response.on('end', () => process.exit(JSON.parse(text).state === 'running' ? 0 : 1))
   })
-    // Nobody listens.
+    // The node is not listening.
     .on('error', () => process.exit(1))
 })

@@ -1,5 +1,5 @@
-# Made from the chart by tools/deploy/write-manifests.ts: change it there.
-# Chart 5ca3d2412b91728d89ddeac967e40e1e66deb1b50904ed4d9d2588934b9ce3c3
+# Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
+# Chart 311c5774df29ef53c43d1bdb73e294f28a6e9da2a333c149aa2249a70e113403
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -46,7 +46,7 @@ data:
     http.address=:9644
     http.insecure=true
   start.sh: |
-    # The number of the pod is that of the node, from 1 on.
+    # The node ID is the pod ordinal plus 1.
     set -eu
     number="${HOSTNAME##*-}"
     id=$((number + 1))
@@ -61,7 +61,7 @@ data:
     exec odradek start /etc/odradek/config/server.properties "$@"
 ---
 # Source: odradek/templates/services.yaml
-# Names of the pods, also of those that are not ready: nodes find each other before they are.
+# DNS names for all pods, including unready ones: nodes must find each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -82,8 +82,8 @@ spec:
     - { name: http, port: 9644 }
 ---
 # Source: odradek/templates/services.yaml
-# What clients bootstrap from. A node that still catches up answers them, and may lead partitions: whether a pod is ready says
-# when the next one may be restarted, not where clients may go.
+# The bootstrap service. It includes unready pods, because a node that is catching up serves clients
+# and may lead partitions. Readiness only says when the next pod may be restarted.
 apiVersion: v1
 kind: Service
 metadata:
@@ -113,7 +113,7 @@ metadata:
 spec:
   serviceName: odradek-nodes
   replicas: 3
-  # In order, the first node would wait for a quorum that can not exist.
+  # With ordered startup, the first pod would wait for a quorum that can never form.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -126,20 +126,20 @@ spec:
         app.kubernetes.io/instance: odradek
         app.kubernetes.io/version: "0.1.0"
       annotations:
-        checksum/config: 9c58fcb39f4d3ddb93e708b9367f751e69f6d65718a8707eff33d2e1ae6371db
+        checksum/config: 9d634d57d87bbb68a662f396d07895385616b4bf7c1727e79b22aab27a9bf308
     spec:
       serviceAccountName: odradek
       automountServiceAccountToken: false
-      # Variables such as ODRADEK_PORT, named after Services, would be read as settings.
+      # Service link variables such as ODRADEK_PORT would be read as settings.
       enableServiceLinks: false
-      # A drain that takes all its time, then the stop of a node: half a minute for leaders, and the syncs of its logs.
+      # Allows for a full drain plus the shutdown: 30 s to hand over leadership, and the log fsyncs.
       terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
-        # Else each start changes the owner of each file of the volume anew.
+        # Otherwise, every start changes the owner of every file on the volume.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       affinity:

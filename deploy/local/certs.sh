@@ -1,16 +1,16 @@
 #!/bin/sh
-# Certificates for the nodes of one cluster, so that they know each other (mutual TLS).
+# Generates certificates for mutual TLS between the nodes of one cluster.
 #
 #   deploy/local/certs.sh DIRECTORY CLUSTER-ID NODE-ID[=HOST,HOST...]...
 #
-# Makes an authority in DIRECTORY (ca.pem, ca.key) unless one is there, and for each node NODE-ID:
+# Creates a CA in DIRECTORY (ca.pem, ca.key) unless one exists, and for each NODE-ID:
 #   node-ID.pem   its private key and certificate, for ssl.keystore.location
-# All nodes have ca.pem, for ssl.truststore.location. Keep ca.key away from the nodes.
+# Every node needs ca.pem, for ssl.truststore.location. Do not copy ca.key to the nodes.
 #
-# A certificate names its node and its cluster: URI:odradek://CLUSTER-ID/nodes/NODE-ID. The host
-# does not matter, so a node may move. Clients look for the host, so where they connect by TLS name
-# those of advertised.listeners: 1=kafka-1.example.com,10.0.0.1. Set DAYS for another validity than
-# 825 days. Needs openssl.
+# A certificate names its node and its cluster: URI:odradek://CLUSTER-ID/nodes/NODE-ID. Nodes do not
+# check host names, so a node may move. Clients do check them, so if clients use TLS, list the hosts
+# from advertised.listeners: 1=kafka-1.example.com,10.0.0.1. Set DAYS to change the validity period
+# of 825 days. Needs openssl.
 set -euf
 umask 077
 
@@ -27,22 +27,22 @@ days=${DAYS:-825}
 
 command -v openssl >/dev/null 2>&1 || fail "openssl is not installed"
 case $cluster in
-  '' | *[!A-Za-z0-9_-]*) fail "'$cluster' is no cluster id: it has letters, digits, '-' and '_'" ;;
+  '' | *[!A-Za-z0-9_-]*) fail "'$cluster' is not a valid cluster id: use letters, digits, '-' and '_'" ;;
 esac
 for given in "$@"; do
   node=${given%%=*}
   case $node in
-    '' | *[!0-9]*) fail "'$node' is no node id: it is a number" ;;
+    '' | *[!0-9]*) fail "'$node' is not a valid node id: use a number" ;;
   esac
   case ${given#"$node"} in
-    *[!A-Za-z0-9.,:=*-]*) fail "'$given' has no names of hosts: write $node=HOST,HOST" ;;
+    *[!A-Za-z0-9.,:=*-]*) fail "'$given' has invalid host names: write $node=HOST,HOST" ;;
   esac
 done
 mkdir -p "$directory"
 
 new_key() {
   openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$1" 2>/dev/null ||
-    fail "openssl could not make $1"
+    fail "openssl could not create $1"
 }
 
 if [ ! -e "$directory/ca.key" ]; then
@@ -50,7 +50,7 @@ if [ ! -e "$directory/ca.key" ]; then
   openssl req -x509 -new -key "$directory/ca.key" -sha256 -days 7300 \
     -subj "/O=Odradek/CN=cluster $cluster" \
     -addext 'basicConstraints=critical,CA:TRUE' -addext 'keyUsage=critical,keyCertSign,cRLSign' \
-    -out "$directory/ca.pem" || fail "openssl could not make $directory/ca.pem"
+    -out "$directory/ca.pem" || fail "openssl could not create $directory/ca.pem"
 fi
 
 work=$(mktemp -d)

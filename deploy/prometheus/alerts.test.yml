@@ -1,4 +1,4 @@
-# One case for each alert that must fire, and one beside it that must not:
+# Each alert has one case in which it must fire and one in which it must not. Run with:
 #   promtool test rules alerts.test.yml
 rule_files: [recording.yml, alerts.yml]
 evaluation_interval: 10s
@@ -235,7 +235,7 @@ tests:
       - expr: count(ALERTS{alertname="ManyControllers", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: []
-  # Of five nodes three vote.
+  # Three of the five nodes are voters.
   - name: QuorumAtRisk fires
     interval: 10s
     input_series:
@@ -257,7 +257,7 @@ tests:
       - expr: count(ALERTS{alertname="QuorumAtRisk", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: [{labels: '{}', value: 1}]
-  # Nodes without a vote are gone.
+  # Only nodes that are not voters are down.
   - name: QuorumAtRisk stays quiet
     interval: 10s
     input_series:
@@ -713,7 +713,7 @@ tests:
       - expr: count(ALERTS{alertname="EventLoopBlocked", alertstate="firing"}) > bool 0
         eval_time: 1150s
         exp_samples: []
-  # In a container of 1 GiB.
+  # The node runs in a container with 1 GiB of memory.
   - name: HeapNearLimit fires
     interval: 10s
     input_series:

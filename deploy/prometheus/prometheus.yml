@@ -1,4 +1,4 @@
-# Three nodes on this machine, as `npm start` runs them. Copy, and name your own.
+# Scrapes the three local nodes of `npm start`. Copy this file and list your own nodes.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s

@@ -23,7 +23,7 @@ groups:
         expr: sum by (cluster) (topic:odradek_records_out:rate1m)
       - record: odradek:bytes_out:rate1m
         expr: sum by (cluster) (topic:odradek_bytes_out:rate1m)
-      # Bytes sent to followers for each byte taken in: about the replication factor less one.
+      # Bytes replicated per byte produced, which is about the replication factor minus one.
       - record: odradek:replication_ratio
         expr: sum by (cluster) (rate(odradek_replication_bytes_total{direction="sent"}[1m])) / (odradek:bytes_in:rate1m > 0)
 

@@ -19,7 +19,7 @@ const LONG_FILES: Readonly<Record<string, string>> = {}
 
 /** Files whose functions may exceed the length limit. */
 const LONG_FUNCTIONS: Readonly<Record<string, string>> = {
-  'node/node.ts': 'the composition root: one part after the other',
+  'node/node.ts': 'the composition root constructs every component in order',
 }
 
 /** Folders that are still exempt from the line width limit. This list should become empty. */
@@ -42,13 +42,13 @@ const LONG_LINES = [
  * and the reason. '*' allows everything.
  */
 const AMBIENT: readonly (readonly [path: string, names: string, reason: string])[] = [
-  ['base/real/', '*', 'the real world is made here'],
+  ['base/real/', '*', 'implements the real clock, disk and network'],
   ['base/ports.test.ts', 'node:os', 'temporary directories for the real implementations'],
   ['base/sim/scheduler.ts', 'setImmediate process', 'settles promises between events'],
-  ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with the work'],
-  ['base/testing/driver.ts', 'setTimeout performance', 'waits for the real world'],
+  ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with real time'],
+  ['base/testing/driver.ts', 'setTimeout performance', 'waits in real time'],
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
-  ['base/testing/clock-suite.ts', 'Date', 'what a clock is compared with'],
+  ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
   ['base/crc32c.ts', 'node:module', 'a native module that may be missing'],
   ['log/format/compression.ts', 'node:module node:zlib', 'codecs: synchronous and pure'],
   ['log/testing/model-driver.ts', 'setImmediate', 'runs only in tests: lets promises settle'],
@@ -58,41 +58,45 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['wire/testing/golden.ts', 'node:fs', 'reads test data'],
   ['proto/load.ts', 'node:module node:url', 'loads the .proto files when they are first needed'],
   ['security/scram.ts', 'node:crypto', 'digests: pure'],
-  ['security/key-store.ts', 'node:crypto node:module', 'reads keys; a library that few need'],
-  ['security/tokens.ts', 'Date', 'hands on a time that it is given'],
+  [
+    'security/key-store.ts',
+    'node:crypto node:module',
+    'parses keys; lazily loads an optional library',
+  ],
+  ['security/tokens.ts', 'Date', 'only converts a time that is passed in'],
   ['security/plain.ts', 'node:crypto', 'digests: pure'],
-  ['security/quotas.ts', 'node:net', 'the forms of addresses: pure'],
-  ['security/tls.test.ts', 'node:net node:tls', 'clients that TLS is made for, and others'],
+  ['security/quotas.ts', 'node:net', 'parses IP addresses: pure'],
+  ['security/tls.test.ts', 'node:net node:tls', 'TLS and plaintext test clients'],
   ['security/scram-client.ts', 'node:crypto', 'digests: pure'],
-  ['security/vault.ts', 'node:crypto', 'ciphers: pure, nonces come from what is sealed'],
+  ['security/vault.ts', 'node:crypto', 'ciphers: pure, nonces derive from the plaintext'],
   [
     'security/certificate-maker.ts',
     'node:crypto Date',
-    'makes keys, and writes a time it is given',
+    'generates keys; formats a time that is passed in',
   ],
-  ['proto/mixed-links.ts', 'node:net', 'looks at the first byte of a connection'],
+  ['proto/mixed-links.ts', 'node:net', 'peeks at the first byte of a connection'],
   ['proto/certificates.ts', 'node:crypto Date', 'reads certificates and keys: pure'],
   ['proto/testing/', 'node:child_process node:os', 'certificates for tests, by openssl'],
-  ['proto/generate.ts', '*', 'the entry point that writes the types of the messages'],
+  ['proto/generate.ts', '*', 'the entry point that generates the message types'],
   ['node/node.test.ts', 'node:os', 'temporary directories for a real node'],
   ['node/fuzz.test.ts', 'node:os', 'temporary directories for a real node'],
   ['http/metrics/all.test.ts', 'node:os', 'temporary directories for a real node'],
-  ['http/metrics/node.ts', 'node:v8', 'the limit of this process: no simulated node asks'],
-  ['http/metrics/source.ts', 'performance', 'how busy this process is: no simulated node asks'],
-  ['http/admin.test.ts', 'node:net', 'speaks HTTP byte by byte'],
+  ['http/metrics/node.ts', 'node:v8', 'the process limit, which simulated nodes never read'],
+  ['http/metrics/source.ts', 'performance', 'the process load, which simulated nodes never read'],
+  ['http/admin.test.ts', 'node:net', 'sends raw HTTP'],
   ['kafka/api/testing/fuzz-run.ts', '*', 'the entry point of a long run'],
-  ['node/version.ts', 'node:fs', 'reads what stands beside it in its package'],
-  ['http/admin.ts', 'node:http node:net', 'HTTP is no port: nothing of it is simulated'],
+  ['node/version.ts', 'node:fs', 'reads files from its own package'],
+  ['http/admin.ts', 'node:http node:net', 'HTTP is not simulated'],
   ['cli/', '*', 'commands: each is an entry point'],
-  ['streams/codec.ts', 'Date', 'a type that JSON does not keep'],
-  ['streams/flow/flow.test.ts', 'Date', 'a type that JSON does not keep'],
-  ['streams/each.test.ts', 'Date', 'a type that JSON does not keep'],
-  ['streams/task-assignor.test.ts', 'process.cpuUsage', 'how much computing a large group takes'],
-  ['streams/process.ts', '*', 'signals and messages of the process of an application'],
-  ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'no thread is simulated'],
+  ['streams/codec.ts', 'Date', 'a type that JSON does not preserve'],
+  ['streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
+  ['streams/each.test.ts', 'Date', 'a type that JSON does not preserve'],
+  ['streams/task-assignor.test.ts', 'process.cpuUsage', 'measures the CPU time of a large group'],
+  ['streams/process.ts', '*', 'handles process signals and messages'],
+  ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'threads are not simulated'],
   ['streams/watchdog/watchdog-thread.ts', '*', 'the entry point of a thread'],
   ['streams/state/', 'node:os', 'tests of real stores: temporary directories'],
-  ['config/docs.ts', '*', 'the entry point that writes the page of settings'],
+  ['config/docs.ts', '*', 'the entry point that generates the settings page'],
   ['bench/', '*', 'measures real processes'],
   ['tools/', '*', 'programs that build, test and check the repository'],
   ['compat/', '*', 'drives real clients'],
@@ -103,13 +107,13 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
 /** The globals and Node modules that every test may use. */
 const AMBIENT_IN_TESTS: Readonly<Record<string, string>> = {
   'node:fs': 'test data',
-  'node:module': 'the other side of a codec',
-  'node:zlib': 'the other side of a codec',
+  'node:module': 'the reference implementation of a codec',
+  'node:zlib': 'the reference implementation of a codec',
   'node:crypto': 'digests of expected bytes',
   'node:path': 'test data',
   'node:url': 'test data',
   setImmediate: 'promises settle',
-  'process.memoryUsage': 'limits of memory',
+  'process.memoryUsage': 'checks memory limits',
   'process.hrtime': 'a fresh seed, which is printed',
   'Math.random': 'a fresh seed, which is printed',
   'process.env': 'the seed of a run to repeat',
@@ -152,7 +156,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   esbuild: ['tools/release/program.ts', 'chaos-tests/sim/bugs.test.ts'],
 }
 
-/** Which folder may import which others: each tsconfig.json says the same. */
+/** The folders that each folder may import. The references in each tsconfig.json must match. */
 const GRAPH: Readonly<Record<string, readonly string[]>> = {
   base: [],
   wire: ['base'],
@@ -223,9 +227,9 @@ const ONLY = new RegExp(`\\b(describe|it|context)\\.${'only'}\\(`)
 interface SourceFile {
   readonly path: string
   readonly lines: readonly string[]
-  /** Without comments and the content of strings. */
+  /** The source without comments and string contents. */
   readonly code: string
-  /** Without comments. */
+  /** The source without comments. */
   readonly uncommented: string
 }
 
@@ -309,7 +313,7 @@ describe('tools/checks/tidy', () => {
 type Findings = (look: (file: SourceFile) => string[]) => void
 
 function codeTests(findings: Findings): void {
-  it('takes time, randomness and I/O through the constructor', () => {
+  it('receives time, randomness and I/O through constructors', () => {
     findings((file) => {
       const { path, code } = file
       const used = [...code.matchAll(AMBIENT_NAMES)].map((match) => {
@@ -319,7 +323,7 @@ function codeTests(findings: Findings): void {
       const builtins = imports(file).filter(({ name }) => name.startsWith('node:'))
       return [...used, ...builtins]
         .filter(({ name }) => !PURE_BUILTINS.has(name) && !mayReach(path, name))
-        .map(({ name, line }) => `${path}:${line}: ${name}: take it from World`)
+        .map(({ name, line }) => `${path}:${line}: get ${name} from World`)
     })
   })
 
@@ -331,16 +335,16 @@ function codeTests(findings: Findings): void {
     )
   })
 
-  it('exports by name', () => {
+  it('uses only named exports', () => {
     findings(({ path, code }) => {
-      const isAllowed = path === 'tools/test/reporter.ts' // mocha wants it so
+      const isAllowed = path === 'tools/test/reporter.ts' // mocha requires a default export
       return /\bexport default\b/.test(code) && !isAllowed ? [`${path}: a default export`] : []
     })
   })
 }
 
 function importTests(findings: Findings, files: () => readonly SourceFile[]): void {
-  it('goes through the doors to npm packages', () => {
+  it('imports npm packages only in the designated files', () => {
     findings((file) => {
       const { path } = file
       return imports(file).flatMap(({ name, line }) => {
@@ -348,7 +352,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
         const parts = name.split('/')
         const packageName = name.startsWith('@') ? parts.slice(0, 2).join('/') : parts[0]!
         const doors = DOORS[packageName]
-        if (doors === undefined) return [`${path}:${line}: ${packageName} has no door`]
+        if (doors === undefined) return [`${path}:${line}: ${packageName} is not allowed here`]
         const isOpen = doors.some((door) => path.startsWith(door) || path.endsWith(door))
         const isOpenFolder = doors.some((door) => door === 'testing/' && path.includes('/testing/'))
         return isOpen || isOpenFolder ? [] : [`${path}:${line}: ${packageName} is for ${doors}`]
@@ -364,7 +368,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
     )
   })
 
-  it('says the import graph in each tsconfig.json', () => {
+  it('declares the import graph in each tsconfig.json', () => {
     const hasConfig = (folder: string) => existsSync(join(ROOT, folder, 'tsconfig.json'))
     const folders = new Set([...Object.keys(GRAPH), ...OUTERMOST].filter(hasConfig))
     for (const { path } of files()) folders.add(path.split('/')[0]!)
@@ -374,7 +378,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
         path.replace('../', ''),
       )
       const allowed = OUTERMOST.includes(folder) ? [...folders] : GRAPH[folder]
-      assert.ok(allowed !== undefined, `${folder} has no place in the import graph`)
+      assert.ok(allowed !== undefined, `${folder} is missing from the import graph`)
       for (const reference of references) {
         assert.ok(allowed.includes(reference), `${folder} may not import ${reference}`)
       }
@@ -400,7 +404,7 @@ function shapeTests(findings: Findings): void {
   it('names files in kebab-case, and has no barrels', () => {
     findings(({ path }) => {
       const name = posix.basename(path)
-      if (name === 'index.ts') return [`${path}: import from the file that has it`]
+      if (name === 'index.ts') return [`${path}: import from the defining file`]
       return FILE_NAME.test(name) ? [] : [path]
     })
   })
@@ -425,7 +429,7 @@ function shapeTests(findings: Findings): void {
   })
 }
 
-/** By indentation, which the formatter guarantees. */
+/** Finds long functions by their indentation, which the formatter guarantees. */
 function longFunctions(code: string): { line: number; length: number }[] {
   const lines = code.split('\n')
   const found: { line: number; length: number }[] = []
@@ -452,7 +456,7 @@ function packageTests(): void {
     const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
     const names = Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies })
     assert.ok(names.length <= DEPENDENCIES_MAX, `${names.length} packages`)
-    // `prepare` runs where the package is made: before `npm pack`, and for one from a repository.
+    // `prepare` is allowed: it runs only before `npm pack` and for installs from a git URL.
     for (const script of ['preinstall', 'install', 'postinstall']) {
       assert.equal(manifest.scripts[script], undefined, `our own ${script}`)
     }

@@ -1,4 +1,4 @@
-/** The dashboard that shows whether the cluster is well, and what flows through it. */
+/** The cluster dashboard: overall health and throughput. */
 import { type DashboardPlan, query } from './panels.ts'
 
 export const CLUSTER: DashboardPlan = {

@@ -1,4 +1,4 @@
-/** The dashboards: cluster, node, topic, groups, quorum, streams. Tested: their queries. */
+/** Lists all Grafana dashboards. */
 import { CLUSTER } from './cluster-dashboard.ts'
 import { GROUPS } from './groups-dashboard.ts'
 import { NODE_DASHBOARD } from './node-dashboard.ts'

@@ -1,4 +1,4 @@
-/** The dashboard of groups: who reads, and how far behind. */
+/** The consumer group dashboard: lag, membership and rebalances. */
 import { type DashboardPlan, query, type Variable } from './panels.ts'
 
 const GROUP: Variable = { name: 'group', metric: 'odradek_group_members', label: 'group' }

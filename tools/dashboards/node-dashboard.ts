@@ -1,4 +1,4 @@
-/** The dashboard of one process: what it does and what it costs. */
+/** The node dashboard: the activity and resource usage of each process. */
 import { type DashboardPlan, query, type Variable } from './panels.ts'
 
 const NODE: Variable = { name: 'instance', metric: 'odradek_node_info', label: 'instance' }

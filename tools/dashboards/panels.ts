@@ -1,11 +1,11 @@
-/** How a dashboard of Grafana is put together: panels of a few kinds, placed row by row. */
+/** Builds Grafana dashboard JSON from a list of panels, laid out row by row. */
 
-/** Units by Grafana's names. */
+/** Grafana's unit identifiers. */
 export type Unit = 'short' | 'Bps' | 'bytes' | 's' | 'percentunit' | 'ops' | 'none'
 
 export interface Query {
   readonly expression: string
-  /** With `{{label}}` in it. */
+  /** The legend template, which may contain `{{label}}`. */
   readonly legend: string
 }
 
@@ -14,12 +14,12 @@ export interface PanelPlan {
   readonly kind: 'timeseries' | 'stat' | 'table' | 'heatmap' | 'state-timeline'
   readonly unit: Unit
   readonly queries: readonly Query[]
-  /** What somebody who sees it should know. */
+  /** The help text of the panel. */
   readonly description: string
   readonly isStacked?: boolean
-  /** Of 24 columns. */
+  /** The width in grid columns, out of 24. */
   readonly width?: number
-  /** Above this it is red. */
+  /** The threshold above which the value is shown in red. */
   readonly redAt?: number
 }
 
@@ -31,7 +31,7 @@ export interface DashboardPlan {
   readonly variables: readonly Variable[]
 }
 
-/** A choice at the top of the dashboard: the values of a label. */
+/** A dashboard variable, shown as a drop-down list of a label's values. */
 export interface Variable {
   readonly name: string
   readonly metric: string
@@ -45,7 +45,7 @@ const STAT_HEIGHT = 4
 const SCHEMA_VERSION = 39
 const SOURCE = { type: 'prometheus', uid: '$datasource' }
 
-/** The JSON that Grafana imports. */
+/** Returns the JSON that Grafana imports. */
 export function renderDashboard(plan: DashboardPlan): object {
   return {
     uid: plan.uid,
@@ -67,7 +67,10 @@ function dataSource(): object {
   return { name: 'datasource', type: 'datasource', query: 'prometheus', label: 'Data source' }
 }
 
-/** One at a time. Where no cluster has the label, its value is empty, which fits all series. */
+/**
+ * The variable that selects one cluster. If no series has the `cluster` label, its value is empty,
+ * which matches all series.
+ */
 function clusterChoice(): object {
   return {
     name: 'cluster',
@@ -83,7 +86,7 @@ function clusterChoice(): object {
 
 const METRIC = /(?<![\w:])((?:\w+:)?(?:odradek|nodejs|process)[\w:]+)(\{?)/g
 
-/** The same of the chosen cluster alone. */
+/** Restricts a PromQL expression to the selected cluster. */
 export function ofCluster(expression: string): string {
   return expression.replaceAll(METRIC, (_, name: string, brace: string) => {
     return `${name}{cluster=~"$cluster"${brace === '' ? '}' : ','}`

@@ -1,4 +1,4 @@
-/** The dashboard of the metadata log, of who leads it, and of calls between nodes. */
+/** The quorum dashboard: the metadata log, its leader, and RPCs between nodes. */
 import { type DashboardPlan, query, type Variable } from './panels.ts'
 
 const NODE: Variable = { name: 'instance', metric: 'odradek_node_info', label: 'instance' }

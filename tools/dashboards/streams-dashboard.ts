@@ -1,4 +1,4 @@
-/** The dashboard of applications made with odradek/streams: Prometheus has to scrape them too. */
+/** The dashboard for odradek/streams applications, which Prometheus must scrape too. */
 import { type DashboardPlan, query, type Variable } from './panels.ts'
 
 const APP: Variable = { name: 'app', metric: 'odradek_streams_rebalances_total', label: 'app' }

@@ -1,4 +1,4 @@
-/** The dashboard of one topic. */
+/** The topic dashboard: throughput, size and partition balance. */
 import { type DashboardPlan, query, type Variable } from './panels.ts'
 
 const TOPIC: Variable = { name: 'topic', metric: 'odradek_topic_records_in_total', label: 'topic' }

@@ -1,6 +1,6 @@
 /**
- * Writes the dashboards as the JSON files that Grafana loads: after a change, run
- * `node dist/tools/dashboards/write.js`.
+ * Generates the dashboard JSON files. After changing a dashboard, run `node
+ * dist/tools/dashboards/write.js`.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

@@ -1,4 +1,7 @@
-/** A real API server of Kubernetes beside its etcd, for the checks: it says what it takes. No pod ever runs. */
+/**
+ * Runs a real Kubernetes API server and etcd to validate manifests. There is no kubelet, so no pod
+ * ever runs.
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
@@ -10,13 +13,13 @@ import { eventually, find, freePorts, must, need, ROOT } from './tools.ts'
 const START_MS = 90_000
 const ASK_MS = 30_000
 const SAID_CHARS = 1500
-/** Of one user, who may do everything. */
+/** The bearer token of the only user, who has all permissions. */
 const TOKEN = 'check'
 
 export interface ApiAnswer {
   readonly status: number
   readonly text: string
-  /** What the server says beside its answer, such as that a pod would break a policy. */
+  /** The warnings in the response, for example that a pod would violate a policy. */
   readonly warnings: string
 }
 
@@ -30,7 +33,7 @@ export class ApiServer {
     this.#port = port
   }
 
-  /** Throws Skip when kube-apiserver, etcd or openssl is not here. */
+  /** Throws Skip if kube-apiserver, etcd or openssl is not installed. */
   static async start(): Promise<ApiServer> {
     const program = process.env['KUBE_APISERVER'] ?? find('kube-apiserver')
     if (program === undefined) throw new Skip('kube-apiserver is not installed (see .ci/tools)')
@@ -51,12 +54,12 @@ export class ApiServer {
     return server
   }
 
-  /** For Helm. */
+  /** The kubeconfig that Helm uses. */
   get kubeconfig(): string {
     return join(this.#directory, 'kubeconfig')
   }
 
-  /** A body is YAML, or JSON, which is YAML too. */
+  /** Sends a request. The body may be YAML or JSON. */
   ask(method: string, path: string, body?: string): Promise<ApiAnswer> {
     const type = method === 'PATCH' ? 'application/apply-patch+yaml' : 'application/yaml'
     const options = {
@@ -66,7 +69,7 @@ export class ApiServer {
       host: '127.0.0.1',
       agent: false,
       timeout: ASK_MS,
-      rejectUnauthorized: false, // it has just made its certificate
+      rejectUnauthorized: false, // the certificate is self-signed
       headers: { authorization: `Bearer ${TOKEN}`, 'content-type': type },
     }
     return new Promise((resolve, reject) => {
@@ -78,13 +81,13 @@ export class ApiServer {
           resolve({ status: response.statusCode ?? 0, text: `${Buffer.concat(chunks)}`, warnings })
         })
       })
-      asked.on('timeout', () => asked.destroy(new Error(`${path}: no answer in ${ASK_MS} ms`)))
+      asked.on('timeout', () => asked.destroy(new Error(`${path}: no response in ${ASK_MS} ms`)))
       asked.on('error', reject)
       asked.end(body)
     })
   }
 
-  /** Throws when the server refuses. */
+  /** Sends a request, and throws if the server rejects it. */
   async mustTake(method: string, path: string, body: string): Promise<ApiAnswer> {
     const answer = await this.ask(method, path, body)
     if (answer.status < 300) return answer

@@ -1,6 +1,6 @@
 /**
- * The images that the Dockerfile starts from. Node's own image where a registry can be asked; else
- * Debian by debootstrap with the Node and npm of this machine.
+ * Finds base images for the Dockerfile. It uses the official Node image if a registry is reachable,
+ * and otherwise builds a Debian image with debootstrap and this machine's Node and npm.
  */
 import { copyFileSync, cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,18 +10,18 @@ import { Skip } from './report.ts'
 import { must, need, run } from './tools.ts'
 
 export interface Bases {
-  /** With npm. */
+  /** The image for the build stage, which includes npm. */
   readonly build: string
   readonly runtime: string
-  /** Of these, those that we made. */
+  /** The images that this check created. */
   readonly made: readonly string[]
 }
 
 const STOCK = 'node:22-bookworm-slim'
 const PULL_MS = 60_000
-/** Of Debian. */
+/** The Debian release. */
 export const SUITE = 'bookworm'
-/** Documentation, translations and package lists: no program of ours reads them. */
+/** Documentation, translations and package lists, which the image does not need. */
 const NEEDLESS = [
   'usr/share/doc',
   'usr/share/info',
@@ -33,7 +33,7 @@ const NEEDLESS = [
   'var/log',
 ]
 
-/** `name` is for what is made. Throws Skip when there is no way to an image. */
+/** `name` is used to tag new images. Throws Skip if no image can be pulled or built. */
 export async function findBases(engine: Engine, name: string): Promise<Bases> {
   const given = process.env['BASE']
   if (given !== undefined) {
@@ -43,9 +43,9 @@ export async function findBases(engine: Engine, name: string): Promise<Bases> {
   const isPulled = isThere || (await engine.try(['pull', STOCK], { limitMs: PULL_MS })).code === 0
   if (isPulled) return { build: STOCK, runtime: STOCK, made: [] }
   if (process.getuid?.() !== 0) {
-    throw new Skip(`${STOCK} can't be pulled, and debootstrap takes root; set BASE to an image`)
+    throw new Skip(`cannot pull ${STOCK}, and debootstrap needs root; set BASE to an image`)
   }
-  need('debootstrap', `is not installed, and ${STOCK} can't be pulled; set BASE to an image`)
+  need('debootstrap', `is not installed, and ${STOCK} cannot be pulled; set BASE to an image`)
   return bootstrap(engine, name)
 }
 
@@ -53,7 +53,7 @@ async function bootstrap(engine: Engine, name: string): Promise<Bases> {
   const root = mkdtempSync(join(tmpdir(), 'odradek-base-'))
   try {
     const { code, stderr } = await run('debootstrap', ['--variant=minbase', SUITE, root])
-    if (code !== 0) throw new Skip(`debootstrap finds no packages: ${stderr.slice(-300)}`)
+    if (code !== 0) throw new Skip(`debootstrap failed: ${stderr.slice(-300)}`)
     for (const path of NEEDLESS) rmSync(join(root, path), { recursive: true, force: true })
     copyFileSync(process.execPath, join(root, 'usr/local/bin/node'))
     const runtime = `${name}-runtime`
@@ -66,7 +66,7 @@ async function bootstrap(engine: Engine, name: string): Promise<Bases> {
   }
 }
 
-/** npm, and how it reaches its registry from here; gives environment variables. */
+/** Adds npm and this machine's registry settings to `root`. Returns environment variables. */
 async function addNpm(root: string): Promise<string[]> {
   const modules = (await must('npm', ['root', '--global'])).trim()
   cpSync(join(modules, 'npm'), join(root, 'usr/local/lib/node_modules/npm'), { recursive: true })

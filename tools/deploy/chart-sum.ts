@@ -1,8 +1,8 @@
-/** A sum over the sources of the chart, by which files that were rendered from it show their age. */
+/** A checksum of the chart's sources, used to detect rendered manifests that are out of date. */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 
-/** `directory` is the chart's. Helm is not needed. */
+/** Hashes the chart in `directory`. This does not need Helm. */
 export function chartSum(directory: string): string {
   const hash = createHash('sha256')
   const templates = readdirSync(`${directory}/templates`, { recursive: true, encoding: 'utf8' })

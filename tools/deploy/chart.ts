@@ -1,6 +1,6 @@
 /**
- * Checks the chart: lint and render with each values file of ci/, the fields of each object against
- * the types of Kubernetes, and what a pod would start with against the settings that a node takes.
+ * Checks the Helm chart. It lints and renders the chart with each values file in ci/, type-checks
+ * the objects against the Kubernetes types, and validates each pod's node settings.
  */
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -19,11 +19,11 @@ import { find, must, ROOT, run } from './tools.ts'
 export const CHART = join(ROOT, 'deploy/helm/odradek')
 export const PLAIN = join(ROOT, 'deploy/kubernetes/odradek.yaml')
 const PACKAGES = ['kubernetes-types@1.30.0', 'yaml@2.9.1']
-/** Of Kubernetes: a Helm that was built by `go install` means a very old one. */
+/** The Kubernetes version. A Helm built with `go install` defaults to a very old one. */
 const VERSION = ['--kube-version', '1.30.0']
 const CLUSTER_ID = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const WITH_TLS = `tls.enabled=true,tls.secretName=tls,tls.clusterId=${CLUSTER_ID}`
-/** Values that the schema or the templates have to refuse. */
+/** Values that the schema or the templates must reject. */
 const BAD_VALUES = [
   'nodes=0',
   'voters=2',
@@ -55,27 +55,27 @@ export async function checkChart(report: Report): Promise<void> {
       return undefined
     })
   }
-  await report.check('chart: bad values are refused', async () => {
+  await report.check('chart: invalid values are rejected', async () => {
     for (const value of BAD_VALUES) {
       const { code } = await run(helm, ['template', 'odradek', ...VERSION, CHART, '--set', value])
       if (code === 0) throw new Error(`${value} is taken`)
     }
     return `${BAD_VALUES.length} of them`
   })
-  await report.check('kubernetes: the plain manifests are those of the chart', async () => {
+  await report.check('kubernetes: the plain manifests match the chart', async () => {
     if (readFileSync(PLAIN, 'utf8') !== plainManifests(await render(helm, []))) {
-      throw new Error('they are not: run HELM=... node dist/tools/deploy/write-manifests.js')
+      throw new Error('out of date: run HELM=... node dist/tools/deploy/write-manifests.js')
     }
     return undefined
   })
   await inTemporary(async (directory) => {
     let parse: ParseYaml | undefined
-    await report.check('chart: fields have the types of Kubernetes', async () => {
+    await report.check('chart: objects match the Kubernetes types', async () => {
       parse = await yamlParser(directory)
       return checkTypes(directory, parse, rendered)
     })
     if (parse === undefined) {
-      report.skip('chart: nodes take their settings', 'there is no parser of YAML')
+      report.skip('chart: node settings are valid', 'no YAML parser is available')
       return
     }
     const parseYaml: ParseYaml = parse
@@ -85,21 +85,21 @@ export async function checkChart(report: Report): Promise<void> {
         await checkSecuredChart(report, parseYaml(text), where)
         continue
       }
-      await report.check(`chart: nodes take their settings (${values})`, () =>
+      await report.check(`chart: node settings are valid (${values})`, () =>
         checkStart(join(directory, values), parseYaml(text)),
       )
     }
   })
-  await report.check('chart: the rack of a host', () => inTemporary(checkRack))
+  await report.check('chart: rack lookup', () => inTemporary(checkRack))
 }
 
-/** The objects as text; the release is called odradek. */
+/** Renders the chart as YAML, with the release name `odradek`. */
 export function render(helm: string, more: readonly string[]): Promise<string> {
   const where = [...VERSION, '--namespace', 'odradek']
   return must(helm, ['template', 'odradek', CHART, ...where, ...more])
 }
 
-/** Without what only Helm understands. */
+/** Removes the Helm-specific parts from rendered manifests. */
 export function plainManifests(rendered: string): string {
   const objects = rendered
     .split(/^---\n/m)
@@ -107,7 +107,7 @@ export function plainManifests(rendered: string): string {
     .map((text) =>
       text.replaceAll(/^ *(helm\.sh\/chart|app\.kubernetes\.io\/managed-by): .*\n/gm, ''),
     )
-  const made = '# Made from the chart by tools/deploy/write-manifests.ts: change it there.'
+  const made = '# Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.'
   const head = `${made}\n# Chart ${chartSum(CHART)}\n`
   return `${head}---\n${objects.map((text) => text.trimEnd()).join('\n---\n')}\n`
 }
@@ -130,15 +130,15 @@ async function checkTypes(
   const { source, count, untyped } = typedSource(objects)
   writeFileSync(join(directory, 'objects.ts'), source)
   await compiles(directory, 'objects.ts')
-  // The check is worth something only if it can fail.
+  // Negative control: a misspelled field must fail to compile.
   writeFileSync(join(directory, 'bad.ts'), source.replace('"replicas":', '"replica":'))
   await doesNotCompile(directory, 'bad.ts')
   return `${count} objects; without types: ${untyped.join(', ')}`
 }
 
 /**
- * Runs the pod's start script with an `odradek` that writes down its arguments, and reads what it
- * was given as a node would.
+ * Runs the pod's start script with a fake `odradek` that records its arguments, and then parses
+ * those arguments as a node would.
  */
 async function checkStart(
   directory: string,
@@ -173,12 +173,13 @@ async function checkStart(
     if (settings.isController) voters++
     const read = (path: string) => readFileSync(path.replace('/etc/odradek/tls', directory))
     const certificates = nodeCertificates({ settings, read, nowMs: Date.now() })
-    if (hasTls !== (certificates !== undefined)) throw new Error('TLS is not as asked for')
+    if (hasTls !== (certificates !== undefined))
+      throw new Error('the TLS settings do not match the values')
   }
   return `${pods} nodes, ${voters} vote${hasTls ? ', with certificates' : ''}`
 }
 
-/** The script of the init container, against a server that answers as the API does. */
+/** Runs the init container's script against a fake Kubernetes API. */
 async function checkRack(directory: string): Promise<undefined> {
   const label = 'topology.kubernetes.io/zone'
   const server = createServer((request, response) => {

@@ -1,4 +1,7 @@
-/** Runs the compose file: three nodes, clients inside and outside, a node that dies, a rolling restart. */
+/**
+ * Runs the Compose deployment and tests internal and external clients, a killed node and a rolling
+ * restart.
+ */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Engine } from './engine.ts'
@@ -41,7 +44,7 @@ class Compose {
     this.#environment = environment
   }
 
-  /** Throws Skip when there is no compose of either kind. With `secrets`: the secured form. */
+  /** Passing `secrets` selects the secure variant. Throws Skip if Compose is not installed. */
   static async open(
     engine: Engine,
     image: string,
@@ -68,7 +71,7 @@ class Compose {
     return this.#engine.docker(['exec', '-i', id, 'odradek', ...args], { input })
   }
 
-  /** Waits until the state of a service's container, in this format of Docker, is `wanted`. */
+  /** Waits until `docker inspect` with this format prints `wanted` for the service's container. */
   async reaches(service: string, { format, wanted }: { format: string; wanted: string }) {
     const id = (await this.do('ps', '-a', '-q', service)).trim()
     await eventually(`${service} is ${wanted}`, READY_MS, async () => {
@@ -82,7 +85,7 @@ class Compose {
     await eventually(`node ${k + 1} ready`, READY_MS, () => isOk(url))
   }
 
-  /** As an operator would: the command waits until nothing is missing. */
+  /** Waits with the CLI, as an operator would, until the cluster is healthy. */
   async healthy(askedOf = 'node1'): Promise<void> {
     const bootstrap = NODES.map((node) => `${node}:29092`).join(',')
     const args = ['cluster', 'health', '--exit-when-healthy', '-b', bootstrap]
@@ -95,7 +98,7 @@ class Compose {
   }
 }
 
-/** `name` is the project's. Everything that was made is gone at the end. */
+/** Runs the checks under the Compose project `name`, and then removes the project. */
 export async function checkCompose(
   report: Report,
   engine: Engine,
@@ -115,8 +118,8 @@ export async function checkCompose(
     })
     if (!isUp || compose === undefined) return
     const cluster: Compose = compose
-    await report.check('compose: inside and outside listeners', () => bothListeners(cluster))
-    await report.check('compose: kcat outside', () => kcat(cluster))
+    await report.check('compose: internal and external listeners', () => bothListeners(cluster))
+    await report.check('compose: kcat on the host', () => kcat(cluster))
     await report.check('compose: the demo', () => demo(cluster))
     await checkWatched(report, 'compose', {
       bootstrap: cluster.bootstrap,
@@ -128,7 +131,7 @@ export async function checkCompose(
         await cluster.do('up', '-d', '--no-build', 'node3')
       },
     })
-    await report.check('compose: a killed container comes back', () => killOne(cluster))
+    await report.check('compose: a killed container restarts', () => killOne(cluster))
     await report.check('compose: rolling restart under load', async () => {
       const summary = await rollingRestart(cluster.bootstrap, async (k) => {
         const node = NODES[k]!
@@ -142,18 +145,18 @@ export async function checkCompose(
   } finally {
     const last = compose as Compose | undefined
     if (last !== undefined) {
-      await report.check('compose: taken down', async () => {
+      await report.check('compose: teardown', async () => {
         await last.do('down', '-v', '--remove-orphans', '-t', '60')
         const filter = `label=com.docker.compose.project=${name}`
         const left = await engine.docker(['ps', '-aq', '--filter', filter])
-        if (left.trim() !== '') throw new Error('containers are left')
+        if (left.trim() !== '') throw new Error('some containers were not removed')
         return undefined
       })
     }
   }
 }
 
-/** The same with secure.yaml on top. */
+/** Checks the secure variant, which adds secure.yaml. */
 export function checkSecuredCompose(
   report: Report,
   engine: Engine,
@@ -180,7 +183,7 @@ export function checkSecuredCompose(
     if (compose === undefined) return
     const cluster: Compose = compose
     if (isUp) {
-      await report.check(`${form}: the demo, by the inside listener`, () => demo(cluster))
+      await report.check(`${form}: the demo, on the internal listener`, () => demo(cluster))
       await checkSecured(report, form, {
         secrets,
         bootstraps: [`localhost:${cluster.kafkaPorts[0]}`],
@@ -202,7 +205,7 @@ export function checkSecuredCompose(
 function scrapeLogin(secrets: string): ScrapeLogin {
   const text = readFileSync(join(ROOT, 'deploy/compose/prometheus-secure.yml'), 'utf8')
   const match = /basic_auth: \{username: (\w+), password_file: \/run\/secrets\/(\S+)\}/.exec(text)
-  if (match === null) throw new Error('prometheus-secure.yml has no login')
+  if (match === null) throw new Error('prometheus-secure.yml has no credentials')
   return { username: match[1]!, password: readFileSync(join(secrets, match[2]!), 'utf8') }
 }
 
@@ -220,7 +223,7 @@ async function bothListeners(compose: Compose): Promise<undefined> {
     ['inside', await inside(read)],
   ] as const) {
     const lines = text.trim().split('\n').sort().join(', ')
-    if (lines !== 'from inside, from outside') throw new Error(`${where}, ${lines} was read`)
+    if (lines !== 'internal and external clients') throw new Error(`${where}, ${lines} was read`)
   }
 }
 
@@ -234,7 +237,7 @@ async function kcat(compose: Compose): Promise<string> {
   return 'idempotent produce, consume'
 }
 
-/** A producer and a consumer of the profile, until the one reads what the other sent. */
+/** Runs the demo profile until its consumer has read a record from its producer. */
 async function demo(compose: Compose): Promise<undefined> {
   const names = ['demo-producer', 'demo-consumer']
   await compose.do('--profile', 'demo', 'up', '-d', '--no-build', ...names)
@@ -259,7 +262,7 @@ async function killOne(compose: Compose): Promise<string> {
   return `healthy ${seconds} s after its start; acks=all worked without it`
 }
 
-/** Whether the files of Prometheus that compose mounts are right, as they lie in the container. */
+/** Validates the Prometheus files that Compose mounts, laid out as in the container. */
 export async function composeConfig(): Promise<string> {
   const { code, stderr } = await run('docker-compose', ['-f', FILE, 'config', '-q'])
   if (code === 127) throw new Skip('docker-compose is not installed')

@@ -1,6 +1,6 @@
 /**
- * A Docker engine for the checks: the one that is there, or one of our own, which needs root, touches
- * no firewall, and leaves nothing behind.
+ * Provides a Docker engine for the checks. If none is running, it starts a temporary one, which
+ * needs root, does not touch the firewall and is removed afterwards.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { eventually, find, must, need, type RunOptions, run } from './tools.ts'
 
 const START_MS = 60_000
 const STOP_MS = 60_000
-/** Paths of Unix sockets are short, so not in a long temporary directory. */
+/** Unix socket paths have a length limit, which the usual temporary directory may exceed. */
 const WORK = '/tmp/odradek-check-'
 
 export class Engine {
@@ -22,14 +22,14 @@ export class Engine {
     this.#own = own
   }
 
-  /** Throws Skip when there is none and none can be started. */
+  /** Throws Skip if no engine is running and none can be started. */
   static async open(): Promise<Engine> {
     need('docker')
     const { code } = await run('docker', ['info'], { limitMs: 20_000 })
     if (code === 0) return new Engine(undefined)
     const dockerd = find('dockerd')
     if (process.platform !== 'linux' || process.getuid?.() !== 0 || dockerd === undefined) {
-      throw new Skip('no Docker engine answers, and starting one takes dockerd, Linux and root')
+      throw new Skip('no Docker engine is running, and starting one needs dockerd, Linux and root')
     }
     return Engine.#start(dockerd)
   }
@@ -38,7 +38,8 @@ export class Engine {
     const directory = mkdtempSync(WORK)
     const log = openSync(join(directory, 'log'), 'w')
     const host = `unix://${directory}/docker.sock`
-    // In a group of their own all containers together would get as much time as one process beside it.
+    // In a cgroup of their own, all containers together would get only as much CPU time as one
+    // process outside it.
     const shares = ['--exec-opt', 'native.cgroupdriver=cgroupfs', '--cgroup-parent', '/']
     const flags = ['--iptables=false', '--ip6tables=false', '--bridge=none', ...shares, '-H', host]
     const folders = ['--data-root', `${directory}/data`, '--exec-root', `${directory}/exec`]
@@ -56,7 +57,7 @@ export class Engine {
       })
     } catch (error) {
       await engine.close()
-      throw new Skip(`dockerd does not run here: ${(error as Error).message}`)
+      throw new Skip(`dockerd failed to start: ${(error as Error).message}`)
     }
     return engine
   }
@@ -65,13 +66,16 @@ export class Engine {
     return this.#own !== undefined
   }
 
-  /** For programs that look for the engine themselves. The classic builder needs no plug-in. */
+  /**
+   * The environment for programs that connect to the engine. It selects the classic builder, which
+   * needs no plugin.
+   */
   get environment(): NodeJS.ProcessEnv {
     const host = this.#host === undefined ? {} : { DOCKER_HOST: this.#host }
     return { ...host, DOCKER_BUILDKIT: '0', COMPOSE_DOCKER_CLI_BUILD: '0' }
   }
 
-  /** Runs `docker` with these arguments; its standard output. Throws when it fails. */
+  /** Runs `docker` and returns its standard output. Throws if it fails. */
   docker(args: readonly string[], options: RunOptions = {}): Promise<string> {
     return must('docker', args, { ...options, env: { ...this.environment, ...options.env } })
   }

@@ -1,4 +1,4 @@
-/** Checks what can be read without a cluster: the unit, the scripts, the files of Prometheus. */
+/** Checks that need no cluster: the systemd unit, the scripts and the Prometheus files. */
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ import type { Report } from './report.ts'
 import { must, need, ROOT } from './tools.ts'
 
 const UNIT = 'deploy/systemd/odradek.service'
-/** In tenths: what `systemd-analyze security` may say at most. */
+/** The highest exposure score that `systemd-analyze security` may report, in tenths. */
 const EXPOSURE_MAX = 20
 
 export async function checkFiles(report: Report): Promise<void> {
@@ -26,7 +26,7 @@ export async function checkFiles(report: Report): Promise<void> {
     await must(promtool, ['test', 'rules', 'alerts.test.yml'], { cwd })
     return undefined
   })
-  await report.check('compose: the configuration of Prometheus', () => inTemporary(composeRules))
+  await report.check('compose: the Prometheus configuration', () => inTemporary(composeRules))
 }
 
 export async function inTemporary<T>(work: (directory: string) => Promise<T>): Promise<T> {
@@ -38,7 +38,7 @@ export async function inTemporary<T>(work: (directory: string) => Promise<T>): P
   }
 }
 
-/** For two nodes, read by the code that reads them when a node starts. */
+/** Generates certificates for two nodes, and loads them as a starting node would. */
 async function certificates(directory: string): Promise<undefined> {
   need('openssl')
   const cluster = 'Zm9vYmFyYmF6cXV4cXV1eA'
@@ -47,10 +47,11 @@ async function certificates(directory: string): Promise<undefined> {
   const text = await read('node-2.pem')
   const texts = { chain: text, key: text, passphrase: undefined, authorities: await read('ca.pem') }
   const { identity } = readCertificates(texts, 2, Date.now())
-  if (identity.clusterId !== cluster) throw new Error(`it names cluster ${identity.clusterId}`)
+  if (identity.clusterId !== cluster)
+    throw new Error(`the certificate names cluster ${identity.clusterId}`)
 }
 
-/** As the two directories are mounted in the container. */
+/** Checks the Prometheus files in the layout that the container's two mounts create. */
 async function composeRules(directory: string): Promise<undefined> {
   const promtool = need('promtool')
   mkdirSync(join(directory, 'rules'))

@@ -1,6 +1,6 @@
 /**
- * Dashboards as a program against the types that Grafana publishes: a field that it does not know, or
- * a value that it does not take, does not compile.
+ * Type-checks the dashboards against Grafana's published types, so that an unknown field or an
+ * invalid value fails to compile.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,7 +12,7 @@ import { ROOT } from './tools.ts'
 const DASHBOARDS = join(ROOT, 'deploy/grafana/dashboards')
 const SCHEMA = '@grafana/schema'
 const VERSION = '13.2.3'
-/** A text is of an enumeration when it is one of its values. Charts over time have fields of their own. */
+/** Lets a string literal stand for an enum member. Time series panels have additional fields. */
 const HEAD = `
 import type { Dashboard, GraphFieldConfig } from '${SCHEMA}'
 type Plain<T> = T extends string
@@ -33,7 +33,7 @@ interface DashboardFile {
 }
 
 export async function checkDashboards(report: Report): Promise<void> {
-  await report.check('grafana: dashboards have the types of Grafana', () =>
+  await report.check('grafana: dashboards match the Grafana types', () =>
     inTemporary(async (directory) => {
       await installPackages(directory, [`${SCHEMA}@${VERSION}`])
       const files = readdirSync(DASHBOARDS).filter((name) => name.endsWith('.json'))
@@ -45,7 +45,7 @@ export async function checkDashboards(report: Report): Promise<void> {
         ['"mode":"absolute"', '"mode":"relative"'],
         ['"lineWidth":1', '"lineWidth":"1"'],
       ] as const) {
-        if (!source.includes(good)) throw new Error(`no dashboard says ${good}`)
+        if (!source.includes(good)) throw new Error(`no dashboard contains ${good}`)
         writeFileSync(join(directory, 'bad.ts'), source.replaceAll(good, bad))
         await doesNotCompile(directory, 'bad.ts')
       }

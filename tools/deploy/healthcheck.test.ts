@@ -1,4 +1,4 @@
-/** The health check of the image, as Docker runs it. */
+/** Tests the image's health check, run as Docker runs it. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,7 +7,7 @@ import { AdminServer, type AdminSource, type Readiness } from '../../http/admin.
 import { ROOT } from './tools.ts'
 
 describe('deploy/docker/healthcheck', () => {
-  it('does not let a node be ended that starts anew, or has replicas out of sync', async () => {
+  it('passes for a node that is starting or has out-of-sync replicas', async () => {
     const admin = new AdminServer(SILENT, [])
     await admin.listen('127.0.0.1', 0)
     const check = async () => {

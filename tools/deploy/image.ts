@@ -1,4 +1,4 @@
-/** Builds the image from what is committed, and runs one container of it. */
+/** Builds the image from the committed sources, and runs one container. */
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ const READY_MS = 60_000
 const SIZE_MAX_MB = 250
 const USER_ID = '10001'
 
-/** The working tree as git has it, without what is not committed. */
+/** Exports the committed sources, without uncommitted changes. */
 async function sourceTree(): Promise<{ path: string; revision: string }> {
   const path = mkdtempSync(join(tmpdir(), 'odradek-source-'))
   const archive = `${path}.tar`
@@ -45,14 +45,16 @@ export async function buildImage(engine: Engine, bases: Bases, image: string): P
   const baseMb = Math.round(
     Number(await engine.docker(['inspect', ...format, bases.runtime])) / 1e6,
   )
-  // A base of somebody's choice is not ours to measure.
+  // The size limit does not apply to a custom base image.
   if (process.env['BASE'] === undefined && sizeMb > SIZE_MAX_MB) {
-    throw new Error(`${sizeMb} MB with its base of ${baseMb} MB, more than ${SIZE_MAX_MB}`)
+    throw new Error(
+      `the image has ${sizeMb} MB (base: ${baseMb} MB); the limit is ${SIZE_MAX_MB} MB`,
+    )
   }
-  return `${sizeMb} MB, of which the base has ${baseMb}`
+  return `${sizeMb} MB, including a base of ${baseMb} MB`
 }
 
-/** All checks of one container, which is gone at the end. */
+/** Runs all single-container checks, and then removes the container. */
 export async function checkContainer(
   report: Report,
   engine: Engine,
@@ -85,11 +87,11 @@ export async function checkContainer(
       return `${((performance.now() - startedMs) / 1000).toFixed(1)} s from docker run to ready`
     })
     if (!isUp) return
-    await report.check('container: no root, nothing to write but data and /tmp', async () => {
+    await report.check('container: non-root user; only data and /tmp are writable', async () => {
       const user = (await inside('id', '-u')).trim()
-      if (user !== USER_ID) throw new Error(`it runs as user ${user}`)
+      if (user !== USER_ID) throw new Error(`the container runs as user ${user}`)
       const { code } = await engine.try(['exec', name, 'sh', '-c', 'touch /opt/odradek/x'])
-      if (code === 0) throw new Error('its own program can be changed')
+      if (code === 0) throw new Error('the program files are writable')
       return undefined
     })
     await report.check('container: the health check turns healthy', async () => {
@@ -98,11 +100,11 @@ export async function checkContainer(
       )
       return undefined
     })
-    await report.check('container: a record is there again after SIGTERM and a start', async () => {
+    await report.check('container: a record survives SIGTERM and a restart', async () => {
       await inside('odradek', 'produce', 'checked', 'hello')
       await engine.docker(['stop', '-t', '60', name])
       const code = await state('ExitCode')
-      if (code !== '0') throw new Error(`SIGTERM ends in exit code ${code}`)
+      if (code !== '0') throw new Error(`exit code ${code} after SIGTERM`)
       await engine.docker(['start', name])
       const read = ['odradek', 'consume', 'checked', '--from-beginning', '--exit']
       const text = await eventually('the record', READY_MS, async () => {

@@ -1,4 +1,6 @@
-/** Objects of Kubernetes as a TypeScript program: a misspelt field does not compile. */
+/**
+ * Turns Kubernetes objects into a TypeScript program, so that a misspelled field fails to compile.
+ */
 
 export interface KubernetesObject {
   readonly apiVersion: string
@@ -20,7 +22,7 @@ const MODULES: Readonly<Record<string, string>> = {
 
 export interface TypedSource {
   readonly source: string
-  /** Objects with a type. */
+  /** The number of objects that are type-checked. */
   readonly count: number
   /** Kinds that the package does not know. */
   readonly untyped: readonly string[]

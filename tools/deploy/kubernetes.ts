@@ -1,6 +1,7 @@
 /**
- * The chart and the plain manifests against a real API server, in a namespace that admits restricted
- * pods alone: installed, upgraded and removed by Helm; applied as a dry run, where no field may be unknown.
+ * Tests the chart and the plain manifests against a real API server, in a namespace that admits
+ * only restricted pods. Helm installs, upgrades and uninstalls the chart. The manifests are applied
+ * as a dry run with strict field validation.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,11 +15,11 @@ const CRD_MS = 30_000
 const OPERATOR = 'github.com/prometheus-operator/prometheus-operator'
 const OPERATOR_VERSION = 'v0.84.0'
 const MONITORING = ['podmonitors', 'prometheusrules']
-/** Nothing of the operator, when its kinds are not known here. */
+/** Disables the Prometheus operator's objects, for when its CRDs are not installed. */
 const UNWATCHED = ['--set', 'monitoring.podMonitor=false,monitoring.prometheusRule=false']
-/** What an operator may change in a chart that lives. */
+/** Values that an operator might change in an installed release. */
 const CHANGES = ['--set', 'resources.limits.memory=2Gi', '--set', 'config.num\\.partitions=12']
-/** As the server itself finds its kinds: by group, what a kind is called in a path. */
+/** The API path of each kind of object. */
 const PATHS: Readonly<Record<string, string>> = {
   ServiceAccount: `/api/v1/namespaces/${NAMESPACE}/serviceaccounts`,
   ConfigMap: `/api/v1/namespaces/${NAMESPACE}/configmaps`,
@@ -49,14 +50,14 @@ async function withServer(report: Report, server: ApiServer): Promise<void> {
   const metadata = { name: NAMESPACE, labels: restricted }
   const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata }
   await server.mustTake('POST', '/api/v1/namespaces', JSON.stringify(namespace))
-  const hasOperator = await report.check('kubernetes: kinds of the Prometheus operator', () =>
+  const hasOperator = await report.check('kubernetes: Prometheus operator CRDs', () =>
     addOperator(server),
   )
   const helm = process.env['HELM'] ?? find('helm')
   if (helm === undefined) report.skip('kubernetes: the chart', 'helm is not installed')
   else {
     for (const values of readdirSync(join(CHART, 'ci')).sort()) {
-      // Without a kubelet the Job of a hook would never end.
+      // Without a kubelet, a hook's Job would never finish.
       const flags = ['-n', NAMESPACE, '--no-hooks', '-f', join(CHART, 'ci', values)]
       await report.check(`kubernetes: ${values} installed, upgraded, removed`, async () => {
         const more = hasOperator ? flags : [...flags, ...UNWATCHED]
@@ -73,13 +74,13 @@ async function withServer(report: Report, server: ApiServer): Promise<void> {
   await report.check('kubernetes: the plain manifests as a dry run', () => dryRun(server))
 }
 
-/** Warnings of the server, of a field that it does not know or of a forbidden pod, are no success. */
+/** Runs Helm, and fails on any server warning, such as an unknown field or a forbidden pod. */
 async function mustBeQuiet(helm: string, args: string[], server: ApiServer): Promise<void> {
   const { code, stderr } = await run(helm, args, { env: { KUBECONFIG: server.kubeconfig } })
   if (code !== 0 || stderr.trim() !== '') throw new Error(`helm ${args[0]}: ${stderr.trim()}`)
 }
 
-/** Kinds that are none of Kubernetes: where the operator defines them. */
+/** Installs the Prometheus operator's custom resource definitions. */
 async function addOperator(server: ApiServer): Promise<undefined> {
   const go = find('go')
   if (go === undefined) throw new Skip('go is not installed')
@@ -109,17 +110,17 @@ async function dryRun(server: ApiServer): Promise<string> {
     const kind = /^kind: (\w+)$/m.exec(text)?.[1] ?? ''
     const name = /^metadata:\n {2}name: (\S+)$/m.exec(text)?.[1] ?? ''
     const folder = PATHS[kind]
-    if (folder === undefined || name === '') throw new Error(`of an unknown kind:\n${text}`)
+    if (folder === undefined || name === '') throw new Error(`unknown kind of object:\n${text}`)
     const path = `${folder}/${name}${query}`
     const { warnings } = await server.mustTake('PATCH', path, text)
     if (warnings !== '') throw new Error(`${kind} ${name}: ${warnings}`)
     if (kind !== 'StatefulSet') continue
-    // The check is worth something only if it can fail.
+    // Negative control: the server must reject a misspelled field.
     const { status } = await server.ask('PATCH', path, text.replace('replicas:', 'replica:'))
-    if (status < 400) throw new Error('a misspelt field is taken')
+    if (status < 400) throw new Error('a misspelled field was accepted')
     const risky = text.replace('runAsNonRoot: true', 'runAsNonRoot: false')
     const warned = await server.ask('PATCH', path, risky)
-    if (!warned.warnings.includes('PodSecurity')) throw new Error('a root pod gets no warning')
+    if (!warned.warnings.includes('PodSecurity')) throw new Error('a root pod caused no warning')
   }
   return `${objects.length} objects`
 }

@@ -1,4 +1,4 @@
-/** docs/metrics.md beside the pages of three nodes that run: what it lists is there when it is used. */
+/** Compares docs/metrics.md with the metrics that three running nodes export under load. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,15 +16,15 @@ import { eventually, freeDevPort, ROOT } from './tools.ts'
 const NODES = 3
 const TOPIC = 'shown'
 const LIMIT_MS = 60_000
-/** One produce request in 17 is timed by its phases. */
+/** Phase timings are sampled for only one produce request in 17. */
 const SENDS = 80
-/** These nodes talk in the clear. */
+/** These nodes do not use TLS, so they export no certificate metrics. */
 const OF_CERTIFICATES = 'odradek_certificate_'
-/** Has a series only while a node has a finding; chaos-tests/sim/scenarios/health.test.ts covers it. */
+/** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.test.ts. */
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 const TOO_LARGE_BYTES = 2_000_000
 
-/** Name and type of each family of the page. */
+/** Returns the name and type of each metric family in docs/metrics.md. */
 function listed(): string[] {
   const page = readFileSync(join(ROOT, 'docs/metrics.md'), 'utf8')
   return [...page.matchAll(/^\| (odradek_\w+) \| (\w+) \|/gm)].map(
@@ -32,7 +32,7 @@ function listed(): string[] {
   )
 }
 
-/** Those that nodes show, with at least one sample. */
+/** Returns the families for which the nodes export at least one sample. */
 async function shown(httpPorts: readonly number[]): Promise<Set<string>> {
   const families = new Set<string>()
   for (const port of httpPorts) {
@@ -85,7 +85,7 @@ describe('tools/deploy/live-metrics', () => {
     if (dev.exitCode === null && dev.kill('SIGTERM')) await gone
   })
 
-  it('nodes under load show each family of docs/metrics.md, and no other', async () => {
+  it('nodes under load export exactly the families in docs/metrics.md', async () => {
     const client = cluster!
     const producer = new Producer(client)
     for (let i = 0; i < SENDS; i++) {
@@ -104,7 +104,7 @@ describe('tools/deploy/live-metrics', () => {
 
     const ports = plans.map(({ httpPort }) => httpPort)
     const families = await shown(ports)
-    // Errors between nodes come with a node that is gone.
+    // Kill a node to cause inter-node RPC errors.
     process.kill(lastPid, 'SIGKILL')
     const wanted = listed().filter((family) => !family.startsWith(OF_CERTIFICATES))
     assert.ok(wanted.length > 100)
@@ -114,6 +114,6 @@ describe('tools/deploy/live-metrics', () => {
       return missing().length === 0 ? true : undefined
     }).catch((error: unknown) => assert.deepEqual(missing(), [], String(error)))
     const more = [...families].filter((family) => !wanted.includes(family))
-    assert.deepEqual(more, [], 'shown, and not on the page')
+    assert.deepEqual(more, [], 'exported, but not in docs/metrics.md')
   })
 })

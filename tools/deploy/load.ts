@@ -1,6 +1,7 @@
 /**
- * Load on a cluster while nodes are taken away: one idempotent producer and a group of one member.
- * Each record has a number of its own, so that at the end the log itself says what is lost or double.
+ * Generates load while nodes restart, with one idempotent producer and a one-member consumer group.
+ * Each record has a unique number, so reading the log afterwards reveals lost and duplicated
+ * records.
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
@@ -12,11 +13,11 @@ import { Producer } from '../../kafka/client/producer.ts'
 import { eventually, pause } from './tools.ts'
 
 const PARTITIONS = 6
-/** Of each partition, each time. */
+/** Records per partition in each round. */
 const BATCH_RECORDS = 27
 const VALUE_BYTES = 1000
 const PERIOD_MS = 30
-/** Of one partition, under way: where not all can be sent, each partition gets as much. */
+/** The limit of in-flight sends per partition, so that an overloaded cluster is loaded evenly. */
 const SENDS_MAX = 64
 const DRAIN_MS = 120_000
 
@@ -26,7 +27,7 @@ export interface LoadResult {
   readonly longestSendMs: number
   readonly lost: number
   readonly doubled: number
-  /** Of the group: records that its member has not seen. */
+  /** The number of records that the consumer group did not receive. */
   readonly unseen: number
   readonly megabytesPerSecond: number
 }
@@ -43,7 +44,7 @@ export class Load {
   #startedMs = 0
   #next = 0
   #longestMs = 0
-  /** When each partition acknowledged last. */
+  /** The time of each partition's last acknowledgement. */
   readonly #lastMs: number[] = []
   #pauseMs = 0
   #isStopping = false
@@ -84,7 +85,7 @@ export class Load {
     this.#reading = this.#consume()
   }
 
-  /** The longest that a partition went without an acknowledgement, since this was asked last. */
+  /** Returns the longest gap between a partition's acknowledgements since the previous call. */
   takePauseMs(): number {
     const nowMs = performance.now()
     const longestMs = Math.max(this.#pauseMs, ...this.#lastMs.map((lastMs) => nowMs - lastMs))
@@ -153,7 +154,7 @@ export class Load {
       await Promise.race([
         eventually('the group', DRAIN_MS, async () => (unseen() === 0 ? true : undefined)),
         this.#reading,
-      ]).catch(() => undefined) // then `unseen` says so
+      ]).catch(() => undefined) // a timeout is reported through `unseen`
       return {
         sent: this.#acknowledged.size,
         failures: this.#failures,

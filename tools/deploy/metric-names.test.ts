@@ -7,7 +7,7 @@ import { DASHBOARDS } from '../dashboards/dashboards.ts'
 import { renderDashboard } from '../dashboards/panels.ts'
 
 const HERE = fileURLToPath(new URL('../../../deploy/', import.meta.url))
-/** What prom-client brings, and what Prometheus makes itself. */
+/** Metrics that come from prom-client or from Prometheus itself. */
 const FOREIGN = /^(process_|nodejs_)[a-z0-9_]+$|^(up|ALERTS)$/
 const NAME = /\b((?:odradek|process|nodejs)_[a-z0-9_]+)\b(?!:)|(?<![:\w])(up)(?=\{)/g
 
@@ -21,7 +21,7 @@ for (const { name, type } of [...FAMILIES, ...ofStreams]) {
 function namesIn(text: string): string[] {
   const names: string[] = []
   for (const match of text.matchAll(NAME)) {
-    // `a:odradek_x:rate1m` is a recorded name: it is checked as such.
+    // `a:odradek_x:rate1m` is the name of a recording rule, which is checked separately.
     if (text[match.index - 1] !== ':') names.push(match[1] ?? match[2]!)
   }
   return names
@@ -29,14 +29,14 @@ function namesIn(text: string): string[] {
 
 function assertKnown(text: string, where: string): void {
   for (const name of namesIn(text)) {
-    assert.ok(known.has(name) || FOREIGN.test(name), `${where} names ${name}, which nobody shows`)
+    assert.ok(known.has(name) || FOREIGN.test(name), `${where} uses ${name}, which no node exports`)
   }
 }
 
 const read = (path: string) => readFileSync(`${HERE}${path}`, 'utf8')
 
 describe('tools/deploy/metric-names', () => {
-  it('of rules and alerts are those that a node shows', () => {
+  it('in rules and alerts are exported by nodes', () => {
     const expressions = ['recording.yml', 'alerts.yml'].flatMap((file) =>
       read(`prometheus/${file}`)
         .split('\n')
@@ -46,7 +46,7 @@ describe('tools/deploy/metric-names', () => {
     for (const line of expressions) assertKnown(line, line.trim())
   })
 
-  it('are added up for each cluster by itself: one Prometheus may have several', () => {
+  it('are aggregated per cluster, since one Prometheus may monitor several', () => {
     const sums = /(?<![:\w])(?:sum|count|max|min|avg)\b([^(]*\([^)]*)/g
     const rules = ['recording.yml', 'alerts.yml'].map((file) => read(`prometheus/${file}`)).join('')
     for (const [, expression] of rules.matchAll(/^\s+expr: (.*)$/gm)) {
@@ -56,7 +56,7 @@ describe('tools/deploy/metric-names', () => {
     }
   })
 
-  it('of recorded series that alerts use are recorded', () => {
+  it('of recorded series in alerts have a recording rule', () => {
     const recording = read('prometheus/recording.yml')
     const recorded = new Set([...recording.matchAll(/record: (\S+)/g)].map((match) => match[1]!))
     for (const match of read('prometheus/alerts.yml').matchAll(/\b[a-z]+:odradek[a-z_]*:\w+/g)) {
@@ -64,24 +64,24 @@ describe('tools/deploy/metric-names', () => {
     }
   })
 
-  it('of groups of rules are there once: the chart puts them in one object, which a group names once', () => {
+  it('of rule groups are unique, since the chart merges them into one object', () => {
     const groups = [...read('helm/odradek/files/rules.yaml').matchAll(/^ {2}- name: (\S+)$/gm)]
     const names = groups.map((match) => match[1])
     assert.ok(names.length > 5)
     assert.deepEqual(names, [...new Set(names)])
   })
 
-  it('of alerts have a case in which they fire and one in which they do not', () => {
+  it('of alerts each have a firing and a non-firing test case', () => {
     const cases = read('prometheus/alerts.test.yml')
     const alerts = [...read('prometheus/alerts.yml').matchAll(/- alert: (\w+)/g)]
     assert.ok(alerts.length > 20)
     for (const [, alert] of alerts) {
       assert.ok(cases.includes(`- name: ${alert} fires\n`), `${alert}: a case that fires`)
-      assert.ok(cases.includes(`- name: ${alert} stays quiet\n`), `${alert}: a quiet case`)
+      assert.ok(cases.includes(`- name: ${alert} stays quiet\n`), `${alert}: a non-firing case`)
     }
   })
 
-  it('of dashboards are those that a node shows', () => {
+  it('in dashboards are exported by nodes', () => {
     for (const { title, panels, variables } of DASHBOARDS) {
       for (const panel of panels) {
         assert.ok(panel.description.endsWith('.'), `${title}: ${panel.title}`)
@@ -94,7 +94,7 @@ describe('tools/deploy/metric-names', () => {
     }
   })
 
-  it('in the files of Grafana are what the plans say', () => {
+  it('in the generated Grafana files are up to date', () => {
     for (const plan of DASHBOARDS) {
       const file = JSON.parse(read(`grafana/dashboards/${plan.uid}.json`))
       assert.deepEqual(file, JSON.parse(JSON.stringify(renderDashboard(plan))), plan.uid)

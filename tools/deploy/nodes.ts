@@ -1,6 +1,6 @@
 /**
- * Three nodes as processes of this machine: restarted one after the other under load, and watched by a
- * real Prometheus. No container is needed.
+ * Runs three nodes as local processes, restarts them one by one under load, and monitors them with
+ * a real Prometheus. This needs no containers.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -24,7 +24,7 @@ export async function checkNodes(report: Report): Promise<void> {
   try {
     const areReady = await report.check('nodes: three are ready', async () => {
       if ((await Promise.all(nodes.map(isReady))).includes(undefined))
-        throw new Error('a node ended')
+        throw new Error('a node exited')
       return undefined
     })
     if (!areReady) return
@@ -32,13 +32,13 @@ export async function checkNodes(report: Report): Promise<void> {
       rollingRestart(plans.map(({ kafka }) => kafka).join(','), async (k) => {
         nodes[k]!.stop()
         const { code, how } = await nodes[k]!.gone
-        if (code !== 0) throw new Error(`node ${k + 1} ended with ${how}`)
+        if (code !== 0) throw new Error(`node ${k + 1} exited with ${how}`)
         nodes[k] = start(k)
         await isReady(nodes[k])
       }),
     )
     if (find('prometheus') === undefined) {
-      report.skip('nodes: watched by Prometheus', 'prometheus is not installed')
+      report.skip('nodes: monitored by Prometheus', 'prometheus is not installed')
       return
     }
     await checkWatched(report, 'nodes', {

@@ -1,6 +1,6 @@
 /**
- * A Prometheus with our rules that scrapes the nodes of a check each second: what it is told must be
- * true, alerts must come and go, and dashboards must have something to show.
+ * Runs a Prometheus with our rules that scrapes the nodes every second. The checks use it to verify
+ * measured rates, that alerts fire and clear, and that dashboard queries return data.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,12 +11,12 @@ import { eventually, freePorts, isOk, need, ROOT } from './tools.ts'
 
 const START_MS = 30_000
 const ASK_MS = 10_000
-/** Dashboard and panel: while all is well there is nothing to show. Any other panel has something. */
+/** Panels that are expected to be empty in a healthy cluster. All others must have data. */
 const EMPTY_PANELS = [
   'Odradek / Topic: Rejected records: ',
   'Odradek / Groups: Estimated time to catch up: ',
-  'Odradek / Quorum: RPC errors: ', // when none has failed yet
-  'Odradek / Streams: ', // no application runs here
+  'Odradek / Quorum: RPC errors: ', // empty until an RPC fails
+  'Odradek / Streams: ', // no streams application runs in this check
 ]
 
 export interface Sample {
@@ -40,7 +40,7 @@ export class Prometheus {
     this.#url = url
   }
 
-  /** Throws Skip when it is not installed. */
+  /** Throws Skip if Prometheus is not installed. */
   static async start(httpPorts: readonly number[], login?: ScrapeLogin): Promise<Prometheus> {
     const command = need('prometheus')
     const directory = mkdtempSync(join(tmpdir(), 'odradek-prometheus-'))
@@ -57,7 +57,7 @@ export class Prometheus {
         },
       ],
     }
-    // JSON is YAML.
+    // JSON is valid YAML.
     writeFileSync(join(directory, 'prometheus.yml'), JSON.stringify(config))
     const [port] = await freePorts(1)
     const flags = [
@@ -95,13 +95,13 @@ export class Prometheus {
     return (await this.query(expression))[0]?.value ?? Number.NaN
   }
 
-  /** Names of alerts that fire now. */
+  /** Returns the names of the alerts that are firing. */
   async firing(): Promise<ReadonlySet<string>> {
     const samples = await this.query('ALERTS{alertstate="firing"}')
     return new Set(samples.map(({ metric }) => metric['alertname']!))
   }
 
-  /** Runs the expression of each panel. Throws when one is wrong, or empty without a reason. */
+  /** Runs each panel's queries. Throws if one is invalid or unexpectedly empty. */
   async panels(): Promise<{ full: number; empty: readonly string[] }> {
     let full = 0
     const empty: string[] = []
@@ -115,7 +115,7 @@ export class Prometheus {
       }
     }
     const missing = empty.filter((one) => !EMPTY_PANELS.some((panel) => one.startsWith(panel)))
-    if (missing.length > 0) throw new Error(`nothing to show:\n${missing.join('\n')}`)
+    if (missing.length > 0) throw new Error(`panels without data:\n${missing.join('\n')}`)
     return { full, empty }
   }
 

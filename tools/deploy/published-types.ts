@@ -1,4 +1,4 @@
-/** Types that others publish: installed for a check, and compiled against. */
+/** Installs third-party type definitions and compiles generated code against them. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Skip } from './report.ts'
@@ -10,7 +10,7 @@ const BETWEEN_MS = 5000
 const TSC = join(ROOT, 'node_modules/.bin/tsc')
 const FLAGS = ['--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', '--types', '']
 
-/** Into the directory. Throws Skip when that can't be done here. */
+/** Installs packages into the directory. Throws Skip if that is not possible. */
 export async function installPackages(
   directory: string,
   packages: readonly string[],
@@ -34,5 +34,5 @@ export async function compiles(directory: string, file: string): Promise<void> {
 
 export async function doesNotCompile(directory: string, file: string): Promise<void> {
   const { code } = await run(TSC, [...FLAGS, join(directory, file)], { cwd: directory })
-  if (code === 0) throw new Error('a misspelt field is not found')
+  if (code === 0) throw new Error('a misspelled field was not detected')
 }

@@ -1,8 +1,8 @@
 /**
- * What a run of checks says: a line for each, and `N passed, N failed, N skipped` at the end. A check
- * that lacks a tool is skipped with the reason; one that fails does not keep the others from running.
+ * Prints one line per check, and `N passed, N failed, N skipped` at the end. A check whose tool is
+ * missing is skipped with the reason. A failure does not stop the other checks.
  */
-/** Thrown by a check that can't be made here; the message says what is missing. */
+/** Thrown by a check that cannot run on this machine. The message says what is missing. */
 export class Skip extends Error {}
 
 export class Report {
@@ -10,7 +10,7 @@ export class Report {
   #failed = 0
   #skipped = 0
 
-  /** Runs one check; its result, if it is a text, is printed beside it. False: failed or skipped. */
+  /** Runs one check and prints its result. Returns false if it failed or was skipped. */
   async check(title: string, work: () => Promise<string | undefined>): Promise<boolean> {
     const startedMs = performance.now()
     try {
@@ -34,7 +34,7 @@ export class Report {
     print(`skip  ${title}: ${reason}`)
   }
 
-  /** The exit code. */
+  /** Prints the totals and returns the exit code. */
   end(): number {
     print(`${this.#passed} passed, ${this.#failed} failed, ${this.#skipped} skipped`)
     return this.#failed === 0 ? 0 : 1

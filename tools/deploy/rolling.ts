@@ -1,26 +1,26 @@
 /**
- * A rolling restart as an operator does it: each node is stopped, started, and ready before the next one.
- * Meanwhile an idempotent producer and a group go on; nothing that they do may fail, be lost or double,
- * and no partition may be silent for long.
+ * Performs a rolling restart: each node is stopped, started and ready before the next one. An
+ * idempotent producer and a consumer group keep running. No send may fail, no record may be lost or
+ * duplicated, and no partition may stall for long.
  */
 import { availableParallelism, loadavg } from 'node:os'
 import { Load } from './load.ts'
 import { pause } from './tools.ts'
 
 const SETTLE_MS = 3000
-/** In which the same load meets no restart: what is silence here is the machine's. */
+/** The duration of the baseline run without restarts, which measures the machine's own pauses. */
 const CALM_MS = 6000
 const NODES = 3
-/** What a restart may cost a partition, where nothing else runs; as often more as tasks wait for each core. */
+/** The longest pause allowed on an idle machine. The limit scales with the load per core. */
 const PAUSE_MAX_MS = 500
 /**
- * A send that meets a restart makes four trips where others make one: it is refused, or its connection
- * ends; it asks who leads; it is sent to the new leader, who first has to hear that it leads. On a
- * machine that does much else each of them may take as long as the slowest of calm times.
+ * A send that hits a restart needs four round trips instead of one: the failed attempt, a metadata
+ * request, and up to two attempts at the new leader, which may not know yet that it leads. On a
+ * busy machine, each can take as long as the longest pause of the baseline run.
  */
 const TRIPS = 4
 
-/** `restart` stops node k, counted from 0, starts it, and waits until it is ready. */
+/** `restart` must stop node k (counted from 0), start it, and wait until it is ready. */
 export async function rollingRestart(
   bootstrap: string,
   restart: (k: number) => Promise<void>,
@@ -43,21 +43,22 @@ export async function rollingRestart(
     result = await load.stop()
   }
   const { sent, failures, longestSendMs, lost, doubled, unseen, megabytesPerSecond } = result
-  const sums = `${failures.length} failed, ${lost} lost, ${doubled} doubled, ${unseen} unseen`
+  const sums = `${failures.length} failed, ${lost} lost, ${doubled} duplicated, ${unseen} unseen`
   const waiting = Math.max(1, loadBefore, waitingPerCore())
   const limitMs = PAUSE_MAX_MS * waiting + TRIPS * calmMs
   const summary =
     `${sent} records at ${megabytesPerSecond.toFixed(1)} MB/s: ${sums}, longest send ` +
-    `${longestSendMs} ms; longest pause of a partition ${Math.round(pauseMs)} ms (calm: ` +
-    `${Math.round(calmMs)} ms, tasks a core: ${waiting.toFixed(1)}, so at most ${Math.round(limitMs)} ms)`
+    `${longestSendMs} ms; longest partition pause ${Math.round(pauseMs)} ms (baseline: ` +
+    `${Math.round(calmMs)} ms, load per core: ${waiting.toFixed(1)}, ` +
+    `limit: ${Math.round(limitMs)} ms)`
   if (failures.length + lost + doubled + unseen > 0 || sent === 0) {
     throw new Error(`${summary}; ${failures[0] ?? ''}`)
   }
-  if (pauseMs > limitMs) throw new Error(`a partition was silent for too long: ${summary}`)
+  if (pauseMs > limitMs) throw new Error(`a partition stalled for too long: ${summary}`)
   return summary
 }
 
-/** Tasks that want to run, over the last minute. */
+/** Returns the one-minute load average per core. */
 function waitingPerCore(): number {
   return loadavg()[0]! / availableParallelism()
 }

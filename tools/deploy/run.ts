@@ -1,8 +1,8 @@
 /**
- * `npm run deploy:check`: runs what deploy/ holds, as far as this machine has the tools. What can't be
- * run is skipped with the reason. Everything that it makes is gone at the end.
+ * `npm run deploy:check` tests the deployments in deploy/. Checks whose tools are missing are
+ * skipped with the reason. Everything that it creates is removed at the end.
  *
- *   npm run deploy:check -- image compose    only these parts
+ *   npm run deploy:check -- image compose    runs only these parts
  */
 import { findBases } from './base-image.ts'
 import { checkChart } from './chart.ts'
@@ -34,7 +34,9 @@ type Part = (typeof PARTS)[number]
 function chosen(args: readonly string[]): ReadonlySet<Part> {
   const unknown = args.find((arg) => !PARTS.some((part) => part === arg))
   if (unknown !== undefined) {
-    process.stderr.write(`deploy:check: there is no part '${unknown}': ${PARTS.join(', ')}\n`)
+    process.stderr.write(
+      `deploy:check: unknown part '${unknown}'; choose from ${PARTS.join(', ')}\n`,
+    )
     process.exit(2)
   }
   return new Set(args.length === 0 ? PARTS : PARTS.filter((part) => args.includes(part)))
@@ -45,7 +47,7 @@ async function checkContainers(report: Report, parts: ReadonlySet<Part>): Promis
   let engine: Engine | undefined
   const hasEngine = await report.check('docker: an engine', async () => {
     engine = await Engine.open()
-    return engine.isOwn ? 'started for this' : 'the one that runs here'
+    return engine.isOwn ? 'started for this run' : 'already running'
   })
   if (!hasEngine || engine === undefined) {
     report.skip('image and compose', 'there is no Docker engine')

@@ -18,7 +18,7 @@ describe('deploy/local/secrets.sh', () => {
   })
   afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
-  it('renews the certificates, and keeps all else', async () => {
+  it('renews the certificates and keeps everything else', async () => {
     const kept = ['ca.pem', 'node.env', 'metrics-password', 'client.properties']
     await make()
     const [before, certificate] = [kept.map(read), read('node-1.pem')]
@@ -27,22 +27,22 @@ describe('deploy/local/secrets.sh', () => {
     assert.notEqual(read('node-1.pem'), certificate)
   })
 
-  it('takes a given password without its line break', async () => {
+  it('strips the trailing newline from an existing password file', async () => {
     writeFileSync(join(directory, 'admin-password'), 'my-own\n')
     await make()
     assert.equal(read('admin-password'), 'my-own')
     assert.equal(accessOf(join(directory, 'client.properties')).login?.password, 'my-own')
   })
 
-  it('refuses a password that settings would misread, and a node without a host', async () => {
+  it('rejects a password with unsafe characters, and a node without a host', async () => {
     await assert.rejects(make(''), /names no host/)
     writeFileSync(join(directory, 'admin-password'), 'one,two')
     await assert.rejects(make(), /admin-password may have letters/)
   })
 
-  it('writes nothing where others may look', async () => {
+  it('writes nothing to a directory that others can read', async () => {
     chmodSync(directory, 0o755)
-    await assert.rejects(make(), /others may look/)
+    await assert.rejects(make(), /other users can read/)
     assert.deepEqual(readdirSync(directory), [])
   })
 })

@@ -1,7 +1,6 @@
 /**
- * The chart with ci/secure-values.yaml, as processes of this machine: the nodes, the hook and the test.
- * Each gets the command, the environment and the volumes that its pod names; only paths, hosts and
- * ports are changed.
+ * Runs the chart with ci/secure-values.yaml as local processes: the nodes, the hook and the test.
+ * Each gets the command, environment and volumes of its pod. Only paths, hosts and ports change.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -19,7 +18,7 @@ const PODS = [0, 1, 2]
 const WAIT_MS = 90_000
 const PORTS = { kafka: 9092, cluster: 9093, external: 9094, http: 9644 }
 const PROBES = ['startupProbe', 'livenessProbe', 'readinessProbe'] as const
-/** The Secrets, and below the hosts of the certificates, that deploy/README.md tells people to make. */
+/** The Secrets, and below them the certificate hosts, as described in deploy/README.md. */
 const SECRETS: Readonly<Record<string, readonly string[]>> = {
   'odradek-tls': ['ca.pem', 'node-1.pem', 'node-2.pem', 'node-3.pem'],
   'odradek-login': ['admin-password', 'metrics-password', 'client.properties'],
@@ -48,7 +47,7 @@ interface Endpoint {
   readonly basicAuth: Record<keyof ScrapeLogin, { name: string; key: string }>
 }
 
-/** The objects of the chart, and the Secrets beside them. */
+/** The chart's objects and the Secrets that they refer to. */
 class Release {
   readonly directory: string
   readonly secrets: string
@@ -75,7 +74,7 @@ class Release {
     return atob(value)
   }
 
-  /** The port of this machine that stands for one of pod `k`. */
+  /** Returns the local port that stands in for a port of pod `k`. */
   port(k: number, ofPod: number): number {
     return this.#ports[Object.values(PORTS).indexOf(ofPod) * PODS.length + k]!
   }
@@ -99,7 +98,7 @@ class Pod {
   readonly #environment: NodeJS.ProcessEnv
   #child: ChildProcess | undefined
 
-  /** A Job has the number 0, so the Service leads it to the first node. */
+  /** A Job uses index 0, so the Service routes it to the first node. */
   constructor(release: Release, owner: KubernetesObject, number = 0) {
     const { containers, volumes = [] } = (owner.spec!['template'] as Template).spec
     const name = `${owner.metadata.name}-${number}`
@@ -119,13 +118,13 @@ class Pod {
     }
   }
 
-  /** To its end. Throws when it fails. */
+  /** Runs the command to completion. Throws if it fails. */
   run(command = this.container.command): Promise<string> {
     const [program, ...args] = command.map((word) => this.#local(word))
     return must(program!, args, { env: this.#environment, limitMs: WAIT_MS })
   }
 
-  /** Until its probes pass. */
+  /** Starts the pod and waits until its probes pass. */
   async start(): Promise<void> {
     const [program, ...args] = this.container.command.map((word) => this.#local(word))
     const child = spawn(program!, args, { env: this.#environment })
@@ -138,7 +137,7 @@ class Pod {
     const port = this.#release.port(this.#number, PORTS.http)
     for (const probe of PROBES) {
       await eventually(probe, WAIT_MS, () => {
-        if (!this.#isRunning) throw new Error(`a node ended: ${this.log.slice(-500)}`)
+        if (!this.#isRunning) throw new Error(`a node exited: ${this.log.slice(-500)}`)
         return isOk(`http://127.0.0.1:${port}${this.container[probe].httpGet.path}`)
       })
     }
@@ -163,7 +162,7 @@ class Pod {
     return items.map(({ key, path }) => [path, this.#release.secret(secret.secretName, key)])
   }
 
-  /** With the paths, hosts and ports of this machine. */
+  /** Replaces paths, hosts and ports with local ones. */
   #local(text: string): string {
     const release = this.#release
     return text
@@ -178,7 +177,7 @@ class Pod {
   }
 }
 
-/** `clusterId` is that of the values. All processes have ended at the end. */
+/** `clusterId` is the ID in the values file. All processes are stopped before this returns. */
 export async function checkSecuredChart(
   report: Report,
   objects: readonly KubernetesObject[],
@@ -204,12 +203,14 @@ export async function checkSecuredChart(
     })
     const [first] = pods
     if (!isUp || first === undefined) return
-    await report.check(`${FORM}: the hook for Prometheus`, () => runJob('odradek-metrics-user'))
-    await report.check(`${FORM}: the hook again, as at an upgrade`, () =>
+    await report.check(`${FORM}: the hook creates the metrics user`, () =>
+      runJob('odradek-metrics-user'),
+    )
+    await report.check(`${FORM}: the hook runs again on upgrade`, () =>
       runJob('odradek-metrics-user'),
     )
     await report.check(`${FORM}: the Job of helm test`, () => runJob('odradek-test'))
-    await report.check(`${FORM}: commands in a pod are logged in`, async () => {
+    await report.check(`${FORM}: commands in a pod are authenticated`, async () => {
       const health = 'odradek cluster health --exit-when-healthy -b odradek.odradek.svc:9092'
       await first.run(health.split(' '))
       return undefined

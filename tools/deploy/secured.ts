@@ -1,6 +1,6 @@
 /**
- * What every secured form has to show while its three nodes run: who has the login gets in, and who has
- * none does not, at the ports for clients, for nodes and for HTTP.
+ * Checks shared by all secure deployments: the client, inter-node and HTTP ports accept valid
+ * credentials and reject connections without them.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { eventually, must, need, ROOT, run } from './tools.ts'
 
 export const PROGRAM = join(ROOT, 'dist/node/odradek.cjs')
 const WAIT_MS = 60_000
-/** Prints what a port of this machine answers to TLS without a client certificate. */
+/** Prints how a local port responds to a TLS connection without a client certificate. */
 const WITHOUT_CERTIFICATE = `
 const say = (text) => { console.log(text); process.exit() }
 const port = Number(process.argv[1])
@@ -23,44 +23,44 @@ require('node:tls')
   .setTimeout(10000, () => say('it stays open'))`
 
 export interface SecuredCluster {
-  /** The directory of `makeSecrets`. */
+  /** The directory that `makeSecrets` wrote. */
   readonly secrets: string
-  /** One for each listener that this machine reaches. */
+  /** One address for each listener that is reachable from this machine. */
   readonly bootstraps: readonly string[]
   readonly httpPorts: readonly number[]
-  /** Where the first node listens for the others. */
+  /** The inter-node port of the first node. */
   readonly clusterPort: number
-  /** As the form gives it to Prometheus. */
+  /** Returns the credentials that the deployment gives to Prometheus. */
   scrapeLogin(): ScrapeLogin
-  /** Runs Node where the first node runs; its output. */
+  /** Runs Node.js in the first node's environment, and returns its output. */
   runNode(args: readonly string[]): Promise<string>
   /** Runs `odradek node drain` for the first node. */
   drain(): Promise<string>
-  /** Logs of the nodes, and whatever else people see who may not know a password. */
+  /** Returns the node logs and any other text that must not contain a password. */
   publicText(): Promise<string>
 }
 
-/** `hosts[k]` are the names of node k + 1, by comma. */
+/** Runs secrets.sh. `hosts[k]` has the comma-separated host names of node k + 1. */
 export async function makeSecrets(directory: string, hosts: readonly string[]): Promise<void> {
   need('openssl')
   const nodes = hosts.map((names, k) => `${k + 1}=${names}`)
   await must('sh', [join(ROOT, 'deploy/local/secrets.sh'), directory, ...nodes])
 }
 
-/** The first node is drained at the end. */
+/** Runs the checks. The first node is left drained. */
 export async function checkSecured(
   report: Report,
   form: string,
   cluster: SecuredCluster,
 ): Promise<void> {
   const checks = {
-    'a client with the login writes and reads': writesAndReads,
-    'clients without TLS, login, password or right are refused': refusesClients,
-    'the port of the nodes asks for a certificate': asksForCertificate,
-    'HTTP asks for a login, but for health': guardsPages,
+    'an authenticated client produces and consumes': writesAndReads,
+    'clients without TLS, valid credentials or ACLs are rejected': refusesClients,
+    'the inter-node port requires a certificate': asksForCertificate,
+    'HTTP requires authentication, except for health probes': guardsPages,
     'Prometheus scrapes each node': isScraped,
     'a node is drained': drains,
-    'no password is in logs or open settings': hidesPasswords,
+    'no password appears in logs or readable settings': hidesPasswords,
   }
   for (const [title, check] of Object.entries(checks)) {
     await report.check(`${form}: ${title}`, () => check(cluster))
@@ -99,12 +99,12 @@ async function refusesClients(cluster: SecuredCluster): Promise<undefined> {
     for (const [lack, settings, exitCode, reason] of clients) {
       writeFileSync(file, settings)
       const access = ['-b', bootstrap, '--command-config', file]
-      // A client that is hung up on tries again until its time is over.
+      // A client that is disconnected retries until its timeout.
       if (exitCode === EXIT.unreachable) access.push('--timeout', '5000')
       const args = [PROGRAM, 'produce', `secured-${k}`, 'refused', ...access]
       const { code, stderr } = await run(process.execPath, args)
       if (code !== exitCode || !reason.test(stderr)) {
-        throw new Error(`a client without ${lack} ended with ${code}: ${stderr}`)
+        throw new Error(`a client without ${lack} exited with ${code}: ${stderr}`)
       }
     }
   }
@@ -139,7 +139,7 @@ async function guardsPages(cluster: SecuredCluster): Promise<undefined> {
 async function isScraped(cluster: SecuredCluster): Promise<undefined> {
   const prometheus = await Prometheus.start(cluster.httpPorts, cluster.scrapeLogin())
   try {
-    // A scrape has one second, which a busy machine does not give all nodes at the same time.
+    // Scrapes time out after one second, so on a busy machine they may not all succeed at once.
     const scraped = 'sum(max_over_time(up[5m]))'
     await eventually('each node was scraped', WAIT_MS, async () =>
       (await prometheus.number(scraped)) === cluster.httpPorts.length ? true : undefined,
@@ -149,15 +149,18 @@ async function isScraped(cluster: SecuredCluster): Promise<undefined> {
   }
 }
 
-/** The command fails unless the node leads nothing any more. */
+/** The drain command succeeds only if the node no longer leads any partition. */
 async function drains(cluster: SecuredCluster): Promise<undefined> {
   await cluster.drain()
 }
 
 async function hidesPasswords(cluster: SecuredCluster): Promise<undefined> {
   const text = await cluster.publicText()
-  assert.ok(text.includes('audit.access_denied'), 'the audit log is not in what was searched')
+  assert.ok(
+    text.includes('audit.access_denied'),
+    'the searched text does not include the audit log',
+  )
   for (const name of ['admin-password', 'metrics-password']) {
-    assert.ok(!text.includes(secretOf(cluster, name)), `${name} can be seen`)
+    assert.ok(!text.includes(secretOf(cluster, name)), `${name} is exposed`)
   }
 }

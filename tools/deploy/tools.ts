@@ -1,4 +1,4 @@
-/** Runs the programs that the checks need, and finds out whether they are there. */
+/** Finds and runs the external programs that the checks need. */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -9,9 +9,9 @@ import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { Skip } from './report.ts'
 
-/** Compiled, this file is in dist/tools/deploy. */
+/** The repository root. The compiled file is in dist/tools/deploy. */
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-/** Places where an administrator's tools are, though not in everybody's PATH. */
+/** Directories of administration tools that may be missing from PATH. */
 const MORE_FOLDERS = ['/usr/sbin', '/sbin', '/usr/local/bin']
 const LIMIT_MS = 600_000
 const ASK_MS = 2000
@@ -37,14 +37,14 @@ export function find(command: string): string | undefined {
   return folders.map((folder) => join(folder, command)).find((path) => existsSync(path))
 }
 
-/** Throws Skip when it is not installed. */
+/** Finds a program. Throws Skip if it is not installed. */
 export function need(command: string, why = 'is not installed'): string {
   const path = find(command)
   if (path === undefined) throw new Skip(`${command} ${why}`)
   return path
 }
 
-/** To its end; code 127 when it could not be started, 124 when it took too long. */
+/** Runs a program to completion. The code is 127 if it failed to start, and 124 on timeout. */
 export function run(
   command: string,
   args: readonly string[],
@@ -59,7 +59,7 @@ export function run(
   const stderr: Buffer[] = []
   child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk))
   child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk))
-  child.stdin.on('error', () => undefined) // it does not want to read: its exit code says more
+  child.stdin.on('error', () => undefined) // the program closed stdin; rely on its exit code
   child.stdin.end(options.input ?? '')
   return new Promise((resolve) => {
     let late = false
@@ -76,7 +76,7 @@ export function run(
   })
 }
 
-/** Its standard output. Throws, with the end of what it said, when its exit code is not 0. */
+/** Returns the standard output. On a non-zero exit code, throws with the end of the output. */
 export async function must(
   command: string,
   args: readonly string[],
@@ -88,7 +88,7 @@ export async function must(
   throw new Error(`${command} ${args.join(' ').slice(0, 200)} ended with ${code}:\n${said}`)
 }
 
-/** Waits until `look` gives something. Throws when that takes longer than `limitMs`. */
+/** Polls until the callback returns a value. Throws after `limitMs`. */
 export async function eventually<T>(
   what: string,
   limitMs: number,
@@ -98,14 +98,15 @@ export async function eventually<T>(
   for (;;) {
     const found = await look()
     if (found !== undefined) return found
-    if (performance.now() > deadlineMs) throw new Error(`${what}: not within ${limitMs} ms`)
+    if (performance.now() > deadlineMs)
+      throw new Error(`timed out after ${limitMs} ms waiting until ${what}`)
     await pause(50)
   }
 }
 
 export const pause = (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs))
 
-/** Free at this moment. */
+/** Returns ports that are free at the time of the call. */
 export async function freePorts(count: number): Promise<number[]> {
   const servers = await Promise.all(
     Array.from({ length: count }, async () => {
@@ -120,8 +121,8 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /**
- * A first port for `count` nodes of `odradek dev`, all of whose ports are free. They lie away from the
- * usual ones, and below those that systems give out, so that nobody is given one meanwhile.
+ * Returns a base port for `count` nodes of `odradek dev`, all of whose ports are free. The range
+ * avoids the default ports and the ephemeral ones, which the system could assign in the meantime.
  */
 export async function freeDevPort(count: number): Promise<number> {
   for (let attempt = 0; attempt < DEV_PORT_ATTEMPTS; attempt++) {
@@ -143,7 +144,7 @@ function isFree(port: number): Promise<boolean> {
   })
 }
 
-/** Whether a page answers 200. Not by `fetch`, which does not keep this process alive meanwhile. */
+/** Checks that a URL returns 200. This avoids `fetch`, which does not keep the process alive. */
 export function isOk(url: string): Promise<true | undefined> {
   return new Promise((resolve) => {
     const request = get(url, { agent: false, timeout: ASK_MS }, (response) => {

@@ -1,7 +1,7 @@
 /**
- * The unit under systemd itself, which runs as PID 1 of namespaces of its own, in a Debian that is
- * made for it: what its hardening forbids a node shows nowhere else. The program gets there as
- * docs/operating.md says.
+ * Runs the unit under a real systemd, the only way to find out whether its hardening breaks a node.
+ * systemd runs as PID 1 in separate namespaces, on a Debian built for the purpose. Odradek is
+ * installed as docs/operating.md describes.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import {
@@ -23,7 +23,7 @@ import { eventually, freePorts, isOk, must, need, ROOT, run } from './tools.ts'
 const PACKAGES = 'systemd,systemd-sysv,dbus'
 const BOOT_MS = 180_000
 const BACK_MS = 60_000
-/** Run with the root and a cgroup as $1 and $2. Its mounts are seen in its own namespace alone. */
+/** Boots systemd, with the root directory as $1 and a cgroup as $2. Its mounts are private. */
 const BOOT = `set -e
 mount --bind "$1" "$1"
 cd "$1"
@@ -34,7 +34,7 @@ mount -t tmpfs tmpfs tmp
 mount -t cgroup2 cgroup2 sys/fs/cgroup
 exec env -i container=other PATH=/usr/sbin:/usr/bin:/sbin:/bin chroot . /lib/systemd/systemd`
 const ODRADEK = ['node', '/opt/odradek/dist/node/odradek.cjs']
-/** Three copies of the unit stand for three machines; each has its own folder in /etc. */
+/** Three copies of the unit stand in for three machines. Each has its own folder in /etc. */
 const SECURED_UNITS = ['odradek-1', 'odradek-2', 'odradek-3'] as const
 
 export async function checkUnit(report: Report): Promise<void> {
@@ -79,19 +79,16 @@ async function checkService(
   }
   const property = async (name: string) =>
     (await machine.run(['systemctl', 'show', '-p', name, '--value', 'odradek'])).trim()
-  const isUp = await report.check(
-    'systemd: the unit starts, and says when it is ready',
-    async () => {
-      await machine.run(['systemctl', 'start', 'odradek'])
-      if ((await isOk(`http://127.0.0.1:${ports.http}/readyz`)) !== true) {
-        throw new Error('systemctl came back before the node was ready')
-      }
-      await machine.run([...ODRADEK, 'produce', 'kept', 'hello', ...broker])
-      return undefined
-    },
-  )
+  const isUp = await report.check('systemd: the unit starts and reports readiness', async () => {
+    await machine.run(['systemctl', 'start', 'odradek'])
+    if ((await isOk(`http://127.0.0.1:${ports.http}/readyz`)) !== true) {
+      throw new Error('systemctl returned before the node was ready')
+    }
+    await machine.run([...ODRADEK, 'produce', 'kept', 'hello', ...broker])
+    return undefined
+  })
   if (!isUp) return
-  await report.check('systemd: a node that was killed comes back by itself', async () => {
+  await report.check('systemd: a killed node is restarted', async () => {
     const killed = await property('MainPID')
     await machine.run(['systemctl', 'kill', '-s', 'SIGKILL', 'odradek'])
     await eventually('another process is active', BACK_MS, async () => {
@@ -101,15 +98,16 @@ async function checkService(
     await mustBeKept()
     return undefined
   })
-  await report.check('systemd: it stops in order, and starts with what it had', async () => {
+  await report.check('systemd: the node stops cleanly and keeps its data', async () => {
     await machine.run(['systemctl', 'stop', 'odradek'])
     const [result, code] = [await property('Result'), await property('ExecMainStatus')]
-    if (result !== 'success' || code !== '0') throw new Error(`it ended with ${result}, ${code}`)
+    if (result !== 'success' || code !== '0')
+      throw new Error(`the unit ended with ${result}, ${code}`)
     await machine.run(['systemctl', 'start', 'odradek'])
     await mustBeKept()
     return undefined
   })
-  await report.check('systemd: the first of three machines is started alone', async () => {
+  await report.check('systemd: the first of three nodes starts on its own', async () => {
     await machine.run(['systemctl', 'stop', 'odradek'])
     const voters = `1@127.0.0.1:${ports.cluster},2@127.0.0.1:1,3@127.0.0.1:2`
     const flags = `--set log.dirs=/var/lib/odradek/new --set controller.quorum.voters=${voters}`
@@ -140,7 +138,7 @@ async function checkSecuredUnits(report: Report, machine: Machine, root: string)
     }
     const access = `-b ${bootstrap} --command-config /secrets/client.properties`
     const odradek = (line: string) => ['sh', '-c', `${ODRADEK.join(' ')} ${line} ${access}`]
-    await eventually('the first user is there', BACK_MS, async () =>
+    await eventually('the first user exists', BACK_MS, async () =>
       (await machine.try(odradek('user list'))).code === 0 ? true : undefined,
     )
     await machine.run(odradek('user add metrics --password-stdin </secrets/metrics-password'))
@@ -159,12 +157,12 @@ async function checkSecuredUnits(report: Report, machine: Machine, root: string)
     drain: () => machine.run([...ODRADEK, 'node', 'drain', `--http=127.0.0.1:${ports.http[0]}`]),
     publicText: () => machine.run(['sh', '-ec', 'journalctl -a; systemctl show "odradek-*"']),
   })
-  await report.check(`${form}: a listener that is left plain stops the start`, async () => {
+  await report.check(`${form}: a plaintext listener prevents startup`, async () => {
     const [unit] = SECURED_UNITS
     await machine.run(['sed', '-i', 's/SASL_SSL:/PLAINTEXT:/', `/etc/${unit}/server.properties`])
     const { code } = await machine.try(['systemctl', 'restart', unit])
-    if (code === 0) throw new Error('the node runs')
-    await eventually('the journal says why', BACK_MS, async () => {
+    if (code === 0) throw new Error('the node started')
+    await eventually('the journal gives the reason', BACK_MS, async () => {
       const log = await machine.run(['journalctl', '-o', 'cat', '-u', unit])
       return /^odradek: .*PLAINTEXT/m.test(log) ? true : undefined
     })
@@ -172,7 +170,7 @@ async function checkSecuredUnits(report: Report, machine: Machine, root: string)
   })
 }
 
-/** Node k + 1, with the owners and modes that deploy/README.md gives its files. */
+/** Installs node k + 1, with the file owners and modes from deploy/README.md. */
 async function installSecured(
   machine: Machine,
   root: string,
@@ -210,11 +208,11 @@ async function installSecured(
 
 async function install(root: string, settings: readonly string[]): Promise<void> {
   if (process.platform !== 'linux' || process.getuid?.() !== 0)
-    throw new Skip('takes Linux and root')
+    throw new Skip('needs Linux and root')
   const debootstrap = need('debootstrap')
   const made = await run(debootstrap, ['--variant=minbase', `--include=${PACKAGES}`, SUITE, root])
-  if (made.code !== 0) throw new Skip(`debootstrap finds no packages: ${made.stderr.slice(-300)}`)
-  chmodSync(root, 0o755) // a temporary directory is its maker's alone, and services have users
+  if (made.code !== 0) throw new Skip(`debootstrap failed: ${made.stderr.slice(-300)}`)
+  chmodSync(root, 0o755) // temporary directories are private, but services run as other users
   copyFileSync(process.execPath, join(root, 'usr/bin/node'))
   const home = join(root, 'opt/odradek')
   mkdirSync(home)
@@ -227,7 +225,7 @@ async function install(root: string, settings: readonly string[]): Promise<void>
   const [{ filename }] = JSON.parse(packed) as [{ filename: string }]
   await must('tar', ['-xzf', join(root, filename), '--strip-components=1', '-C', home])
   copyFileSync(join(ROOT, 'package-lock.json'), join(home, 'package-lock.json'))
-  // What is needed was fetched when this repository was installed.
+  // The dependencies are in the npm cache, from the installation of this repository.
   const flags = ['--omit=dev', '--ignore-scripts', '--prefer-offline']
   await must('npm', ['ci', '--prefix', home, ...flags])
   mkdirSync(join(root, 'etc/odradek'))
@@ -243,7 +241,7 @@ async function install(root: string, settings: readonly string[]): Promise<void>
   await must('chroot', [root, 'useradd', ...user, 'odradek'])
 }
 
-/** Systemd and all that it starts. */
+/** A running systemd instance and its services. */
 class Machine {
   readonly #process: ChildProcess
   readonly #cgroup: string
@@ -259,7 +257,7 @@ class Machine {
       '\n',
     )[0]
     if (mounted === undefined || mounted === '')
-      throw new Skip('this system has no cgroups of version 2')
+      throw new Skip('this system does not have cgroup v2')
     const cgroup = join(mounted, `odradek-check-${process.pid}`)
     mkdirSync(cgroup)
     const spaces = ['--pid', '--mount', '--uts', '--ipc', '--cgroup', '--propagation', 'private']
@@ -268,9 +266,10 @@ class Machine {
     const child = spawn('sh', ['-c', script, cgroup, ...boot], { stdio: 'ignore' })
     const machine = new Machine(child, cgroup)
     try {
-      // Services need no more than this target; the others may wait for what a machine lacks.
+      // Services need only this target. Later targets may wait for hardware that is not present.
       await eventually('systemd is up', BOOT_MS, async () => {
-        if (child.exitCode !== null) throw new Skip('systemd does not run in namespaces here')
+        if (child.exitCode !== null)
+          throw new Skip('systemd cannot run in namespaces on this machine')
         const { stdout } = await machine.try(['systemctl', 'is-active', 'basic.target'])
         return stdout === 'active\n' ? true : undefined
       })
@@ -281,7 +280,7 @@ class Machine {
     return machine
   }
 
-  /** What a command says that runs beside it. Throws when it fails. */
+  /** Runs a command in systemd's namespaces and returns its output. Throws if it fails. */
   async run(command: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.try(command)
     if (code === 0) return stdout
@@ -303,14 +302,14 @@ class Machine {
     return run('nsenter', ['-t', systemd, ...spaces, 'env', '-i', 'PATH=/usr/bin:/bin', ...command])
   }
 
-  /** Its first process takes all others along. */
+  /** Ends PID 1, which ends all other processes in the namespace. */
   async end(): Promise<void> {
     if (this.#process.exitCode === null) {
       const gone = new Promise((resolve) => this.#process.once('exit', resolve))
       this.#process.kill('SIGKILL')
       await gone
     }
-    await eventually('its groups are empty', BOOT_MS, async () => {
+    await eventually('the cgroups are empty', BOOT_MS, async () => {
       const { code } = await run('find', [
         this.#cgroup,
         '-depth',

@@ -1,27 +1,27 @@
 /**
- * Three nodes under a known load, and a real Prometheus beside them: what it is told is what flows,
- * and when a node dies, the alerts that should fire do, and clear.
+ * Monitors three nodes under a known load with a real Prometheus. The measured throughput must
+ * match the load, and the expected alerts must fire when a node is killed and clear afterwards.
  */
 import { Load } from './load.ts'
 import { Prometheus } from './prometheus.ts'
 import type { Report } from './report.ts'
 import { eventually, find, must, pause } from './tools.ts'
 
-/** Nodes that somebody else has started. */
+/** A cluster that the caller has started. */
 export interface WatchedCluster {
   readonly bootstrap: string
   readonly httpPorts: readonly number[]
-  /** Ends the third node as `kill -9`. */
+  /** Kills the third node with SIGKILL. */
   kill(): Promise<void>
-  /** Starts it again. */
+  /** Restarts the third node. */
   restart(): Promise<void>
 }
 
 const UP_MS = 90_000
 const SETTLE_MS = 3000
-/** Over which rates are taken at first; each further attempt takes so much more. */
+/** The window of the first rate measurement. Each retry extends it by the same amount. */
 const RATE_SECONDS = 20
-/** Of the page of a node. */
+/** The window of a node's /api/v1/throughput endpoint. */
 const PAGE_SECONDS = 10
 const ATTEMPTS_MAX = 5
 const TOLERANCE = 0.1
@@ -35,7 +35,7 @@ export async function checkWatched(
   where: string,
   cluster: WatchedCluster,
 ): Promise<void> {
-  await report.check(`${where}: the text of /metrics`, () => metricsText(cluster.httpPorts))
+  await report.check(`${where}: /metrics is valid`, () => metricsText(cluster.httpPorts))
   let prometheus: Prometheus | undefined
   try {
     const isUp = await report.check(`${where}: Prometheus scrapes three nodes`, async () => {
@@ -48,7 +48,7 @@ export async function checkWatched(
     })
     if (!isUp || prometheus === undefined) return
     const watching: Prometheus = prometheus
-    await report.check(`${where}: P(t) and each P_i(t) under a known load`, () =>
+    await report.check(`${where}: throughput matches a known load`, () =>
       knownLoad(report, where, cluster, watching),
     )
     await report.check(`${where}: alerts of a killed node fire and clear`, () =>
@@ -59,19 +59,19 @@ export async function checkWatched(
   }
 }
 
-/** Each node is asked as Prometheus asks; with promtool its text is checked too. */
+/** Scrapes each node, and validates the text with promtool if it is installed. */
 async function metricsText(httpPorts: readonly number[]): Promise<string> {
   const promtool = find('promtool')
   for (const port of httpPorts) {
     const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
     if (!/^odradek_node_state\{.*state="running".*\} 1$/m.test(text)) {
-      throw new Error(`port ${port} shows no running node`)
+      throw new Error(`port ${port} does not report a running node`)
     }
     if (promtool !== undefined) await must(promtool, ['check', 'metrics'], { input: text })
   }
   return promtool === undefined
     ? 'promtool is not installed: text not checked'
-    : 'promtool is content'
+    : 'promtool found no problems'
 }
 
 async function alerts(cluster: WatchedCluster, prometheus: Prometheus): Promise<string> {
@@ -106,9 +106,9 @@ async function knownLoad(
     await report.check(`${where}: /api/v1/throughput of each node`, () =>
       steady(() => throughputPages(cluster, load)),
     )
-    await report.check(`${where}: each panel has something to show`, async () => {
+    await report.check(`${where}: each panel has data`, async () => {
       const { full, empty } = await prometheus.panels()
-      return `${full} expressions; empty, as they should be while all is well: ${empty.length}`
+      return `${full} queries with data, ${empty.length} empty as expected`
     })
   } catch (error) {
     await load.stop()
@@ -116,7 +116,7 @@ async function knownLoad(
   }
   const { sent, doubled, lost, failures } = await load.stop()
   const ends = `sum(max by (partition) (odradek_partition_log_end_offset{topic="${TOPIC}"}))`
-  // One record an offset: nothing was sent twice, and nothing else is in this topic.
+  // The offsets must add up, because nothing is duplicated and nothing else writes to the topic.
   await eventually('log end offsets sum to the records sent', UP_MS, async () =>
     (await prometheus.number(ends)) === sent ? true : undefined,
   )
@@ -125,8 +125,8 @@ async function knownLoad(
 }
 
 /**
- * A machine that does much else makes the load uneven, and then windows of a second's difference see
- * other rates: measured anew, a few times. A wrong count is wrong each time.
+ * Retries a measurement a few times. On a busy machine the load is uneven, so windows that differ
+ * by a second see different rates. A real counting error fails every attempt.
  */
 async function steady(measure: (attempt: number) => Promise<string>): Promise<string> {
   for (let attempt = 1; ; attempt++) {
@@ -138,7 +138,7 @@ async function steady(measure: (attempt: number) => Promise<string>): Promise<st
   }
 }
 
-/** Waits that long; records that were acknowledged a second meanwhile, by partition. */
+/** Waits, and returns the records acknowledged per second in that time, by partition. */
 async function sentDuring(load: Load, seconds: number): Promise<number[]> {
   const first = { counts: [...load.acknowledged], atMs: performance.now() }
   await pause(seconds * 1000)
@@ -146,23 +146,23 @@ async function sentDuring(load: Load, seconds: number): Promise<number[]> {
   return load.acknowledged.map((count, at) => (count - first.counts[at]!) / tookSeconds)
 }
 
-/** What Prometheus says, beside what was sent. */
+/** Compares the rates in Prometheus with what was sent. */
 async function rates(load: Load, prometheus: Prometheus, seconds: number): Promise<string> {
   const sent = await sentDuring(load, seconds)
   const expected = sumOf(sent)
   const series = `rate(odradek_partition_records_in_total{topic="${TOPIC}"}[${seconds}s])`
   const partitions = await prometheus.query(`sum by (partition) (${series})`)
   const total = sumOf(partitions.map(({ value }) => value))
-  mustBeNear('P(t)', total, expected)
+  mustBeNear('the total throughput', total, expected)
   for (const { metric, value } of partitions) {
     const partition = Number(metric['partition'])
-    mustBeNear(`P(t) of partition ${partition}`, value, sent[partition]!)
+    mustBeNear(`the throughput of partition ${partition}`, value, sent[partition]!)
   }
   const off = (100 * (total / expected - 1)).toFixed(1)
-  return `${Math.round(expected)} records/s sent, P(t) off by ${off} %`
+  return `${Math.round(expected)} records/s sent, measurement off by ${off} %`
 }
 
-/** What each node says of the whole cluster: near the load, and the sum of its parts. */
+/** Checks that each node's cluster-wide throughput matches the load and the sum of its parts. */
 async function throughputPages(cluster: WatchedCluster, load: Load): Promise<string> {
   const expected = sumOf(await sentDuring(load, PAGE_SECONDS))
   const answers = await Promise.all(
@@ -175,19 +175,23 @@ async function throughputPages(cluster: WatchedCluster, load: Load): Promise<str
       partitions: { topic: string; recordsPerSecond: number }[]
       unheard: number[]
     }
-    if (unheard.length > 0) throw new NotNear(`port ${port} has not heard ${unheard}`)
+    if (unheard.length > 0) throw new NotNear(`port ${port} got no response from ${unheard}`)
     const all = sumOf(partitions.map(({ recordsPerSecond }) => recordsPerSecond))
     if (Math.abs(all - total.recordsPerSecond) > 1e-6 * all) {
       throw new Error(`port ${port}: the total ${total.recordsPerSecond} is not the sum ${all}`)
     }
     const ours = partitions.filter(({ topic }) => topic === TOPIC)
-    mustBeNear(`P(t) at port ${port}`, sumOf(ours.map((one) => one.recordsPerSecond)), expected)
+    mustBeNear(
+      `the throughput at port ${port}`,
+      sumOf(ours.map((one) => one.recordsPerSecond)),
+      expected,
+    )
     totals.push(Math.round(total.recordsPerSecond))
   }
   return `${totals.join(', ')} records/s`
 }
 
-/** What was measured is not what was sent. */
+/** Thrown when a measured rate differs too much from the rate that was sent. */
 class NotNear extends Error {}
 
 function mustBeNear(what: string, value: number, wanted: number): void {

@@ -1,6 +1,6 @@
 /**
- * Copies into the chart what it shows of Prometheus and Grafana: a chart can only read files of its
- * own. After a change there, run `node dist/tools/deploy/write-chart.js`.
+ * Copies the Prometheus rules and Grafana dashboards into the chart, which can read only its own
+ * files. After changing them, run `node dist/tools/deploy/write-chart.js`.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

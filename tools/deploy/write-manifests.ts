@@ -1,5 +1,5 @@
 /**
- * Writes the plain manifests from the chart, for those without Helm: after a change there, run
+ * Renders the plain manifests from the chart, for users without Helm. After changing the chart, run
  * `HELM=/path/to/helm node dist/tools/deploy/write-manifests.js`.
  */
 import { writeFileSync } from 'node:fs'

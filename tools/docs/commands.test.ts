@@ -1,4 +1,4 @@
-/** What pages tell people to type is there: commands of odradek with their options, scripts, programs. */
+/** Checks that the commands, options, npm scripts and programs named in the docs exist. */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -20,7 +20,7 @@ function pages(): string[] {
   ]
 }
 
-/** Code of a page: lines of blocks, and spans, without what stands behind `#`. */
+/** Returns the code blocks and code spans of a page, without `#` comments. */
 function codeOf(page: string): string[] {
   const blocks = [...page.matchAll(/^```\w*\n([\s\S]*?)^```/gm)].flatMap(([, text]) =>
     text!.split('\n'),
@@ -30,7 +30,7 @@ function codeOf(page: string): string[] {
   return code.map((line) => line.replace(/ #.*/, '').replace(/;.*/, ''))
 }
 
-/** What is wrong with words behind `odradek`; undefined: nothing. */
+/** Returns what is wrong with the arguments of an `odradek` command, or undefined. */
 async function wrongWith(words: readonly string[]): Promise<string | undefined> {
   let command = await makeProgram()
   for (const word of words) {
@@ -51,8 +51,8 @@ async function wrongWith(words: readonly string[]): Promise<string | undefined> 
   return unknown === undefined ? undefined : `${command.name()} has no ${unknown}`
 }
 
-describe('tools/docs/commands: what pages tell to type', () => {
-  it('commands of odradek are there, with their options', async () => {
+describe('tools/docs/commands: commands in the docs', () => {
+  it('odradek commands and their options exist', async () => {
     let count = 0
     for (const page of pages()) {
       for (const line of codeOf(read(page))) {
@@ -69,7 +69,7 @@ describe('tools/docs/commands: what pages tell to type', () => {
     assert.match((await wrongWith(['nobody']))!, /no command nobody/)
   })
 
-  it('scripts of npm and programs of this repository are there', () => {
+  it('npm scripts and programs of this repository exist', () => {
     const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
     let count = 0
     for (const page of pages()) {

@@ -1,4 +1,4 @@
-/** Pages, copies and files that are made from something else are what it says now. */
+/** Checks the links in the docs, and that generated pages and files are up to date. */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -13,7 +13,7 @@ import { protocolPage } from './protocol-page.ts'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
 
-/** As pages of GitHub name their headings. */
+/** Returns the heading anchors of a page, as GitHub generates them. */
 function anchorsOf(page: string): ReadonlySet<string> {
   const headings = [...page.matchAll(/^#+ (.+)$/gm)].map((match) => match[1]!)
   return new Set(
@@ -40,7 +40,7 @@ describe('tools/docs/pages', () => {
     })
   })
 
-  it('links of pages lead to files and headings that are there', () => {
+  it('links point to existing files and headings', () => {
     const docs = readdirSync(`${ROOT}docs`).filter((name) => name.endsWith('.md'))
     const parts = ['', 'deploy/', 'deploy/grafana/', 'deploy/local/', 'deploy/prometheus/']
     const pages = [
@@ -58,7 +58,7 @@ describe('tools/docs/pages', () => {
     }
   })
 
-  it('modules that pages name are there', () => {
+  it('modules named in the docs exist', () => {
     const docs = readdirSync(`${ROOT}docs`, { recursive: true, encoding: 'utf8' })
     const pages = docs.filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)
     for (const page of [...pages, 'CONTRIBUTING.md']) {
@@ -72,7 +72,7 @@ describe('tools/docs/pages', () => {
     assert.equal(read('docs/protocol.md'), protocolPage(), 'run node dist/tools/docs/write.js')
   })
 
-  it('docs/comparison.md counts the APIs that are served, and names no key that is served as missing', () => {
+  it('docs/comparison.md counts the supported APIs, and lists none of them as missing', () => {
     const page = read('docs/comparison.md')
     assert.ok(page.includes(`[${registry.length} APIs](protocol.md)`), `${registry.length} APIs`)
     const missing = [...page.matchAll(/No \(API keys? ([\d, ]+)\)/g)].flatMap(([, keys]) =>
@@ -87,7 +87,7 @@ describe('tools/docs/pages', () => {
     assert.equal(read('docs/metrics.md'), metricsPage(), 'run node dist/tools/docs/write.js')
   })
 
-  it('the chart takes along the rules and dashboards as they are', () => {
+  it('the chart has current copies of the rules and dashboards', () => {
     const files = chartFiles((path) => read(`deploy/${path}`))
     for (const [path, text] of files) {
       const found = read(`deploy/helm/odradek/files/${path}`)
@@ -97,7 +97,7 @@ describe('tools/docs/pages', () => {
     assert.equal(dashboards.length, files.size - 1)
   })
 
-  it('the local files are the nodes of odradek dev', () => {
+  it('the local properties files match the nodes of odradek dev', () => {
     const plans = planNodes('.odradek', 3, 9092)
     for (const { id, kafka, cluster, httpPort, directory } of plans) {
       const path = `deploy/local/node-${id}.properties`
@@ -117,7 +117,7 @@ describe('tools/docs/pages', () => {
     }
   })
 
-  it('the plain manifests are of the chart as it is', () => {
+  it('the plain manifests match the current chart', () => {
     const head = read('deploy/kubernetes/odradek.yaml').split('\n', 3)
     assert.match(head[0]!, /tools\/deploy\/write-manifests\.ts/)
     const sum = chartSum(`${ROOT}deploy/helm/odradek`)

@@ -14,7 +14,7 @@ const bill = (...components: ReturnType<typeof component>[]) => ({
 })
 
 describe('tools/release/bill', () => {
-  it('keeps what runs, also where development needs it too', () => {
+  it('keeps runtime dependencies that development also uses', () => {
     const at = (name: string) => ({
       ...component(name, '1.0.0'),
       'bom-ref': name,
@@ -39,7 +39,7 @@ describe('tools/release/bill', () => {
     assert.deepEqual(all.dependencies, [{ ref: 'us', dependsOn: ['a'] }])
   })
 
-  it('names what runs, in the versions of package.json', () => {
+  it('lists the runtime dependencies with the versions in package.json', () => {
     assert.equal(complaintAbout(bill(component('@a/b', '2.0.0')), manifest), undefined)
     const grouped = { ...component('b', '2.0.0'), group: '@a' }
     assert.equal(complaintAbout(bill(grouped), manifest), undefined)

@@ -1,6 +1,6 @@
 /**
- * The bill of materials (CycloneDX) of what runs: this package and what it needs at run time, as the
- * lock file has it. `npm run sbom` prints it.
+ * Builds the CycloneDX software bill of materials for this package and its runtime dependencies,
+ * from the lock file. `npm run sbom` prints it.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -33,19 +33,19 @@ interface Manifest {
   optionalDependencies?: Record<string, string>
 }
 
-/** As text. Throws when it does not say what package.json says. */
+/** Returns the bill as text. Throws if it disagrees with package.json. */
 export async function billOfMaterials(): Promise<string> {
-  // With --omit=dev npm leaves out what a development dependency needs too.
+  // --omit=dev would also drop runtime packages that a development dependency shares.
   const flags = ['--sbom-format=cyclonedx', '--package-lock-only']
   const bill = JSON.parse(await must('npm', ['sbom', ...flags])) as Bill
   const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as Lock
   keepWhatRuns(bill, lock)
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Manifest
-  // npm names it after the folder in which it lies.
+  // npm names the component after the checkout's directory.
   bill.metadata.component.name = manifest.name
   bill.metadata.component.type = 'application'
   const complaint = complaintAbout(bill, manifest)
-  if (complaint !== undefined) throw new Error(`the bill of materials: ${complaint}`)
+  if (complaint !== undefined) throw new Error(`invalid bill of materials: ${complaint}`)
   return `${JSON.stringify(bill, null, 2)}\n`
 }
 
@@ -65,7 +65,7 @@ export function keepWhatRuns(bill: Bill, lock: Lock): void {
 export function complaintAbout(bill: Bill, manifest: Manifest): string | undefined {
   if (bill.bomFormat !== 'CycloneDX') return `its format is ${bill.bomFormat}`
   const { version } = bill.metadata.component
-  if (version !== manifest.version) return `it is of version ${version}`
+  if (version !== manifest.version) return `its version is ${version}`
   const versions = new Map(
     bill.components.map(({ group, name, version }) => [
       group === undefined ? name : `${group}/${name}`,

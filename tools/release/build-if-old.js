@@ -1,4 +1,5 @@
-// Before `npm start`: builds, unless nothing has changed. In JavaScript, since nothing may be built yet.
+// Builds before `npm start` if anything has changed. This is JavaScript because it must run before
+// the first build.
 import { spawnSync } from 'node:child_process'
 
 const root = process.cwd()

@@ -1,16 +1,16 @@
-/** The second half of `npm run build`. */
+/** The bundling step of `npm run build`, which runs after the compiler. */
 import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isUpToDate } from './up-to-date.ts'
 
-/** Compiled, this file is in dist/tools/release. */
+/** The repository root. The compiled file is in dist/tools/release. */
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 if (!isUpToDate(ROOT)) {
   const { writeProgram, writeStreams } = await import('./program.ts')
   await writeStreams(ROOT)
-  await writeProgram(ROOT) // the last: by its time it is told whether all is up to date
+  await writeProgram(ROOT) // must be last: its mtime marks the build as up to date
 }
-// npm does this once, when it links the command: not again when `dist` is made anew.
+// npm sets the mode only when it links the command, not when `dist` is rebuilt.
 chmodSync(join(ROOT, 'dist/node/odradek.cjs'), 0o755)

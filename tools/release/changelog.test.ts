@@ -7,11 +7,11 @@ const GOOD =
   '# Changelog\n\n## 1.2.0 (2026-03-01)\n\n### Features\n\n- More.\n\n## 1.1.0 (2026-01-01)\n'
 
 describe('tools/release/changelog', () => {
-  it('lets a dated section with entries pass', () => {
+  it('accepts a dated section with entries', () => {
     assert.deepEqual(complaintsAbout(GOOD, '1.2.0'), [])
   })
 
-  it('says what is missing', () => {
+  it('reports what is missing', () => {
     for (const [text, complaint] of [
       ['', 'begins with no release, not with 1.2.0'],
       [GOOD.replace('## 1.2.0', '## 1.3.0'), 'begins with 1.3.0, not with 1.2.0'],

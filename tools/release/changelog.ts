@@ -1,8 +1,8 @@
-/** What CHANGELOG.md must say before a release: a section of its own, dated, with something in it. */
+/** Validates CHANGELOG.md for a release, which needs its own dated, non-empty section. */
 
 const HEADING = /^## (\d+\.\d+\.\d+) \((.+)\)$/
 const DATE = /^\d{4}-\d{2}-\d{2}$/
-/** What a release offers stands before these, or under them. */
+/** The allowed subsection headings. Entries may also appear before the first one. */
 const SECTIONS: ReadonlySet<string> = new Set([
   'Upgrade',
   'Safety',
@@ -18,7 +18,7 @@ export interface Section {
   readonly lines: readonly string[]
 }
 
-/** The newest first, as they stand. */
+/** Returns the release sections in file order, newest first. */
 export function sectionsOf(text: string): Section[] {
   const sections: { version: string; state: string; lines: string[] }[] = []
   for (const line of text.split('\n')) {
@@ -29,7 +29,7 @@ export function sectionsOf(text: string): Section[] {
   return sections
 }
 
-/** What keeps `version` from being released, a sentence each; empty when nothing does. */
+/** Returns a message for each problem that prevents the release of `version`. */
 export function complaintsAbout(text: string, version: string): string[] {
   const sections = sectionsOf(text)
   const [newest] = sections
@@ -39,7 +39,8 @@ export function complaintsAbout(text: string, version: string): string[] {
   const complaints: string[] = []
   if (!DATE.test(newest.state)) {
     complaints.push(
-      `CHANGELOG.md: write the date of the release, such as 2026-03-01, in place of '${newest.state}'`,
+      `CHANGELOG.md: write the date of the release, such as 2026-03-01, ` +
+        `in place of '${newest.state}'`,
     )
   }
   const headings = newest.lines.filter((line) => line.startsWith('### '))

@@ -1,4 +1,4 @@
-/** What `odradek` runs: the program in one file, or its modules. Here both are a few words. */
+/** Tests how `odradek` chooses between the bundle and the modules, with tiny stand-ins for both. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import {
@@ -16,7 +16,7 @@ import { ROOT } from '../deploy/tools.ts'
 import { writeCompiled } from './program.ts'
 import { isCompiled, isUpToDate } from './up-to-date.ts'
 
-/** Loaded before: tells what V8 says of the compiled program. */
+/** A preloaded script that prints whether V8 rejected the code cache. */
 const LISTEN = `
 const vm = require('node:vm')
 vm.Script = class extends vm.Script {
@@ -50,25 +50,25 @@ describe('tools/release/program', () => {
     return stdout
   }
 
-  it('runs with what V8 made of it, and without where V8 would make something else', () => {
+  it('uses the V8 code cache, and runs without it if V8 rejects it', () => {
     writeCompiled(folder, codeThatSays('one'))
     assert.equal(said(), 'rejected: false, one')
     assert.equal(said('--max-lazy'), 'rejected: true, one')
   })
 
-  it('runs with what V8 made of it when it has letters beyond ASCII', () => {
+  it('uses the code cache when the source has non-ASCII characters', () => {
     writeCompiled(folder, `(function () { process.stdout.write('a“b'.replace(/[“”]/, 'é')) })`)
     assert.equal(said(), 'rejected: false, aéb')
   })
 
-  it('is named in the traces of its errors', () => {
+  it('appears by name in stack traces', () => {
     writeCompiled(folder, `(function () { process.stdout.write(new Error().stack) })`)
     assert.match(said(), /^rejected: false, Error\n {4}at program\.cjs:1:/)
     rmSync(join(folder, 'program.v8'))
     assert.match(said(), /Error\n {4}at program\.cjs:1:/)
   })
 
-  it('does not run what was compiled of another program, or elsewhere', () => {
+  it('ignores a code cache of another program or location', () => {
     writeCompiled(folder, codeThatSays('one'))
     const compiled = join(folder, 'program.v8')
     copyFileSync(compiled, join(root, 'program.v8'))
@@ -82,7 +82,7 @@ describe('tools/release/program', () => {
     assert.equal(said(), 'rejected: undefined, two')
   })
 
-  it('is passed over when the compiler has run since', () => {
+  it('is not used if the compiler has run since it was built', () => {
     assert.equal(said(), 'modules')
     writeCompiled(folder, codeThatSays('one'))
     assert.match(said(), /one/)
@@ -91,7 +91,7 @@ describe('tools/release/program', () => {
     assert.equal(said(), 'modules')
   })
 
-  it('is written again when something was compiled or installed since, or by another Node', () => {
+  it('is rebuilt after a compile, an install or a change of Node version', () => {
     const isWritten = () => !isUpToDate(root)
     assert.equal(isWritten(), true)
     writeFileSync(join(folder, 'program.licences.txt'), '')
@@ -110,7 +110,7 @@ describe('tools/release/program', () => {
     assert.equal(isWritten(), true)
   })
 
-  it('is compiled again when a source or an option has changed, or a folder is new', () => {
+  it('is recompiled after a source or option changes, or a folder is added', () => {
     const write = (path: string, inSeconds: number) => {
       const at = Date.now() / 1000 + inSeconds
       mkdirSync(dirname(join(root, path)), { recursive: true })
@@ -132,7 +132,7 @@ describe('tools/release/program', () => {
     assert.deepEqual({ status, error }, { status: 0, error: undefined })
   })
 
-  it('does not mind a file that somebody left beside the folders', () => {
+  it('ignores a stray file next to the source folders', () => {
     writeCompiled(folder, codeThatSays('one'))
     writeFileSync(join(root, 'dist/.DS_Store'), '')
     assert.equal(said(), 'rejected: false, one')

@@ -1,6 +1,6 @@
 /**
- * The program in one file, which loads in a third of the time: all modules and packages but those
- * that bring native code. Beside it what V8 makes of it, and the licences of the packages.
+ * Bundles the program into one file, which loads in a third of the time. The bundle has all modules
+ * and packages except native ones. Its V8 code cache and the licences are written next to it.
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,11 +14,11 @@ const PACKAGE = /^node_modules\/(@[^/]+\/)?[^/]+/
 const LICENCE = /^(licen[cs]e|notice)/i
 const RULE = `\n${'-'.repeat(80)}\n\n`
 
-/** What `node/odradek.cts` calls, with `require` and the path of the file. */
+/** The wrapper function that `node/odradek.cts` calls with `require` and the bundle's path. */
 const HEAD = `(function (require, __filename) {
 const moduleUrl = require('node:url').pathToFileURL(__filename).href;`
 
-/** Writes into `dist/node` of the repository at `root`, which the compiler has filled. */
+/** Writes the bundle to `dist/node` under `root`. The compiler must have run first. */
 export async function writeProgram(root: string): Promise<void> {
   const folder = join(root, 'dist/node')
   const { outputFiles, metafile } = await build({
@@ -34,7 +34,7 @@ export async function writeProgram(root: string): Promise<void> {
     define: { 'import.meta.url': 'moduleUrl' },
     supported: { 'dynamic-import': false }, // a script can't import modules
     legalComments: 'none',
-    // A third smaller; names stay, for traces.
+    // This makes the bundle a third smaller. Names are kept for stack traces.
     minifyWhitespace: true,
     lineLimit: 200,
     banner: { js: HEAD },
@@ -46,18 +46,18 @@ export async function writeProgram(root: string): Promise<void> {
 }
 
 /**
- * `odradek/streams` and its test driver, with what both need beside them: they load in a third of
- * the time of their modules. Packages stay what they are.
+ * Bundles `odradek/streams` and its test driver, with shared chunks, so that they load in a third
+ * of the time. npm packages stay external.
  */
 export async function writeStreams(root: string): Promise<void> {
   const outdir = 'dist/streams/bundle'
-  // Names of parts tell what is in them: old ones would stay.
+  // Chunk names contain a content hash, so old chunks would otherwise accumulate.
   rmSync(join(root, outdir), { recursive: true, force: true })
   await build({
     entryPoints: {
       app: 'dist/streams/app.js',
       'testing/driver': 'dist/streams/testing/driver.js',
-      // Beside the parts: one of them starts it by this name.
+      // This must be next to the chunks, because one of them starts the thread by this name.
       'watchdog-thread': 'dist/streams/watchdog/watchdog-thread.js',
     },
     absWorkingDir: root,
@@ -74,7 +74,7 @@ export async function writeStreams(root: string): Promise<void> {
   })
 }
 
-/** The compiled modules that these load, themselves included: paths below `root`. */
+/** Returns the entries and all compiled modules that they load, as paths relative to `root`. */
 export async function modulesOf(root: string, entries: readonly string[]): Promise<Set<string>> {
   const { metafile } = await build({
     entryPoints: [...entries],
@@ -91,7 +91,7 @@ export async function modulesOf(root: string, entries: readonly string[]): Promi
   return new Set(Object.keys(metafile.inputs))
 }
 
-/** `node/odradek.cts` reads both, and finds by the digest whether they belong together. */
+/** Writes the bundle and its code cache. `node/odradek.cts` matches the two by their digest. */
 export function writeCompiled(folder: string, code: string): void {
   const sum = createHash('sha256').update(code).digest('hex')
   const program = `${inAscii(code)}//${sum}`
@@ -101,8 +101,9 @@ export function writeCompiled(folder: string, code: string): void {
 }
 
 /**
- * The program is read as Latin-1. esbuild escapes other letters in strings, but not in regular
- * expressions: there they would be misread, and V8 would refuse what it has made of the program.
+ * Escapes non-ASCII characters, because the bundle is read as Latin-1. esbuild escapes them in
+ * strings but not in regular expressions, where they would be misread and V8 would reject the code
+ * cache.
  */
 function inAscii(code: string): string {
   return code.replace(/[\u0080-\uffff]/g, (letter) => {
@@ -110,11 +111,11 @@ function inAscii(code: string): string {
   })
 }
 
-/** All functions, not only those that run when the program is loaded. */
+/** Returns a code cache for all functions, not only those that run at load time. */
 function compiled(program: string): Buffer {
   setFlagsFromString('--no-lazy')
-  const script = new Script(program, { filename: 'program.cjs' }) // which its traces say
-  setFlagsFromString('--lazy') // as it is where this is read: V8 compares its flags
+  const script = new Script(program, { filename: 'program.cjs' }) // shown in stack traces
+  setFlagsFromString('--lazy') // restore the default: V8 compares flags when it loads the cache
   return script.createCachedData()
 }
 

@@ -1,9 +1,9 @@
 /**
- * `npm run release -- VERSION`: checks that all that a release needs is there, and makes in
- * dist/release what is published: the package, its bill of materials, the sums of both, and the
- * directory with which later releases show that they can be upgraded to. It publishes nothing.
+ * `npm run release -- VERSION` checks the preconditions of a release and writes its artifacts to
+ * dist/release: the package, its bill of materials and their checksums. It also creates the data
+ * directory that later releases use to test upgrades. It publishes nothing.
  *
- *   npm run release -- VERSION --draft    lets an unfinished changelog and changed files pass
+ *   npm run release -- VERSION --draft    allows an unfinished changelog and uncommitted changes
  */
 import { createHash } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { billOfMaterials } from './bill.ts'
 import { complaintsAbout } from './changelog.ts'
 
 const TARGET = join(ROOT, 'dist/release')
-/** Read by node/version.ts; in the package alone, since a clone goes on. */
+/** Read by node/version.ts. It exists only in the package, because a clone's revision changes. */
 const REVISION_FILE = 'dist/node/revision'
 const FIXTURES = 'chaos-tests/upgrade/fixtures'
 const say = (line: string) => process.stdout.write(`${line}\n`)
@@ -22,7 +22,7 @@ const say = (line: string) => process.stdout.write(`${line}\n`)
 async function complaints(version: string): Promise<string[]> {
   const found: string[] = []
   if (version !== VERSION) {
-    found.push(`node/version.ts and package.json say ${VERSION}: write ${version} there`)
+    found.push(`node/version.ts and package.json have version ${VERSION}: change it to ${version}`)
   }
   found.push(...complaintsAbout(readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'), version))
   if ((await must('git', ['status', '--porcelain', '--untracked-files=no'])) !== '') {
@@ -59,7 +59,8 @@ async function make(version: string): Promise<void> {
   writeFileSync(join(TARGET, 'SHA256SUMS'), sums.join(''))
   say(`dist/release: ${filename}, ${bill}, SHA256SUMS; ${fixture} is new`)
   say(
-    `next: git add ${fixture} && git commit, git tag v${version}, npm publish dist/release/${filename}`,
+    `next: git add ${fixture} && git commit, git tag v${version}, ` +
+      `npm publish dist/release/${filename}`,
   )
 }
 
@@ -71,6 +72,6 @@ if (version === undefined || (flag !== undefined && flag !== '--draft')) {
 const found = await complaints(version)
 for (const one of found) say(`- ${one}`)
 if (found.length > 0 && flag !== '--draft') {
-  say('nothing was made')
+  say('no release was created')
   process.exitCode = 1
 } else await make(version)

@@ -4,21 +4,21 @@ import { fileURLToPath } from 'node:url'
 import { modulesOf } from './program.ts'
 
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
-/** As programs of other people import it. */
+/** The specifier that users import. */
 const PACKAGE = 'odradek/streams'
 const ENTRIES = [
   'dist/streams/app.js',
   'dist/streams/testing/driver.js',
   'dist/streams/watchdog/watchdog-thread.js',
 ]
-/** Of computing: the quickest of a few, since others may run. */
+/** The limit on CPU time. The fastest of several runs counts, since the machine may be busy. */
 const LOAD_MS_MAX = 100
 const RUNS = 5
 const BROKER =
   /^dist\/(?!(base|wire|log|streams|kafka\/(api|client))\/|kafka\/[\w-]+\.js|security\/(scram|acls))/
 
 describe('tools/release: odradek/streams', () => {
-  it('loads no code of brokers', async () => {
+  it('loads no broker code', async () => {
     const loaded = [...(await modulesOf(REPOSITORY, ENTRIES))]
     assert.ok(loaded.includes('dist/kafka/client/consumer.js'))
     assert.deepEqual(
@@ -27,7 +27,7 @@ describe('tools/release: odradek/streams', () => {
     )
   })
 
-  it('loads in a moment', () => {
+  it('loads quickly', () => {
     const program = `const before = process.cpuUsage()
       await import(${JSON.stringify(PACKAGE)})
       const { user, system } = process.cpuUsage(before)

@@ -1,6 +1,6 @@
 /**
- * Whether the program in one file was made of what is there now, by this Node. It loads nothing, so
- * that `npm start` of a built tree begins at once.
+ * Checks whether the bundle was built from the current sources by this Node version. It imports
+ * only built-in modules, so that `npm start` in a built tree starts immediately.
  */
 import {
   closeSync,
@@ -13,11 +13,11 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 
-/** Of the digest with which the program ends. */
+/** The length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
 const SOURCE = /\.c?ts$|tsconfig\.json$/
 
-/** Nothing was compiled, and no package installed, since it was written. */
+/** Returns true if nothing was compiled or installed since the bundle was written. */
 export function isUpToDate(root: string): boolean {
   const dist = join(root, 'dist')
   const program = join(dist, 'node/program.cjs')
@@ -31,11 +31,12 @@ export function isUpToDate(root: string): boolean {
   ]
   const writtenMs = writtenAtMs(program)
   if (sources.some((path) => writtenAtMs(path) > writtenMs)) return false
-  const mark = `${endOf(program, SUM_LENGTH)} ${process.version} ${process.platform} ${process.arch}`
+  const runtime = `${process.version} ${process.platform} ${process.arch}`
+  const mark = `${endOf(program, SUM_LENGTH)} ${runtime}`
   return endOf(compiled, mark.length) === mark
 }
 
-/** No source and no option of the compiler has changed since its folder was compiled. */
+/** Returns true if no source file or compiler option has changed since the last compile. */
 export function isCompiled(root: string): boolean {
   const optionsMs = writtenAtMs(join(root, 'tsconfig.base.json'))
   const rooms = readdirSync(root).filter((name) => existsSync(join(root, name, 'tsconfig.json')))

@@ -14,7 +14,7 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 final class ClientApi {
   enum Ending { CLOSE, LEAVE, DIE }
 
-  /** A static member does not say that it leaves: its session has to run out. */
+  /** A static member sends no LeaveGroup request, so its session has to expire. */
   static final List<String> OPTIONS_OF_THE_DYING = List.of("group.instance.id", "dies");
 
   private ClientApi() {}

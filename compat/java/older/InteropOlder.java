@@ -1,4 +1,4 @@
-/** The checks of the clients alone, for versions whose tools are not here. */
+/** Runs only the client checks, for versions whose tools are not installed. */
 public final class InteropOlder {
   private InteropOlder() {}
 

@@ -1,7 +1,8 @@
-# Settings of the chart; values.schema.json says what each may be.
+# The chart's values. values.schema.json defines what is allowed.
 nodes: 3
-# The first so many nodes vote on metadata; the others are brokers alone. Of 3 one may fail, of 5 two.
-# Set it once: a chart that lives can have more nodes, but not more voters.
+# The first `voters` nodes form the metadata quorum, and the rest are only brokers. Three voters
+# tolerate one failure, and five tolerate two. Set this once: an installed release can gain nodes,
+# but not voters.
 voters: 3
 
 image:
@@ -28,7 +29,7 @@ resources:
   requests: { cpu: 250m, memory: 256Mi }
   limits: { memory: 1Gi }
 
-# Clients outside the cluster: one Service a pod. hosts[k] is what clients of node k + 1 are told.
+# Access from outside Kubernetes, with one Service per pod. Node k + 1 advertises hosts[k].
 external:
   enabled: false
   type: LoadBalancer  # or NodePort
@@ -39,21 +40,23 @@ external:
 
 # soft: nodes are spread over hosts where possible; hard: never two on one host.
 antiAffinity: soft
-# A label of hosts, such as topology.kubernetes.io/zone: nodes are spread over its values, and each
-# node's broker.rack is that of its host. Pods can't read labels of hosts, so an init container asks
-# the API, for which the chart makes a ClusterRole (get nodes). An empty text: no racks.
+# A host label, such as topology.kubernetes.io/zone. Nodes are spread over its values, and each
+# node's broker.rack is the value on its host. Pods cannot read host labels, so an init container
+# queries the API, and the chart creates a ClusterRole (get nodes). Leave it empty for no racks.
 rackLabel: ""
 
-# Traffic between nodes, made with deploy/local/certs.sh DIRECTORY CLUSTER-ID 1 2 3: the Secret has
-# ca.pem, and for each node K a node-K.pem with its key and its certificate.
+# Mutual TLS between nodes. Create the certificates with `deploy/local/certs.sh DIRECTORY CLUSTER-ID
+# 1 2 3`. The Secret must contain ca.pem and, for each node K, a node-K.pem with its key and
+# certificate.
 tls:
   enabled: false
   secretName: ""
   clusterId: ""      # the id that the certificates name: 22 characters of base64url
 
-# Clients come in by SASL_SSL with SCRAM-SHA-512, rights are checked (the super user is admin), and the
-# HTTP pages ask for a login. It needs tls, with certificates that name the hosts. The Secret has
-# admin-password, metrics-password and client.properties of deploy/local/secrets.sh; see deploy/README.md.
+# Requires SASL_SSL with SCRAM-SHA-512 from clients, enforces ACLs (the super user is admin), and
+# enables HTTP authentication. This needs tls, with certificates that name the hosts. The Secret
+# must contain admin-password, metrics-password and client.properties from deploy/local/secrets.sh;
+# see deploy/README.md.
 login:
   enabled: false
   secretName: ""
@@ -66,7 +69,7 @@ serviceAccount:
 podDisruptionBudget: true
 networkPolicy: false
 drainTimeoutSeconds: 60
-terminationGracePeriodSeconds: 120  # at least drainTimeoutSeconds and a minute
+terminationGracePeriodSeconds: 120  # raised to drainTimeoutSeconds plus 60 if it is lower
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

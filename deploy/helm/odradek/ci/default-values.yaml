@@ -1,2 +1,2 @@
-# The chart as it is.
+# The chart's default values.
 {}

@@ -1,4 +1,4 @@
-# Clients outside of the cluster, by ports of hosts; and a fourth node that does not vote.
+# External clients through node ports, and a fourth node that is not a voter.
 nodes: 4
 external:
   enabled: true

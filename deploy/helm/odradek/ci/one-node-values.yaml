@@ -1,4 +1,4 @@
-# A node alone: records have one replica.
+# A single node, with replication factor 1.
 nodes: 1
 voters: 1
 podDisruptionBudget: false

@@ -1,4 +1,4 @@
-# Five nodes over zones, all of which vote, watched by the Prometheus operator.
+# Five voters spread over zones, monitored by the Prometheus operator.
 nodes: 5
 voters: 5
 antiAffinity: hard

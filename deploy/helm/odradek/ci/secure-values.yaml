@@ -1,4 +1,4 @@
-# TLS and a login for clients inside and outside of the cluster, and for Prometheus a login.
+# TLS and SASL for internal and external clients, and credentials for Prometheus.
 tls:
   enabled: true
   secretName: odradek-tls

@@ -1,4 +1,4 @@
-# Nodes that know each other by certificates, and pods that only they may reach on the cluster port.
+# Mutual TLS between nodes, and a network policy that restricts the inter-node port to them.
 tls:
   enabled: true
   secretName: odradek-tls

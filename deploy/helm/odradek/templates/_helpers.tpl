@@ -22,7 +22,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- .Values.serviceAccount.name | default (include "odradek.name" .) -}}
 {{- end -}}
 
-{{/* The name of pod K inside the cluster. */}}
+{{/* The DNS domain of the pods. */}}
 {{- define "odradek.domain" -}}
 {{ include "odradek.name" . }}-nodes.{{ .Release.Namespace }}.svc
 {{- end -}}
@@ -35,19 +35,19 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end -}}
 {{- end -}}
 
-{{/* (.Values.login) stands in brackets everywhere: helm upgrade --reuse-values may bring none. */}}
+{{/* (.Values.login) is always in parentheses, because helm upgrade --reuse-values may leave it unset. */}}
 
-{{/* What the listeners for clients speak; also the name of the one inside the cluster. */}}
+{{/* The security protocol of the client listeners, which is also the name of the internal one. */}}
 {{- define "odradek.protocol" -}}
 {{ if (.Values.login).enabled }}SASL_SSL{{ else }}PLAINTEXT{{ end }}
 {{- end -}}
 
-{{/* For the chart's own clients. With TLS it has to be the name that the certificates have. */}}
+{{/* The bootstrap address for the chart's own clients. With TLS, it must match the certificates. */}}
 {{- define "odradek.bootstrap" -}}
 {{ include "odradek.name" . }}{{ if (.Values.login).enabled }}.{{ .Release.Namespace }}.svc{{ end }}:{{ .Values.ports.kafka }}
 {{- end -}}
 
-{{/* The keys are listed so that Kubernetes names one that is missing. */}}
+{{/* The keys are listed so that Kubernetes reports any that is missing. */}}
 {{- define "odradek.loginVolume" -}}
 - name: login
   secret:

@@ -21,7 +21,7 @@ data:
     {{- end }}
     {{- if (.Values.login).enabled }}
     {{- if not .Values.tls.enabled }}
-    {{- fail "login.enabled needs tls.enabled: clients are shown the certificates of the nodes" }}
+    {{- fail "login.enabled needs tls.enabled, because the client listeners use the node certificates" }}
     {{- end }}
     {{- if hasKey (.Values.config | default dict) "sasl.first.users" }}
     {{- fail "config: remove sasl.first.users, which would be in a ConfigMap: the first user comes from login.secretName" }}
@@ -35,7 +35,7 @@ data:
     {{ $name }}={{ $value }}
     {{- end }}
   start.sh: |
-    # The number of the pod is that of the node, from 1 on.
+    # The node ID is the pod ordinal plus 1.
     set -eu
     number="${HOSTNAME##*-}"
     id=$((number + 1))
@@ -66,7 +66,7 @@ data:
     set -- "$@" --set "ssl.keystore.location=/etc/odradek/tls/node-$id.pem"
     {{- end }}
     {{- if (.Values.login).enabled }}
-    # Not by --set: every user of the host can see the arguments of a process.
+    # Do not pass this with --set: every user of the host can see a process's arguments.
     password=$(cat /etc/odradek/login/admin-password)
     export ODRADEK_SASL_FIRST_USERS="SCRAM-SHA-512=[name=admin,password=$password]"
     {{- end }}

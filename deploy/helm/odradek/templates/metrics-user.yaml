@@ -1,5 +1,5 @@
 {{- if (.Values.login).enabled }}
-# Makes the user of Prometheus. HTTP is not encrypted, so that is not the super user.
+# Creates the user for Prometheus. HTTP is not encrypted, so it must not use the super user.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -54,7 +54,7 @@ spec:
         {{- include "odradek.loginVolume" . | nindent 8 }}
 {{- if .Values.monitoring.podMonitor }}
 ---
-# A PodMonitor takes even the name of its user from a Secret.
+# A PodMonitor reads the user name from a Secret too.
 apiVersion: v1
 kind: Secret
 metadata:

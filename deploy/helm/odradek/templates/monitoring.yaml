@@ -5,7 +5,7 @@ metadata:
   name: {{ include "odradek.name" . }}
   labels: {{- include "odradek.labels" . | nindent 4 }}
 spec:
-  # The alerts ask for job="odradek".
+  # The alerts select job="odradek".
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels: {{- include "odradek.selector" . | nindent 6 }}
@@ -18,7 +18,7 @@ spec:
         password: { name: {{ .Values.login.secretName }}, key: metrics-password }
       {{- end }}
       relabelings:
-        # By which alerts and dashboards tell clusters apart.
+        # Alerts and dashboards use this label to distinguish clusters.
         - targetLabel: cluster
           replacement: {{ .Release.Namespace }}/{{ .Release.Name }}
 {{- end }}

@@ -22,7 +22,7 @@ spec:
 {{- end }}
 {{- if .Values.networkPolicy }}
 ---
-# Traffic between nodes is for nodes alone; clients and scrapers may come from anywhere.
+# Only nodes may reach the inter-node port. Clients and scrapers may connect from anywhere.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -47,7 +47,7 @@ spec:
 {{- end }}
 {{- if .Values.rackLabel }}
 ---
-# So that the init container can read the label of its host.
+# Lets the init container read the label of its host.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

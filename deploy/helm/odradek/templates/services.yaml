@@ -1,4 +1,4 @@
-# Names of the pods, also of those that are not ready: nodes find each other before they are.
+# DNS names for all pods, including unready ones: nodes must find each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,8 +13,8 @@ spec:
     - { name: cluster, port: {{ .Values.ports.cluster }} }
     - { name: http, port: {{ .Values.ports.http }} }
 ---
-# What clients bootstrap from. A node that still catches up answers them, and may lead partitions: whether a pod is ready says
-# when the next one may be restarted, not where clients may go.
+# The bootstrap service. It includes unready pods, because a node that is catching up serves clients
+# and may lead partitions. Readiness only says when the next pod may be restarted.
 apiVersion: v1
 kind: Service
 metadata:

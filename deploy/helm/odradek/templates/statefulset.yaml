@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: {{ include "odradek.name" . }}-nodes
   replicas: {{ .Values.nodes }}
-  # In order, the first node would wait for a quorum that can not exist.
+  # With ordered startup, the first pod would wait for a quorum that can never form.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "odradek.selector" . | nindent 6 }}
@@ -21,9 +21,9 @@ spec:
     spec:
       serviceAccountName: {{ include "odradek.serviceAccount" . }}
       automountServiceAccountToken: false
-      # Variables such as ODRADEK_PORT, named after Services, would be read as settings.
+      # Service link variables such as ODRADEK_PORT would be read as settings.
       enableServiceLinks: false
-      # A drain that takes all its time, then the stop of a node: half a minute for leaders, and the syncs of its logs.
+      # Allows for a full drain plus the shutdown: 30 s to hand over leadership, and the log fsyncs.
       terminationGracePeriodSeconds: {{ max (int .Values.terminationGracePeriodSeconds) (add (int .Values.drainTimeoutSeconds) 60) }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
@@ -39,7 +39,7 @@ spec:
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
-        # Else each start changes the owner of each file of the volume anew.
+        # Otherwise, every start changes the owner of every file on the volume.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       affinity:
@@ -96,7 +96,7 @@ spec:
           command: [sh, /etc/odradek/config/start.sh]
           {{- if (.Values.login).enabled }}
           env:
-            # For commands that are run by kubectl exec.
+            # Authenticates commands that are run with kubectl exec.
             - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }
           {{- end }}
           ports:
@@ -154,7 +154,7 @@ spec:
         {{- if .Values.rackLabel }}
         - name: rack
           emptyDir: {}
-        # For the init container alone.
+        # Only the init container mounts this volume.
         - name: api
           projected:
             sources:

@@ -1,4 +1,4 @@
-"""The program that a newcomer types, with the node's address in place of localhost:9092."""
+"""Runs the kafka-python example from docs/clients.md against the node under test."""
 import common
 
 PROGRAM = '''
@@ -21,4 +21,4 @@ def run():
     return lines[-1]
 
 
-common.check('the program of the first five minutes', run)
+common.check('the kafka-python example from the docs', run)
