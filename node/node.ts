@@ -35,7 +35,7 @@ import {
 import {
   findMetadataLog,
   hasBeenMember,
-  refuseUnnamed,
+  rejectUnidentifiedDirectories,
 } from '../metadata/identity/metadata-location.ts'
 import { RunMarks } from '../metadata/identity/run-marks.ts'
 import type { MetadataDelta } from '../metadata/image/apply.ts'
@@ -509,7 +509,7 @@ async function claimAll(world: World, settings: Settings, logger: Logger, store:
   const clusterId = settings.optionalText('cluster.id') ?? undefined
   const all = [...new Set([...directories, wanted])]
   const deps = { disk, clock, logger, maybe, probe: new LogProbe() }
-  await refuseUnnamed(all, nodeId, deps)
+  await rejectUnidentifiedDirectories(all, nodeId, deps)
   const wasMember = hasBeenMember(disk, all, clusterId)
   const topicIds = () => new Set(store.listed().flatMap(({ topicId }) => topicId ?? []))
   const place = { nodeId, directories: all, wanted, topicIds }

@@ -48,7 +48,7 @@ export class RaftCore {
     this.#endings = options.endings ?? new ElectionEndings()
     this.#follower = new Follower(this.state)
     this.#voting = this.#newVoting()
-    this.#deadlineMs = nowMs + this.#startPatienceMs()
+    this.#deadlineMs = nowMs + this.#startTimeoutMs()
   }
 
   get role(): 'leader' | 'candidate' | 'follower' {
@@ -81,7 +81,7 @@ export class RaftCore {
   /** Advances the clock and handles expired timeouts. Called before each step. */
   tick(nowMs: number): void {
     const { state } = this
-    assert(nowMs >= state.nowMs, 'time goes forward')
+    assert(nowMs >= state.nowMs, 'the clock is monotonic')
     const lateMs = nowMs - this.deadlineMs
     state.nowMs = nowMs
     if (lateMs < 0) return
@@ -101,18 +101,18 @@ export class RaftCore {
     else this.#askToFollow()
   }
 
-  #startPatienceMs(): number {
+  #startTimeoutMs(): number {
     const { isSoleVoter, isVoter, timing, random } = this.state
     if (isSoleVoter || !isVoter) return 0
-    const { startPatienceMs, electionTimeoutMinMs, electionTimeoutMaxMs } = timing
-    const spreadMs = Math.min(2 * startPatienceMs, electionTimeoutMaxMs - electionTimeoutMinMs)
-    return startPatienceMs + random.below(spreadMs + 1)
+    const { startTimeoutMs, electionTimeoutMinMs, electionTimeoutMaxMs } = timing
+    const spreadMs = Math.min(2 * startTimeoutMs, electionTimeoutMaxMs - electionTimeoutMinMs)
+    return startTimeoutMs + random.below(spreadMs + 1)
   }
 
   /**
    * How long a follower waits for a silent leader: the election timeout, in the case of a voter.
    */
-  #patienceMs(): number {
+  #electionTimeoutMs(): number {
     const { state } = this
     return state.isVoter ? state.electionTimeoutMs() : 3 * state.timing.heartbeatMs
   }
@@ -141,10 +141,10 @@ export class RaftCore {
       state.enterTerm(term)
       this.#lastLeaderId = NO_MEMBER_ID
     }
-    assert(term === state.term, 'terms do not fall')
+    assert(term === state.term, 'terms never decrease')
     if (isNewTerm || leaderId !== state.leaderId) this.#follower = new Follower(state)
     this.#setLeader(leaderId)
-    this.#deadlineMs = state.nowMs + this.#patienceMs()
+    this.#deadlineMs = state.nowMs + this.#electionTimeoutMs()
   }
 
   #setLeader(leaderId: number): void {
@@ -154,7 +154,7 @@ export class RaftCore {
 
   #campaign(isTransfer: boolean): void {
     const { state } = this
-    assert(this.#leader === undefined, 'a leader needs no votes')
+    assert(this.#leader === undefined, 'a leader does not campaign')
     if (this.#election !== undefined) this.#endings.timeout++
     this.#noteFounding()
     this.#setLeader(NO_MEMBER_ID)
@@ -171,8 +171,8 @@ export class RaftCore {
     this.#follower = new Follower(state)
     if (!isPreVote) this.#lastLeaderId = NO_MEMBER_ID
     // A real vote waits for an fsync, which may be slow. Timing out early would waste it.
-    const patienceMs = Math.ceil(state.timing.electionTimeoutMinMs / 3)
-    const waitMs = isPreVote ? this.#retryMs() : patienceMs + state.random.below(patienceMs)
+    const delayMs = Math.ceil(state.timing.electionTimeoutMinMs / 3)
+    const waitMs = isPreVote ? this.#retryMs() : delayMs + state.random.below(delayMs)
     this.#deadlineMs = state.nowMs + waitMs
     this.#decide()
   }
@@ -203,7 +203,7 @@ export class RaftCore {
     const { state } = this
     assert(state.isVoteDurable && state.isVoter, 'a leader has its own vote')
     assert(state.voted?.nodeId === state.self.nodeId, 'a leader has voted for itself')
-    assert(state.log.truncation === undefined, 'a leader does not cut its log')
+    assert(state.log.truncation === undefined, 'a leader never truncates its log')
     this.#election = undefined
     this.#setLeader(state.self.nodeId)
     this.#leader = new Leader(state)
@@ -214,7 +214,7 @@ export class RaftCore {
 
   step(message: Message): void {
     const { state } = this
-    assert(message.to === state.self.nodeId, 'a message for this member')
+    assert(message.to === state.self.nodeId, 'the message is addressed to this member')
     if (message.from === state.self.nodeId) return
     if (message.type === 'vote') this.#voting.asked(message)
     else if (message.type === 'vote-response') this.#voteResponse(message)
@@ -222,7 +222,7 @@ export class RaftCore {
     else if (message.type === 'read-response') {
       // The read index is valid in any term, because it was confirmed after the read was requested.
       state.reads.push({ context: message.context, offset: message.offset })
-    } else if (message.term < state.term) this.#answerOld(message)
+    } else if (message.term < state.term) this.#respondToOldTerm(message)
     else {
       const isOfLeader = isLeaderMessage(message)
       if (isOfLeader && this.#isFromTheDead(message)) return
@@ -234,7 +234,7 @@ export class RaftCore {
   }
 
   /** Replies to a stale leader with the current term, which makes it step down. */
-  #answerOld(message: Message): void {
+  #respondToOldTerm(message: Message): void {
     if (!isLeaderMessage(message)) return
     const { log, loopProgress, storage } = this.state
     const body: MessageBody = {
@@ -255,12 +255,15 @@ export class RaftCore {
   #fromLeader(message: LeaderMessage): void {
     const { state } = this
     const { from } = message
-    assert(this.#leader === undefined, 'one leader a term')
-    assert(state.leaderId === NO_MEMBER_ID || state.leaderId === from, 'one leader a term')
+    assert(this.#leader === undefined, 'a term has at most one leader')
+    assert(
+      state.leaderId === NO_MEMBER_ID || state.leaderId === from,
+      'a term has at most one leader',
+    )
     if (this.#election !== undefined || state.leaderId !== from) this.#follow(state.term, from)
     state.leaderHeardMs = state.nowMs
     state.deadLeaderId = NO_MEMBER_ID
-    this.#deadlineMs = state.nowMs + this.#patienceMs()
+    this.#deadlineMs = state.nowMs + this.#electionTimeoutMs()
     if (message.type === 'append') this.#follower.append(message)
     else if (message.type === 'heartbeat') this.#follower.heartbeat(message)
     else this.#follower.snapshot(message)
@@ -299,7 +302,7 @@ export class RaftCore {
       },
       standBack: (isPreVote) => {
         const { isLeaderDead, nowMs } = this.state
-        const untilMs = nowMs + (isLeaderDead ? this.#retryMs() : this.#patienceMs())
+        const untilMs = nowMs + (isLeaderDead ? this.#retryMs() : this.#electionTimeoutMs())
         if (!isPreVote) this.#deadlineMs = untilMs
         else if (isLeaderDead) this.#deadlineMs = Math.max(this.#deadlineMs, untilMs)
       },
@@ -320,7 +323,7 @@ export class RaftCore {
     if (message.refusal === 'stranger' && isAlone) this.#askToFollow()
     if (election === undefined || election.isPreVote !== message.isPreVote) return
     if (message.term !== (isGrantedInAdvance ? state.term + 1 : state.term)) return
-    election.answered(message)
+    election.onResponse(message)
     if (message.refusal === 'voted') {
       // The vote is split, so retry soon instead of waiting for the remaining responses.
       this.#deadlineMs = Math.min(this.#deadlineMs, state.nowMs + this.#retryMs())
@@ -391,11 +394,13 @@ export class RaftCore {
    * reason if the transfer is rejected.
    */
   transfer(nodeId: number): string | undefined {
-    return this.#leader === undefined ? 'this member does not lead' : this.#leader.transfer(nodeId)
+    return this.#leader === undefined
+      ? 'this member is not the leader'
+      : this.#leader.transfer(nodeId)
   }
 
   changeVoters(voters: readonly Member[]): string | undefined {
-    if (this.#leader === undefined) return 'this member does not lead'
+    if (this.#leader === undefined) return 'this member is not the leader'
     return this.#leader.changeVoters(voters)
   }
 
@@ -448,7 +453,7 @@ export class RaftCore {
 
   voteSaved(vote: Vote): void {
     assert(this.#savingVote === vote, 'one vote is saved at a time')
-    assert(vote.term >= this.state.saved.term, 'terms do not fall')
+    assert(vote.term >= this.state.saved.term, 'terms never decrease')
     this.#savingVote = undefined
     this.state.saved = vote
     this.#decide()
@@ -456,7 +461,7 @@ export class RaftCore {
 
   truncated(endOffset: number): void {
     const { log } = this.state
-    assert(log.truncation === endOffset, 'cut where it was asked for')
+    assert(log.truncation === endOffset, 'the log was truncated at the requested offset')
     log.truncation = undefined
   }
 
@@ -466,7 +471,7 @@ export class RaftCore {
     const last = entries.at(-1)
     assert(last !== undefined && entries[0]!.baseOffset === log.writtenEnd, 'in order')
     log.writtenEnd = last.baseOffset + last.count
-    assert(log.writtenEnd <= log.endOffset, 'only what is there is written')
+    assert(log.writtenEnd <= log.endOffset, 'the written offset is within the log')
   }
 
   /** Reports that the storage is full and did not write the entries after `writtenEnd`. */
@@ -503,7 +508,7 @@ export class RaftCore {
   received(message: Extract<Message, { type: 'snapshot' }>, position: number): void {
     const { state } = this
     const { snapshot, membership } = message
-    assert(position <= snapshot.sizeBytes, 'no more than there is')
+    assert(position <= snapshot.sizeBytes, 'the position does not exceed the available data')
     state.send(message.from, { type: 'snapshot-response', snapshot, position })
     const isWhole = position === snapshot.sizeBytes
     if (isWhole && snapshot.endOffset > state.log.commit)
@@ -523,7 +528,10 @@ export class RaftCore {
       }
       return
     }
-    assert(isSameSnapshot(this.state.storage.snapshot, snapshot), 'it is the newest now')
+    assert(
+      isSameSnapshot(this.state.storage.snapshot, snapshot),
+      'the installed snapshot is the newest one',
+    )
     log.reset(snapshot)
     this.#follower.installed()
   }
@@ -531,7 +539,7 @@ export class RaftCore {
   /** Advances the log start offset. A snapshot must cover everything below it. */
   dropBefore(startOffset: number): void {
     const { snapshot } = this.state.storage
-    assert(snapshot !== undefined && startOffset <= snapshot.endOffset, 'nothing is lost')
+    assert(snapshot !== undefined && startOffset <= snapshot.endOffset, 'no entry is lost')
     this.state.log.dropBefore(startOffset)
   }
 

@@ -50,7 +50,7 @@ export class RaftDisk {
    * Starts the storage operations in `ready`. Throws any storage error other than `StorageFull`.
    */
   handle(ready: Ready): void {
-    assert(!this.isBlocked, 'nothing is asked while the log is cut or replaced')
+    assert(!this.isBlocked, 'no storage request during a truncation or snapshot install')
     if (ready.vote !== undefined) this.#saveVote(ready.vote)
     if (ready.entries.length > 0) this.#append(ready.entries)
     if (ready.truncateTo !== undefined) this.#truncate(ready.truncateTo)
@@ -69,7 +69,7 @@ export class RaftDisk {
     this.#syncing = this.#inBackground(storage.sync(), (endOffset) => {
       probe.syncSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
       assert(this.#syncing !== undefined, 'one sync at a time')
-      assert(endOffset >= before, 'what was durable stays so')
+      assert(endOffset >= before, 'the durable offset never decreases')
       this.#syncing = undefined
       core.synced(endOffset)
     })
@@ -86,13 +86,16 @@ export class RaftDisk {
 
   #saveVote(vote: Vote): void {
     const { core, storage } = this.#deps
-    assert(vote.term <= core.state.term, 'no vote is for a term to come')
+    assert(vote.term <= core.state.term, 'the vote is not for a future term')
     void this.#inBackground(storage.saveVote(vote), () => core.voteSaved(vote))
   }
 
   #append(entries: readonly Entry[]): void {
     const { core, storage, logger, probe } = this.#deps
-    assert(entries[0]!.baseOffset === core.state.log.writtenEnd, 'entries follow what is written')
+    assert(
+      entries[0]!.baseOffset === core.state.log.writtenEnd,
+      'entries start at the written offset',
+    )
     try {
       storage.append(entries)
     } catch (error) {
@@ -115,7 +118,7 @@ export class RaftDisk {
    */
   #appendedInPart(entries: readonly Entry[], error: StorageFull): void {
     const { core, logger, onLost } = this.#deps
-    assert(error.endOffset < endOf(entries.at(-1)!), 'something was not taken')
+    assert(error.endOffset < endOf(entries.at(-1)!), 'the storage rejected at least one entry')
     if (!this.#isFull) {
       logger.warn('Metadata log rejects appends for lack of disk space or file descriptors', {
         event: 'raft.append_rejected',
@@ -131,7 +134,7 @@ export class RaftDisk {
 
   #truncate(endOffset: number): void {
     const { core, storage, logger, probe } = this.#deps
-    assert(endOffset >= core.state.log.commit, 'what is committed stays')
+    assert(endOffset >= core.state.log.commit, 'committed entries are never truncated')
     probe.truncations++
     logger.info('Truncating the metadata log where it diverges from the leader', {
       event: 'raft.log_truncated',
@@ -148,7 +151,7 @@ export class RaftDisk {
     const { snapshot, position, data } = message
     try {
       const received = storage.receivedBytes(snapshot)
-      assert(received <= snapshot.sizeBytes, 'no more than there is')
+      assert(received <= snapshot.sizeBytes, 'the position does not exceed the available data')
       if (received === position) storage.receive(snapshot, position, data)
     } catch (error) {
       if (!(error instanceof StorageFull)) throw error
@@ -160,7 +163,7 @@ export class RaftDisk {
   #install(snapshot: Snapshot): void {
     const { core, storage, logger, probe, restore, onRestored } = this.#deps
     const { endOffset } = snapshot
-    assert(endOffset > core.state.log.commit, 'a snapshot brings something')
+    assert(endOffset > core.state.log.commit, 'the snapshot is ahead of the log')
     this.#block(
       async () => {
         const isWhole = await storage.install(snapshot)
@@ -189,7 +192,7 @@ export class RaftDisk {
 
   /** Runs an operation exclusively, after the fsync in flight has finished. */
   #block<T>(run: () => Promise<T>, then: (result: T) => void): void {
-    assert(!this.isBlocked, 'the log is cut or replaced once at a time')
+    assert(!this.isBlocked, 'one truncation or snapshot install at a time')
     this.isBlocked = true
     const work = async () => {
       await this.#syncing

@@ -4,7 +4,7 @@ import { SILENT } from '../base/logger.ts'
 import { SimClock } from '../base/sim/clock.ts'
 import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
-import { NotLeading, ProposalRefused, RaftDriver, WaitOver } from './driver.ts'
+import { NotLeading, ProposalRejected, RaftDriver, WaitTimeout } from './driver.ts'
 import type { Message } from './messages.ts'
 import type { RaftTiming } from './options.ts'
 import type { Snapshot } from './storage.ts'
@@ -186,7 +186,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('applies what takes long in several turns of the loop', async () => {
+  it('spreads slow applies over several event loop turns', async () => {
     const nodes = new Nodes([1])
     const leader = await nodes.start()
     nodes.applyMs = 6
@@ -215,7 +215,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('tells who leads, once each, and when proposals are taken', async () => {
+  it('announces each leader once, and when it accepts proposals', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     await nodes.scheduler.runFor(300)
@@ -231,7 +231,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('refuses proposals where it does not lead', async () => {
+  it('rejects proposals where it does not lead', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     for (const node of nodes.nodes.values()) {
@@ -241,12 +241,12 @@ describe('raft/driver', () => {
     await assert.rejects(nodes.propose(leader, 'x'), NotLeading)
   })
 
-  it('refuses what is too large or too much', async () => {
+  it('rejects proposals that are too large or too many', async () => {
     const nodes = new Nodes([1, 2, 3], { entryBytesMax: 10, uncommittedMax: 2 })
     const leader = await nodes.start()
-    await assert.rejects(nodes.propose(leader, 'x'.repeat(11)), ProposalRefused)
+    await assert.rejects(nodes.propose(leader, 'x'.repeat(11)), ProposalRejected)
     const good = [nodes.propose(leader, 'a'), nodes.propose(leader, 'b')]
-    await assert.rejects(nodes.propose(leader, 'c'), ProposalRefused)
+    await assert.rejects(nodes.propose(leader, 'c'), ProposalRejected)
     await nodes.scheduler.complete(Promise.all(good))
     await nodes.stop()
   })
@@ -286,7 +286,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('keeps what arrives while the log is cut', async () => {
+  it('queues messages while the log is truncated', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     const { leaderId } = leader.driver.status
@@ -306,7 +306,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('a broken storage ends it, once, and everything that waits', async () => {
+  it('stops once after a storage failure and rejects all waits', async () => {
     const nodes = new Nodes([1])
     const leader = await nodes.start()
     leader.storage.failure = new StorageError('EIO', '/log', 'sync')
@@ -326,7 +326,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('who is patient is answered with the next heartbeat, and nobody is asked for it', async () => {
+  it('confirms a patient read with the next heartbeat and no extra message', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     const messagesOf = async (isPatient: boolean) => {
@@ -346,16 +346,16 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('waits have a limit', async () => {
+  it('waits time out', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
-    await assert.rejects(nodes.scheduler.complete(leader.driver.whenApplied(99, 20)), WaitOver)
+    await assert.rejects(nodes.scheduler.complete(leader.driver.whenApplied(99, 20)), WaitTimeout)
     nodes.isLost = () => true
-    await assert.rejects(nodes.scheduler.complete(leader.driver.readIndex(20)), WaitOver)
+    await assert.rejects(nodes.scheduler.complete(leader.driver.readIndex(20)), WaitTimeout)
     await nodes.stop()
   })
 
-  it('a wait for what is applied ends when it is', async () => {
+  it('whenApplied resolves once the offset is applied', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     const { endOffset } = leader.driver.status
@@ -372,7 +372,7 @@ describe('raft/driver', () => {
     const leader = await nodes.start()
     nodes.add(4, [1, 2, 3]).driver.start()
     await nodes.scheduler.runFor(800)
-    await assert.rejects(leader.driver.changeVoters([]), ProposalRefused)
+    await assert.rejects(leader.driver.changeVoters([]), ProposalRejected)
     await nodes.scheduler.complete(leader.driver.changeVoters([1, 2, 3, 4].map(memberOf)))
     assert.equal(leader.driver.status.membership.voters.length, 4)
     assert.equal(leader.driver.replicas().filter(({ isVoter }) => isVoter).length, 3)
@@ -380,11 +380,11 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('a transfer that is not possible is refused, one that does not come about fails', async () => {
+  it('rejects an impossible transfer and times out an incomplete one', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     await nodes.scheduler.runFor(300)
-    await assert.rejects(leader.driver.transferLeadership(9), ProposalRefused)
+    await assert.rejects(leader.driver.transferLeadership(9), ProposalRejected)
     const { leaderId } = leader.driver.status
     const to = [1, 2, 3].find((id) => id !== leaderId)!
     nodes.isLost = (message) => message.type === 'timeout-now'
@@ -423,7 +423,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('an idle leader sends heartbeats and nothing else; its figures are known', async () => {
+  it('an idle leader sends only heartbeats and reports its metrics', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     await nodes.scheduler.runFor(300)
@@ -460,7 +460,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('a stop is quiet and final', async () => {
+  it('sends nothing during or after a stop', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     const waiting = nodes.propose(leader, 'a').then(
@@ -476,7 +476,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('more than fits in the mailbox is dropped, and made good', async () => {
+  it('drops messages that overflow the mailbox and recovers by retrying', async () => {
     const nodes = new Nodes([1, 2])
     const leader = await nodes.start()
     const { leaderId, term } = leader.driver.status

@@ -33,11 +33,11 @@ import { isEmpty, type Ready } from './ready.ts'
 import { RoundTrips } from './round-trips.ts'
 import type { RaftStorage, Snapshot } from './storage.ts'
 import type { RaftTransport } from './transport.ts'
-import { VotersLine } from './voters-line.ts'
+import { VoterSetLogger } from './voter-set-logger.ts'
 import { Waits } from './waits.ts'
 
-export { NotLeading, ProposalRefused } from './proposals.ts'
-export { WaitOver } from './waits.ts'
+export { NotLeading, ProposalRejected } from './proposals.ts'
+export { WaitTimeout } from './waits.ts'
 
 export interface StateMachine {
   /** Receives each committed entry once, in log order. Must not throw. */
@@ -133,7 +133,7 @@ export class RaftDriver {
   #announced = { leads: false, term: -1, leaderId: NO_MEMBER_ID, leaderTerm: -1 }
   readonly #handovers = new Handovers()
   readonly #roundTrips: RoundTrips
-  readonly #votersLine: VotersLine
+  readonly #voterSetLogger: VoterSetLogger
 
   constructor(options: DriverOptions) {
     this.#options = options
@@ -148,7 +148,7 @@ export class RaftDriver {
     this.#disk = this.#newDisk()
     this.#waits = new Waits(clock)
     this.#roundTrips = new RoundTrips(this.probe)
-    this.#votersLine = new VotersLine(options, this.#core.state.log.membership)
+    this.#voterSetLogger = new VoterSetLogger(options, this.#core.state.log.membership)
     this.probe.snapshotSizeBytes = storage.snapshot?.sizeBytes ?? 0
   }
 
@@ -197,7 +197,7 @@ export class RaftDriver {
 
   /** Stops without notifying the peers, and resolves when the storage is idle. Idempotent. */
   async stop(): Promise<void> {
-    this.#halt(new NotLeading('the node stopped'))
+    this.#halt(new NotLeading('the node has stopped'))
     await this.#disk.settled()
   }
 
@@ -233,13 +233,13 @@ export class RaftDriver {
   /**
    * Proposes an entry on the leader. `encode` is called synchronously and returns the entry in its
    * on-disk format. Resolves with the entry's end offset once it is committed and applied locally.
-   * Rejects with `NotLeading`, `ProposalRefused` or a storage error.
+   * Rejects with `NotLeading`, `ProposalRejected` or a storage error.
    */
   propose(count: number, encode: (baseOffset: number, term: number) => Buffer): Promise<number> {
     this.#tick()
     const { state, leader } = this.#core
     if (this.#isStopped || leader === undefined) {
-      return Promise.reject(new NotLeading('this node does not lead the quorum'))
+      return Promise.reject(new NotLeading('this node is not the quorum leader'))
     }
     const { term, log } = state
     const fault = this.#core.propose(count, encode(log.endOffset, term))
@@ -258,7 +258,7 @@ export class RaftDriver {
    * sending one immediately.
    */
   readIndex(timeoutMs: number, isPatient = false): Promise<number> {
-    if (this.#isStopped) return Promise.reject(new NotLeading('the node stopped'))
+    if (this.#isStopped) return Promise.reject(new NotLeading('the node has stopped'))
     this.#tick()
     const { context, promise } = this.#waits.read(timeoutMs)
     this.#core.readIndex(context, isPatient)
@@ -267,13 +267,13 @@ export class RaftDriver {
   }
 
   whenApplied(endOffset: number, timeoutMs: number): Promise<void> {
-    if (this.#isStopped) return Promise.reject(new NotLeading('the node stopped'))
+    if (this.#isStopped) return Promise.reject(new NotLeading('the node has stopped'))
     return this.#waits.applied(this.#core.state.log.applied, endOffset, timeoutMs)
   }
 
   /** Transfers leadership, to the most up-to-date voter if `nodeId` is -1. Rejects on timeout. */
   transferLeadership(nodeId: number): Promise<void> {
-    const fault = this.#isStopped ? 'the node stopped' : this.#core.transfer(nodeId)
+    const fault = this.#isStopped ? 'the node has stopped' : this.#core.transfer(nodeId)
     if (fault !== undefined) return Promise.reject(Proposals.refusal('transfer', fault))
     this.#schedule()
     return this.#handovers.transfer()
@@ -282,7 +282,7 @@ export class RaftDriver {
   /** Resolves when the new voters are committed. */
   changeVoters(voters: readonly Member[]): Promise<void> {
     if (this.#isStopped || this.#core.leader === undefined) {
-      return Promise.reject(new NotLeading('this node does not lead the quorum'))
+      return Promise.reject(new NotLeading('this node is not the quorum leader'))
     }
     const fault = this.#core.changeVoters(voters)
     if (fault !== undefined) return Promise.reject(Proposals.refusal('voters', fault))
@@ -320,7 +320,7 @@ export class RaftDriver {
     this.probe.snapshotSizeBytes = this.#options.storage.snapshot?.sizeBytes ?? 0
     const { log } = this.#core.state
     if (this.#isStopped || this.#disk.isBlocked || startOffset <= log.startOffset) return
-    assert(startOffset <= log.applied, 'a snapshot covers what is dropped')
+    assert(startOffset <= log.applied, 'a snapshot covers the dropped entries')
     const least = Math.min(startOffset, log.durableEnd)
     const boundary = log.boundaryAt(least)
     if (boundary <= log.startOffset) return
@@ -396,7 +396,7 @@ export class RaftDriver {
       transport.send(message.to, message)
       this.#roundTrips.sent(message, this.#core.state.nowMs)
     }
-    for (const { context, offset } of ready.reads) this.#waits.readAnswered(context, offset)
+    for (const { context, offset } of ready.reads) this.#waits.resolveRead(context, offset)
     for (const nodeId of ready.suspects) onSuspect(nodeId)
     for (const nodeId of ready.losses) {
       logger.error('Follower lost acknowledged metadata records; replicating them again', {
@@ -410,8 +410,8 @@ export class RaftDriver {
   #apply(entries: readonly Entry[]): void {
     this.#options.machine.apply(entries)
     const applied = endOf(entries.at(-1)!)
-    assert(applied <= this.#core.state.log.commit, 'only what is committed is applied')
-    assert(entries[0]!.baseOffset === this.#core.state.log.applied, 'nothing is skipped')
+    assert(applied <= this.#core.state.log.commit, 'only committed entries are applied')
+    assert(entries[0]!.baseOffset === this.#core.state.log.applied, 'no entry is skipped')
     this.#core.applied(applied)
     // Proposals of an earlier term have an unknown outcome, and are rejected by `#announce`.
     this.probe.appliedEntries += entries.length
@@ -432,11 +432,12 @@ export class RaftDriver {
     const before = this.#announced
     const leads = leader?.isEstablished ?? false
     const { term, leaderId } = state
-    assert(term >= before.term && term >= before.leaderTerm, 'terms do not fall')
+    assert(term >= before.term && term >= before.leaderTerm, 'terms never decrease')
     this.#announced = { leads, term, leaderId, leaderTerm: term }
     if (before.leads && (!leads || before.term !== term)) onLeadership(false, before.term)
-    if (leader === undefined) this.#proposals.failBefore(Infinity, 'another node may lead now')
-    else this.#proposals.failBefore(term, 'another node led meanwhile')
+    if (leader === undefined)
+      this.#proposals.failBefore(Infinity, 'this node is no longer the quorum leader')
+    else this.#proposals.failBefore(term, 'the quorum leader changed during the request')
     if (before.leaderId !== leaderId || before.leaderTerm !== term) {
       this.probe.leaderChanges++
       onLeader(leaderId, term)
@@ -446,7 +447,7 @@ export class RaftDriver {
       onLeadership(true, term)
     }
     this.#handovers.settle(this.#core)
-    this.#votersLine.look(state.log.membership)
+    this.#voterSetLogger.update(state.log.membership)
   }
 
   #arm(): void {

@@ -34,7 +34,7 @@ function underLeader(logs: Record<number, number[]> = {}): Group {
   return group
 }
 
-describe('raft/election: which log is at least as long', () => {
+describe('raft/election: the up-to-date check', () => {
   for (const [lastTerm, endOffset, isGranted] of [
     [3, 5, true],
     [3, 6, true],
@@ -57,7 +57,7 @@ describe('raft/election: which log is at least as long', () => {
   }
 })
 
-describe('raft/election: one vote a term', () => {
+describe('raft/election: one vote per term', () => {
   const rows: [name: string, ask: Partial<VoteMessage>, again: Partial<VoteMessage>, string][] = [
     ['the same candidate twice: twice', { term: 2 }, { term: 2 }, ''],
     ['another one in the same term: no', { term: 2 }, { term: 2, from: 3 }, 'voted'],
@@ -80,7 +80,7 @@ describe('raft/election: one vote a term', () => {
     })
   }
 
-  it('also over a restart', () => {
+  it('holds across a restart', () => {
     const group = new Group({ voters: [1, 2, 3] })
     assert.ok(answer(group, { term: 2 })?.isGranted)
     group.restart(1)
@@ -88,7 +88,7 @@ describe('raft/election: one vote a term', () => {
     assert.ok(answer(group, { term: 2 })?.isGranted)
   })
 
-  it('not even when the power goes before the vote is durable', () => {
+  it('holds after a power loss before the vote is durable', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.get(1).hold()
     assert.equal(answer(group, { term: 2 }), undefined, 'it does not leave')
@@ -106,7 +106,7 @@ describe('raft/election: one vote a term', () => {
     assert.equal(answer(group, { term: 2, lastTerm: 1, endOffset: 1 })?.refusal, 'voted')
   })
 
-  it('asking in advance changes nothing', () => {
+  it('a pre-vote changes no state', () => {
     const group = new Group({ voters: [1, 2, 3] })
     const { state } = group.get(1).core
     assert.ok(answer(group, { term: 7, isPreVote: true })?.isGranted)
@@ -114,7 +114,7 @@ describe('raft/election: one vote a term', () => {
     assert.ok(answer(group, { term: 7, from: 3, isPreVote: true })?.isGranted, 'to anybody')
   })
 
-  it('a log of a later term than the vote: the term is known, the vote is free', () => {
+  it('adopts the term of a log that is ahead of the saved vote, without a vote', () => {
     const group = new Group({ voters: [1, 2, 3], logs: { 1: [1, 4] } })
     group.get(1).storage.vote = { term: 2, voted: { nodeId: 3, directoryId: directoryOf(3) } }
     group.restart(1)
@@ -125,13 +125,13 @@ describe('raft/election: one vote a term', () => {
 })
 
 describe('raft/election: the lease of a leader', () => {
-  it('refuses in advance while the leader is heard', () => {
+  it('rejects a pre-vote while the leader is in contact', () => {
     const group = underLeader()
     const { refusal } = answer(group, { term: 9, isPreVote: true, lastTerm: 9 })!
     assert.equal(refusal, 'lease')
   })
 
-  it('does not even answer a vote, and does not enter its term', () => {
+  it('ignores a vote request and its term', () => {
     const group = underLeader()
     const { term } = group.get(1).core.state
     assert.equal(answer(group, { term: 9, lastTerm: 9 }), undefined)
@@ -148,7 +148,7 @@ describe('raft/election: the lease of a leader', () => {
     assert.equal(answer(group, { term: 9, isPreVote: true, lastTerm: 9 })?.refusal, '')
   })
 
-  it('does not hold against whom the leader has asked to take over', () => {
+  it('does not apply to the target of a leadership transfer', () => {
     const group = underLeader()
     const { endOffset, lastTerm } = group.get(1).core.state.log
     assert.ok(answer(group, { term: 9, isTransfer: true, endOffset, lastTerm })?.isGranted)
@@ -162,7 +162,7 @@ describe('raft/election: the lease of a leader', () => {
     assert.equal(group.get(1).core.role, 'leader')
   })
 
-  it('does not save a leader that hears nobody', () => {
+  it('does not protect an isolated leader (CheckQuorum)', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     group.isolate(1)
@@ -208,7 +208,7 @@ describe('raft/election: campaigns', () => {
     })
   }
 
-  it('whose log is shorter does not win, however often it asks', () => {
+  it('a candidate with a shorter log never wins', () => {
     const group = new Group({ voters: [1, 2, 3], logs: { 2: [1, 1], 3: [1, 1], 1: [1] } })
     group.elapse(3000)
     assert.equal(group.leader().id, 2)
@@ -225,7 +225,7 @@ describe('raft/election: campaigns', () => {
     assert.equal(group.get(1).core.role, 'follower')
   })
 
-  it('an answer from another log than the one that votes does not count', () => {
+  it('ignores a vote from a directory ID that is not the listed one', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.wipe(3)
     group.start(3)
@@ -254,7 +254,7 @@ describe('raft/election: campaigns', () => {
     assert.ok(group.leader())
   })
 
-  it('a follower that woke late reads its mail before it campaigns', () => {
+  it('a follower handles queued messages after a pause before it campaigns', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     const { nowMs } = group
@@ -266,7 +266,7 @@ describe('raft/election: campaigns', () => {
     assert.ok(late.core.deadlineMs > nowMs + 5000)
   })
 
-  it('a leader that woke late resigns: others may lead', () => {
+  it('a leader resigns after a long pause', () => {
     const group = new Group({ voters: [1, 2, 3] })
     const { core } = group.elect(1)
     core.tick(group.nowMs + 5000)
@@ -274,7 +274,7 @@ describe('raft/election: campaigns', () => {
     assert.equal(core.propose(1, Buffer.from('a')), 'not-leader')
   })
 
-  it('a sole voter that woke late goes on', () => {
+  it('a sole voter stays the leader after a long pause', () => {
     const group = new Group({ voters: [1] })
     group.elapse(0)
     const { core } = group.leader()
@@ -282,7 +282,7 @@ describe('raft/election: campaigns', () => {
     assert.equal(core.role, 'leader')
   })
 
-  it('the term of a message in advance is not entered', () => {
+  it('does not adopt the term of a pre-vote', () => {
     const group = new Group({ voters: [1, 2, 3], logs: { 1: [1], 2: [1], 3: [1] } })
     group.isolate(3)
     group.elapse(10_000)
@@ -290,7 +290,7 @@ describe('raft/election: campaigns', () => {
     assert.equal(group.leader().core.state.term, 2)
   })
 
-  it('a member of a later term that nobody follows makes the leader begin a later one', () => {
+  it('a member with a higher term makes the leader move to a new term', () => {
     const group = new Group({ voters: [1, 2, 3], logs: { 3: [] } })
     group.elect(1)
     group.stop(3)
@@ -313,7 +313,10 @@ describe('raft/election: a member that replaced its log', () => {
     const voters = [1, 2].map((id) => group.get(id).core.state.self)
     group.act(1, ({ core }) => assert.equal(core.changeVoters(voters), undefined))
     group.drop(() => true)
-    assert.ok(group.get(2).core.state.isMute, 'member 2 has not received the new voters')
+    assert.ok(
+      group.get(2).core.state.isAwaitingVoterListing,
+      'member 2 has not received the new voters',
+    )
     group.stop(1, false)
     group.start(1)
     assert.equal(group.get(1).core.state.isSoleVoter, false)

@@ -27,7 +27,7 @@ export interface Founding {
   readonly informedIds: readonly number[]
 }
 
-interface Answer {
+interface VoteResponse {
   readonly member: Member
   readonly isGranted: boolean
   readonly refusal: VoteRefusal
@@ -36,7 +36,7 @@ interface Answer {
 export class Election {
   readonly isPreVote: boolean
   readonly #state: RaftState
-  readonly #answers = new Map<number, Answer>()
+  readonly #responses = new Map<number, VoteResponse>()
 
   /** Sends the vote requests. Starts a new term unless this is a pre-vote. */
   constructor(state: RaftState, options: { isPreVote: boolean; isTransfer: boolean }) {
@@ -49,7 +49,7 @@ export class Election {
     }
     const term = this.isPreVote ? state.term + 1 : state.term
     const { log } = state
-    assert(log.lastTerm < term, 'nobody has written in a term that is only asked for')
+    assert(log.lastTerm < term, 'the election term is above the last log term')
     for (const nodeId of voterIds(log.membership)) {
       if (nodeId === state.self.nodeId) continue
       const body = {
@@ -65,13 +65,13 @@ export class Election {
     }
   }
 
-  answered(response: VoteResponseMessage): void {
-    assert(response.isPreVote === this.isPreVote, 'an answer to what was asked')
+  onResponse(response: VoteResponseMessage): void {
+    assert(response.isPreVote === this.isPreVote, 'the response matches the election phase')
     const { from, directoryId, isGranted, refusal } = response
-    assert(from !== this.#state.self.nodeId, 'nobody answers itself')
-    assert(isGranted === (refusal === ''), 'a refusal has a reason')
-    if (this.#answers.get(from)?.isGranted === true) return
-    this.#answers.set(from, { member: { nodeId: from, directoryId }, isGranted, refusal })
+    assert(from !== this.#state.self.nodeId, 'the response is from another member')
+    assert(isGranted === (refusal === ''), 'a rejected vote has a reason')
+    if (this.#responses.get(from)?.isGranted === true) return
+    this.#responses.set(from, { member: { nodeId: from, directoryId }, isGranted, refusal })
   }
 
   get outcome(): VoteOutcome {
@@ -80,12 +80,12 @@ export class Election {
 
   /** The voters that prevent a member with an empty log from becoming the first leader. */
   get founding(): Founding {
-    const answers = this.#answers
+    const responses = this.#responses
     const { log, self } = this.#state
     const others = voterIds(log.membership).filter((id) => id !== self.nodeId)
     return {
-      silentIds: others.filter((id) => !answers.has(id)),
-      informedIds: others.filter((id) => KNOWS_RECORDS.has(answers.get(id)?.refusal ?? '')),
+      silentIds: others.filter((id) => !responses.has(id)),
+      informedIds: others.filter((id) => KNOWS_RECORDS.has(responses.get(id)?.refusal ?? '')),
     }
   }
 
@@ -109,9 +109,9 @@ export class Election {
         // Mutation test: count-volatile-vote
         return this.isPreVote || isVoteDurable ? true : undefined
       }
-      const answer = this.#answers.get(voter.nodeId)
-      if (answer === undefined || !isSameMember(voter, answer.member)) return undefined
-      return answer.isGranted
+      const response = this.#responses.get(voter.nodeId)
+      if (response === undefined || !isSameMember(voter, response.member)) return undefined
+      return response.isGranted
     })
   }
 }
@@ -126,7 +126,8 @@ export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boo
   if (state.hadRecords && message.endOffset === 0) return 'log'
   // A replaced log must not vote in place of the old one. If the candidate lists its new directory
   // ID, it has been added as a voter, and may need to vote before it can receive that change.
-  if (state.isMute && message.voterDirectoryId !== state.self.directoryId) return 'mute'
+  if (state.isAwaitingVoterListing && message.voterDirectoryId !== state.self.directoryId)
+    return 'mute'
   const { log, voted } = state
   const candidate: Member = { nodeId: message.from, directoryId: message.directoryId }
   // Mutation test: vote-for-shorter-log
@@ -145,7 +146,7 @@ export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boo
  * reject the vote, because this member's voter set may be stale. If the vote is rejected for
  * another reason, the candidate is told to join as a learner.
  */
-export function isStranger(state: RaftState, message: VoteMessage): boolean {
+export function isUnknownVoter(state: RaftState, message: VoteMessage): boolean {
   const { log } = state
   const candidate: Member = { nodeId: message.from, directoryId: message.directoryId }
   return !isVoter(log.membership, candidate)

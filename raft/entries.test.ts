@@ -68,7 +68,7 @@ describe('raft/entries', () => {
     })
   }
 
-  it('keeps what is there already, and replaces what differs with all that follows', () => {
+  it('keeps matching entries and truncates from the first conflict', () => {
     const log = logOf(MemoryStorage.of([1, 1, 2, 2]))
     log.accept([entry(1, 1), entry(2, 2)])
     assert.deepEqual([log.endOffset, log.truncation], [4, undefined])
@@ -87,7 +87,7 @@ describe('raft/entries', () => {
     assert.throws(() => log.slice(3, 6, 100), 'not at a boundary')
   })
 
-  it('never cuts what is committed', () => {
+  it('never truncates committed entries', () => {
     const log = logOf(MemoryStorage.of([1, 1, 2]))
     log.commitTo(2)
     assert.throws(() => log.accept([entry(1, 3)]))
@@ -96,7 +96,7 @@ describe('raft/entries', () => {
     assert.equal(log.endOffset, 2)
   })
 
-  it('refuses gaps, falling terms, and a commit position that falls', () => {
+  it('rejects gaps, decreasing terms and a decreasing commit position', () => {
     const log = logOf(MemoryStorage.of([1, 2]))
     assert.throws(() => log.append(entry(3, 2)))
     assert.throws(() => log.append(entry(2, 1)))
@@ -105,7 +105,7 @@ describe('raft/entries', () => {
     assert.throws(() => log.commitTo(3))
   })
 
-  it('what the storage did not take is gone, and needs no truncation', () => {
+  it('drops entries that the storage rejected, without a truncation', () => {
     const log = logOf(MemoryStorage.of([1, 1]))
     log.append(entry(2, 1))
     log.append(entry(3, 1))
@@ -127,7 +127,7 @@ describe('raft/entries', () => {
     assert.equal(log.durableEnd, 1)
   })
 
-  it('the last membership in the log counts, committed or not, and falls with it', () => {
+  it('uses the last membership in the log, and reverts it on truncation', () => {
     const log = logOf(new MemoryStorage())
     assert.deepEqual(ids(log), [1])
     log.append(voters(0, 1, [1, 2]))
@@ -140,7 +140,7 @@ describe('raft/entries', () => {
     assert.deepEqual([ids(log), log.membershipEnd], [[1], 0])
   })
 
-  it('knows who voted at an earlier position', () => {
+  it('returns the voters at an earlier position', () => {
     const log = logOf(new MemoryStorage())
     log.append(voters(0, 1, [1, 2]))
     log.append(voters(1, 1, [1, 2, 3]))
@@ -175,7 +175,7 @@ describe('raft/entries', () => {
     assert.equal(log.slice(1, 3, 100).length, 2)
   })
 
-  it('begins behind a snapshot, and still knows the term and the voters there', () => {
+  it('starts after a snapshot, with its term and voters', () => {
     const log = logOf(new MemoryStorage())
     log.append(voters(0, 1, [1, 2]))
     for (let offset = 1; offset < 5; offset++) log.append(entry(offset, offset < 3 ? 1 : 2))
@@ -202,7 +202,7 @@ describe('raft/entries', () => {
     assert.throws(() => log.reset({ endOffset: 9, term: 4, sizeBytes: 1, checksum: 1, membership }))
   })
 
-  it('goes on after a restart with what the storage says', () => {
+  it('restores its state from the storage after a restart', () => {
     const storage = MemoryStorage.of([1, 2, 2])
     storage.append([voters(3, 3, [1, 2])])
     const log = logOf(storage)

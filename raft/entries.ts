@@ -49,7 +49,10 @@ export class EntryLog {
     this.commit = this.applied = state.commit
     this.#terms = [...state.terms]
     this.#memberships = [...state.memberships]
-    assert(state.startOffset <= state.commit && state.commit <= state.endOffset, 'a whole log')
+    assert(
+      state.startOffset <= state.commit && state.commit <= state.endOffset,
+      'the stored log is consistent',
+    )
   }
 
   get membership(): Membership {
@@ -100,7 +103,10 @@ export class EntryLog {
 
   /** The boundary between entries at or below `position`. */
   boundaryAt(position: number): number {
-    assert(position >= this.startOffset && position <= this.endOffset, 'a position of this log')
+    assert(
+      position >= this.startOffset && position <= this.endOffset,
+      'the position is within the log',
+    )
     if (position === this.endOffset || position === this.startOffset) return position
     if (position >= this.#tailStart) return this.#tail[this.#indexOf(position)]!.baseOffset
     return this.#options.storage.read(position, this.#tailStart, 1)[0]!.baseOffset
@@ -111,11 +117,14 @@ export class EntryLog {
    * least one entry is returned.
    */
   slice(from: number, upTo: number, limitBytes: number): Entry[] {
-    assert(from >= this.startOffset && from < upTo && upTo <= this.endOffset, 'within the log')
+    assert(
+      from >= this.startOffset && from < upTo && upTo <= this.endOffset,
+      'the range is within the log',
+    )
     const { storage } = this.#options
     if (from < this.#tailStart) {
       const entries = storage.read(from, Math.min(upTo, this.#tailStart), limitBytes)
-      assert(entries[0]?.baseOffset === from, 'a read begins at a boundary')
+      assert(entries[0]?.baseOffset === from, 'a read starts at an entry boundary')
       return entries
     }
     const found: Entry[] = []
@@ -126,13 +135,13 @@ export class EntryLog {
       if (endOf(entry) > upTo || (found.length > 0 && bytes > limitBytes)) break
       found.push(entry)
     }
-    assert(found[0]?.baseOffset === from, 'a slice begins at a boundary')
+    assert(found[0]?.baseOffset === from, 'a slice starts at an entry boundary')
     return found
   }
 
   append(entry: Entry): void {
-    assert(entry.baseOffset === this.endOffset && entry.count >= 1, 'entries follow each other')
-    assert(entry.term >= this.lastTerm, 'terms do not fall')
+    assert(entry.baseOffset === this.endOffset && entry.count >= 1, 'entries are contiguous')
+    assert(entry.term >= this.lastTerm, 'terms never decrease')
     if (entry.term > this.lastTerm || this.endOffset === this.startOffset) {
       this.#terms.push({ term: entry.term, startOffset: entry.baseOffset })
     }
@@ -160,8 +169,8 @@ export class EntryLog {
 
   /** Truncates the log to `position`, which must be an entry boundary. */
   truncate(position: number): void {
-    assert(position >= this.commit, 'what is committed stays')
-    assert(position < this.endOffset, 'there is something to cut')
+    assert(position >= this.commit, 'committed entries are never truncated')
+    assert(position < this.endOffset, 'the truncation offset is below the log end')
     if (position < this.writtenEnd)
       this.truncation = Math.min(this.truncation ?? position, position)
     this.#cut(position)
@@ -171,8 +180,11 @@ export class EntryLog {
    * Drops the entries that a full storage did not write. They were never sent to another member.
    */
   refuse(writtenEnd: number): void {
-    assert(writtenEnd >= this.writtenEnd && writtenEnd < this.endOffset, 'written stays')
-    assert(writtenEnd >= this.commit, 'what is committed stays')
+    assert(
+      writtenEnd >= this.writtenEnd && writtenEnd < this.endOffset,
+      'written entries are not dropped',
+    )
+    assert(writtenEnd >= this.commit, 'committed entries are never truncated')
     this.writtenEnd = writtenEnd
     this.#cut(writtenEnd)
   }
@@ -182,7 +194,7 @@ export class EntryLog {
       this.#tailBytes -= this.#tail.pop()!.data.length
     }
     const last = this.#tail.length > this.#head ? this.#tail.at(-1)! : undefined
-    assert(last === undefined || endOf(last) === position, 'a cut is at a boundary')
+    assert(last === undefined || endOf(last) === position, 'a truncation is at an entry boundary')
     if (last === undefined) this.#clearTail()
     while ((this.#terms.at(-1)?.startOffset ?? -1) >= position) this.#terms.pop()
     while ((this.#memberships.at(-1)?.endOffset ?? -1) > position) this.#memberships.pop()
@@ -193,7 +205,7 @@ export class EntryLog {
 
   /** Replaces the whole log with a snapshot. */
   reset(snapshot: Snapshot): void {
-    assert(snapshot.endOffset > this.commit, 'a snapshot brings something')
+    assert(snapshot.endOffset > this.commit, 'the snapshot is ahead of the log')
     this.#clearTail()
     this.#terms.length = 0
     this.#memberships.length = 0
@@ -208,7 +220,10 @@ export class EntryLog {
   /** Advances the log start offset to `position`. A snapshot must cover everything below it. */
   dropBefore(position: number): void {
     if (position <= this.startOffset) return
-    assert(position <= this.applied && position <= this.durableEnd, 'a snapshot is of applied')
+    assert(
+      position <= this.applied && position <= this.durableEnd,
+      'a snapshot covers only applied entries',
+    )
     const term = this.termAt(position)
     assert(term !== undefined, 'the term at the new start is known')
     this.#startTerm = term
@@ -227,7 +242,10 @@ export class EntryLog {
   }
 
   commitTo(position: number): void {
-    assert(position >= this.commit && position <= this.endOffset, 'commit goes forward')
+    assert(
+      position >= this.commit && position <= this.endOffset,
+      'the commit position never decreases',
+    )
     this.commit = position
   }
 
@@ -245,7 +263,10 @@ export class EntryLog {
   }
 
   appliedTo(position: number): void {
-    assert(position > this.applied && position <= this.commit, 'applying follows committing')
+    assert(
+      position > this.applied && position <= this.commit,
+      'entries are applied after they commit',
+    )
     this.applied = position
     this.evict()
   }

@@ -15,7 +15,7 @@ export class Follower {
   #verifiedEnd: number
   #leaderCommit = 0
   #acknowledged: number
-  #isAnswerDue = false
+  #isResponseDue = false
   /** The last snapshot chunk received. The next `Ready` passes it to the storage. */
   incoming: SnapshotMessage | undefined = undefined
 
@@ -30,10 +30,10 @@ export class Follower {
     const { log, leaderId } = this.#state
     const { prevEnd, prevTerm, entries } = message
     assert(message.from === leaderId, 'appends come from the leader')
-    assert(prevTerm <= message.term, 'no term is later than the leader')
+    assert(prevTerm <= message.term, 'no term exceeds the term of the leader')
     if (prevEnd < log.commit) {
       // The message is stale, or the leader does not know how much is already committed here.
-      this.#isAnswerDue = true
+      this.#isResponseDue = true
       return
     }
     if (log.termAt(prevEnd) !== prevTerm) {
@@ -52,12 +52,15 @@ export class Follower {
     }
     const before = log.endOffset
     log.accept(entries)
-    assert(log.endOffset >= Math.min(before, this.#verifiedEnd), 'what was verified stays')
+    assert(
+      log.endOffset >= Math.min(before, this.#verifiedEnd),
+      'verified entries are not truncated',
+    )
     const last = entries.at(-1)
     const verified = last === undefined ? prevEnd : last.baseOffset + last.count
     this.#verifiedEnd = Math.max(this.#verifiedEnd, verified)
     this.#leaderCommit = Math.max(this.#leaderCommit, message.commit)
-    this.#isAnswerDue = true
+    this.#isResponseDue = true
   }
 
   heartbeat(message: HeartbeatMessage): void {
@@ -80,22 +83,22 @@ export class Follower {
   #commit(): void {
     const { log } = this.#state
     const position = Math.min(this.#leaderCommit, this.#verifiedEnd, log.writtenEnd)
-    assert(this.#verifiedEnd <= log.endOffset, 'only what is here was compared')
+    assert(this.#verifiedEnd <= log.endOffset, 'the verified offset is within the log')
     if (position > log.commit) log.commitTo(position)
   }
 
   snapshot(message: SnapshotMessage): void {
-    assert(message.snapshot.term <= message.term, 'no term is later than the leader')
+    assert(message.snapshot.term <= message.term, 'no term exceeds the term of the leader')
     const { log } = this.#state
-    if (message.snapshot.endOffset <= log.commit) this.#isAnswerDue = true
+    if (message.snapshot.endOffset <= log.commit) this.#isResponseDue = true
     else this.incoming = message
   }
 
   /** Called once the received snapshot has been installed. */
   installed(): void {
-    assert(this.incoming === undefined, 'nothing comes meanwhile')
+    assert(this.incoming === undefined, 'no snapshot chunk arrives during an install')
     this.#verifiedEnd = this.#state.log.commit
-    this.#isAnswerDue = true
+    this.#isResponseDue = true
   }
 
   /** Called after entries were dropped from the end of the log because the storage is full. */
@@ -107,15 +110,15 @@ export class Follower {
   flush(): void {
     this.#commit()
     const { log, leaderId } = this.#state
-    if (!this.#isAnswerDue || leaderId < 0) return
+    if (!this.#isResponseDue || leaderId < 0) return
     // Mutation test: ack-volatile-metadata
     const match = Math.min(this.#verifiedEnd, log.durableEnd)
     const isWhole = match === this.#verifiedEnd
     if (!isWhole && match <= this.#acknowledged) return
-    assert(match <= log.durableEnd && match <= log.endOffset, 'what is promised is durable')
-    assert(match >= this.#acknowledged, 'a promise is kept')
+    assert(match <= log.durableEnd && match <= log.endOffset, 'acknowledged entries are durable')
+    assert(match >= this.#acknowledged, 'the acknowledged offset never decreases')
     this.#acknowledged = match
-    this.#isAnswerDue = !isWhole
+    this.#isResponseDue = !isWhole
     this.#state.send(leaderId, {
       type: 'append-response',
       isRejected: false,

@@ -12,8 +12,8 @@ function led(options: { learners?: number[]; timing?: Record<string, number | bo
 const transfer = (group: Group, id: number, to: number) =>
   group.act(id, ({ core }) => core.transfer(to))
 
-describe('raft/leader: handing over', () => {
-  it('to a member that has all: at once', () => {
+describe('raft/leader: leadership transfer', () => {
+  it('transfers immediately to a member that has caught up', () => {
     const group = led()
     const { nowMs } = group
     assert.equal(transfer(group, 1, 2), undefined)
@@ -22,7 +22,7 @@ describe('raft/leader: handing over', () => {
     assert.equal(group.nowMs, nowMs)
   })
 
-  it('to a member that is behind: when it has caught up', () => {
+  it('waits for a lagging target to catch up', () => {
     const group = led()
     group.cut(1, 3)
     group.propose(1, 'b')
@@ -36,7 +36,7 @@ describe('raft/leader: handing over', () => {
     assert.deepEqual(group.get(3).applied, ['a', 'b'])
   })
 
-  it('to whoever is best prepared', () => {
+  it('picks the most up-to-date voter', () => {
     const group = led()
     group.cut(1, 2)
     group.propose(1, 'b')
@@ -59,9 +59,9 @@ describe('raft/leader: handing over', () => {
   })
 
   for (const [name, to, fault] of [
-    ['a learner', 4, /no voter/],
-    ['itself', 1, /no voter/],
-    ['nobody', 9, /no voter/],
+    ['a learner', 4, /not a voter/],
+    ['itself', 1, /not a voter/],
+    ['nobody', 9, /not a voter/],
   ] as const) {
     it(`not to ${name}`, () => {
       const group = led({ learners: [4] })
@@ -70,17 +70,17 @@ describe('raft/leader: handing over', () => {
     })
   }
 
-  it('not by a follower', () => {
-    assert.match(transfer(led(), 2, 3)!, /does not lead/)
+  it('is rejected on a follower', () => {
+    assert.match(transfer(led(), 2, 3)!, /not the leader/)
   })
 
-  it('not by a sole voter', () => {
+  it('is rejected on a sole voter', () => {
     const group = new Group({ voters: [1] })
     group.elapse(0)
     assert.match(transfer(group, 1, -1)!, /no other voter/)
   })
 
-  it('a second wish replaces the first', () => {
+  it('a second transfer replaces the first', () => {
     const group = led()
     group.stop(2)
     transfer(group, 1, 2)
@@ -98,8 +98,8 @@ describe('raft/leader: handing over', () => {
   })
 })
 
-describe('raft/leader: proof that it is dead', () => {
-  it('ends the wait of its followers', () => {
+describe('raft/leader: failover on proof that the leader is dead', () => {
+  it('starts an election without waiting for the timeout', () => {
     const group = led()
     group.stop(1)
     for (const id of [2, 3]) group.act(id, ({ core }) => core.peerIsDead(1))
@@ -107,7 +107,7 @@ describe('raft/leader: proof that it is dead', () => {
     assert.ok(group.leader().id !== 1)
   })
 
-  it('of one follower is enough when the other has it a little later', () => {
+  it('succeeds when the second follower gets the proof slightly later', () => {
     const group = led()
     group.stop(1)
     group.act(2, ({ core }) => core.peerIsDead(1))
@@ -118,7 +118,7 @@ describe('raft/leader: proof that it is dead', () => {
     assert.equal(group.leader().id, 2)
   })
 
-  it('of one follower alone changes nothing', () => {
+  it('has no effect if only one follower has the proof', () => {
     const group = led()
     const { term } = group.get(1).core.state
     group.act(2, ({ core }) => core.peerIsDead(1))
@@ -127,7 +127,7 @@ describe('raft/leader: proof that it is dead', () => {
     assert.equal(group.get(2).core.state.leaderId, 1, 'it comes back to it')
   })
 
-  it('what the dead one sent before is not heard', () => {
+  it('ignores delayed messages from the dead leader', () => {
     const group = led()
     group.elapse(150, false)
     group.stop(1)
@@ -137,7 +137,7 @@ describe('raft/leader: proof that it is dead', () => {
     assert.equal(group.get(3).core.state.leaderId, 1)
   })
 
-  it('of one that does not lead changes nothing', () => {
+  it('has no effect if the dead member is not the leader', () => {
     const group = led()
     group.act(2, ({ core }) => core.peerIsDead(3))
     assert.equal(group.get(2).core.state.leaderId, 1)
@@ -145,7 +145,7 @@ describe('raft/leader: proof that it is dead', () => {
     assert.equal(group.leader().id, 1)
   })
 
-  it('a new life of the dead one is heard in the next term', () => {
+  it('accepts the restarted leader in the next term', () => {
     const group = led()
     group.stop(1)
     for (const id of [2, 3]) group.act(id, ({ core }) => core.peerIsDead(1))
@@ -176,14 +176,14 @@ describe('raft/reads', () => {
   const read = (group: Group, id: number, context: number) =>
     group.act(id, ({ core }) => core.readIndex(context))
 
-  it('a sole voter answers at once', () => {
+  it('a sole voter responds immediately', () => {
     const group = new Group({ voters: [1] })
     group.elapse(0)
     read(group, 1, 1)
     assert.deepEqual(group.get(1).reads, [{ context: 1, offset: 1 }])
   })
 
-  it('waits for a round that began later', () => {
+  it('waits for a heartbeat round that started after the read', () => {
     const group = led()
     group.elapse(150, false)
     read(group, 1, 1)
@@ -192,7 +192,7 @@ describe('raft/reads', () => {
     assert.deepEqual(group.get(1).reads, [{ context: 1, offset: 2 }])
   })
 
-  it('many share a round', () => {
+  it('concurrent reads share a heartbeat round', () => {
     const group = led()
     group.act(1, ({ core }) => {
       for (let context = 0; context < 50; context++) core.readIndex(context)
@@ -211,13 +211,13 @@ describe('raft/reads', () => {
     }
   })
 
-  it('without a leader there is no answer', () => {
+  it('fails without a leader', () => {
     const group = new Group({ voters: [1, 2, 3] })
     read(group, 2, 5)
     assert.deepEqual(group.get(2).reads, [{ context: 5, offset: -1 }])
   })
 
-  it('a leader that is deposed refuses', () => {
+  it('fails on a deposed leader', () => {
     const group = led()
     group.isolate(1)
     read(group, 1, 1)
@@ -225,7 +225,7 @@ describe('raft/reads', () => {
     assert.deepEqual(group.get(1).reads, [{ context: 1, offset: -1 }])
   })
 
-  it('a member that does not lead any more says so', () => {
+  it('a former leader rejects a forwarded read', () => {
     const group = led()
     read(group, 2, 7)
     group.elect(3)
@@ -256,7 +256,7 @@ describe('raft/reads', () => {
     }
   })
 
-  it('with leases, answers at once while the last confirmed round is young', () => {
+  it('with leases, responds immediately while the lease is valid', () => {
     const group = led({ timing: { leaseReads: true } })
     read(group, 1, 1)
     assert.deepEqual(group.get(1).reads, [{ context: 1, offset: 2 }])

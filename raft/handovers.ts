@@ -4,7 +4,7 @@ import type { RaftCore } from './core.ts'
 import { NO_MEMBER_ID } from './messages.ts'
 import { NotLeading } from './proposals.ts'
 import { isJoint } from './quorum.ts'
-import { WaitOver } from './waits.ts'
+import { WaitTimeout } from './waits.ts'
 
 interface Wait {
   resolve(): void
@@ -36,9 +36,11 @@ export class Handovers {
     const { log, term } = state
     const isDone = !isJoint(log.membership) && log.membershipEnd <= log.commit
     this.#changes = this.#changes.filter((change) => {
-      assert(change.term <= term, 'terms do not fall')
-      if (leader === undefined && !isDone) change.reject(new NotLeading('another node may lead'))
-      else if (change.term !== term) change.reject(new NotLeading('another node led meanwhile'))
+      assert(change.term <= term, 'terms never decrease')
+      if (leader === undefined && !isDone)
+        change.reject(new NotLeading('this node is no longer the quorum leader'))
+      else if (change.term !== term)
+        change.reject(new NotLeading('the quorum leader changed during the request'))
       else if (isDone) change.resolve()
       else return true
       return false
@@ -47,7 +49,7 @@ export class Handovers {
 
   #settleTransfers(leader: RaftCore['leader']): void {
     if (leader !== undefined && leader.transferTo !== NO_MEMBER_ID) return
-    const fault = new WaitOver('the other did not take over in time')
+    const fault = new WaitTimeout('the leadership transfer timed out')
     for (const { resolve, reject } of this.#transfers.splice(0)) {
       if (leader === undefined) resolve()
       else reject(fault)

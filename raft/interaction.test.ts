@@ -11,7 +11,7 @@ import { parseStory, Story, writeStory } from './testing/story.ts'
 const TESTDATA = join(dirname(fileURLToPath(import.meta.url)), '../../raft/testdata')
 const isRewriting = process.env['RAFT_REWRITE'] === '1'
 
-describe('raft: stories', () => {
+describe('raft: scenarios from testdata', () => {
   const names = readdirSync(TESTDATA).filter((name) => name.endsWith('.txt'))
   assert.ok(names.length > 0)
   for (const name of names) {

@@ -63,10 +63,10 @@ export class Leader {
   constructor(state: RaftState) {
     this.#state = state
     const { log, nowMs, self } = state
-    assert(log.lastTerm < state.term, 'a term has one leader, once')
+    assert(log.lastTerm < state.term, 'a member becomes leader at most once per term')
     this.#sinceMs = nowMs
     this.sender = new Sender(state)
-    this.#reads = new Reads((from, context, offset) => this.#answerRead(from, context, offset))
+    this.#reads = new Reads((from, context, offset) => this.#respondToRead(from, context, offset))
     for (const id of voterIds(log.membership)) if (id !== self.nodeId) this.sender.add(id)
     this.#nextHeartbeatMs = nowMs
     this.electorate = log.membership
@@ -137,7 +137,7 @@ export class Leader {
 
   #sendRound(): void {
     this.#round++
-    assert(this.#round > (this.#rounds.at(-1)?.round ?? 0), 'rounds are counted')
+    assert(this.#round > (this.#rounds.at(-1)?.round ?? 0), 'heartbeat rounds increase')
     this.#rounds.push({ round: this.#round, sentMs: this.#state.nowMs })
     this.#reads.begin(this.#round)
     this.sender.heartbeats(this.#round)
@@ -161,8 +161,8 @@ export class Leader {
 
   #append(kind: EntryKind, count: number, data: Buffer): void {
     const { log, term } = this.#state
-    assert(log.truncation === undefined, 'a leader does not cut its log')
-    assert(data.length > 0, 'an entry has bytes')
+    assert(log.truncation === undefined, 'a leader never truncates its log')
+    assert(data.length > 0, 'an entry is not empty')
     const entry: Entry = { baseOffset: log.endOffset, count, term, kind, data }
     log.append(entry)
     this.#uncommitted.push({ endOffset: log.endOffset, bytes: data.length })
@@ -192,7 +192,7 @@ export class Leader {
     if (best === undefined) return
     this.#state.offerAgainMs = nowMs + OFFER_AGAIN_TIMEOUTS * timing.electionTimeoutMaxMs
     const fault = this.transfer(best.nodeId)
-    assert(fault === undefined, 'a voter can take over')
+    assert(fault === undefined, 'the transfer target is a voter')
   }
 
   step(message: Message): void {
@@ -233,14 +233,14 @@ export class Leader {
       const counts = progress !== undefined && progress.directoryId !== ''
       return counts && isSameMember(voter, progress.member) ? progress.match : 0
     })
-    assert(reached <= log.endOffset, 'nobody has what the leader has not')
+    assert(reached <= log.endOffset, 'no follower is ahead of the leader')
     if (reached <= log.commit || log.termAt(reached) !== term) return
     log.commitTo(reached)
-    assert(log.commit >= this.#termEnd, 'the first entry of a term is committed with it or before')
+    assert(log.commit >= this.#termEnd, 'the commit position includes the first entry of the term')
     while (this.#uncommitted.length > 0 && this.#uncommitted[0]!.endOffset <= reached) {
       this.#uncommittedBytes -= this.#uncommitted.shift()!.bytes
     }
-    assert(this.#uncommittedBytes >= 0, 'bytes are counted once')
+    assert(this.#uncommittedBytes >= 0, 'the byte count is not negative')
     this.maintain()
   }
 
@@ -295,9 +295,10 @@ export class Leader {
   /** Starts a membership change, unless nothing changes. Returns the reason if it is rejected. */
   changeVoters(voters: readonly Member[]): string | undefined {
     const { log, nowMs, timing } = this.#state
-    if (!this.isTermCommitted || this.transferTo !== NO_MEMBER_ID) return 'the leader is not ready'
+    if (!this.isTermCommitted || this.transferTo !== NO_MEMBER_ID)
+      return 'the quorum leader was just elected or is transferring leadership; try again'
     if (log.membershipEnd > log.commit || isJoint(log.membership)) {
-      return 'another change of the voters is under way'
+      return 'another voter change is in progress'
     }
     const fault = faultOfVoters(voters)
     if (fault !== undefined) return fault
@@ -305,7 +306,7 @@ export class Leader {
       if (isVoter(log.membership, voter)) continue
       const fit = this.#fitMember(voter.nodeId)
       if (fit === undefined || !isSameMember(voter, fit)) {
-        return `node ${voter.nodeId} with this directory does not follow, or is far behind`
+        return `node ${voter.nodeId} is not an observer with this directory ID, or lags too far`
       }
     }
     const next = enterJoint(log.membership, voters)
@@ -313,7 +314,7 @@ export class Leader {
     // The new voter set takes effect immediately and cannot be reverted without its majority, so
     // that majority has to be reachable now.
     if (nowMs - this.#heardMs(next) > 2 * timing.heartbeatMs) {
-      return 'too few of the voters answer just now'
+      return 'too few of the new voters are reachable'
     }
     this.#setMembership(next)
     return undefined
@@ -322,9 +323,12 @@ export class Leader {
   #setMembership(membership: Membership): void {
     const { log, codec, term, self } = this.#state
     assert(this.isTermCommitted, 'the leader has committed in its term')
-    assert(log.membershipEnd <= log.commit, 'one change at a time')
-    assert(!isJoint(membership) || !isJoint(log.membership), 'a change has two steps')
-    assert(membership.voters.length > 0, 'somebody votes')
+    assert(log.membershipEnd <= log.commit, 'one membership change at a time')
+    assert(
+      !isJoint(membership) || !isJoint(log.membership),
+      'a membership change passes through joint consensus',
+    )
+    assert(membership.voters.length > 0, 'there is at least one voter')
     this.#append('membership', 1, codec.encodeMembership(log.endOffset, term, membership))
     for (const id of voterIds(membership)) if (id !== self.nodeId) this.sender.add(id)
   }
@@ -361,9 +365,11 @@ export class Leader {
     const { log, nowMs, timing } = this.#state
     const progress = nodeId === NO_MEMBER_ID ? this.#bestVoter() : this.sender.get(nodeId)
     if (progress === undefined || !isVoter(log.membership, progress.member)) {
-      return nodeId === NO_MEMBER_ID ? 'no other voter is there' : `node ${nodeId} is no voter`
+      return nodeId === NO_MEMBER_ID
+        ? 'no other voter is available'
+        : `node ${nodeId} is not a voter`
     }
-    assert(progress.nodeId !== this.#state.self.nodeId, 'to another')
+    assert(progress.nodeId !== this.#state.self.nodeId, 'the transfer target is another member')
     this.transferTo = progress.nodeId
     this.#transferDeadlineMs = nowMs + timing.electionTimeoutMinMs
     this.#continueTransfer()
@@ -383,8 +389,8 @@ export class Leader {
     const { log } = this.#state
     // Until this term's first entry is committed, an earlier leader may have committed more.
     const offset = Math.max(log.commit, this.#termEnd)
-    assert(offset <= log.endOffset, 'what is committed is here')
-    if (this.#hasLease) this.#answerRead(from, context, log.commit)
+    assert(offset <= log.endOffset, 'the commit position is within the log')
+    if (this.#hasLease) this.#respondToRead(from, context, log.commit)
     else this.#reads.add(from, context, offset, isPatient)
   }
 
@@ -413,7 +419,7 @@ export class Leader {
     this.#reads.confirm(confirmed)
   }
 
-  #answerRead(from: number, context: number, offset: number): void {
+  #respondToRead(from: number, context: number, offset: number): void {
     const { self, reads } = this.#state
     if (from === self.nodeId) reads.push({ context, offset })
     else this.#state.send(from, { type: 'read-response', context, offset })

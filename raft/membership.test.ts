@@ -27,13 +27,13 @@ function led(...learners: number[]): Group {
 }
 
 describe('raft/membership: the rules', () => {
-  it('a change goes through both lists', () => {
+  it('a change passes through joint consensus', () => {
     const joint = enterJoint(simple(1, 2, 3), [1, 2, 4].map(memberOf))
     assert.deepEqual(joint, { voters: [1, 2, 4].map(memberOf), outgoing: [1, 2, 3].map(memberOf) })
     assert.deepEqual(leaveJoint(joint!), simple(1, 2, 4))
   })
 
-  it('nothing to change is no change, whatever the order', () => {
+  it('the same voters in another order are no change', () => {
     assert.equal(enterJoint(simple(1, 2, 3), [3, 1, 2].map(memberOf)), undefined)
   })
 
@@ -57,9 +57,9 @@ describe('raft/membership: the rules', () => {
   })
 
   for (const [name, voters, fault] of [
-    ['nobody', [], /needs a voter/],
-    ['a node twice', [memberOf(1), memberOf(1)], /votes once/],
-    ['a node without a directory', [unknown(1)], /directory id/],
+    ['nobody', [], /at least one voter/],
+    ['a node twice', [memberOf(1), memberOf(1)], /more than once/],
+    ['a node without a directory', [unknown(1)], /directory ID/],
   ] as const) {
     it(`refuses ${name}`, () => assert.match(faultOfVoters(voters)!, fault))
   }
@@ -107,7 +107,7 @@ describe('raft/membership: changes', () => {
     })
   }
 
-  it('counts both lists between the two steps', () => {
+  it('needs both majorities during joint consensus', () => {
     const group = led(4)
     group.stop(2)
     group.stop(3)
@@ -140,11 +140,11 @@ describe('raft/membership: changes', () => {
     group.act(1, ({ core }) => {
       // The first change cannot commit, so the second one is rejected.
       assert.equal(core.changeVoters([1, 2, 3, 4].map(memberOf)), undefined)
-      assert.match(core.changeVoters([memberOf(1)])!, /another change/)
+      assert.match(core.changeVoters([memberOf(1)])!, /in progress/)
     })
   })
 
-  it('refuses a new voter that is far behind', () => {
+  it('rejects a new voter that is far behind', () => {
     const group = new Group({
       voters: [1, 2, 3],
       learners: [4],
@@ -155,7 +155,7 @@ describe('raft/membership: changes', () => {
     group.cut(1, 4)
     for (let count = 0; count < 5; count++) group.propose(1, `${count}`)
     group.deliver()
-    assert.match(change(group, 1, 1, 2, 3, 4)!, /far behind/)
+    assert.match(change(group, 1, 1, 2, 3, 4)!, /lags too far/)
     group.heal()
     group.elapse(1000)
     assert.equal(change(group, 1, 1, 2, 3, 4), undefined)
@@ -207,7 +207,7 @@ describe('raft/membership: changes', () => {
   })
 })
 
-describe('raft/membership: another log under the same id', () => {
+describe('raft/membership: a new directory with the same node ID', () => {
   it('has no vote, and is given one when it has caught up', () => {
     const group = led()
     group.wipe(3)
@@ -224,7 +224,7 @@ describe('raft/membership: another log under the same id', () => {
     assert.deepEqual(group.get(3).applied, ['a', 'b', 'c'], 'its word counts again')
   })
 
-  it('does not count before', () => {
+  it('does not count toward the quorum until it is a voter', () => {
     const group = led()
     group.wipe(3)
     group.stop(2)
@@ -238,7 +238,7 @@ describe('raft/membership: another log under the same id', () => {
     assert.equal(leader.core.state.log.membership.voters[2]!.directoryId, directoryOf(3, 1))
   })
 
-  it('a candidate does not count the vote of a stranger', () => {
+  it('a candidate does not count the vote of an unlisted directory', () => {
     const group = led()
     group.stop(1)
     group.wipe(3)
@@ -247,7 +247,7 @@ describe('raft/membership: another log under the same id', () => {
     assert.equal(group.get(2).core.role === 'leader', false)
   })
 
-  it('of the leader: it has to be given a vote by another', () => {
+  it('a wiped leader must be made a voter again by the next leader', () => {
     const group = led()
     group.wipe(1)
     group.elapse(3000)
@@ -258,7 +258,7 @@ describe('raft/membership: another log under the same id', () => {
     assert.equal(leader.core.state.log.membership.voters[0]!.directoryId, directoryOf(1, 1))
   })
 
-  it('two of three at once: no quorum is made up', () => {
+  it('two wiped voters of three do not form a quorum', () => {
     const group = led()
     group.wipe(2)
     group.wipe(3)
@@ -271,14 +271,14 @@ describe('raft/membership: another log under the same id', () => {
 })
 
 describe('raft/membership: the first leader', () => {
-  it('writes down the directories when it has heard all', () => {
+  it('records the directory IDs once all voters have responded', () => {
     const group = new Group({ voters: [1, 2, 3], isBootstrap: true })
     group.elapse(1600)
     assert.deepEqual(group.get(3).core.state.log.membership.voters, [1, 2, 3].map(memberOf))
     assert.equal(group.get(1).core.state.log.endOffset, 2)
   })
 
-  it('completes the list later, when one that was away at its election is heard', () => {
+  it('records the directory ID of a voter that responds after the election', () => {
     const group = new Group({ voters: [1, 2, 3], isBootstrap: true })
     group.elapse(1000, false)
     while (group.leaderOrNone() === undefined) group.step(group.network.shift()!)
@@ -328,7 +328,7 @@ describe('raft/membership: the first leader', () => {
     }
   })
 
-  it('is not one without records when another has some', () => {
+  it('is not a member with an empty log if another has records', () => {
     // Member 1 never received anything and 3 has lost its disk, but the entries on 2 were
     // acknowledged.
     const logs = { 2: [1, 1, 1] }
@@ -338,7 +338,7 @@ describe('raft/membership: the first leader', () => {
     assert.equal(group.get(3).core.state.log.endOffset, group.get(2).core.state.log.endOffset)
   })
 
-  it('does not have the vote of one that knows it has lost its log', () => {
+  it('gets no vote from a member that knows it has lost its log', () => {
     const group = new Group({ voters: [1, 2, 3], isBootstrap: true })
     group.stop(2)
     group.wipe(3, true)
@@ -354,7 +354,7 @@ describe('raft/membership: the first leader', () => {
     assert.deepEqual(group.get(3).applied, ['a'])
   })
 
-  it('a sole voter writes down itself', () => {
+  it('a sole voter records itself as the voter set', () => {
     const group = new Group({ voters: [1], isBootstrap: true })
     group.elapse(0)
     assert.deepEqual(group.get(1).core.state.log.membership.voters, [memberOf(1)])

@@ -9,10 +9,11 @@ import { isJoint, isSameMember } from './quorum.ts'
 
 /** Returns the reason why a voter set is invalid, or undefined if it is valid. */
 export function faultOfVoters(voters: readonly Member[]): string | undefined {
-  if (voters.length === 0) return 'a group needs a voter'
+  if (voters.length === 0) return 'the quorum needs at least one voter'
   const ids = new Set(voters.map(({ nodeId }) => nodeId))
-  if (ids.size < voters.length) return 'a node votes once'
-  if (voters.some(({ directoryId }) => directoryId === '')) return 'a new voter has a directory id'
+  if (ids.size < voters.length) return 'a node is listed more than once as a voter'
+  if (voters.some(({ directoryId }) => directoryId === ''))
+    return 'a new voter needs a directory ID'
   return undefined
 }
 
@@ -21,7 +22,7 @@ export function enterJoint(
   membership: Membership,
   voters: readonly Member[],
 ): Membership | undefined {
-  assert(!isJoint(membership), 'one change at a time')
+  assert(!isJoint(membership), 'one membership change at a time')
   const before = membership.voters
   const isSame = (one: Member, other: Member) =>
     one.nodeId === other.nodeId && one.directoryId === other.directoryId
@@ -32,7 +33,7 @@ export function enterJoint(
 
 /** Returns the final configuration that completes a change. */
 export function leaveJoint(membership: Membership): Membership {
-  assert(isJoint(membership), 'a change is under way')
+  assert(isJoint(membership), 'a membership change is in progress')
   return { voters: membership.voters, outgoing: [] }
 }
 

@@ -15,7 +15,7 @@ export interface RaftTiming {
    * The first campaign starts after one to three times this delay. It can be short, because a
    * pre-vote does not disrupt an existing leader.
    */
-  readonly startPatienceMs: number
+  readonly startTimeoutMs: number
   /**
    * The interval between the campaigns of successive voters when the leader is known to be dead.
    */
@@ -50,7 +50,7 @@ export const DEFAULT_TIMING: RaftTiming = {
   heartbeatMs: 150,
   electionTimeoutMinMs: 1000,
   electionTimeoutMaxMs: 1500,
-  startPatienceMs: 150,
+  startTimeoutMs: 150,
   deadLeaderStaggerMs: 25,
   deadLeaderRetryMs: 150,
   learnerTimeoutMs: 10_000,

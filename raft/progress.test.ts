@@ -58,7 +58,7 @@ describe('raft/progress', () => {
     assert.equal(progress.sentMessages, 1)
   })
 
-  it('sends again what two heartbeats have not brought back', () => {
+  it('resends entries that are unacknowledged after two heartbeats', () => {
     const progress = replicating()
     progress.sent(12, 10)
     progress.retry()
@@ -67,7 +67,7 @@ describe('raft/progress', () => {
     assert.deepEqual([progress.state, progress.next, progress.sentBytes], ['probe', 10, 0])
   })
 
-  it('is patient while something comes back', () => {
+  it('does not resend while acknowledgements arrive', () => {
     const progress = replicating()
     progress.sent(12, 10)
     progress.sent(14, 10)
@@ -90,7 +90,7 @@ describe('raft/progress', () => {
     assert.ok(progress.canSend(WINDOW))
   })
 
-  it('who was silent is asked again at once', () => {
+  it('probes a follower immediately when it responds after a silence', () => {
     const probing = new Progress(2, 10, 0)
     probing.sent(10, 0)
     probing.wake()
@@ -114,7 +114,7 @@ describe('raft/progress', () => {
     assert.equal(progress.snapshot, undefined)
   })
 
-  it('nothing is known of another log under the same id', () => {
+  it('resets when the directory ID of the follower changes', () => {
     const progress = replicating(40)
     progress.round = 7
     progress.restart('other', 60)
@@ -122,7 +122,7 @@ describe('raft/progress', () => {
     assert.deepEqual([state, match, next, round, directoryId], ['probe', 0, 60, 0, 'other'])
   })
 
-  it('refuses to probe what matches, and to send backwards', () => {
+  it('rejects to probe what matches, and to send backwards', () => {
     const progress = replicating(10)
     assert.throws(() => progress.probeAt(9))
     assert.throws(() => progress.sent(9, 1))

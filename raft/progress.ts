@@ -72,7 +72,7 @@ export class Progress {
   }
 
   probeAt(next: number): void {
-    assert(next >= this.match, 'what matches is not probed again')
+    assert(next >= this.match, 'a probe starts at or after the match position')
     this.state = 'probe'
     this.snapshot = undefined
     this.isPaused = false
@@ -87,7 +87,7 @@ export class Progress {
   }
 
   sendSnapshot(id: SnapshotId): void {
-    assert(id.endOffset > this.match, 'a snapshot brings something')
+    assert(id.endOffset > this.match, 'the snapshot is ahead of the log')
     this.state = 'snapshot'
     this.snapshot = id
     this.snapshotPosition = 0
@@ -101,7 +101,7 @@ export class Progress {
   }
 
   sent(endOffset: number, bytes: number): void {
-    assert(endOffset >= this.next, 'messages follow each other')
+    assert(endOffset >= this.next, 'messages are sent in log order')
     if (this.state === 'replicate') {
       this.next = endOffset
       this.#sent.push({ endOffset, bytes })
@@ -116,9 +116,9 @@ export class Progress {
 
   /** Records that the follower is durable up to `match`. Returns true if that is an advance. */
   acknowledge(match: number): boolean {
-    assert(Number.isSafeInteger(match) && match >= 0, 'a position')
-    const isNews = match > this.match
-    if (isNews) this.match = match
+    assert(Number.isSafeInteger(match) && match >= 0, 'the match position is a valid offset')
+    const hasAdvanced = match > this.match
+    if (hasAdvanced) this.match = match
     this.next = Math.max(this.next, this.match)
     while (this.#sent.length > 0 && this.#sent[0]!.endOffset <= this.match) {
       this.#sentBytes -= this.#sent.shift()!.bytes
@@ -131,9 +131,9 @@ export class Progress {
       this.next = this.match
       this.#forget()
     }
-    assert(this.next >= this.match, 'what matches is not sent again')
-    assert(this.#sentBytes >= 0, 'bytes are counted once')
-    return isNews
+    assert(this.next >= this.match, 'the next position is not below the match position')
+    assert(this.#sentBytes >= 0, 'the byte count is not negative')
+    return hasAdvanced
   }
 
   /**

@@ -8,8 +8,8 @@ export class NotLeading extends Error {
 }
 
 /** The request was rejected before any append, such as a proposal that exceeds a limit. */
-export class ProposalRefused extends Error {
-  override readonly name = 'ProposalRefused'
+export class ProposalRejected extends Error {
+  override readonly name = 'ProposalRejected'
 }
 
 interface Proposal {
@@ -20,24 +20,24 @@ interface Proposal {
   reject(error: unknown): void
 }
 
-const SENTENCES: Record<Exclude<ProposalFault, 'transfer' | 'not-established'>, string> = {
-  'too-large': 'the proposal is too large for one entry of the log',
-  'too-many': 'too many proposals are under way',
+const MESSAGES: Record<Exclude<ProposalFault, 'transfer' | 'not-established'>, string> = {
+  'too-large': 'the proposal exceeds the maximum size of a Raft entry',
+  'too-many': 'too many proposals are in flight',
 }
 
 export class Proposals {
   #waiting: Proposal[] = []
 
-  static refusal(fault: ProposalFault | 'not-leader' | 'voters', sentence?: string): Error {
-    if (sentence !== undefined) return new ProposalRefused(sentence)
-    if (fault === 'too-large' || fault === 'too-many') return new ProposalRefused(SENTENCES[fault])
-    return new NotLeading('this node is about to lead, or to hand over')
+  static refusal(fault: ProposalFault | 'not-leader' | 'voters', message?: string): Error {
+    if (message !== undefined) return new ProposalRejected(message)
+    if (fault === 'too-large' || fault === 'too-many') return new ProposalRejected(MESSAGES[fault])
+    return new NotLeading('the quorum leader was just elected or is transferring leadership')
   }
 
   add(endOffset: number, term: number, sinceMs: number): Promise<number> {
     const last = this.#waiting.at(-1)
-    assert(endOffset > (last?.endOffset ?? -1), 'proposals follow each other')
-    assert(term >= (last?.term ?? 0), 'terms do not fall')
+    assert(endOffset > (last?.endOffset ?? -1), 'proposals are in log order')
+    assert(term >= (last?.term ?? 0), 'terms never decrease')
     return new Promise((resolve, reject) => {
       this.#waiting.push({ endOffset, term, sinceMs, resolve, reject })
     })
@@ -63,11 +63,11 @@ export class Proposals {
   /**
    * Rejects proposals older than `term`. Runs after every event, so it creates the error lazily.
    */
-  failBefore(term: number, sentence: string): void {
+  failBefore(term: number, message: string): void {
     let count = 0
     while (count < this.#waiting.length && this.#waiting[count]!.term < term) count++
     if (count === 0) return
-    const error = new NotLeading(sentence)
+    const error = new NotLeading(message)
     for (const proposal of this.#waiting.splice(0, count)) proposal.reject(error)
   }
 

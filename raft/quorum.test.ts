@@ -97,20 +97,20 @@ describe('raft/quorum', () => {
     }
   })
 
-  it('a voter without a directory is any log of its node', () => {
+  it('a voter without a directory ID matches any directory of its node', () => {
     assert.ok(isSameMember({ nodeId: 1, directoryId: '' }, memberOf(1)))
     assert.ok(!isSameMember(memberOf(1), { nodeId: 1, directoryId: 'other' }))
     assert.ok(!isSameMember({ nodeId: 2, directoryId: '' }, memberOf(1)))
   })
 
-  it('voters of both lists vote while a change is under way', () => {
+  it('voters of both lists vote while a change is in progress', () => {
     const membership = joint([1, 2], [2, 3])
     assert.deepEqual(voterIds(membership).sort(), [1, 2, 3])
     assert.ok([1, 2, 3].every((id) => isVoter(membership, memberOf(id))))
     assert.ok(!isVoter(membership, memberOf(4)))
   })
 
-  it('refuses a group without voters', () => {
+  it('rejects a group without voters', () => {
     assert.throws(() => reachedByQuorum({ voters: [], outgoing: [] }, () => 1))
     assert.throws(() => countVotes({ voters: [], outgoing: [] }, () => true))
   })

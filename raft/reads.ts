@@ -17,10 +17,10 @@ export const READS_MAX = 10_000
 export class Reads {
   #waiting: Read[] = []
   #isUrgent = false
-  #answer: (from: number, context: number, offset: number) => void
+  #respond: (from: number, context: number, offset: number) => void
 
   constructor(answer: (from: number, context: number, offset: number) => void) {
-    this.#answer = answer
+    this.#respond = answer
   }
 
   /**
@@ -29,7 +29,7 @@ export class Reads {
    */
   add(from: number, context: number, offset: number, isPatient: boolean): void {
     assert(offset >= 0, 'a read has an offset')
-    if (this.#waiting.length >= READS_MAX) this.#answer(from, context, -1)
+    if (this.#waiting.length >= READS_MAX) this.#respond(from, context, -1)
     else {
       this.#waiting.push({ from, context, offset, round: -1 })
       if (!isPatient) this.#isUrgent = true
@@ -57,7 +57,7 @@ export class Reads {
     for (const read of this.#waiting) {
       if (read.round === -1 || read.round > round) break
       assert(read.offset >= 0, 'a read has an offset')
-      this.#answer(read.from, read.context, read.offset)
+      this.#respond(read.from, read.context, read.offset)
       count++
     }
     if (count > 0) this.#waiting = this.#waiting.slice(count)
@@ -65,7 +65,7 @@ export class Reads {
 
   /** Fails all pending reads, because this member is no longer the leader. */
   refuse(): void {
-    for (const { from, context } of this.#waiting) this.#answer(from, context, -1)
+    for (const { from, context } of this.#waiting) this.#respond(from, context, -1)
     this.#waiting = []
     this.#isUrgent = false
   }

@@ -1,6 +1,6 @@
 /** The effects that the core requests. The caller reports the completion of each to the core. */
 import type { Entry, Message, SnapshotMessage } from './messages.ts'
-import type { ReadAnswer } from './state.ts'
+import type { ReadResult } from './state.ts'
 import type { Snapshot, Vote } from './storage.ts'
 
 export interface Ready {
@@ -16,7 +16,7 @@ export interface Ready {
   readonly incoming: SnapshotMessage | undefined
   /** A fully received snapshot to verify and install. Call `installed` afterwards. */
   readonly install: Snapshot | undefined
-  readonly reads: readonly ReadAnswer[]
+  readonly reads: readonly ReadResult[]
   /** Nodes that another member reports as dead, which the caller should verify. */
   readonly suspects: readonly number[]
   /** Nodes that have lost acknowledged entries. The leader replicates those entries again. */

@@ -38,7 +38,7 @@ describe('raft/replication: figure 7', () => {
     })
   }
 
-  it('finds the place where logs part in as many steps as there are terms', () => {
+  it('finds the point of divergence in one step per term', () => {
     const long = Array.from({ length: 500 }, (_, at) => 1 + Math.floor(at / 100))
     const other = [...long.slice(0, 100), ...Array.from({ length: 900 }, () => 2)]
     const group = new Group({ voters: [1, 2, 3], logs: { 1: long, 2: other, 3: long } })
@@ -213,7 +213,7 @@ describe('raft/replication: what is acknowledged', () => {
     }
   })
 
-  it('an append of an earlier term is refused, and its leader told', () => {
+  it('rejects an append of an earlier term and informs its sender', () => {
     const group = ready()
     const { term, log } = group.get(2).core.state
     const late: AppendMessage = {
@@ -246,7 +246,7 @@ describe('raft/replication: what is acknowledged', () => {
     assert.equal(group.get(2).core.state.log.endOffset, 3)
   })
 
-  it('a commit position beyond what was verified is not believed', () => {
+  it('does not commit beyond the verified position', () => {
     const group = ready()
     const { core } = group.get(2)
     const { term, log } = core.state
@@ -270,7 +270,7 @@ describe('raft/replication: what is acknowledged', () => {
     const { core } = group.get(1)
     const body = { from: 3, directoryId: directoryOf(3), to: 1, term: core.state.term } as const
     const message = { ...body, type: 'heartbeat', commit: 0, round: 1, progress: 0 } as const
-    assert.throws(() => core.step(message), /one leader a term/)
+    assert.throws(() => core.step(message), /at most one leader/)
   })
 
   it('a follower learns of a commit without another proposal', () => {
@@ -292,7 +292,7 @@ describe('raft/replication: what is acknowledged', () => {
 })
 
 describe('raft/replication: a member that has lost what it acknowledged', () => {
-  it('is told apart, and gets it again', () => {
+  it('is detected and receives the entries again', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     for (const text of ['a', 'b', 'c']) group.propose(1, text)
@@ -320,7 +320,7 @@ describe('raft/replication: limits', () => {
     assert.equal(group.propose(1, 'x'.repeat(11)), 'too-large')
   })
 
-  it('so many proposals may be under way', () => {
+  it('limits the number of proposals in flight', () => {
     const group = leaderOf({ uncommittedMax: 2 })
     assert.equal(group.propose(1, 'a'), undefined)
     assert.equal(group.propose(1, 'b'), undefined)
@@ -329,7 +329,7 @@ describe('raft/replication: limits', () => {
     assert.equal(group.propose(1, 'c'), undefined)
   })
 
-  it('so many bytes may be under way, but for one that is alone', () => {
+  it('limits the bytes in flight, except for a single proposal', () => {
     const group = leaderOf({ uncommittedBytesMax: 10 })
     assert.equal(group.propose(1, 'x'.repeat(20)), undefined)
     assert.equal(group.propose(1, 'b'), 'too-many')
@@ -339,14 +339,14 @@ describe('raft/replication: limits', () => {
     assert.equal(group.propose(1, 'b'), 'too-many')
   })
 
-  it('what is on its way to a member that does not answer is bounded', () => {
+  it('bounds the data in flight to an unresponsive member', () => {
     const group = leaderOf({ windowMessages: 4, messageBytes: 1 })
     group.cut(1, 2)
     for (let count = 0; count < 50; count++) group.propose(1, `${count}`)
     assert.equal(group.network.filter(({ type }) => type === 'append').length, 4)
   })
 
-  it('a message has about so many bytes', () => {
+  it('limits the size of a message', () => {
     const group = leaderOf({ messageBytes: 10 })
     group.stop(2)
     for (let count = 0; count < 20; count++) group.propose(1, 'xxxxx')
@@ -383,7 +383,7 @@ describe('raft/replication: limits', () => {
 })
 
 describe('raft/replication: a full disk', () => {
-  it('of a new leader makes it resign', () => {
+  it('a new leader with a full disk resigns', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.get(1).setFull(true)
     group.elapse(1100)
@@ -393,7 +393,7 @@ describe('raft/replication: a full disk', () => {
     assert.equal(group.leader().core.leader?.isEstablished, true)
   })
 
-  it('of one follower does not stop the others', () => {
+  it('a follower with a full disk does not stop the others', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     group.get(3).setFull(true)
@@ -406,7 +406,7 @@ describe('raft/replication: a full disk', () => {
     assert.deepEqual(group.get(3).applied, ['a'])
   })
 
-  it('of the leader makes it hand over to a member with room', () => {
+  it('the leader transfers leadership to a member with free space', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     group.get(2).setFull(true)
@@ -424,7 +424,7 @@ describe('raft/replication: a full disk', () => {
     assert.equal(group.leader().id, 3)
   })
 
-  it('of the leader and all others leaves it in its place', () => {
+  it('the leader stays if all disks are full', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     for (const id of [1, 2, 3]) group.get(id).setFull(true)
@@ -438,7 +438,7 @@ describe('raft/replication: a full disk', () => {
     assert.equal(group.leader().core.state.term, term)
   })
 
-  it('of the leader is offered to others now and then, not at each refusal', () => {
+  it('the leader rate-limits its attempts to transfer leadership', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     group.elapse(500)
@@ -456,7 +456,7 @@ describe('raft/replication: a full disk', () => {
     assert.equal(asked, 1)
   })
 
-  it('of the leader refuses proposals, and it goes on', () => {
+  it('the leader rejects proposals and keeps running', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     for (const id of [2, 3]) group.get(id).setFull(true)
@@ -471,7 +471,7 @@ describe('raft/replication: a full disk', () => {
     for (const { applied } of group.members.values()) assert.deepEqual(applied, ['c'])
   })
 
-  it('of a sole voter at its start makes it try again', () => {
+  it('a sole voter retries its election', () => {
     const group = new Group({ voters: [1] })
     group.get(1).setFull(true)
     group.elapse(100)

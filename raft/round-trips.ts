@@ -5,7 +5,7 @@ import type { Message } from './messages.ts'
 import type { RaftProbe } from './probe.ts'
 
 /** The number of unacknowledged heartbeats tracked per node. Older ones are not measured. */
-const UNANSWERED_MAX = 64
+const PENDING_MAX = 64
 
 interface Sent {
   readonly round: number
@@ -26,7 +26,7 @@ export class RoundTrips {
       const sent = this.#sent.get(message.to) ?? []
       if (sent.length === 0) this.#sent.set(message.to, sent)
       sent.push({ round: message.round, atMs: nowMs })
-      if (sent.length > UNANSWERED_MAX) sent.shift()
+      if (sent.length > PENDING_MAX) sent.shift()
     } else if (message.type === 'snapshot') {
       const { position, data, snapshot } = message
       if (position + data.length === snapshot.sizeBytes) this.#probe.snapshotsSent++
@@ -39,7 +39,7 @@ export class RoundTrips {
     const at = sent.findIndex(({ round }) => round === message.round)
     if (at < 0) return
     const { atMs } = sent[at]!
-    assert(nowMs >= atMs, 'an answer comes after its question')
+    assert(nowMs >= atMs, 'a response arrives after its request')
     sent.splice(0, at + 1)
     let seconds = this.#probe.roundTrips.get(message.from)
     if (seconds === undefined) {

@@ -24,7 +24,7 @@ function led(...learners: number[]): Group {
   return group
 }
 
-describe('raft: a late disk meets an election', () => {
+describe('raft: slow fsyncs during an election', () => {
   it('a vote for itself that is durable after the election is lost makes no leader', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.get(1).hold()
@@ -98,7 +98,7 @@ describe('raft: elections', () => {
     assert.deepEqual(group.get(4).applied, ['a', 'b'])
   })
 
-  it('patience lies between the two timeouts, and is spread over all of that', () => {
+  it('election timeouts are spread between the minimum and the maximum', () => {
     const { electionTimeoutMinMs: min, electionTimeoutMaxMs: max } = DEFAULT_TIMING
     const tenths = new Set<number>()
     const voters = [1, 2, 3].map(memberOf)
@@ -126,7 +126,7 @@ describe('raft: elections', () => {
     assert.equal(tenths.size, 10)
   })
 
-  it('a vote that is asked for twice is given twice, to the same', () => {
+  it('grants a repeated vote request from the same candidate', () => {
     const group = new Group({ voters: [1, 2, 3] })
     const ask = (from: number): Message => ({
       type: 'vote',
@@ -148,7 +148,7 @@ describe('raft: elections', () => {
   })
 })
 
-describe('raft: handing over meets something else', () => {
+describe('raft: leadership transfer with concurrent events', () => {
   it('to a member that needs a snapshot first', () => {
     const group = led()
     group.isolate(3)
@@ -162,7 +162,7 @@ describe('raft: handing over meets something else', () => {
     assert.match(group.get(3).applied.at(-1)!, /^snapshot/)
   })
 
-  it('no change of voters begins meanwhile, and one under way is finished by the next', () => {
+  it('no change of voters begins meanwhile, and one in progress is finished by the next', () => {
     const group = led(4)
     group.stop(2)
     transfer(group, 1, 2)
@@ -194,7 +194,7 @@ describe('raft: handing over meets something else', () => {
     assert.deepEqual(group.get(1).applied, ['a', 'b', 'c'])
   })
 
-  it('there and back', () => {
+  it('transfers leadership and transfers it back', () => {
     const group = led()
     for (const [from, to] of [
       [1, 2],
@@ -208,7 +208,7 @@ describe('raft: handing over meets something else', () => {
     assert.equal(group.leader().core.state.term, 4)
   })
 
-  it('a call to take over that comes late, to a member that follows another, harms nobody', () => {
+  it('a late timeout-now to the follower of another leader is harmless', () => {
     const group = led()
     const late: Message = {
       type: 'timeout-now',
@@ -226,8 +226,8 @@ describe('raft: handing over meets something else', () => {
   })
 })
 
-describe('raft: changes of voters meet something else', () => {
-  it('what waited for a voter that goes is committed by those that stay', () => {
+describe('raft: membership changes with concurrent events', () => {
+  it('the remaining voters commit entries that waited for a removed one', () => {
     const group = new Group({ voters: [1, 2] })
     group.elect(1)
     group.elapse(700)
@@ -241,7 +241,7 @@ describe('raft: changes of voters meet something else', () => {
     assert.deepEqual(votersOf(group, 1), [1])
   })
 
-  it('a change that its leader could not spread is undone by the next', () => {
+  it('the next leader reverts a change that was not replicated', () => {
     const group = led(4)
     group.isolate(1)
     change(group, 1, 1, 4)
@@ -255,7 +255,7 @@ describe('raft: changes of voters meet something else', () => {
     }
   })
 
-  it('a snapshot of the middle of a change brings both lists', () => {
+  it('a snapshot taken during joint consensus carries both voter sets', () => {
     const group = led(4, 5)
     change(group, 1, 1, 4, 5)
     for (let i = 0; i < 3; i++) for (const one of group.network.splice(0)) group.step(one)
@@ -271,7 +271,7 @@ describe('raft: changes of voters meet something else', () => {
   })
 })
 
-describe('raft: reads and limits meet something else', () => {
+describe('raft: reads and limits with concurrent events', () => {
   it('a read needs a quorum, not all: one follower that answers is enough', () => {
     const group = led()
     group.cut(1, 3)
@@ -280,7 +280,7 @@ describe('raft: reads and limits meet something else', () => {
     assert.deepEqual(group.get(1).reads, [{ context: 1, offset: 2 }])
   })
 
-  it('a read whose question or answer is lost is answered never, not wrongly', () => {
+  it('a read with a lost request or response never returns a wrong index', () => {
     const group = led()
     read(group, 2, 1)
     group.drop()

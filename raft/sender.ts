@@ -83,10 +83,10 @@ export class Sender {
       this.#rejected(progress, response)
       return false
     }
-    assert(response.match <= log.endOffset, 'nobody has more than its leader has sent')
-    const isNews = progress.acknowledge(response.match)
+    assert(response.match <= log.endOffset, 'no follower acknowledges beyond the log of the leader')
+    const hasAdvanced = progress.acknowledge(response.match)
     if (progress.match >= log.writtenEnd) progress.lastCaughtUpMs = nowMs
-    return isNews
+    return hasAdvanced
   }
 
   #rejected(progress: Progress, response: AppendResponseMessage): void {
@@ -124,11 +124,11 @@ export class Sender {
     const { position, snapshot } = response
     // No progress means a stale response, a full disk or a corrupt snapshot. In those cases, pause
     // instead of resending immediately.
-    const isNews = position > progress.snapshotPosition
+    const hasAdvanced = position > progress.snapshotPosition
     progress.snapshotPosition = Math.min(position, snapshot.sizeBytes)
     // After the last chunk, also pause: the follower sends an append response once it has installed
     // the snapshot.
-    if (isNews && position < snapshot.sizeBytes) progress.isPaused = false
+    if (hasAdvanced && position < snapshot.sizeBytes) progress.isPaused = false
     else progress.pause()
   }
 
@@ -136,7 +136,7 @@ export class Sender {
     const { log, loopProgress } = this.#state
     for (const progress of this.#progress.values()) {
       const commit = Math.min(progress.match, log.commit)
-      assert(progress.match <= log.endOffset, 'nobody has more than its leader')
+      assert(progress.match <= log.endOffset, 'no follower is ahead of the leader')
       this.#state.send(progress.nodeId, {
         type: 'heartbeat',
         commit,
@@ -197,16 +197,19 @@ export class Sender {
     const { log, timing } = this.#state
     const prevEnd = progress.next
     const prevTerm = log.termAt(prevEnd)
-    assert(prevTerm !== undefined, 'what is sent follows a known term')
+    assert(prevTerm !== undefined, 'the term before the sent entries is known')
     const hasMore = prevEnd < log.writtenEnd
     const entries = hasMore ? log.slice(prevEnd, log.writtenEnd, timing.messageBytes) : []
     const { commit } = log
-    assert(entries.length === 0 || entries[0]!.baseOffset === prevEnd, 'entries follow what agrees')
-    assert(commit <= log.endOffset, 'a leader has what is committed')
+    assert(
+      entries.length === 0 || entries[0]!.baseOffset === prevEnd,
+      'the entries start at the previous end offset',
+    )
+    assert(commit <= log.endOffset, 'the commit position is within the log')
     this.#state.send(progress.nodeId, { type: 'append', prevEnd, prevTerm, commit, entries })
     const last = entries.at(-1)
     const endOffset = last === undefined ? prevEnd : endOf(last)
-    assert(endOffset <= log.writtenEnd, 'only what the own storage has taken is sent')
+    assert(endOffset <= log.writtenEnd, 'only written entries are sent')
     this.#noteCommit(progress, Math.min(commit, endOffset))
     if (last === undefined && progress.state === 'replicate') return
     let bytes = 0
@@ -224,10 +227,10 @@ export class Sender {
   #sendPart(progress: Progress): void {
     const { storage, timing } = this.#state
     const { snapshot } = storage
-    assert(snapshot !== undefined, 'a snapshot does not vanish')
+    assert(snapshot !== undefined, 'the snapshot being sent still exists')
     if (!isSameSnapshot(progress.snapshot, snapshot)) progress.sendSnapshot(snapshot)
     const position = progress.snapshotPosition
-    assert(position <= snapshot.sizeBytes, 'no more than there is')
+    assert(position <= snapshot.sizeBytes, 'the position does not exceed the available data')
     const length = Math.min(timing.snapshotPartBytes, snapshot.sizeBytes - position)
     const { membership, endOffset, term, sizeBytes, checksum } = snapshot
     this.#state.send(progress.nodeId, {

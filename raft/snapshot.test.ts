@@ -14,7 +14,7 @@ function away(options: { timing?: Record<string, number>; keep?: number } = {}):
 }
 
 describe('raft/snapshot', () => {
-  it('brings a member back that was away for longer than the log reaches', () => {
+  it('catches up a member that is behind the log start offset', () => {
     const group = away()
     group.propose(1, 'd')
     group.start(3)
@@ -22,7 +22,7 @@ describe('raft/snapshot', () => {
     assert.deepEqual(group.get(3).applied, ['snapshot 4', 'd'])
   })
 
-  it('is not sent to who is within what the log keeps', () => {
+  it('is not sent to a member that can catch up from the log', () => {
     const group = away({ keep: 10 })
     group.start(3)
     group.elapse(1000)
@@ -88,7 +88,7 @@ describe('raft/snapshot', () => {
     assert.deepEqual(group.get(3).applied, ['snapshot 5'])
   })
 
-  it('carries who votes', () => {
+  it('carries the voter set', () => {
     const group = new Group({ voters: [1, 2, 3], isBootstrap: true })
     group.elect(1)
     group.stop(3)
@@ -116,7 +116,7 @@ describe('raft/snapshot', () => {
     assert.equal(group.get(3).core.state.log.startOffset, 5)
   })
 
-  it('an old one is answered by what is committed', () => {
+  it('a follower responds to a stale snapshot with its commit position', () => {
     const group = away()
     group.start(3)
     group.elapse(1000)
@@ -131,7 +131,7 @@ describe('raft/snapshot', () => {
     assert.deepEqual(group.get(3).applied, ['snapshot 4'])
   })
 
-  it('that the log overtakes in the same turn is not put in force', () => {
+  it('is not installed if the log overtakes it in the same turn', () => {
     const group = away({ keep: 10 })
     group.propose(1, 'd')
     group.deliver()
@@ -153,7 +153,7 @@ describe('raft/snapshot', () => {
     assert.deepEqual(group.get(3).applied, ['a', 'b', 'c', 'd'])
   })
 
-  it('of a member whose disk is full waits for room', () => {
+  it('waits for disk space on the receiver', () => {
     const group = away()
     group.start(3)
     group.get(3).storage.isFull = true
@@ -164,7 +164,7 @@ describe('raft/snapshot', () => {
     assert.deepEqual(group.get(3).applied, ['snapshot 4'])
   })
 
-  it('a restart begins with it', () => {
+  it('is loaded at a restart', () => {
     const group = away()
     group.restart(1)
     assert.deepEqual(group.get(1).applied, ['snapshot 4'])
@@ -174,7 +174,7 @@ describe('raft/snapshot', () => {
     assert.ok(group.leader())
   })
 
-  it('is not taken of what is not applied', () => {
+  it('cannot cover unapplied entries', () => {
     const group = away()
     group.propose(1, 'd')
     assert.throws(() => group.get(1).core.dropBefore(5))

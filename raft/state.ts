@@ -17,7 +17,7 @@ type WithoutAddress<M> = M extends Message ? Omit<M, 'from' | 'directoryId' | 't
 /** A message without what `send` fills in. */
 export type MessageBody = WithoutAddress<Message>
 
-export interface ReadAnswer {
+export interface ReadResult {
   readonly context: number
   /** The read index, or -1 if it is unavailable. */
   readonly offset: number
@@ -47,7 +47,7 @@ export class RaftState {
   /** A counter that increases as long as the event loop is running. Sent with heartbeats. */
   loopProgress = 0
   messages: Message[] = []
-  reads: ReadAnswer[] = []
+  reads: ReadResult[] = []
   /** Nodes that another member reports as dead. */
   suspects: number[] = []
   /** Members that have lost acknowledged entries. */
@@ -81,8 +81,8 @@ export class RaftState {
     const isLater = this.log.lastTerm > this.saved.term
     this.term = isLater ? this.log.lastTerm : this.saved.term
     this.voted = isLater ? undefined : this.saved.voted
-    assert(this.term >= this.log.lastTerm, 'no entry is of a term to come')
-    assert(this.log.commit <= this.log.durableEnd, 'what was committed survives a restart')
+    assert(this.term >= this.log.lastTerm, 'no entry has a future term')
+    assert(this.log.commit <= this.log.durableEnd, 'the commit position is durable at startup')
   }
 
   /**
@@ -101,7 +101,7 @@ export class RaftState {
   }
 
   /** True if this member's log was replaced, and its new log does not list it as a voter yet. */
-  get isMute(): boolean {
+  get isAwaitingVoterListing(): boolean {
     return this.#mustBeListed && !isListed(this.log.membership, this.self)
   }
 
@@ -137,24 +137,27 @@ export class RaftState {
   }
 
   enterTerm(term: number): void {
-    assert(Number.isSafeInteger(term), 'a term is a number')
-    assert(term > this.term, 'terms go forward')
+    assert(Number.isSafeInteger(term), 'the term is an integer')
+    assert(term > this.term, 'the new term is higher')
     this.term = term
     this.voted = undefined
   }
 
   voteFor(member: Member): void {
     const { voted } = this
-    assert(voted === undefined || voted.nodeId === member.nodeId, 'one vote a term')
-    assert(voted === undefined || voted.directoryId === member.directoryId, 'and for one log')
+    assert(voted === undefined || voted.nodeId === member.nodeId, 'one vote per term')
+    assert(
+      voted === undefined || voted.directoryId === member.directoryId,
+      'one vote per term, for one directory ID',
+    )
     this.voted = member
   }
 
   send(to: number, body: MessageBody, term = this.term): void {
-    assert(to !== this.self.nodeId, 'no message to itself')
-    assert(term >= this.term, 'nothing is said for a term that is over')
+    assert(to !== this.self.nodeId, 'a member sends no message to itself')
+    assert(term >= this.term, 'no message carries a past term')
     const isVote = body.type === 'vote' || body.type === 'vote-response'
-    assert(term === this.term || isVote, 'only votes speak of a term to come')
+    assert(term === this.term || isVote, 'only vote messages carry a future term')
     const { nodeId, directoryId } = this.self
     // Keep the spread last. Properties after it cost 5 us per call, because V8 then creates a new
     // hidden class for each object.

@@ -10,7 +10,7 @@ export class StorageFull extends Error {
   /** The log end offset after the failed write. Later entries were not written. */
   readonly endOffset: number
   constructor(endOffset: number, options?: { cause?: unknown }) {
-    super('the device of the log is full', options)
+    super('the disk of the metadata log is full', options)
     this.endOffset = endOffset
   }
 }

@@ -3,7 +3,7 @@
  * until this member has verified that itself.
  */
 import { assert } from '../base/assert.ts'
-import { isStranger, judgeVote } from './election.ts'
+import { isUnknownVoter, judgeVote } from './election.ts'
 import type { VoteMessage, VoteRefusal } from './messages.ts'
 import type { RaftState } from './state.ts'
 
@@ -42,7 +42,7 @@ export class Voting {
     const refusal = judgeVote(state, message, isLeading)
     if (refusal === 'lease') {
       if (!isLeading && message.deadLeaderId === state.leaderId) this.#defer(message)
-      else if (message.isPreVote) this.#answer(message, refusal)
+      else if (message.isPreVote) this.#respond(message, refusal)
       return
     }
     if (!message.isPreVote && message.term > state.term) this.#voter.enterTerm(message.term)
@@ -53,16 +53,16 @@ export class Voting {
       }
       this.#voter.standBack(message.isPreVote)
     }
-    this.#answer(message, refusal)
+    this.#respond(message, refusal)
   }
 
-  #answer(message: VoteMessage, reason: VoteRefusal): void {
+  #respond(message: VoteMessage, reason: VoteRefusal): void {
     const { isPreVote, from } = message
     const isGranted = reason === ''
-    const refusal = !isGranted && isStranger(this.#state, message) ? 'stranger' : reason
+    const refusal = !isGranted && isUnknownVoter(this.#state, message) ? 'stranger' : reason
     const term = isGranted ? message.term : this.#state.term
     const votedId = this.#state.voted?.nodeId
-    assert(!isGranted || isPreVote || votedId === from, 'what is promised was decided')
+    assert(!isGranted || isPreVote || votedId === from, 'a granted vote was recorded')
     this.#state.send(from, { type: 'vote-response', isPreVote, isGranted, refusal }, term)
   }
 

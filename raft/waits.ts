@@ -4,8 +4,8 @@ import type { Clock, Timer } from '../base/clock.ts'
 import { NotLeading } from './proposals.ts'
 
 /** A wait timed out. */
-export class WaitOver extends Error {
-  override readonly name = 'WaitOver'
+export class WaitTimeout extends Error {
+  override readonly name = 'WaitTimeout'
 }
 
 interface Wait<T> {
@@ -29,19 +29,19 @@ export class Waits {
   }
 
   read(timeoutMs: number): { context: number; promise: Promise<number> } {
-    assert(timeoutMs > 0, 'a wait has a limit')
+    assert(timeoutMs > 0, 'the timeout is positive')
     const context = this.#nextContext++
     const promise = new Promise<number>((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {
         this.#reads.delete(context)
-        reject(new WaitOver('nobody confirmed in time who leads'))
+        reject(new WaitTimeout('timed out waiting for the quorum leader to confirm a read'))
       })
       this.#reads.set(context, { timer, resolve, reject })
     })
     return { context, promise }
   }
 
-  readAnswered(context: number, offset: number): void {
+  resolveRead(context: number, offset: number): void {
     const wait = this.#reads.get(context)
     if (wait === undefined) return
     this.#reads.delete(context)
@@ -51,12 +51,12 @@ export class Waits {
   }
 
   applied(current: number, endOffset: number, timeoutMs: number): Promise<void> {
-    assert(endOffset >= 0 && timeoutMs >= 0, 'an offset, and a limit')
+    assert(endOffset >= 0 && timeoutMs >= 0, 'the offset and the timeout are not negative')
     if (current >= endOffset) return Promise.resolve()
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {
         this.#applied.delete(wait)
-        reject(new WaitOver(`offset ${endOffset} was not applied in time`))
+        reject(new WaitTimeout(`offset ${endOffset} was not applied in time`))
       })
       const wait: AppliedWait = { endOffset, timer, resolve, reject }
       this.#applied.add(wait)

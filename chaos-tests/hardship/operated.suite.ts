@@ -76,7 +76,7 @@ describe('hardship/operated: three nodes', function () {
     }
     await operator.group.start()
     assert.deepEqual(operator.read('kept'), ['one', 'two'])
-    assert.match(nodes[0]!.logTail(200), /The metadata log lies in another directory/)
+    assert.match(nodes[0]!.logTail(200), /metadata\.log_misplaced/)
   })
 
   it('removes the files of a topic that was deleted while a node was down', async () => {
@@ -107,7 +107,7 @@ describe('hardship/operated: three nodes', function () {
       const file = join(node.directory, 'server.properties')
       const { status, stderr } = operator.run('start', file)
       assert.notEqual(status, 0)
-      assert.match(stderr, /has logs, and no meta.properties.*its lines are version=1, cluster.id=/)
+      assert.match(stderr, /has logs but no meta.properties.*its lines are version=1, cluster.id=/)
     }
     move('aside', 'meta.properties')
     await operator.group.start()

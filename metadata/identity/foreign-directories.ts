@@ -94,7 +94,7 @@ export function rejectForeignLocation(
   if (disk.exists(`${directory}/${LAST_RUN}`)) return
   const real = disk.realPath?.(existing) ?? existing
   for (const ancestor of pathsUpFrom(existing === directory ? parentOf(real) : real)) {
-    // An ancestor may be any directory, even one that cannot be listed: only a broker's is examined.
+    // An ancestor may not even be listable, so only a broker's directory is examined.
     if (!disk.exists(`${ancestor}/${META_PROPERTIES}`)) continue
     const outer = foreignOwnerOf(disk, ancestor, all)
     if (outer === undefined) continue

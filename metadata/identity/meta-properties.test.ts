@@ -31,12 +31,12 @@ const refusal = (message: RegExp) => (error: unknown) => {
 }
 
 describe('metadata/identity/meta-properties', () => {
-  it('makes ids as Kafka does', () => {
+  it('generates UUIDs in the format of Kafka', () => {
     const random = new SimRandom(3)
     for (let i = 0; i < 1000; i++) assert.match(newUuid(random), /^[A-Za-z0-9_][A-Za-z0-9_-]{21}$/)
   })
 
-  it('gives a new directory its owner, and knows it again', async () => {
+  it('formats a new directory and reads its identity back', async () => {
     const deps = fixture()
     const alone = await claim(deps, 1, '/a', '/b')
     assert.equal(alone.clusterId, undefined)
@@ -64,7 +64,7 @@ describe('metadata/identity/meta-properties', () => {
     assert.equal(second.directoryIds.get('/a'), first.directoryIds.get('/a'))
   })
 
-  it('claims a directory of the metadata that holds no logs', async () => {
+  it('claims a separate metadata directory', async () => {
     const deps = fixture()
     const options = { ...deps, nodeId: 1, directories: ['/a', '/b'], metadataDirectory: '/m' }
     const first = await claimDirectories(options)
@@ -82,7 +82,7 @@ describe('metadata/identity/meta-properties', () => {
     )
   })
 
-  it('locks a directory of the metadata that holds no logs', async () => {
+  it('locks a separate metadata directory', async () => {
     const { disk } = fixture()
     assert.equal(await lockMetadataDirectory(disk, '/a', ['/a', '/b']), undefined)
     const lock = await lockMetadataDirectory(disk, '/m', ['/a'])
@@ -102,7 +102,7 @@ describe('metadata/identity/meta-properties', () => {
     assert.deepEqual(await claim(deps, 1, '/a'), first)
   })
 
-  it('keeps a new directory for the metadata through a power loss', async () => {
+  it('keeps a new metadata directory after a power loss', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const deps = fixture(seed)
       const { disk } = deps
@@ -113,7 +113,7 @@ describe('metadata/identity/meta-properties', () => {
     }
   })
 
-  it('refuses what belongs to another node or cluster, before it changes anything', async () => {
+  it('rejects a directory of another node or cluster before changing anything', async () => {
     const deps = fixture()
     const { clusterId } = await join(deps, 1, '/a')
     await assert.rejects(claim(deps, 2, '/new', '/a'), refusal(/belongs to node 1, .* node 2/))
@@ -131,7 +131,7 @@ describe('metadata/identity/meta-properties', () => {
     assert.equal((await adoptClusterId(other.disk, theirs, theirs.clusterId)).nodeId, 1)
   })
 
-  it('is refused or read as it was, whichever byte changes', async () => {
+  it('rejects the file or reads it unchanged after any corrupt byte', async () => {
     const deps = fixture()
     await join(deps, 1, '/a')
     const whole = readMetaProperties(deps.disk, '/a')
@@ -144,12 +144,12 @@ describe('metadata/identity/meta-properties', () => {
         assert.deepEqual(readMetaProperties(deps.disk, '/a'), whole, `byte ${at}`)
       } catch (error) {
         if (error instanceof assert.AssertionError) throw error
-        assert.match((error as Error).message, /is damaged|restore the file/, `byte ${at}`)
+        assert.match((error as Error).message, /is corrupt|restore the file/, `byte ${at}`)
       }
     }
   })
 
-  it('is refused or read as it was, whatever several wrong bytes make of it', async () => {
+  it('rejects the file or reads it unchanged after several corrupt bytes', async () => {
     const deps = fixture()
     await join(deps, 1, '/a')
     const whole = readMetaProperties(deps.disk, '/a')
@@ -183,17 +183,17 @@ describe('metadata/identity/meta-properties', () => {
     assert.equal(identity.clusterId, 'MkU3OEVBNTcwNTJENDM2Qg')
     assert.equal(disk.readFile('/k/meta.properties').toString(), good, 'left as it was')
     const cases: [from: string, to: string, message: RegExp][] = [
-      ['version=1', 'version=0', /is not of version 1/],
-      ['node.id=1\n', '', /does not say which node.id/],
-      ['node.id=1', 'node.id=x', /no number/],
+      ['version=1', 'version=0', /version=1/],
+      ['node.id=1\n', '', /has no node.id/],
+      ['node.id=1', 'node.id=x', /invalid node.id/],
       ['directory.id=aomOjkYeT2qNDiE53jFr2g\n', '', /has no directory.id/],
-      ['aomOjkYeT2qNDiE53jFr2g', 'short', /directory.id that is no id/],
-      ['53jFr2g', '53jFr2h', /directory.id that is no id/],
+      ['aomOjkYeT2qNDiE53jFr2g', 'short', /invalid directory.id/],
+      ['53jFr2g', '53jFr2h', /invalid directory.id/],
       ['cluster.id=MkU3OEVBNTcwNTJENDM2Qg\n', '', /has no cluster.id/],
-      ['MkU3OEVBNTcwNTJENDM2Qg', 'MkU3OEVBNTcwNTJENDM2Q', /cluster.id that is no id/],
-      ['MkU3OEVBNTcwNTJENDM2Qg', 'MkU3OEV!NTcwNTJENDM2Qg', /cluster.id that is no id/],
-      ['version=1', 'version=1\nrack=5', /a line that does not belong there: rack/],
-      ['#\n', '#0\n', /is damaged/],
+      ['MkU3OEVBNTcwNTJENDM2Qg', 'MkU3OEVBNTcwNTJENDM2Q', /invalid cluster.id/],
+      ['MkU3OEVBNTcwNTJENDM2Qg', 'MkU3OEV!NTcwNTJENDM2Qg', /invalid cluster.id/],
+      ['version=1', 'version=1\nrack=5', /unknown property \(rack\)/],
+      ['#\n', '#0\n', /is corrupt/],
     ]
     for (const [from, to, message] of cases) {
       await write(good.replace(from, to))

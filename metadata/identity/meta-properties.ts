@@ -44,29 +44,30 @@ export function readMetaProperties(disk: Disk, directory: string): MetaPropertie
   const path = `${directory}/${META_PROPERTIES}`
   if (!disk.exists(path)) return undefined
   const values = new Map<string, string>()
-  const refuse = (why: string): never => {
+  const reject = (why: string): never => {
     throw new UserError(`${path} ${why}: use another directory, or restore the file`)
   }
   const text = disk.readFile(path).toString('utf8')
   const origin = originOf(text)
-  if (origin === 'nobody') {
+  if (origin === 'corrupt') {
     throw new UserError(
-      `${path} is damaged, or was edited and still has the checksum in line 1: restore it; or ` +
-        'remove it, and the next start says which lines belong there',
+      `${path} is corrupt, or was edited without removing the checksum in line 1: restore it, ` +
+        'or remove it and start the node to see the lines that it should contain',
     )
   }
   for (const { name, value } of parseProperties(text)) values.set(name, value)
-  if (values.get('version') !== '1') refuse('is not of version 1')
-  const nodeId = Number(values.get('node.id') ?? refuse('does not say which node.id it belongs to'))
-  if (!Number.isInteger(nodeId) || nodeId < 0) refuse('has a node.id that is no number')
-  const directoryId = values.get('directory.id') ?? refuse('has no directory.id')
-  if (!UUID.test(directoryId)) refuse('has a directory.id that is no id')
+  if (values.get('version') !== '1') reject('does not have version=1')
+  const nodeId = Number(values.get('node.id') ?? reject('has no node.id'))
+  if (!Number.isInteger(nodeId) || nodeId < 0)
+    reject(`has an invalid node.id (${values.get('node.id')})`)
+  const directoryId = values.get('directory.id') ?? reject('has no directory.id')
+  if (!UUID.test(directoryId)) reject(`has an invalid directory.id (${directoryId})`)
   const clusterId = values.get('cluster.id')
   if (origin === 'kafka') {
     const odd = [...values.keys()].find((name) => !NAMES.has(name))
-    if (odd !== undefined) refuse(`has a line that does not belong there: ${odd}`)
-    if (clusterId === undefined) refuse('has no cluster.id')
-    else if (!UUID.test(clusterId)) refuse('has a cluster.id that is no id')
+    if (odd !== undefined) reject(`has an unknown property (${odd})`)
+    if (clusterId === undefined) reject('has no cluster.id')
+    else if (!UUID.test(clusterId)) reject(`has an invalid cluster.id (${clusterId})`)
   }
   return { clusterId, nodeId, directoryId }
 }
@@ -97,19 +98,19 @@ function checksumOf(text: string): string {
  * Identifies the program that wrote the file. Kafka's files have no checksum and are trusted as
  * they are, so an Odradek file with a corrupt first line must not be mistaken for one.
  */
-function originOf(text: string): 'odradek' | 'kafka' | 'nobody' {
-  if (!text.startsWith(CHECKSUM)) return KAFKA_BEGINNING.test(text) ? 'kafka' : 'nobody'
-  return isVouchedFor(text) ? 'odradek' : 'nobody'
+function originOf(text: string): 'odradek' | 'kafka' | 'corrupt' {
+  if (!text.startsWith(CHECKSUM)) return KAFKA_BEGINNING.test(text) ? 'kafka' : 'corrupt'
+  return hasValidChecksum(text) ? 'odradek' : 'corrupt'
 }
 
 /** Serializes property lines, preceded by their checksum. */
-export function vouchedFor(lines: readonly string[]): Buffer {
+export function withChecksum(lines: readonly string[]): Buffer {
   const text = `${lines.join('\n')}\n`
   return Buffer.from(`${CHECKSUM}${checksumOf(text)}\n${text}`)
 }
 
-/** Verifies the checksum that `vouchedFor` wrote. */
-export function isVouchedFor(text: string): boolean {
+/** Verifies the checksum that `withChecksum` wrote. */
+export function hasValidChecksum(text: string): boolean {
   if (!text.startsWith(CHECKSUM)) return false
   const end = text.indexOf('\n')
   return text.slice(CHECKSUM.length, end) === checksumOf(text.slice(end + 1))
@@ -122,7 +123,7 @@ async function write(disk: Disk, directory: string, meta: MetaProperties): Promi
     `node.id=${meta.nodeId}`,
     'version=1',
   ].filter((line) => line !== 'cluster.id=')
-  await disk.replaceFile(`${directory}/${META_PROPERTIES}`, vouchedFor(lines))
+  await disk.replaceFile(`${directory}/${META_PROPERTIES}`, withChecksum(lines))
 }
 
 /**

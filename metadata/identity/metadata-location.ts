@@ -63,23 +63,22 @@ export async function findMetadataLog(options: PlaceOptions): Promise<string> {
   const found = places.length > 1 ? await newestOf(places, options) : first
   const others = places.filter((directory) => directory !== found)
   if (others.length > 0) {
-    logger.warn('There are several metadata logs: the newest is used, the others are left alone.', {
+    logger.warn('Found several metadata logs; using the newest one', {
+      event: 'metadata.several_logs',
       directory: found,
       others: others.join(', '),
     })
   }
   if (places.length > 0) await keepVoterId(found, options)
   if (found === wanted) return found
-  logger.warn(
-    'The metadata log lies in another directory than the settings say: it is used there.',
-    {
-      directory: found,
-      settings: wanted,
-      reason:
-        `to move it, stop the node, and move ${METADATA_LOG}, quorum-state and ${VOTER_ID} from the ` +
-        'first directory to the second',
-    },
-  )
+  logger.warn('The metadata log is not in the configured directory; using it where it is', {
+    event: 'metadata.log_misplaced',
+    directory: found,
+    settings: wanted,
+    reason:
+      `to move it, stop the node, and move ${METADATA_LOG}, quorum-state and ${VOTER_ID} ` +
+      'to the configured directory',
+  })
   return found
 }
 
@@ -111,13 +110,13 @@ async function newestOf(places: readonly string[], options: PlaceOptions): Promi
   const topicIds = options.topicIds()
   let newest: Evidence | undefined
   for (const directory of places) {
-    const found = await look(directory, topicIds, options)
+    const found = await inspect(directory, topicIds, options)
     if (newest === undefined || isNewer(found, newest)) newest = found
   }
   return newest!.directory
 }
 
-async function look(
+async function inspect(
   directory: string,
   topicIds: ReadonlySet<string>,
   options: PlaceOptions,
@@ -178,7 +177,7 @@ function directoryIds(membership: Membership | undefined): Map<number, string> {
  * unknown, and with new IDs the node would lose its vote and its replicas would be treated as lost.
  * The UserError includes the file's contents if they can be derived from the metadata log.
  */
-export async function refuseUnnamed(
+export async function rejectUnidentifiedDirectories(
   directories: readonly string[],
   nodeId: number,
   options: Omit<RaftLogOptions, 'directory'>,
@@ -192,8 +191,8 @@ export async function refuseUnnamed(
     if (!isUnnamed && !hasLogs(disk, directory)) continue
     const lines = await linesFor(directory, { ...options, nodeId, named, directories })
     throw new UserError(
-      `${directory} has logs, and no ${META_PROPERTIES}, which says whose they are: put the file back` +
-        (lines === undefined ? ' from a copy' : `; for node ${nodeId} its lines are ${lines}`),
+      `${directory} has logs but no ${META_PROPERTIES} to identify their owner: restore the file` +
+        (lines === undefined ? ' from a backup' : `; for node ${nodeId} its lines are ${lines}`),
     )
   }
 }

@@ -62,7 +62,7 @@ class Bench {
 }
 
 describe('metadata/identity/run-marks', () => {
-  it('knows a directory that missed a run, until the controller knows of it', async () => {
+  it('reports a directory that missed a run as stale until the controller knows', async () => {
     const bench = new Bench()
     assert.deepEqual(await bench.run(A, B), [])
     assert.deepEqual(await bench.run(A, B), [])
@@ -77,7 +77,7 @@ describe('metadata/identity/run-marks', () => {
     assert.deepEqual(await bench.run(A, B), [])
   })
 
-  it('knows that an older copy of a directory was put back', async () => {
+  it('detects a directory that was restored from an older copy', async () => {
     const bench = new Bench()
     await bench.run(A)
     const copy = bench.disk.readFile(`${A}/${LAST_RUN}`)
@@ -87,28 +87,28 @@ describe('metadata/identity/run-marks', () => {
     assert.deepEqual(await bench.run(A), [A])
   })
 
-  it('knows a copy that was made during the last run', async () => {
+  it('detects a copy that was taken during the last run', async () => {
     const bench = new Bench()
     const marks = bench.look(A, B)
     await bench.complete(marks.begin())
     bench.register(A, B)
-    const countOn = async () => {
-      const diskGeneration = await bench.complete(marks.countOn())
+    const advanceGeneration = async () => {
+      const diskGeneration = await bench.complete(marks.advanceGeneration())
       const broker = { ...bench.image.brokers.get(NODE)!, diskGeneration }
       bench.image = { ...bench.image, brokers: new Map([[NODE, broker]]) }
     }
-    await countOn()
+    await advanceGeneration()
     const copy = bench.disk.readFile(`${A}/${LAST_RUN}`)
-    await countOn()
+    await advanceGeneration()
     // The last generation never reaches the metadata.
-    await bench.complete(marks.countOn())
+    await bench.complete(marks.advanceGeneration())
     const isOld = () => [A, B].map((path) => bench.look(A, B).isOld(path))
     assert.deepEqual(isOld(), [false, false])
     await bench.complete(bench.disk.replaceFile(`${A}/${LAST_RUN}`, copy))
     assert.deepEqual(isOld(), [true, false])
   })
 
-  it('takes no directory for old when processes end before or while they are registered', async () => {
+  it('reports no stale directory after exits before or during registration', async () => {
     const bench = new Bench()
     await bench.run(A)
     for (let i = 0; i < 5; i++) await bench.complete(bench.look(A).begin())
@@ -123,7 +123,7 @@ describe('metadata/identity/run-marks', () => {
     assert.deepEqual(await bench.run(A), [])
   })
 
-  it('remembers a directory that is gone until the controller knows of it', async () => {
+  it('remembers a missing directory until the controller knows', async () => {
     const bench = new Bench()
     await bench.run(A, B)
     const marks = bench.look(A)
@@ -136,7 +136,7 @@ describe('metadata/identity/run-marks', () => {
     assert.deepEqual([...bench.look(A).goneIds], [])
   })
 
-  it('says nothing of a directory without a mark, or with a damaged one', async () => {
+  it('does not report a directory whose mark is missing or corrupt', async () => {
     const bench = new Bench()
     bench.look(A)
     bench.register(A)
@@ -146,7 +146,7 @@ describe('metadata/identity/run-marks', () => {
     assert.deepEqual(await bench.run(A), [])
   })
 
-  it('compares no marks over a recovery of the metadata, nor with older metadata', async () => {
+  it('does not compare marks across a cluster recovery or with older metadata', async () => {
     const bench = new Bench()
     await bench.run(A, B)
     const older = bench.image

@@ -19,7 +19,7 @@ import type { Logger } from '../../base/logger.ts'
 import { parseProperties } from '../../config/properties.ts'
 import { LAST_RUN, readIfThere } from '../../log/store/checkpoints.ts'
 import type { BrokerImage, MetadataImage } from '../image/image.ts'
-import { isVouchedFor, vouchedFor } from './meta-properties.ts'
+import { hasValidChecksum, withChecksum } from './meta-properties.ts'
 
 export interface RunMark {
   /**
@@ -41,7 +41,7 @@ const RUNS_MAX = 16
 
 export function readRunMark(disk: Disk, directory: string): RunMark | undefined {
   const text = readIfThere(disk, `${directory}/${LAST_RUN}`)?.toString('utf8') ?? ''
-  if (!isVouchedFor(text)) return undefined
+  if (!hasValidChecksum(text)) return undefined
   const values = new Map(parseProperties(text).map(({ name, value }) => [name, value]))
   if (values.get('version') !== '1') return undefined
   const list = (name: string) => (values.get(name) ?? '').split(',').filter((one) => one !== '')
@@ -63,7 +63,7 @@ async function write(disk: Disk, directory: string, mark: RunMark): Promise<void
     ...(mark.recoveryId === undefined ? [] : [`recovery=${mark.recoveryId}`]),
     'version=1',
   ]
-  await disk.replaceFile(`${directory}/${LAST_RUN}`, vouchedFor(lines))
+  await disk.replaceFile(`${directory}/${LAST_RUN}`, withChecksum(lines))
 }
 
 /** Leaves an empty file, which still tells the next start that a node has run here. */
@@ -138,7 +138,10 @@ export class RunMarks {
     const paths = [...directoryIds.keys()]
     this.#marks = new Map(paths.map((path) => [path, readRunMark(disk, path)]))
     const broker = image.brokers.get(nodeId)
-    assert(broker?.incarnationId !== deps.incarnationId, 'marks are read before')
+    assert(
+      broker?.incarnationId !== deps.incarnationId,
+      'marks are read before this process registers',
+    )
     this.#deps = deps
     this.#image = image
     const registered = broker ?? newestOf([...this.#marks.values()])
@@ -147,8 +150,8 @@ export class RunMarks {
     this.#old = new Set(
       paths.filter((path) => {
         const mark = this.#marks.get(path)
-        const isOfBefore = mark !== undefined && mark.recoveryId !== recoveryId
-        return (isOfBefore && hasRunSince) || isOldMark(mark, registered, recoveryId)
+        const predatesRecovery = mark !== undefined && mark.recoveryId !== recoveryId
+        return (predatesRecovery && hasRunSince) || isOldMark(mark, registered, recoveryId)
       }),
     )
     const present = new Set(directoryIds.values())
@@ -159,14 +162,15 @@ export class RunMarks {
       ...[...this.#old].map((path) => directoryIds.get(path)!),
     ])
     this.#registered = registered
-    this.#say()
+    this.#logStaleDirectories()
   }
 
-  #say(): void {
+  #logStaleDirectories(): void {
     for (const path of this.#old) {
-      const message =
-        'A log directory is older than the last run of this node: other replicas lead, where there are some.'
-      this.#deps.logger.warn(message, { path })
+      this.#deps.logger.warn('A log directory is stale; other replicas lead where possible', {
+        event: 'storage.directory_stale',
+        path,
+      })
     }
   }
 
@@ -181,7 +185,7 @@ export class RunMarks {
   }
 
   /** True if the last run lacked this directory, so replicas still assigned to it are complete. */
-  wasAway(path: string): boolean {
+  wasAbsent(path: string): boolean {
     const { directoryIds, nodeId } = this.#deps
     const logDirs = this.#image.brokers.get(nodeId)?.logDirs ?? []
     return this.isOld(path) && !logDirs.includes(directoryIds.get(path)!)
@@ -238,7 +242,7 @@ export class RunMarks {
   }
 
   /** Persists the next generation and returns it for reporting. Rejects with StorageError. */
-  async countOn(): Promise<number> {
+  async advanceGeneration(): Promise<number> {
     const generation = 1 + Math.max(0, ...[...this.#written.values()].map((one) => one.generation))
     await this.#write((path) => {
       const mark = this.#written.get(path)
@@ -259,7 +263,10 @@ export class RunMarks {
           this.#written.set(path, mark)
         } catch (error) {
           if (!(error instanceof StorageError) || error.code !== 'ENOSPC') throw error
-          logger.warn('A full disk takes no mark of this run.', { path })
+          logger.warn('Failed to write the last-run file because the disk is full', {
+            event: 'storage.run_mark_failed',
+            path,
+          })
           await erase(disk, `${path}/${LAST_RUN}`)
         }
       }),

@@ -10,7 +10,7 @@ import { METADATA_LOG } from '../quorum/raft-log.ts'
 
 /** The file that holds the log's ID. If it is absent, the directory ID applies. */
 export const VOTER_ID = 'quorum-directory-id'
-const DAMAGED = '.damaged'
+const QUARANTINE_SUFFIX = '.damaged'
 const ID = /^[\w-]{22}$/
 
 /** Returns undefined if the directory's own ID applies. Throws CorruptionError. */
@@ -18,7 +18,8 @@ export function replacedVoterId(disk: Disk, directory: string): string | undefin
   const path = `${directory}/${VOTER_ID}`
   if (!disk.exists(path)) return undefined
   const id = disk.readFile(path).toString('latin1').trim()
-  if (!ID.test(id)) throw new CorruptionError(path, 'it has no id')
+  if (!ID.test(id))
+    throw new CorruptionError(path, 'the file does not contain a valid directory ID')
   return id
 }
 
@@ -31,14 +32,14 @@ export function writeVoterId(disk: Disk, directory: string, id: string): Promise
 export async function quarantineLog(disk: Disk, directory: string, id: string): Promise<void> {
   await writeVoterId(disk, directory, id)
   const log = `${directory}/${METADATA_LOG}`
-  await disk.removeDirectory(log + DAMAGED)
-  if (disk.exists(log)) disk.rename(log, log + DAMAGED)
+  await disk.removeDirectory(log + QUARANTINE_SUFFIX)
+  if (disk.exists(log)) disk.rename(log, log + QUARANTINE_SUFFIX)
   await quarantineVote(disk, directory)
 }
 
 /** The caller must have written a new voter ID. */
 export async function quarantineVote(disk: Disk, directory: string): Promise<void> {
   const state = `${directory}/${QUORUM_STATE}`
-  if (disk.exists(state)) disk.rename(state, state + DAMAGED)
+  if (disk.exists(state)) disk.rename(state, state + QUARANTINE_SUFFIX)
   await disk.syncDirectory(directory)
 }

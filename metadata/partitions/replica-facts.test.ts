@@ -9,7 +9,7 @@ const facts = { nodeId: 1, directoryIds: new Set([HERE, ELSEWHERE]), suspectIds:
 const WELL: LogFacts = {
   directoryId: HERE,
   isOld: false,
-  wasAway: false,
+  wasAbsent: false,
   isShort: false,
   isCut: false,
 }
@@ -28,8 +28,8 @@ describe('metadata/partitions/replica-facts', () => {
     assert.equal(state({ isCut: true }), 'cut')
     assert.equal(state({ isShort: true, isCut: true }), 'short')
     assert.equal(state({ isOld: true }), 'short')
-    assert.equal(state({ isOld: true, wasAway: true }), 'whole', 'it was waited for')
-    assert.equal(state({ isOld: true, wasAway: true }, partitionIn(ELSEWHERE)), 'short')
+    assert.equal(state({ isOld: true, wasAbsent: true }), 'whole', 'it was waited for')
+    assert.equal(state({ isOld: true, wasAbsent: true }, partitionIn(ELSEWHERE)), 'short')
     assert.equal(state({}, partitionIn(GONE)), 'short', 'the metadata count on another copy')
     assert.equal(state({ isShort: true, isOld: true }, partitionIn(HERE, [2])), 'whole')
   })

@@ -22,7 +22,7 @@ export interface LogFacts {
   /** The directory is older than the node's last run. */
   readonly isOld: boolean
   /** The directory was absent during that run. */
-  readonly wasAway: boolean
+  readonly wasAbsent: boolean
   /** The log ends before an offset that was known to be committed. */
   readonly isShort: boolean
   /** The log was truncated at a torn write, or contains corrupt records. */
@@ -61,7 +61,7 @@ export function stateOfLog(
   if (!isCounted(partition, nodeId)) return 'whole'
   const known = knownDirectory(partition, nodeId)
   // The partition had no leader while the directory was absent, so this log is complete.
-  const wasAwaited = log.wasAway && known === log.directoryId
+  const wasAwaited = log.wasAbsent && known === log.directoryId
   // Mutation test: stale-disk-leads
   if (log.isOld && !wasAwaited) return 'short'
   // The metadata expects the log in a missing directory, so this may be an outdated copy.

@@ -156,7 +156,7 @@ function membershipIn(batch: Buffer): Membership {
   for (const { key, value } of decodeBatch(batch, 0, batch.length)) {
     if (controlTypeOf(key) === CONTROL_KRAFT_VOTERS && value !== null) return decodeVoters(value)
   }
-  throw new CorruptionError('the metadata log', 'a batch of voters has none')
+  throw new CorruptionError('the metadata log', 'a voters batch has no voters record')
 }
 
 /** Encodes the entries that the Raft leader itself appends. Each takes one offset. */
@@ -195,7 +195,7 @@ export function snapshotHeaderBatch(membership: Membership, options: ControlBatc
 
 /** The last batch of a snapshot. A snapshot without it is incomplete. */
 export function snapshotFooterBatch(options: ControlBatchOptions): Buffer {
-  assert((options.baseOffset ?? 0) > 0, 'a footer follows a header')
+  assert((options.baseOffset ?? 0) > 0, 'the snapshot footer comes after the header')
   const value = codecs.footer.encode({ version: 0 })
   return controlBatch([{ type: CONTROL_SNAPSHOT_FOOTER, value }], options)
 }

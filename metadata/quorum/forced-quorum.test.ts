@@ -97,7 +97,7 @@ class Survivor {
 }
 
 describe('metadata/quorum/forced-quorum', () => {
-  it('believes nobody to be in sync, and counts on far behind what others may have had', async () => {
+  it('clears every ISR and advances the counters past any issued value', async () => {
     const survivor = new Survivor(1)
     await survivor.make()
     const before = await survivor.image()
@@ -117,15 +117,15 @@ describe('metadata/quorum/forced-quorum', () => {
     assert.equal(leaderRecoveryState, UNVERIFIED)
   })
 
-  it('makes no second quorum beside voters that can elect a leader themselves', async () => {
+  it('rejects a recovery while a majority of the voters survives', async () => {
     const survivor = new Survivor(2)
     await survivor.make()
-    await assert.rejects(survivor.recoverAs(4, [2]), /not named as lost \(1\) are a majority/)
+    await assert.rejects(survivor.recoverAs(4, [2]), /--lost \(1\) are a majority/)
     assert.equal((await survivor.image()).recoveryId, undefined)
     assert.deepEqual((await survivor.recoverAs(4, [1, 2])).votersBefore, [1])
   })
 
-  it('counts on ahead of every earlier recovery, whatever it begins from', () => {
+  it('advances the counters past those of every earlier recovery', () => {
     const atMs = 1_906_502_400_000 // June 2030
     const first = new Counters(atMs)
     const later = new Counters(atMs + 60_000)
@@ -138,7 +138,7 @@ describe('metadata/quorum/forced-quorum', () => {
     assert.ok(later.epoch(0) < 2 ** 31 && Number.isSafeInteger(later.number(0)))
   })
 
-  it('leaves all as it was, or has done all, when the power goes at any moment', async () => {
+  it('is atomic under a power loss at any moment', async () => {
     const seen = new Set<boolean>()
     for (let failsAt = 1; ; failsAt++) {
       const survivor = new Survivor(2)

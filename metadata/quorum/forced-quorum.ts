@@ -106,7 +106,7 @@ export async function forceQuorum(options: ForcedQuorumOptions): Promise<ForcedQ
     })
     await storage.saveVote({ term: id.term, voted: id.membership.voters[0] })
     await takeSnapshot(storage.checkpoints, id, { ...content, pause: () => Promise.resolve() })
-    await storage.beginBehindSnapshot()
+    await storage.restartAfterSnapshot()
     return outcome
   } finally {
     await storage.close()
@@ -157,12 +157,11 @@ function planRecovery(
   const { nodeId, directory, clock, random } = options
   if (endOffset === 0 || (membership === undefined && lost.length === 0)) {
     throw new UserError(
-      `${directory} has no metadata of a cluster: recover from another node, whose directory ` +
-        'has it',
+      `${directory} has no metadata of a cluster: run the recovery on another node`,
     )
   }
   const votersBefore = membership?.voters.map((voter) => voter.nodeId) ?? []
-  if (options.lostIds !== undefined) refuseSecondQuorum(votersBefore, nodeId, options.lostIds)
+  if (options.lostIds !== undefined) rejectSecondQuorum(votersBefore, nodeId, options.lostIds)
   // After corruption, the other voters may have all their partitions and still be unable to start.
   const lostIds = options.lostIds ?? (isSalvaged ? [] : surelyLost(votersBefore, nodeId))
   const counters = new Counters(clock.nowMs())
@@ -182,7 +181,7 @@ function planRecovery(
 }
 
 /** A surviving majority would continue on its own, as a second cluster with the same ID. */
-function refuseSecondQuorum(
+function rejectSecondQuorum(
   voters: readonly number[],
   nodeId: number,
   lostIds: readonly number[],
@@ -190,8 +189,8 @@ function refuseSecondQuorum(
   const left = voters.filter((id) => id !== nodeId && !lostIds.includes(id))
   if (left.length * 2 <= voters.length) return
   throw new UserError(
-    `the voters that are not named as lost (${left.join(', ')}) are a majority: start them, ` +
-      'and nothing has to be recovered; if their disks are gone too, add them to --lost',
+    `the voters that are not listed in --lost (${left.join(', ')}) are a majority: start them ` +
+      'instead of recovering, or add them to --lost if their disks are lost too',
   )
 }
 

@@ -10,13 +10,13 @@ import type { Logger } from '../../base/logger.ts'
 import type { Member, Membership, Message, MessageType } from '../../raft/messages.ts'
 import { isListed } from '../../raft/quorum.ts'
 
-const OF_LEADERS: ReadonlySet<MessageType> = new Set([
+const LEADER_MESSAGES: ReadonlySet<MessageType> = new Set([
   'append',
   'heartbeat',
   'snapshot',
   'timeout-now',
 ])
-const SAID_AGAIN_MS = 60_000
+const LOG_AGAIN_MS = 60_000
 
 export interface ForeignLeadersDeps {
   readonly clock: Clock
@@ -28,7 +28,7 @@ export interface ForeignLeadersDeps {
 
 export class ForeignLeaders {
   readonly #deps: ForeignLeadersDeps
-  #said = { nodeId: -1, clusterId: '', atMs: Number.NEGATIVE_INFINITY }
+  #logged = { nodeId: -1, clusterId: '', atMs: Number.NEGATIVE_INFINITY }
 
   constructor(deps: ForeignLeadersDeps) {
     this.#deps = deps
@@ -36,28 +36,29 @@ export class ForeignLeaders {
 
   /** `clusterId` is the sender's cluster ID, or '' if it has none yet. */
   isForeign(message: Message, clusterId: string): boolean {
-    if (!OF_LEADERS.has(message.type)) return false
+    if (!LEADER_MESSAGES.has(message.type)) return false
     const own = this.#deps.clusterId()
     if (own === undefined || clusterId === own) return false
     const member: Member = { nodeId: message.from, directoryId: message.directoryId }
     if (clusterId === '' && isListed(this.#deps.membership(), member)) return false
-    this.#say(message.from, clusterId, own)
+    this.#log(message.from, clusterId, own)
     return true
   }
 
-  #say(nodeId: number, clusterId: string, own: string): void {
+  #log(nodeId: number, clusterId: string, own: string): void {
     const { clock, logger } = this.#deps
-    const { nodeId: lastId, clusterId: lastCluster, atMs } = this.#said
+    const { nodeId: lastId, clusterId: lastCluster, atMs } = this.#logged
     const nowMs = clock.monotonicMs()
     const isKnown = nodeId === lastId && clusterId === lastCluster
-    if (isKnown && nowMs - atMs < SAID_AGAIN_MS) return
-    this.#said = { nodeId, clusterId, atMs: nowMs }
-    const other = clusterId === '' ? 'one that has no id yet' : `cluster ${clusterId}`
-    logger.error('There are two clusters: what the leader of the other one says is not taken.', {
+    if (isKnown && nowMs - atMs < LOG_AGAIN_MS) return
+    this.#logged = { nodeId, clusterId, atMs: nowMs }
+    const other = clusterId === '' ? 'a cluster that has no ID yet' : `cluster ${clusterId}`
+    logger.error('Ignoring the quorum leader of another cluster', {
+      event: 'raft.foreign_leader',
       leader: nodeId,
       reason:
-        `node ${nodeId} leads ${other}, and this node is of cluster ${own}: stop the nodes of ` +
-        'the one that is not wanted, and correct controller.quorum.voters or their directories',
+        `node ${nodeId} leads ${other}, but this node belongs to cluster ${own}: stop the ` +
+        'nodes of the unwanted cluster, and correct their controller.quorum.voters or directories',
     })
   }
 }

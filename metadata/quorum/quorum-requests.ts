@@ -71,14 +71,16 @@ export class QuorumRequests {
     if (foreign !== undefined) return foreign
     const { voters, observers } = this.#quorum.describe()
     if (voters.some((one) => one.nodeId === voterId)) {
-      return refused(DUPLICATE_VOTER, `node ${voterId} is a voter already`)
+      return errorResponse(DUPLICATE_VOTER, `node ${voterId} is already a voter`)
     }
     const isKnown = observers.some(
       (one) => one.nodeId === voterId && one.directoryId === voterDirectoryId,
     )
     if (!isKnown) {
-      const sentence = `node ${voterId} with directory ${voterDirectoryId} does not follow the log`
-      return refused(INVALID_REQUEST, sentence)
+      const message =
+        `node ${voterId} with directory ID ${voterDirectoryId} is not an observer of the quorum: ` +
+        'start it before adding it'
+      return errorResponse(INVALID_REQUEST, message)
     }
     return this.#change([...voters, { nodeId: voterId, directoryId: voterDirectoryId }])
   }
@@ -90,10 +92,14 @@ export class QuorumRequests {
     const { voters } = this.#quorum.describe()
     const isIt = (one: VoterKey) => one.nodeId === voterId && one.directoryId === voterDirectoryId
     if (!voters.some(isIt)) {
-      const sentence = `node ${voterId} with directory ${voterDirectoryId} is no voter`
-      return refused(VOTER_NOT_FOUND, sentence)
+      const message = `node ${voterId} with directory ID ${voterDirectoryId} is not a voter`
+      return errorResponse(VOTER_NOT_FOUND, message)
     }
-    if (voters.length === 1) return refused(INVALID_REQUEST, 'the last voter stays')
+    if (voters.length === 1)
+      return errorResponse(
+        INVALID_REQUEST,
+        `cannot remove node ${voterId}, which is the last voter`,
+      )
     return this.#change(voters.filter((one) => !isIt(one)))
   }
 
@@ -111,7 +117,10 @@ export class QuorumRequests {
   #foreign(clusterId: string | null): { errorCode: number; errorMessage: string } | undefined {
     const own = this.#quorum.image.clusterId
     if (clusterId === null || clusterId === own) return undefined
-    return refused(INCONSISTENT_CLUSTER_ID, `this is cluster ${own}, not ${clusterId}`)
+    return errorResponse(
+      INCONSISTENT_CLUSTER_ID,
+      `cluster ID ${clusterId} does not match this cluster's ID ${own}`,
+    )
   }
 
   async #change(voters: readonly VoterKey[]) {
@@ -121,14 +130,16 @@ export class QuorumRequests {
       )
       return { errorCode: NONE, errorMessage: null }
     } catch (error) {
-      if (error instanceof ProposalRefusedError) return refused(INVALID_REQUEST, error.message)
-      if (error instanceof QuorumTimeoutError) return refused(REQUEST_TIMED_OUT, error.message)
+      if (error instanceof ProposalRefusedError)
+        return errorResponse(INVALID_REQUEST, error.message)
+      if (error instanceof QuorumTimeoutError)
+        return errorResponse(REQUEST_TIMED_OUT, error.message)
       throw error
     }
   }
 }
 
-function refused(errorCode: number, errorMessage: string) {
+function errorResponse(errorCode: number, errorMessage: string) {
   return { errorCode, errorMessage }
 }
 

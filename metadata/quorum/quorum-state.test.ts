@@ -18,7 +18,7 @@ async function newDisk(seed: number): Promise<SimDisk> {
 
 const vote = (term: number, votedId = 1) => ({ term, votedId, votedDirectoryId: idOf(5) })
 
-function damage(disk: SimDisk, at: number): void {
+function corrupt(disk: SimDisk, at: number): void {
   const file = disk.open(PATH, 'write')
   const byte = Buffer.alloc(1)
   file.read(byte, 0, 1, at)
@@ -35,7 +35,7 @@ const read = async (disk: SimDisk) => {
 }
 
 describe('metadata/quorum/quorum-state', () => {
-  it('begins without a vote, and keeps what it saved', async () => {
+  it('starts without a vote and persists a saved one', async () => {
     const disk = await newDisk(1)
     const state = await QuorumState.open(disk, '/data')
     assert.equal(state.vote.term, NO_VOTE.term)
@@ -52,20 +52,20 @@ describe('metadata/quorum/quorum-state', () => {
     await again.close()
   })
 
-  it('survives damage of either slot, and does not vote when both are gone', async () => {
+  it('survives corruption of either slot, and fails if both are corrupt', async () => {
     for (const slot of [0, 1]) {
       const disk = await newDisk(2)
       const state = await QuorumState.open(disk, '/data')
       await state.save(vote(4))
       await state.close()
-      damage(disk, slot * SLOT_BYTES + 21)
+      corrupt(disk, slot * SLOT_BYTES + 21)
       assert.deepEqual(await read(disk), { term: 4, votedId: 1 })
-      for (const both of [0, 1]) damage(disk, both * SLOT_BYTES + 21)
+      for (const both of [0, 1]) corrupt(disk, both * SLOT_BYTES + 21)
       await assert.rejects(read(disk), CorruptionError)
     }
   })
 
-  it('has a vote on the device that it found in the page cache only', async () => {
+  it('fsyncs a vote that it found only in the page cache', async () => {
     const disk = await newDisk(3)
     const state = await QuorumState.open(disk, '/data')
     await state.save(vote(4))

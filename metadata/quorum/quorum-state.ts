@@ -108,7 +108,7 @@ export class QuorumState {
     const newest = parseQuorumState(bytes.subarray(0, file.read(bytes, 0, bytes.length, 0)))
     if (newest === undefined) {
       file.close()
-      throw new CorruptionError(path, 'neither slot can be read: this node must not vote')
+      throw new CorruptionError(path, 'both copies of the vote are corrupt')
     }
     // If the previous process's fsync failed, the page cache may hold a vote that is not on disk
     // and that no later fsync would flush. Writing it again makes it durable.
@@ -132,9 +132,9 @@ export class QuorumState {
     return this.#next(async () => {
       const { term, votedId, votedDirectoryId } = vote
       const before = this.#slot
-      assert(term >= before.term, 'terms do not go back')
+      assert(term >= before.term, 'terms never decrease')
       const isFree = term > before.term || before.votedId === -1
-      assert(isFree || before.votedId === votedId, 'one vote a term')
+      assert(isFree || before.votedId === votedId, 'one vote per term')
       await this.#write({
         term,
         votedId,
@@ -207,7 +207,7 @@ export class QuorumState {
     const check = Buffer.alloc(SLOT_BYTES)
     this.#file.read(check, 0, SLOT_BYTES, position)
     if (!check.equals(buffer)) {
-      throw new CorruptionError(this.#file.path, 'what was written is not what is read')
+      throw new CorruptionError(this.#file.path, 'the vote read back differs from the one written')
     }
   }
 }

@@ -30,7 +30,7 @@ async function agreed(seed: number, options: ConstructorParameters<typeof RaftCl
 }
 
 /** Corrupts one byte of a file on a stopped node, by default in the middle. */
-function damage(cluster: RaftCluster, id: number, path: string, at?: number): void {
+function corrupt(cluster: RaftCluster, id: number, path: string, at?: number): void {
   const { disk } = cluster.host(id)
   const file = disk.open(path, 'write')
   const position = at ?? Math.floor(file.size() / 2)
@@ -45,7 +45,7 @@ const LOG_FILE = `${RAFT_DATA}/${METADATA_LOG}/00000000000000000000.log`
 const LOG_HEAD = 70
 
 describe('metadata/raft-quorum: failover', () => {
-  it('a killed leader is replaced at the first attempt, whenever it was heard last', async () => {
+  it('replaces a killed leader in the first election', async () => {
     const gaps: number[] = []
     for (let seed = 0; seed < 20; seed++) {
       const cluster = await agreed(seed)
@@ -111,7 +111,7 @@ describe('metadata/raft-quorum: failover', () => {
     }
   })
 
-  it('a stop hands over before it ends', async () => {
+  it('transfers leadership before it stops', async () => {
     for (let seed = 0; seed < 10; seed++) {
       const cluster = await agreed(seed, { proofMs: 10_000 })
       const { id } = await cluster.leads()
@@ -123,7 +123,7 @@ describe('metadata/raft-quorum: failover', () => {
     }
   })
 
-  it('one link that is cut costs an election at most', async () => {
+  it('needs at most one election after one link is partitioned', async () => {
     for (let seed = 0; seed < 12; seed++) {
       const cluster = await agreed(seed)
       const { world } = cluster
@@ -164,7 +164,7 @@ describe('metadata/raft-quorum: reading and describing', () => {
     await cluster.stopAll()
   })
 
-  it('the leader says how far each is', async () => {
+  it('the leader reports the log end offset of each replica', async () => {
     const cluster = await agreed(2)
     const { world } = cluster
     const { id, quorum } = await cluster.leads()
@@ -186,7 +186,7 @@ describe('metadata/raft-quorum: reading and describing', () => {
     await cluster.stopAll()
   })
 
-  it('hands over on demand, and says when it can not', async () => {
+  it('transfers leadership on request, and reports a failure', async () => {
     const cluster = await agreed(3)
     const { world } = cluster
     for (const to of [1, 2, 3, 1]) {
@@ -213,7 +213,7 @@ describe('metadata/raft-quorum: reading and describing', () => {
 })
 
 describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
-  it('a node that only follows has the image, and can become a voter', async () => {
+  it('an observer has the image and can become a voter', async () => {
     const cluster = await agreed(4)
     const { world } = cluster
     await cluster.start(4)
@@ -268,7 +268,7 @@ describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
     await cluster.stopAll()
   })
 
-  it('a person makes the one that kept its metadata the only voter, when the others are emptied', async () => {
+  it('cluster recovery makes the surviving node the only voter', async () => {
     const cluster = await agreed(7)
     const { world } = cluster
     const { id, quorum } = await cluster.leads()
@@ -312,7 +312,7 @@ describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
     await cluster.stopAll()
   })
 
-  it('snapshots are taken, the log begins behind them, and a start uses them', async () => {
+  it('takes snapshots, drops the log before them and loads them at startup', async () => {
     const cluster = await agreed(6, { quorum: { snapshotBytes: 2000, retainedOffsets: 5 } })
     const { world } = cluster
     const { quorum } = await cluster.leads()
@@ -335,47 +335,47 @@ describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
   })
 })
 
-describe('metadata/raft-quorum: bad days', () => {
+describe('metadata/raft-quorum: disk faults and foreign clusters', () => {
   for (const [name, path, at] of [
     ['the vote', `${RAFT_DATA}/${QUORUM_STATE}`, undefined],
     ['the log', LOG_FILE, LOG_HEAD],
   ] as const) {
-    it(`${name} is damaged: the node begins anew without a vote, and gets one`, async () => {
+    it(`${name} is corrupt: the node starts over and becomes a voter again`, async () => {
       const cluster = await agreed(7)
       const { world } = cluster
       const { id, quorum } = await cluster.leads()
-      const hurt = cluster.voterIds.find((one) => one !== id)!
-      cluster.kill(hurt)
+      const victim = cluster.voterIds.find((one) => one !== id)!
+      cluster.kill(victim)
       if (name === 'the vote')
-        for (const slot of [100, 4196]) damage(cluster, hurt, path, slot - 80)
-      else damage(cluster, hurt, path, at)
-      await cluster.start(hurt)
+        for (const slot of [100, 4196]) corrupt(cluster, victim, path, slot - 80)
+      else corrupt(cluster, victim, path, at)
+      await cluster.start(victim)
       await cluster.converge(quorum.image.offset)
       await world.runFor(2000)
-      const { disk, logLines } = cluster.host(hurt)
+      const { disk, logLines } = cluster.host(victim)
       assert.ok(disk.exists(`${RAFT_DATA}/${VOTER_ID}`))
       assert.ok(disk.exists(`${RAFT_DATA}/${METADATA_LOG}.damaged`))
       assert.ok(logLines.some(({ fields }) => fields['event'] === 'metadata.log_quarantined'))
-      const voter = quorum.describe().voters.find(({ nodeId }) => nodeId === hurt)!
-      const before = cluster.directoryIds.get(hurt)
+      const voter = quorum.describe().voters.find(({ nodeId }) => nodeId === victim)!
+      const before = cluster.directoryIds.get(victim)
       assert.notEqual(voter.directoryId, before)
       // The new identity survives a restart.
-      cluster.kill(hurt)
-      await cluster.start(hurt)
+      cluster.kill(victim)
+      await cluster.start(victim)
       await world.runFor(2000)
-      const again = quorum.describe().voters.find(({ nodeId }) => nodeId === hurt)!
+      const again = quorum.describe().voters.find(({ nodeId }) => nodeId === victim)!
       assert.equal(again.directoryId, voter.directoryId)
       assert.ok(again.logEndOffset >= quorum.image.offset)
       await cluster.stopAll()
     })
   }
 
-  it('the log can not be read for a while: the node does not start, and keeps its vote', async () => {
+  it('fails to start on a read error but keeps its vote', async () => {
     const cluster = await agreed(9)
     const { id } = await cluster.leads()
-    const hurt = cluster.voterIds.find((one) => one !== id)!
-    cluster.kill(hurt)
-    const { disk } = cluster.host(hurt)
+    const victim = cluster.voterIds.find((one) => one !== id)!
+    cluster.kill(victim)
+    const { disk } = cluster.host(victim)
     let isWhole = false
     for (let whole = 0; !isWhole && whole < 200; whole++) {
       let reads = 0
@@ -383,7 +383,7 @@ describe('metadata/raft-quorum: bad days', () => {
         const isLog = path.startsWith(`${RAFT_DATA}/`)
         return operation === 'read' && isLog && reads++ >= whole ? 'EIO' : undefined
       }
-      const start = cluster.start(hurt).then(
+      const start = cluster.start(victim).then(
         () => 'started',
         (error: unknown) => (error as Error).name,
       )
@@ -392,10 +392,10 @@ describe('metadata/raft-quorum: bad days', () => {
       assert.ok(!disk.exists(`${RAFT_DATA}/${VOTER_ID}`), `gave up its vote at read ${whole}`)
       assert.ok(outcome === 'started' || outcome === 'StorageError', outcome)
       isWhole = outcome === 'started'
-      cluster.kill(hurt)
+      cluster.kill(victim)
     }
     assert.ok(isWhole, 'with all reads it starts')
-    await cluster.start(hurt)
+    await cluster.start(victim)
     await cluster.stopAll()
   })
 
@@ -414,7 +414,7 @@ describe('metadata/raft-quorum: bad days', () => {
       const { disk } = cluster.host(id)
       const directory = `${RAFT_DATA}/${METADATA_LOG}`
       const snapshot = disk.list(directory).find(({ name }) => name.endsWith('.checkpoint'))?.name
-      if (isEntry) damage(cluster, id, LOG_FILE)
+      if (isEntry) corrupt(cluster, id, LOG_FILE)
       else if (kind === 'the snapshot is cut') disk.shorten(`${directory}/${snapshot}`, 100)
       else disk.replace(`${directory}/${snapshot}`, undefined)
       await cluster.start(lagging)
@@ -427,16 +427,16 @@ describe('metadata/raft-quorum: bad days', () => {
     })
   }
 
-  it('of a sole voter: it does not start', async () => {
+  it('a sole voter with a corrupt log does not start', async () => {
     const cluster = new RaftCluster(8, { voterIds: [1] })
     const quorum = await cluster.start(1)
     await cluster.world.complete(quorum.propose(topic(1)))
     await cluster.stop(1)
-    damage(cluster, 1, LOG_FILE, LOG_HEAD)
+    corrupt(cluster, 1, LOG_FILE, LOG_HEAD)
     await assert.rejects(cluster.start(1), { name: 'CorruptionError' })
   })
 
-  it('a damaged snapshot of one node is fetched anew', async () => {
+  it('a node with a corrupt snapshot catches up again', async () => {
     const cluster = await agreed(9, { quorum: { snapshotBytes: 1000, retainedOffsets: 0 } })
     const { world } = cluster
     const { id, quorum } = await cluster.leads()
@@ -444,21 +444,21 @@ describe('metadata/raft-quorum: bad days', () => {
       await world.complete(quorum.propose(topic(number)))
     }
     await world.runFor(200)
-    const hurt = cluster.voterIds.find((one) => one !== id)!
-    cluster.kill(hurt)
+    const victim = cluster.voterIds.find((one) => one !== id)!
+    cluster.kill(victim)
     const directory = `${RAFT_DATA}/${METADATA_LOG}`
     const file = cluster
-      .host(hurt)
+      .host(victim)
       .disk.list(directory)
       .find(({ name }) => name.endsWith('.checkpoint'))!
-    damage(cluster, hurt, `${directory}/${file.name}`)
-    await cluster.start(hurt)
+    corrupt(cluster, victim, `${directory}/${file.name}`)
+    await cluster.start(victim)
     const image = await cluster.converge(quorum.image.offset)
     assert.equal(image.topics.size, 39)
     await cluster.stopAll()
   })
 
-  it('a snapshot that is damaged where it is sent from is written anew', async () => {
+  it('the leader rewrites a corrupt snapshot that it has to send', async () => {
     const cluster = await agreed(13, { quorum: { snapshotBytes: 1000, retainedOffsets: 0 } })
     const { world } = cluster
     const { id, quorum } = await cluster.leads()
@@ -472,7 +472,7 @@ describe('metadata/raft-quorum: bad days', () => {
     for (const one of cluster.running.keys()) {
       const { disk } = cluster.host(one)
       const file = disk.list(directory).find(({ name }) => name.endsWith('.checkpoint'))!
-      damage(cluster, one, `${directory}/${file.name}`)
+      corrupt(cluster, one, `${directory}/${file.name}`)
     }
     await cluster.start(away)
     const image = await cluster.converge(quorum.image.offset)
@@ -524,7 +524,7 @@ describe('metadata/raft-quorum: bad days', () => {
     await cluster.stopAll()
   })
 
-  it('two that lost their disks found no cluster of their own while the third is away', async () => {
+  it('two wiped voters do not bootstrap a cluster while the third is down', async () => {
     for (let seed = 0; seed < 10; seed++) {
       const cluster = await agreed(seed)
       const { world } = cluster
@@ -576,7 +576,7 @@ describe('metadata/raft-quorum: bad days', () => {
       assert.ok(survivor.nextOffset > offset, 'its log is as it was')
       assert.equal(topicById(survivor.image, idOf(9)), undefined)
       const { logLines } = cluster.host(3)
-      const said = logLines.filter(({ message }) => message.includes('There are two clusters'))
+      const said = logLines.filter(({ fields }) => fields['event'] === 'raft.foreign_leader')
       assert.equal(said.length, 1)
       await cluster.stopAll()
     })
@@ -596,7 +596,7 @@ describe('metadata/raft-quorum: bad days', () => {
     await cluster.stopAll()
   })
 
-  it('two clusters that were made apart do not mix their records', async () => {
+  it('two separately bootstrapped clusters do not mix their records', async () => {
     const cluster = await agreed(12)
     const { world } = cluster
     // Two empty nodes with the IDs of voters must not outvote the one that has records.

@@ -46,7 +46,7 @@ class Bench {
 }
 
 describe('metadata/quorum/raft-log', () => {
-  it('has all that was synced after a power loss, and nothing behind a gap', async () => {
+  it('keeps all fsynced entries after a power loss, and none after a gap', async () => {
     for (let seed = 0; seed < ROUNDS; seed++) {
       const bench = new Bench(seed)
       let log = await bench.open()

@@ -195,7 +195,10 @@ export class RaftLog implements RaftStorage {
     for (let offset = startOffset; offset < log.logEndOffset; ) {
       for (const entry of this.read(offset, log.logEndOffset, READ_BYTES)) {
         const { baseOffset, count, term, kind, data } = entry
-        assert(baseOffset === offset && term >= (terms.at(-1)?.term ?? 0), 'entries in order')
+        assert(
+          baseOffset === offset && term >= (terms.at(-1)?.term ?? 0),
+          'stored entries are contiguous and their terms never decrease',
+        )
         if (term > (terms.at(-1)?.term ?? -1)) terms.push({ term, startOffset: baseOffset })
         offset = baseOffset + count
         if (kind !== 'membership' || offset <= (snapshot?.endOffset ?? 0)) continue
@@ -233,7 +236,7 @@ export class RaftLog implements RaftStorage {
 
   append(entries: readonly Entry[]): void {
     const { log } = this
-    assert(entries[0]?.baseOffset === log.logEndOffset, 'entries follow the log')
+    assert(entries[0]?.baseOffset === log.logEndOffset, 'entries start at the log end offset')
     try {
       for (const { data } of entries) log.appendAsFollower(data, 0, data.length)
       log.write()
@@ -244,7 +247,10 @@ export class RaftLog implements RaftStorage {
       throw new StorageFull(log.logEndOffset, { cause: error })
     }
     const last = entries.at(-1)
-    assert(last !== undefined && log.writtenOffset === last.baseOffset + last.count, 'all is there')
+    assert(
+      last !== undefined && log.writtenOffset === last.baseOffset + last.count,
+      'all data was written',
+    )
   }
 
   #writeRest(): void {
@@ -253,7 +259,7 @@ export class RaftLog implements RaftStorage {
     } catch (error) {
       if (!(error instanceof StorageError) || this.log.isFailed) throw error
     }
-    assert(this.log.writtenOffset === this.log.logEndOffset, 'nothing is gathered')
+    assert(this.log.writtenOffset === this.log.logEndOffset, 'no entry remains buffered')
   }
 
   async sync(): Promise<number> {
@@ -283,7 +289,7 @@ export class RaftLog implements RaftStorage {
     this.generation++
     await this.log.truncateTo(endOffset)
     this.generation++
-    assert(this.log.logEndOffset === endOffset, 'a log is cut between entries')
+    assert(this.log.logEndOffset === endOffset, 'the log is truncated at an entry boundary')
   }
 
   read(from: number, upTo: number, limitBytes: number): Entry[] {
@@ -304,7 +310,7 @@ export class RaftLog implements RaftStorage {
       throw new StorageError('EIO', log.directory, `read offset ${from} of`)
     }
     if (plan.error !== 0) {
-      const why = `offset ${from} of the metadata log can't be read (${errorName(plan.error)})`
+      const why = `offset ${from} of the metadata log cannot be read (${errorName(plan.error)})`
       throw new CorruptionError(log.directory, why)
     }
     const length = Math.max(plan.firstBatchBytes, Math.min(limitBytes, READ_BYTES))
@@ -344,7 +350,7 @@ export class RaftLog implements RaftStorage {
 
   async install(snapshot: Snapshot): Promise<boolean> {
     if (!(await this.#checkpoints.install(snapshot))) return false
-    await this.beginBehindSnapshot()
+    await this.restartAfterSnapshot()
     return true
   }
 
@@ -352,9 +358,9 @@ export class RaftLog implements RaftStorage {
    * Empties the log and restarts it at the end of the newest snapshot. Resolves once that is
    * durable. After a crash, the next start completes it.
    */
-  async beginBehindSnapshot(): Promise<void> {
+  async restartAfterSnapshot(): Promise<void> {
     const { snapshot } = this
-    assert(snapshot !== undefined, 'a snapshot has all that goes')
+    assert(snapshot !== undefined, 'a snapshot covers the dropped entries')
     this.#noting?.cancel()
     this.#noting = undefined
     await this.#quorumState.lowerLogEnd(0)
@@ -382,17 +388,20 @@ async function checkLog(
 ): Promise<void> {
   const covered = snapshot?.endOffset ?? 0
   // Corruption past the known durable offset is a write torn by a power loss, and is truncated.
-  const hurt = log.corruptRanges[0]?.fromOffset
-  if (hurt !== undefined && hurt < quorumState.logEnd) {
-    throw new CorruptionError(log.directory, `records from offset ${hurt} on are damaged`)
+  const corruptOffset = log.corruptRanges[0]?.fromOffset
+  if (corruptOffset !== undefined && corruptOffset < quorumState.logEnd) {
+    throw new CorruptionError(log.directory, `the batch at offset ${corruptOffset} is corrupt`)
   }
-  if (hurt !== undefined) await log.truncateTo(hurt)
+  if (corruptOffset !== undefined) await log.truncateTo(corruptOffset)
   if (log.logEndOffset < quorumState.logEnd) {
-    const lost = `it ends at ${log.logEndOffset}, and reached ${quorumState.logEnd}`
+    const lost = `the log ends at offset ${log.logEndOffset} instead of ${quorumState.logEnd}`
     throw new CorruptionError(log.directory, lost)
   }
   if (log.logStartOffset > covered) {
-    throw new CorruptionError(log.directory, 'no snapshot covers what is before its start')
+    throw new CorruptionError(
+      log.directory,
+      `no snapshot covers the offsets below ${log.logStartOffset}`,
+    )
   }
   if (log.logEndOffset < covered) await log.truncateFullyAndStartAt(covered)
 }
@@ -416,7 +425,7 @@ function kindOf(data: Buffer): EntryKind {
     if (type === CONTROL_LEADER_CHANGE) return 'leader'
     if (type === CONTROL_KRAFT_VOTERS) return 'membership'
   }
-  throw new CorruptionError(METADATA_LOG, 'a control batch of an unknown kind')
+  throw new CorruptionError(METADATA_LOG, 'a control batch has an unknown type')
 }
 
 export function membershipOf(data: Buffer) {

@@ -15,7 +15,7 @@ const contentOf = (image: MetadataImage) =>
   [...image.topics.values()].sort((one, other) => (one.name < other.name ? -1 : 1))
 
 describe('metadata/quorum/raft-quorum: one voter', () => {
-  it('commits, applies, tells, and remembers', async () => {
+  it('commits, applies, notifies listeners and persists records', async () => {
     const cluster = new RaftCluster(1, { voterIds: [1] })
     const quorum = await cluster.start(1)
     assert.deepEqual([quorum.leaderId, quorum.leaderEpoch], [1, 1])
@@ -41,7 +41,7 @@ describe('metadata/quorum/raft-quorum: one voter', () => {
     await cluster.stop(1)
   })
 
-  it('keeps the order of proposals, and gives many one sync', async () => {
+  it('keeps proposals in order and shares one fsync (group commit)', async () => {
     const cluster = new RaftCluster(2, { voterIds: [1] })
     const quorum = await cluster.start(1)
     await cluster.world.runFor(50)
@@ -59,7 +59,7 @@ describe('metadata/quorum/raft-quorum: one voter', () => {
     await cluster.stop(1)
   })
 
-  it('loses nothing that was acknowledged when the power goes', async () => {
+  it('loses nothing that was acknowledged after a power loss', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new RaftCluster(seed, { voterIds: [1] })
       const acknowledged = new Set<number>()
@@ -83,7 +83,7 @@ describe('metadata/quorum/raft-quorum: one voter', () => {
     }
   })
 
-  it('refuses proposals when it does not lead', async () => {
+  it('rejects proposals when it does not lead', async () => {
     const cluster = new RaftCluster(3, { voterIds: [1] })
     const quorum = await cluster.start(1)
     const late = quorum.propose(topic(1))
@@ -94,7 +94,7 @@ describe('metadata/quorum/raft-quorum: one voter', () => {
     await cluster.world.complete(quorum.stop())
   })
 
-  it('refuses proposals while the disk is full, and goes on when it is not', async () => {
+  it('rejects proposals while the disk is full, and goes on when it is not', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new RaftCluster(seed, { voterIds: [1] })
       const quorum = await cluster.start(1)
@@ -190,7 +190,7 @@ describe('metadata/quorum/raft-quorum: three voters', () => {
 })
 
 describe('metadata/quorum/raft-quorum: voters come and go', () => {
-  it('and nothing that was acknowledged is lost', async () => {
+  it('loses no acknowledged record', async () => {
     let acknowledged = 0
     for (let seed = 0; seed < 6; seed++) acknowledged += await storm(seed, [1, 2, 3, 4, 5])
     assert.ok(acknowledged > 50, `${acknowledged} are enough to lose some`)

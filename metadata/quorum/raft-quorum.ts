@@ -16,10 +16,10 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import { LogProbe } from '../../log/probe.ts'
 import {
   NotLeading,
-  ProposalRefused,
+  ProposalRejected,
   RaftDriver,
   type RaftRole,
-  WaitOver,
+  WaitTimeout,
 } from '../../raft/driver.ts'
 import { type Entry, type Membership, type Message, NO_MEMBER_ID } from '../../raft/messages.ts'
 import { DEFAULT_TIMING, type RaftTiming } from '../../raft/options.ts'
@@ -86,7 +86,7 @@ export interface RaftQuorumOptions {
   readonly onFatal: (error: unknown) => void
 }
 
-const NOBODY: Membership = { voters: [], outgoing: [] }
+const NO_VOTERS: Membership = { voters: [], outgoing: [] }
 const SNAPSHOT_BYTES = 20 * 1024 * 1024
 const RETAINED_OFFSETS = 10_000
 /** How long a shutdown waits for in-flight proposals, and then for the leadership transfer. */
@@ -119,7 +119,7 @@ export class RaftQuorum implements MetadataQuorum {
     this.#options = options
     this.#directoryId = options.directoryId
     const { clock, logger, clusterId = () => this.image.clusterId } = options
-    const membership = () => this.#driver?.status.membership ?? NOBODY
+    const membership = () => this.#driver?.status.membership ?? NO_VOTERS
     this.#foreign = new ForeignLeaders({ clock, logger, clusterId, membership })
     const { nodeId, directory, disk, repairPeers: peers, voterIds } = options
     this.#repair = new LogRepair({
@@ -194,17 +194,17 @@ export class RaftQuorum implements MetadataQuorum {
 
   /**
    * Loads the stored state and joins the quorum. A sole voter has applied everything when this
-   * resolves; with several voters, use `readIndex` and `whenApplied` to wait for that. A corrupt log
-   * is repaired first, which waits for an intact copy. If that fails while the other voters have a
+   * resolves; with several voters, use `readIndex` and `whenApplied` to wait for that. A corrupt
+   * log is repaired first, which waits for an intact copy. If that fails while other voters have a
    * leader, the node starts over without a vote. Rejects with CorruptionError if there are none.
    */
   async start(): Promise<void> {
-    assert(this.#storage === undefined, 'started once')
+    assert(this.#storage === undefined, 'the quorum is started only once')
     const { nodeId, voterIds } = this.#options
     const storage = await this.#open()
     if (this.#isStopped) {
       await storage.close()
-      throw new NotLeaderError('the node stopped')
+      throw new NotLeaderError('the node has stopped')
     }
     this.#storage = storage
     storage.checkpoints.onCorrupt = () => this.#startSnapshot()
@@ -216,7 +216,7 @@ export class RaftQuorum implements MetadataQuorum {
     this.#driver = driver
     const { voters, outgoing } = driver.status.membership
     const isSole = outgoing.length === 0 && voters.every((voter) => voter.nodeId === nodeId)
-    assert(voterIds.length > 0 || voters.length > 0, 'somebody votes')
+    assert(voterIds.length > 0 || voters.length > 0, 'there is at least one voter')
     const led = isSole ? this.#whenLeading() : undefined
     driver.start()
     driver.peerIsUp() // some peers may have connected already
@@ -237,7 +237,7 @@ export class RaftQuorum implements MetadataQuorum {
       this.#directoryId = replaced ?? directoryId
       const log = await this.#openOrRepair(options)
       if (this.#options.wasMember !== true || log.state.endOffset > 0) return log
-      if (hasOthers) return await this.#goOnWithout(log)
+      if (hasOthers) return await this.#continueWithNewId(log)
       await log.close()
       throw new UserError(`${directory}: ${LOST_METADATA}`)
     } catch (error) {
@@ -280,9 +280,10 @@ export class RaftQuorum implements MetadataQuorum {
   /**
    * Takes a new voter identity, because the node may have voted under the one whose log is lost.
    */
-  async #goOnWithout(log: RaftLog): Promise<RaftLog> {
+  async #continueWithNewId(log: RaftLog): Promise<RaftLog> {
     const { disk, directory, random, logger } = this.#options
-    logger.error('The metadata log is gone: this node gives up its vote, and fetches all anew.', {
+    logger.error('The metadata log is missing; replicating it again without a vote', {
+      event: 'metadata.log_missing',
       directory,
     })
     this.#directoryId = newUuid(random)
@@ -323,8 +324,18 @@ export class RaftQuorum implements MetadataQuorum {
       onLeadership: (leads, term) => this.#onLeadership(leads, term),
       onLeader: (leaderId, term) => {
         this.#noteLeader(leaderId)
-        if (leaderId === NO_MEMBER_ID) logger.debug('No leader of the metadata is known.', { term })
-        else logger.info('The leader of the metadata quorum changed.', { leaderId, term })
+        if (leaderId === NO_MEMBER_ID) {
+          logger.debug('The metadata quorum has no known leader', {
+            event: 'raft.leader_unknown',
+            term,
+          })
+        } else {
+          logger.info('The leader of the metadata quorum changed', {
+            event: 'raft.leader_changed',
+            leaderId,
+            term,
+          })
+        }
       },
       onSuspect: this.#options.onSuspect,
       onFatal: (error) => this.#onFatal(error),
@@ -373,7 +384,9 @@ export class RaftQuorum implements MetadataQuorum {
     assert(records.length > 0, 'a proposal has records')
     const driver = this.#driver
     if (driver === undefined || this.#isStopped) {
-      return Promise.reject(new NotLeaderError('this node does not lead the metadata quorum'))
+      return Promise.reject(
+        new NotLeaderError('this node is not the leader of the metadata quorum'),
+      )
     }
     this.#moveMaybe()
     const timestampMs = this.#options.clock.nowMs()
@@ -391,7 +404,7 @@ export class RaftQuorum implements MetadataQuorum {
       .then(
         (endOffset) => endOffset - 1,
         (error: unknown) => {
-          if (!(error instanceof ProposalRefused) || sizeBytes <= entryBytesMax) rethrow(error)
+          if (!(error instanceof ProposalRejected) || sizeBytes <= entryBytesMax) rethrow(error)
           this.#options.logger.warn('Rejected a batch of metadata changes that is too large', {
             event: 'metadata.change_too_large',
             sizeBytes,
@@ -457,7 +470,7 @@ export class RaftQuorum implements MetadataQuorum {
 
   #running(): RaftDriver {
     if (this.#driver === undefined || this.#isStopped) {
-      throw new NotLeaderError('this node does not take part in the metadata quorum')
+      throw new NotLeaderError('this node has not joined the metadata quorum')
     }
     return this.#driver
   }
@@ -502,7 +515,7 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   async #restore({ snapshot, checkpoints, retries }: RaftLog): Promise<void> {
-    assert(snapshot !== undefined, 'it was put in force')
+    assert(snapshot !== undefined, 'a snapshot was installed')
     this.#replayed.restore(await retries.run(() => checkpoints.read()), snapshot)
   }
 
@@ -540,7 +553,7 @@ export class RaftQuorum implements MetadataQuorum {
     const { clock, logger, snapshotRecords, retainedOffsets = RETAINED_OFFSETS } = this.#options
     const storage = this.#storage
     const driver = this.#driver
-    assert(storage !== undefined && driver !== undefined, 'what is applied came from there')
+    assert(storage !== undefined && driver !== undefined, 'the quorum has started')
     const { image } = this
     const endOffset = image.offset + 1
     const id = { endOffset, term: image.epoch, membership: driver.membershipAt(endOffset) }
@@ -555,13 +568,20 @@ export class RaftQuorum implements MetadataQuorum {
       const isCorrupt = this.#corruptOffset >= driver.status.startOffset
       const retained = isEarly || isCorrupt ? 0 : retainedOffsets
       if (isNewest || isCorrupt) driver.dropBefore(Math.max(0, endOffset - retained))
-      logger.info('A snapshot of the metadata was written.', { endOffset, term: id.term })
+      logger.info('Wrote a metadata snapshot', {
+        event: 'metadata.snapshot_written',
+        endOffset,
+        term: id.term,
+      })
     } catch (error) {
       // Finding the new log start can hit corruption. The next snapshot then drops those entries.
       if (error instanceof CorruptionError) return
       if (!(error instanceof StorageError)) throw error
       // The log is complete without the snapshot. A failed device is reported by the next append.
-      logger.warn('A snapshot of the metadata could not be written.', { error: error.message })
+      logger.warn('Failed to write a metadata snapshot', {
+        event: 'metadata.snapshot_failed',
+        error: error.message,
+      })
     }
   }
 }
@@ -569,12 +589,12 @@ export class RaftQuorum implements MetadataQuorum {
 /** Translates Raft errors into quorum errors. */
 function rethrow(error: unknown): never {
   if (error instanceof NotLeading) throw new NotLeaderError(error.message)
-  if (error instanceof ProposalRefused) throw new ProposalRefusedError(error.message)
-  if (error instanceof WaitOver) throw new QuorumTimeoutError(error.message)
+  if (error instanceof ProposalRejected) throw new ProposalRefusedError(error.message)
+  if (error instanceof WaitTimeout) throw new QuorumTimeoutError(error.message)
   throw error
 }
 
 function rethrowTimeout(error: unknown): never {
-  if (error instanceof WaitOver) throw new QuorumTimeoutError(error.message)
+  if (error instanceof WaitTimeout) throw new QuorumTimeoutError(error.message)
   rethrow(error)
 }

@@ -46,7 +46,7 @@ function damaged(bytes: Buffer, random: SimRandom): Buffer {
 }
 
 describe('metadata/quorum/snapshot-files', () => {
-  it('are read as they were written, or not at all', async () => {
+  it('reads a snapshot as it was written or rejects it', async () => {
     const random = new SimRandom(1)
     const bytes = await checkpointBytes(random)
     const whole = readCheckpoint('whole', bytes)
@@ -63,7 +63,7 @@ describe('metadata/quorum/snapshot-files', () => {
     assert.ok(refused > 2000, `${refused} were refused`)
   })
 
-  it('keep the newest when one is written while another arrives', async () => {
+  it('keeps the newest snapshot when one is written while another is received', async () => {
     const arriving = await checkpointBytes(new SimRandom(1))
     const sizeBytes = arriving.length
     const sent = { ...ID, endOffset: 20, sizeBytes, checksum: crc32c(arriving) }

@@ -38,12 +38,13 @@ export function readCheckpoint(path: string, bytes: Buffer): LoadedCheckpoint {
   let isEnded = false
   for (let at = 0; at < bytes.length; ) {
     const sizeBytes = verifyBatch(bytes, at, bytes.length)
-    if (sizeBytes === 0) throw new CorruptionError(path, 'it is cut off')
+    if (sizeBytes === 0) throw new CorruptionError(path, 'the snapshot is truncated')
     const { isControl } = readBatchHeader(bytes, at)
-    if (isEnded) throw new CorruptionError(path, 'it goes on behind its end')
+    if (isEnded) throw new CorruptionError(path, 'the snapshot has data after its footer')
     for (const { key, value } of decodeBatch(bytes, at, at + sizeBytes)) {
       if (!isControl) {
-        if (!isBegun || value === null) throw new CorruptionError(path, 'a record out of place')
+        if (!isBegun || value === null)
+          throw new CorruptionError(path, 'the snapshot has a misplaced record')
         records.push(decodeRecord(value))
         continue
       }
@@ -54,7 +55,8 @@ export function readCheckpoint(path: string, bytes: Buffer): LoadedCheckpoint {
     }
     at += sizeBytes
   }
-  if (!isEnded || membership === undefined) throw new CorruptionError(path, 'it is not whole')
+  if (!isEnded || membership === undefined)
+    throw new CorruptionError(path, 'the snapshot has no footer or no voter set')
   return { membership, records }
 }
 
@@ -88,7 +90,7 @@ export class Checkpoints {
   newest: Snapshot | undefined = undefined
   /** Called when the newest snapshot is corrupt and a new one must be written. */
   onCorrupt: () => void = () => {}
-  #isDamaged = false
+  #isCorrupt = false
   readonly #disk: Disk
   readonly #logger: Logger
   readonly #directory: string
@@ -131,7 +133,7 @@ export class Checkpoints {
     const bytes = this.#disk.readFile(path)
     const loaded = readCheckpoint(path, bytes)
     const match = NAME.exec(name)
-    assert(match !== null, 'a name of a checkpoint')
+    assert(match !== null, 'the file name is that of a snapshot')
     this.newest = {
       endOffset: Number(match[1]),
       term: Number(match[2]),
@@ -179,13 +181,13 @@ export class Checkpoints {
   }
 
   #reportCorrupt(name: string): void {
-    if (!this.#isDamaged) {
+    if (!this.#isCorrupt) {
       this.#logger.error('A metadata snapshot is corrupt; writing a new one', {
         event: 'metadata.snapshot_corrupt',
         name,
       })
     }
-    this.#isDamaged = true
+    this.#isCorrupt = true
     this.onCorrupt()
   }
 
@@ -220,7 +222,7 @@ export class Checkpoints {
     file.close()
     return this.#inTurn(async () => {
       const newestEnd = this.newest?.endOffset ?? -1
-      if (newestEnd > id.endOffset || (newestEnd === id.endOffset && !this.#isDamaged)) {
+      if (newestEnd > id.endOffset || (newestEnd === id.endOffset && !this.#isCorrupt)) {
         await this.#disk.remove(path)
         return false
       }
@@ -248,7 +250,7 @@ export class Checkpoints {
     await this.#retry(() => this.#disk.rename(path, this.#path(name)))
     await this.#retry(() => this.#disk.syncDirectory(this.#directory))
     this.newest = snapshot
-    this.#isDamaged = false
+    this.#isCorrupt = false
     for (const other of await this.#retry(() => this.#disk.list(this.#directory))) {
       if (!NAME.test(other.name) || other.name >= name) continue
       if (this.#reading?.name === other.name) {
@@ -278,7 +280,7 @@ export class Checkpoints {
   receive(id: SnapshotId, position: number, data: Buffer): void {
     if (position === 0) this.#begin(id)
     const incoming = this.#incoming
-    assert(incoming !== undefined && incoming.bytes === position, 'parts follow each other')
+    assert(incoming !== undefined && incoming.bytes === position, 'snapshot chunks are contiguous')
     incoming.file.write(data, 0, data.length, position)
     incoming.bytes += data.length
     incoming.crc = crc32c(data, 0, data.length, incoming.crc)
@@ -294,7 +296,7 @@ export class Checkpoints {
   /** Installs the received snapshot. If it is corrupt, deletes it and returns false. */
   async install(snapshot: Snapshot): Promise<boolean> {
     const incoming = this.#incoming
-    assert(incoming !== undefined && incoming.bytes === snapshot.sizeBytes, 'all is there')
+    assert(incoming !== undefined && incoming.bytes === snapshot.sizeBytes, 'all data was written')
     this.#incoming = undefined
     const { file, crc } = incoming
     const { path } = file

@@ -206,9 +206,9 @@ export class ModelDisks {
         }
         const { id: directoryId } = directory
         const isOld = this.#isOld(directory)
-        const wasAway = isOld && this.#lastIds?.includes(directoryId) === false
+        const wasAbsent = isOld && this.#lastIds?.includes(directoryId) === false
         const isShort = directory.logs.get(key)!.length < (directory.remembered.get(key) ?? 0)
-        const log = { directoryId, isOld, wasAway, isShort, isCut }
+        const log = { directoryId, isOld, wasAbsent, isShort, isCut }
         const state = stateOfLog(partition, facts, log)
         if (state === 'whole' && knownDirectory(partition, nodeId) === directoryId) continue
         groups.push({ ...place, state, directoryId })

@@ -21,7 +21,7 @@ export interface DiskGenerationsDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
-  readonly marks: Pick<RunMarks, 'countOn'>
+  readonly marks: Pick<RunMarks, 'advanceGeneration'>
   readonly controller: ControllerPort
   /** This node's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
@@ -73,7 +73,7 @@ export class DiskGenerations {
     const brokerEpoch = this.#deps.brokerEpoch()
     if (writtenBytes === this.#knownBytes || brokerEpoch < 0) return
     try {
-      const counted = marks.countOn()
+      const counted = marks.advanceGeneration()
       this.#writing = counted.catch(() => {})
       const diskGeneration = await counted
       if (this.#isClosed) return

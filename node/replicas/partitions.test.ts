@@ -45,7 +45,7 @@ class Fixture {
   readonly directories = {
     ids: new Map([['data', idOf(101)]]),
     isOld: () => false,
-    wasAway: () => false,
+    wasAbsent: () => false,
     goneIds: new Set<string>(),
     suspectIds: new Set<string>(),
   }

@@ -46,7 +46,7 @@ export interface DirectoryFacts {
   readonly ids: ReadonlyMap<string, string>
   /** Whether the directory is stale: this node had newer logs there, or has run without it. */
   isOld(path: string): boolean
-  wasAway(path: string): boolean
+  wasAbsent(path: string): boolean
   /** IDs of directories that the node used to have. */
   readonly goneIds: ReadonlySet<string>
   /** The IDs in `goneIds`, plus those of stale directories. */
@@ -184,7 +184,7 @@ export class ReplicaEvidence {
     return stateOfLog(image, this.#facts, {
       directoryId: directories.ids.get(path) ?? '',
       isOld: directories.isOld(path),
-      wasAway: directories.wasAway(path),
+      wasAbsent: directories.wasAbsent(path),
       isShort: store.isShort(topic, index),
       isCut: log.cutBytes > 0 || log.corruptRanges.length > 0,
     })

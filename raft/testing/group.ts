@@ -71,7 +71,7 @@ class TestMember {
         random: new ChosenRandom(options.patience),
         codec: TEXT_CODEC,
         storage,
-        timing: { ...DEFAULT_TIMING, startPatienceMs: 1000, ...options.timing },
+        timing: { ...DEFAULT_TIMING, startTimeoutMs: 1000, ...options.timing },
       },
       group.nowMs,
     )
@@ -352,7 +352,7 @@ export class Group {
   /** Delivers messages in order until none is in flight. */
   deliver(limit = 10_000): void {
     for (let count = 0; this.network.length > 0; count++) {
-      assert.ok(count < limit, 'messages come to an end')
+      assert.ok(count < limit, 'message delivery terminates')
       this.step(this.network.shift()!)
     }
   }
@@ -382,7 +382,7 @@ export class Group {
 
   leader(): TestMember {
     const best = this.leaderOrNone()
-    assert.ok(best, 'somebody leads')
+    assert.ok(best, 'there is a leader')
     return best
   }
 

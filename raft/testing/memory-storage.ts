@@ -102,7 +102,7 @@ export class MemoryStorage implements RaftStorage {
   append(entries: readonly Entry[]): void {
     if (this.isFull) throw new StorageFull(this.endOffset)
     for (const entry of entries) {
-      assert(entry.baseOffset === this.endOffset, 'entries follow each other')
+      assert(entry.baseOffset === this.endOffset, 'entries are contiguous')
       this.entries.push(entry)
     }
   }
@@ -119,7 +119,7 @@ export class MemoryStorage implements RaftStorage {
 
   truncateNow(endOffset: number): void {
     while (this.entries.length > 0 && endOf(this.entries.at(-1)!) > endOffset) this.entries.pop()
-    assert(this.endOffset === endOffset, 'a log is cut between entries')
+    assert(this.endOffset === endOffset, 'the log is truncated at an entry boundary')
     this.durableEnd = Math.min(this.durableEnd, endOffset)
   }
 
@@ -163,13 +163,13 @@ export class MemoryStorage implements RaftStorage {
   receive(id: SnapshotId, position: number, data: Buffer): void {
     if (this.isFull) throw new StorageFull(this.endOffset)
     if (position === 0) this.#incoming = { id, parts: [], bytes: 0 }
-    assert(this.#incoming?.bytes === position, 'parts follow each other')
+    assert(this.#incoming?.bytes === position, 'snapshot chunks are contiguous')
     this.#incoming.parts.push(data)
     this.#incoming.bytes += data.length
   }
 
   installNow(snapshot: Snapshot): boolean {
-    assert(this.#incoming?.bytes === snapshot.sizeBytes, 'all is there')
+    assert(this.#incoming?.bytes === snapshot.sizeBytes, 'all data was written')
     const content = Buffer.concat(this.#incoming.parts)
     this.#incoming = undefined
     if (crc32c(content) !== snapshot.checksum) return false

@@ -22,7 +22,7 @@ const SOMETIMES: readonly Sometimes[] = [
   of('a follower cuts its log', 'log.truncated'),
   of('a torn end is cut', 'log.torn_write'),
   of('a metadata log is cut', 'raft.log_truncated'),
-  of('a snapshot is written', 'A snapshot of the metadata was written.'),
+  of('a snapshot is written', 'metadata.snapshot_written'),
   of('a snapshot is sent', 'raft.snapshot_installed'),
   of('a log fails', 'log.offline'),
   of('a failed sync is made up for', 'log.tail_rewritten'),

@@ -44,7 +44,7 @@ describe('chaos-tests/sim: directories', () => {
       set(all, settings)
       await all.start(...IDS)
       assert.deepEqual(await all.read('orders'), values)
-      await all.says(1, /^warn The metadata log lies in another directory.*"settings":"\/new"/)
+      await all.says(1, /^warn .*metadata.log_misplaced.*"settings":"\/new"/)
       // Move the metadata as the warning advises, on all nodes together.
       all.kill(...IDS)
       for (const id of IDS) {
@@ -121,7 +121,7 @@ describe('chaos-tests/sim: directories', () => {
     await all.until('the nodes have exited', () => all.cluster.crashes.length >= 3)
     all.kill(...IDS)
     for (const failure of failures()) {
-      const [, id, text] = /^(\d).*has logs, and no meta.properties.* its lines are (.*)$/.exec(
+      const [, id, text] = /^(\d).*has logs but no meta.properties.* its lines are (.*)$/.exec(
         failure,
       )!
       const lines = `${text!.replaceAll(', ', '\n')}\n`
@@ -214,7 +214,7 @@ describe('chaos-tests/sim: directories', () => {
     await all.start(...IDS)
     assert.ok(all.partition('later') !== undefined)
     assert.deepEqual(await all.read('orders'), values)
-    await all.says(1, /^warn There are several metadata logs.*"directory":"\/data"/)
+    await all.says(1, /^warn .*metadata.several_logs.*"directory":"\/data"/)
   })
 
   scenario(

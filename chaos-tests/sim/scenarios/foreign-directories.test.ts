@@ -4,7 +4,7 @@ import { parentOf } from '../../../base/directories.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { UserError } from '../../../base/errors.ts'
 import { rejectForeignDirectories } from '../../../metadata/identity/foreign-directories.ts'
-import { vouchedFor } from '../../../metadata/identity/meta-properties.ts'
+import { withChecksum } from '../../../metadata/identity/meta-properties.ts'
 import { Operated } from './operated-cluster.ts'
 
 type Files = Readonly<Record<string, string>>
@@ -51,7 +51,7 @@ const CASES: Readonly<Record<string, readonly [files: Files, owner: string]>> = 
   ],
   Redpanda: [{ 'redpanda/controller/0_0/0-1-v1.log': 'records' }, 'Redpanda'],
   'another Odradek node': [
-    { ...LOGS, 'meta.properties': String(vouchedFor([...IDS, 'node.id=7', 'version=1'])) },
+    { ...LOGS, 'meta.properties': String(withChecksum([...IDS, 'node.id=7', 'version=1'])) },
     'node 7',
   ],
 }

@@ -3,12 +3,12 @@ import type { Logger } from '../base/logger.ts'
 import type { Member, Membership } from './messages.ts'
 import { isJoint, isVoter } from './quorum.ts'
 
-export class VotersLine {
+export class VoterSetLogger {
   readonly #logger: Logger
   readonly #self: Member
   /** The node IDs of the configured voters. */
   readonly #namedIds: readonly number[]
-  #said: Membership
+  #logged: Membership
 
   constructor(
     deps: { readonly logger: Logger; readonly member: Member; readonly voters: readonly Member[] },
@@ -17,14 +17,14 @@ export class VotersLine {
     this.#logger = deps.logger
     this.#self = deps.member
     this.#namedIds = deps.voters.map(({ nodeId }) => nodeId)
-    this.#said = membership
-    this.#sayOwn(membership)
+    this.#logged = membership
+    this.#logOwnRole(membership)
   }
 
-  look(membership: Membership): void {
-    if (membership === this.#said || isJoint(membership)) return
-    const before = this.#said
-    this.#said = membership
+  update(membership: Membership): void {
+    if (membership === this.#logged || isJoint(membership)) return
+    const before = this.#logged
+    this.#logged = membership
     const voters = namesOf(membership)
     if (namesOf(before).join() !== voters.join()) {
       this.#logger.info('Voters of the metadata quorum changed', {
@@ -32,10 +32,11 @@ export class VotersLine {
         voters,
       })
     }
-    if (isVoter(before, this.#self) !== isVoter(membership, this.#self)) this.#sayOwn(membership)
+    if (isVoter(before, this.#self) !== isVoter(membership, this.#self))
+      this.#logOwnRole(membership)
   }
 
-  #sayOwn(membership: Membership): void {
+  #logOwnRole(membership: Membership): void {
     if (isVoter(membership, this.#self)) return
     const { nodeId, directoryId: directory } = this.#self
     if (!this.#namedIds.includes(nodeId)) return
