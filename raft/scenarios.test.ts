@@ -166,7 +166,7 @@ describe('raft: leadership transfer with concurrent events', () => {
     const group = led(4)
     group.stop(2)
     transfer(group, 1, 2)
-    assert.equal(change(group, 1, 1, 3), 'the leader is not ready')
+    assert.match(change(group, 1, 1, 3)!, /transferring leadership/)
     group.elapse(1300)
     group.start(2)
     group.elapse(1000)

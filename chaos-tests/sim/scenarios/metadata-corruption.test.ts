@@ -234,6 +234,7 @@ describe('simulation: corrupt metadata logs', () => {
   it('names a range without an intact copy, and recovers everything else', async () => {
     await Scenario.play('lost', {}, async (scenario) => {
       const { operated } = scenario
+      await operated.write('bravo', 3)
       operated.kill(...VOTERS)
       const index = scenario.creationOf('bravo')
       const [lost, next] = scenario.batches(1).slice(index)
@@ -247,6 +248,7 @@ describe('simulation: corrupt metadata logs', () => {
       await operated.recover(1)
       await operated.start(...VOTERS)
       await scenario.expectTopics(['alpha', 'charlie', 'delta'])
+      for (const id of VOTERS) assert.ok(operated.logs(id).includes('bravo-0-stray'))
     })
   })
 
