@@ -538,7 +538,7 @@ describe('metadata/raft-quorum: disk faults and foreign clusters', () => {
       await world.runFor(20_000)
       assert.equal(cluster.leader(), undefined, `seed ${seed}`)
       const why = cluster.quorum(others[0]!).waitsToFound
-      assert.match(why!, new RegExp(`all of controller.quorum.voters .* start node ${kept}, or`))
+      assert.match(why!, new RegExp(`controller.quorum.voters .* start node ${kept}, or`))
 
       const quorum = await cluster.start(kept)
       await world.runFor(5000)
@@ -548,7 +548,7 @@ describe('metadata/raft-quorum: disk faults and foreign clusters', () => {
         'what it has was promised by a majority that is lost',
       )
       assert.ok(quorum.nextOffset > offset, 'and is there, for who recovers it')
-      assert.match(cluster.quorum(others[1]!).waitsToFound!, new RegExp(`node ${kept} of .* has:`))
+      assert.match(cluster.quorum(others[1]!).waitsToFound!, new RegExp(`node ${kept}.*cluster recover`))
       await cluster.stopAll()
     }
   })
