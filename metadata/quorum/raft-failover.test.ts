@@ -548,7 +548,10 @@ describe('metadata/raft-quorum: disk faults and foreign clusters', () => {
         'what it has was promised by a majority that is lost',
       )
       assert.ok(quorum.nextOffset > offset, 'and is there, for who recovers it')
-      assert.match(cluster.quorum(others[1]!).waitsToFound!, new RegExp(`node ${kept}.*cluster recover`))
+      assert.match(
+        cluster.quorum(others[1]!).waitsToFound!,
+        new RegExp(`node ${kept}.*cluster recover`),
+      )
       await cluster.stopAll()
     }
   })
