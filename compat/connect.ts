@@ -66,13 +66,13 @@ async function worker(): Promise<JavaProgram> {
 /** Calls the REST API. Returns the body, or undefined while the worker is down or rebalancing. */
 async function ask(method: string, path: string, body?: object): Promise<unknown> {
   try {
-    const answer = await fetch(`${url}${path}`, {
+    const response = await fetch(`${url}${path}`, {
       method,
       headers: { 'content-type': 'application/json' },
       ...(body !== undefined && { body: JSON.stringify(body) }),
       signal: AbortSignal.timeout(20_000),
     })
-    return answer.ok ? await answer.json() : void (await answer.text())
+    return response.ok ? await response.json() : void (await response.text())
   } catch {
     return undefined
   }

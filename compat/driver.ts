@@ -185,7 +185,7 @@ export function assignmentOfLine(line: string): number[] | undefined {
 }
 
 /** Three members share twelve partitions. One leaves and one is killed; the last must own all. */
-export async function groupStory(start: () => Member): Promise<void> {
+export async function groupScenario(start: () => Member): Promise<void> {
   const members = [start(), start(), start()]
   const shared = (alive: readonly Member[], each: number) => () =>
     new Set(alive.flatMap((member) => member.assigned)).size === 12 &&

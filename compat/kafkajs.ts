@@ -19,7 +19,7 @@ import {
   crossRecord,
   driverSettings,
   expectError,
-  groupStory,
+  groupScenario,
   Member,
   REPLICAS,
   say,
@@ -221,8 +221,8 @@ async function waitForCommit(topic: string, groupId: string, offset: number): Pr
   await admin.connect()
   try {
     const committed = async () => {
-      const [answer] = await admin.fetchOffsets({ groupId, topics: [topic] })
-      return answer?.partitions[0]?.offset === `${offset}`
+      const [response] = await admin.fetchOffsets({ groupId, topics: [topic] })
+      return response?.partitions[0]?.offset === `${offset}`
     }
     await waitFor(committed, 5_000, () => `commit of ${offset}`)
   } finally {
@@ -238,8 +238,8 @@ async function adminChecks(admin: Admin): Promise<void> {
     const type = kafkajs.ConfigResourceTypes.TOPIC
     const configValue = async (configName: string) => {
       const resources = [{ type, name: topic, configNames: [configName] }]
-      const answer = await admin.describeConfigs({ resources, includeSynonyms: true })
-      return answer.resources[0]!.configEntries.find((e) => e.configName === configName)
+      const response = await admin.describeConfigs({ resources, includeSynonyms: true })
+      return response.resources[0]!.configEntries.find((e) => e.configName === configName)
         ?.configValue
     }
     assert.equal(await configValue('retention.ms'), '60000')
@@ -393,7 +393,7 @@ async function main(): Promise<void> {
     const topic = await create(admin, 'group', 12)
     const script = fileURLToPath(import.meta.url)
     const command = [process.execPath, script, 'member', topic, `${prefix}-group`]
-    await groupStory(() => new Member(command, assignmentOfLine))
+    await groupScenario(() => new Member(command, assignmentOfLine))
   }
   await adminChecks(admin)
   await refusals(admin)

@@ -15,7 +15,7 @@ import {
   cross,
   crossRecord,
   driverSettings,
-  groupStory,
+  groupScenario,
   Member,
   REPLICAS,
 } from './driver.ts'
@@ -138,7 +138,7 @@ async function groups(admin: Admin): Promise<void> {
     const topic = await create(admin, 'group', 12)
     const timing = ['-X', 'session.timeout.ms=6000', '-X', 'heartbeat.interval.ms=500']
     const command = ['kcat', '-b', settings.bootstrap, ...timing, '-G', `${prefix}-group`, topic]
-    await groupStory(() => new Member(command, assignmentOfRebalance))
+    await groupScenario(() => new Member(command, assignmentOfRebalance))
   }
   await check('commit, resume', async () => {
     const topic = await create(admin, 'resume')

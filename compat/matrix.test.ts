@@ -40,9 +40,9 @@ describe('the matrix of docs/clients.md', () => {
     for (const [client, files] of Object.entries(DRIVERS)) {
       const source = files.map((file) => read(`compat/${file}`)).join('\n')
       for (const row of rows) {
-        const isSaid: boolean = row[1 + clients.indexOf(client)] === 'yes'
+        const isListed: boolean = row[1 + clients.indexOf(client)] === 'yes'
         const hasCheck = ["'", '"', '`'].some((quote) => source.includes(`${quote}${row[0]}`))
-        assert.equal(hasCheck, isSaid, `${client}: ${row[0]}`)
+        assert.equal(hasCheck, isListed, `${client}: ${row[0]}`)
       }
     }
   })

@@ -124,8 +124,8 @@ class Side {
   async configs(topic: string): Promise<string[]> {
     const configNames = Object.keys(CONFIGS)
     const resources = [{ type: kafkajs.ConfigResourceTypes.TOPIC, name: topic, configNames }]
-    const answer = await this.admin.describeConfigs({ resources, includeSynonyms: false })
-    const entries = answer.resources[0]?.configEntries ?? []
+    const response = await this.admin.describeConfigs({ resources, includeSynonyms: false })
+    const entries = response.resources[0]?.configEntries ?? []
     return entries.map(({ configName, configValue }) => `${configName}=${configValue}`).sort()
   }
 
@@ -143,11 +143,11 @@ const expected = (from: number, to: number) =>
   )
 
 /** Polls until the callback returns `wanted`. Errors are retried: a topic may not exist yet. */
-async function waitForEqual(what: string, look: () => Promise<unknown>, wanted: unknown) {
+async function waitForEqual(what: string, poll: () => Promise<unknown>, wanted: unknown) {
   const text = JSON.stringify(wanted)
   let seen = ''
   const isEqual = async () => {
-    seen = JSON.stringify(await look().catch((error: unknown) => String(error)))
+    seen = JSON.stringify(await poll().catch((error: unknown) => String(error)))
     return seen === text
   }
   await waitFor(isEqual, LIMIT_MS, () => `${what}: ${seen.slice(0, 500)}`)

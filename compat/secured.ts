@@ -32,7 +32,7 @@ export async function runSecured(
   const dev = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
   const ended = once(dev, 'exit')
   try {
-    const printed = linesByHeading(await saidWhenReady(dev.stdout))
+    const printed = linesByHeading(await outputWhenReady(dev.stdout))
     assert.deepEqual([...printed.keys()], ['odradek', ...Object.keys(PASTED)])
     const cluster = new DevCluster(root)
     await cluster.makeTopic()
@@ -117,7 +117,7 @@ class DevCluster {
   }
 }
 
-function saidWhenReady(output: NodeJS.ReadableStream): Promise<string> {
+function outputWhenReady(output: NodeJS.ReadableStream): Promise<string> {
   let said = ''
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`not ready: ${said}`)), READY_MS)

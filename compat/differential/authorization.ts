@@ -95,8 +95,8 @@ async function prepare(side: Side): Promise<void> {
   await side.makeTopics(ENDS.map((end) => ({ name: `there-${end}` })))
   for (const keyType of [0, TRANSACTION_KEY]) {
     const isFound = async () => {
-      const answer = await side.probe(findCoordinator, { coordinatorKeys: ['any'], keyType })
-      return answer.coordinators[0]?.errorCode === 0
+      const response = await side.probe(findCoordinator, { coordinatorKeys: ['any'], keyType })
+      return response.coordinators[0]?.errorCode === 0
     }
     await side.until(isFound, 'a coordinator')
   }
@@ -107,12 +107,12 @@ async function prepare(side: Side): Promise<void> {
       partitions: [partition],
     }))
     const isCommitted = async () => {
-      const answer = await side.probe(offsetCommit, {
+      const response = await side.probe(offsetCommit, {
         groupId: `there-${end}`,
         memberId: '',
         topics,
       })
-      return answer.topics[0]?.partitions[0]?.errorCode === 0
+      return response.topics[0]?.partitions[0]?.errorCode === 0
     }
     await side.until(isCommitted, `offsets of there-${end}`)
   }
@@ -139,8 +139,8 @@ async function prepare(side: Side): Promise<void> {
   ])
   await side.probe(createAcls, { creations })
   const isClosed = async () => {
-    const answer = await side.probe(metadata, { topics: [{ name: 'there-none' }] })
-    return answer.topics[0]?.errorCode !== 0
+    const response = await side.probe(metadata, { topics: [{ name: 'there-none' }] })
+    return response.topics[0]?.errorCode !== 0
   }
   await side.until(isClosed, 'the ACLs')
 }

@@ -10,7 +10,7 @@ type Plain = string | { readonly [key: string]: Plain }
 
 export interface Difference {
   /** The scenario, label and API of the request. */
-  readonly question: string
+  readonly request: string
   readonly path: string
   readonly kafka: string
   readonly ours: string
@@ -54,20 +54,20 @@ export function differences(kafka: Side, ours: Side): Difference[] {
   const found = new Map<string, Difference>()
   for (const [key, theirs] of kafka.transcript) {
     const mine = ours.transcript.get(key)
-    const [, question, version] = /^(.*) v(\d+)$/.exec(key)!
+    const [, request, version] = /^(.*) v(\d+)$/.exec(key)!
     const sides = [
       plainOutcome(theirs, kafka),
       mine ? plainOutcome(mine, ours) : 'not asked',
     ] as const
     for (const one of compare(sides[0], sides[1], '')) {
-      const same = JSON.stringify([question, one])
+      const same = JSON.stringify([request, one])
       const versions = [...(found.get(same)?.versions ?? []), Number(version)]
-      found.set(same, { question: question!, ...one, versions })
+      found.set(same, { request: request!, ...one, versions })
     }
   }
   for (const key of ours.transcript.keys()) {
     if (kafka.transcript.has(key)) continue
-    found.set(key, { question: key, path: '', kafka: 'not asked', ours: 'asked', versions: [] })
+    found.set(key, { request: key, path: '', kafka: 'not asked', ours: 'asked', versions: [] })
   }
   return [...found.values()]
 }
@@ -96,7 +96,7 @@ function shown(value: Plain): string {
 }
 
 function plainOutcome(outcome: Outcome, side: Side): Plain {
-  return 'ended' in outcome ? `no answer: ${outcome.ended}` : plain(outcome.answer, '', side)
+  return 'ended' in outcome ? `no response: ${outcome.ended}` : plain(outcome.response, '', side)
 }
 
 function plain(value: unknown, field: string, side: Side): Plain {

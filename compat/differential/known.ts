@@ -2,7 +2,7 @@
 import type { Difference } from './compare.ts'
 
 export interface Known {
-  readonly question: RegExp
+  readonly request: RegExp
   readonly path: RegExp
   /** Patterns for Kafka's value and ours. A missing pattern matches anything. */
   readonly kafka?: RegExp
@@ -12,190 +12,190 @@ export interface Known {
 
 export const KNOWN: readonly Known[] = [
   {
-    question: /ApiVersions/,
+    request: /ApiVersions/,
     path: /^(apiKeys\.\d+|(supported|finalized)Features\.[a-z.]+)$/,
     ours: /^absent$/,
     reason: 'unimplemented APIs (the newer group types) are not advertised',
   },
   {
-    question: /(below null|odd isolation.*|wrong order|a tag twice|not UTF-8) \| (frame|Fetch)/,
+    request: /(below null|odd isolation.*|wrong order|a tag twice|not UTF-8) \| (frame|Fetch)/,
     path: /^$/,
-    ours: /^(closed|no answer: closed)$/,
+    ours: /^(closed|no response: closed)$/,
     reason: 'a protocol violation closes the connection',
   },
   {
-    question: /bytes behind a produce \| frame/,
+    request: /bytes behind a produce \| frame/,
     path: /^$/,
     ours: /^closed$/,
     reason: 'trailing bytes in a Produce request may be records omitted by a wrong count',
   },
   {
-    question: /CreateTopics|DescribeConfigs/,
+    request: /CreateTopics|DescribeConfigs/,
     path: /\.configs\.(flush|flush\.policy|corrupt\.skip\.ranges|http\.|cluster\.id|log\.scrub\.|metrics\.partition\.level|offsets\.table\.)/,
     kafka: /^absent$/,
     reason: 'settings that Kafka does not have',
   },
   {
-    question: /DescribeConfigs/,
+    request: /DescribeConfigs/,
     path: /\.configs\.controlled\.shutdown\.max\.wait\.ms/,
     kafka: /^absent$/,
     reason: 'controlled.shutdown.max.wait.ms, which limits the leadership handover at shutdown',
   },
   {
-    question: /DescribeConfigs/,
+    request: /DescribeConfigs/,
     path: /\.configs\.(log\.dirs?|(advertised\.)?listeners|controller\.quorum\.voters)\./,
     reason: 'each server has its own directories and ports',
   },
   {
-    question: /DescribeConfigs/,
+    request: /DescribeConfigs/,
     path: /\.configs\.(min\.insync\.replicas|broker\.(session|heartbeat)\.[a-z.]+)\./,
     reason: 'different defaults: min.insync.replicas is 2, and dead brokers are detected in 1.2 s',
   },
   {
-    question: /DescribeConfigs/,
+    request: /DescribeConfigs/,
     path: /\.configs\.(controller\.listener\.names|process\.roles)\.synonyms/,
     kafka: /^absent$/,
     reason: 'settings that Kafka requires have a default',
   },
   {
-    question: /DescribeConfigs/,
+    request: /DescribeConfigs/,
     path: /\.configs\.(share\.coordinator\.state\.topic\.|listener\.security\.protocol\.map)/,
     reason: 'only Kafka was started with these settings',
   },
   {
-    question: /^/,
+    request: /^/,
     path: /[eE]rrorMessage$/,
     kafka: /^(null|"")$/,
     ours: /^words$/,
     reason: 'an error message where Kafka returns only the code',
   },
   {
-    question: /(without a transaction|after the end) \| Produce/,
+    request: /(without a transaction|after the end) \| Produce/,
     path: /errorMessage$/,
     ours: /^null$/,
     reason: 'no error message for records outside a transaction: the code is enough',
   },
   {
-    question: /no time \| CreateTopics/,
+    request: /no time \| CreateTopics/,
     path: /errorCode$/,
     kafka: /^REQUEST_TIMED_OUT$/,
     reason: 'a topic is created even with a zero timeout, which limits only the response',
   },
   {
-    question: /ListConfigResources/,
+    request: /ListConfigResources/,
     path: /\.2 v-t(#\d)?$/,
     kafka: /^absent$/,
     reason: 'the topics that were created with a zero timeout',
   },
   {
-    question: /to validate \| CreateTopics/,
+    request: /to validate \| CreateTopics/,
     path: /topicId$/,
     reason: 'no topic ID for a topic that is not created',
   },
   {
-    question: /Metadata/,
+    request: /Metadata/,
     path: /auto\.errorCode$/,
     kafka: /^UNKNOWN_TOPIC_OR_PARTITION$/,
     ours: /^NONE$/,
     reason: 'a topic that Metadata auto-creates is in the same response, not only in the next',
   },
   {
-    question: /by (an unknown )?(id|id and name|neither) \| Metadata/,
+    request: /by (an unknown )?(id|id and name|neither) \| Metadata/,
     path: /^(brokers\.1|clusterId|controllerId)$/,
     kafka: /^(absent|null|-1)$/,
     reason: 'before v12, topics requested by ID fail individually, and the others are returned',
   },
   {
-    question: /(by neither \| Metadata|bad names \| DescribeTopicPartitions|unknown operation)/,
+    request: /(by neither \| Metadata|bad names \| DescribeTopicPartitions|unknown operation)/,
     path: /./,
     reason: 'invalid requests get a specific error where Kafka returns UNKNOWN_SERVER_ERROR',
   },
   {
-    question: /null records \| Produce/,
+    request: /null records \| Produce/,
     path: /^$/,
-    kafka: /^no answer: timeout$/,
+    kafka: /^no response: timeout$/,
     reason: 'null records are rejected, where Kafka never responds',
   },
   {
-    question: /no time \| Produce/,
+    request: /no time \| Produce/,
     path: /errorCode$/,
     kafka: /^NONE$/,
     ours: /^REQUEST_TIMED_OUT$/,
     reason: 'acks=all waits for an fsync, which exceeds a zero timeout',
   },
   {
-    question: /record-offset-delta-(one|negative) \| Produce/,
+    request: /record-offset-delta-(one|negative) \| Produce/,
     path: /./,
     reason: 'records whose offsets contradict their batch are not stored',
   },
   {
-    question: /batch: .* \| Produce/,
+    request: /batch: .* \| Produce/,
     path: /baseOffset$/,
     reason: 'later records have lower offsets, because those records were not stored',
   },
   {
-    question: /larger than a segment \| Produce/,
+    request: /larger than a segment \| Produce/,
     path: /errorCode$/,
     kafka: /^RECORD_LIST_TOO_LARGE$/,
     ours: /^NONE$/,
     reason: 'a batch that is larger than a segment gets one of its own',
   },
   {
-    question: /\| Produce/,
+    request: /\| Produce/,
     path: /logStartOffset$/,
     kafka: /^-1$/,
     ours: /^0$/,
     reason: 'an error response also includes the log start offset',
   },
   {
-    question: /first again \| Produce/,
+    request: /first again \| Produce/,
     path: /logAppendTimeMs$/,
     reason: 'a duplicate batch gets the same response as the original',
   },
   {
-    question: /an unknown broker.* \| .*AlterConfigs/,
+    request: /an unknown broker.* \| .*AlterConfigs/,
     path: /errorCode$/,
     kafka: /^INVALID_REQUEST$/,
     ours: /^BROKER_ID_NOT_REGISTERED$/,
     reason: 'any broker accepts config changes for another existing broker',
   },
   {
-    question: /a resource twice.* \| AlterConfigs/,
+    request: /a resource twice.* \| AlterConfigs/,
     path: /^$/,
-    kafka: /^no answer: timeout$/,
+    kafka: /^no response: timeout$/,
     reason: 'a duplicate resource is rejected, where Kafka never responds',
   },
   {
-    question: /a logger.* \| IncrementalAlterConfigs/,
+    request: /a logger.* \| IncrementalAlterConfigs/,
     path: /errorCode$/,
     reason: 'loggers have no levels of their own',
   },
   {
-    question: /(unknown member|a stranger) \| JoinGroup/,
+    request: /(unknown member|a stranger) \| JoinGroup/,
     path: /^memberId$/,
     kafka: /^""$/,
     reason: 'a rejected member gets back the member ID that it sent',
   },
   {
-    question: /as an? .*follower \| Fetch/,
+    request: /as an? .*follower \| Fetch/,
     path: /errorCode$/,
     ours: /^TOPIC_AUTHORIZATION_FAILED$/,
     reason: 'a fetcher on a client listener is never treated as a replica',
   },
   {
-    question: /a partition twice \| Fetch/,
+    request: /a partition twice \| Fetch/,
     path: /^responses\.f\.partitions\.0/,
     reason: 'without a fetch session, a partition is returned as often as it is requested',
   },
   {
-    question: /Fetch$/,
+    request: /Fetch$/,
     path: /abortedTransactions$/,
     kafka: /^\{\}$/,
     ours: /^null$/,
     reason: 'an error response has no list of aborted transactions',
   },
   {
-    question: /no partitions \| OffsetCommit/,
+    request: /no partitions \| OffsetCommit/,
     path: /^topics\./,
     kafka: /^absent$/,
     reason: 'a topic without partitions is echoed in the response',
@@ -204,8 +204,8 @@ export const KNOWN: readonly Known[] = [
 
 export function knownOf(difference: Difference): Known | undefined {
   return KNOWN.find(
-    ({ question, path, kafka = /^/, ours = /^/ }) =>
-      question.test(difference.question) &&
+    ({ request, path, kafka = /^/, ours = /^/ }) =>
+      request.test(difference.request) &&
       path.test(difference.path) &&
       kafka.test(difference.kafka) &&
       ours.test(difference.ours),

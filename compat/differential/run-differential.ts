@@ -34,10 +34,10 @@ import { transactions } from './transactions.ts'
 
 const READY_LIMIT_MS = 3 * 60_000
 
-type Stories = Readonly<Record<string, (side: Side) => Promise<void>>>
+type Scenarios = Readonly<Record<string, (side: Side) => Promise<void>>>
 
 /** Each scenario sends the same requests to both brokers, and uses its own topics and groups. */
-const OPEN: Stories = {
+const OPEN: Scenarios = {
   // This runs first, while there are no other topics to list.
   'describing topics': describingTopics,
   'describing partitions': describingPartitions,
@@ -66,7 +66,7 @@ const OPEN: Stories = {
 }
 
 /** Scenarios that run on separate servers with authorization enabled. */
-const GUARDED: Stories = { rights }
+const AUTHORIZED: Scenarios = { rights }
 const GUARD = {
   'authorizer.class.name': AUTHORIZER,
   'allow.everyone.if.no.acl.found': 'true',
@@ -97,21 +97,21 @@ async function start(
 /** Runs the scenarios whose names contain `filter`, and returns the exit code. */
 export async function runDifferential(filter: string | undefined): Promise<number> {
   const first = await compareSides(OPEN, {}, filter)
-  const second = await compareSides(GUARDED, GUARD, filter)
+  const second = await compareSides(AUTHORIZED, GUARD, filter)
   const found = [...first.found, ...second.found]
   const unwanted = report(found, filter === undefined)
-  const questions = first.questions + second.questions
-  print(`${questions - unwanted} passed, ${unwanted} failed, 0 skipped`)
+  const requestCount = first.requestCount + second.requestCount
+  print(`${requestCount - unwanted} passed, ${unwanted} failed, 0 skipped`)
   return unwanted === 0 ? 0 : 1
 }
 
 async function compareSides(
-  all: Stories,
+  all: Scenarios,
   properties: Readonly<Record<string, string>>,
   filter = '',
-): Promise<{ readonly questions: number; readonly found: readonly Difference[] }> {
-  const stories = Object.entries(all).filter(([name]) => name.includes(filter))
-  if (stories.length === 0) return { questions: 0, found: [] }
+): Promise<{ readonly requestCount: number; readonly found: readonly Difference[] }> {
+  const scenarios = Object.entries(all).filter(([name]) => name.includes(filter))
+  if (scenarios.length === 0) return { requestCount: 0, found: [] }
   const kafkaLibs = await prepareKafkaLibs()
   const groups = await Promise.all([
     start('kafka', kafkaLibs, properties),
@@ -121,11 +121,11 @@ async function compareSides(
     return new Side(['Kafka', 'Odradek'][at]!, group.nodes[0]!.ports.kafka)
   }) as [Side, Side]
   try {
-    for (const [name, story] of stories) {
+    for (const [name, scenario] of scenarios) {
       await Promise.all(
         [kafka, ours].map(async (side) => {
           side.begin(name)
-          await story(side)
+          await scenario(side)
         }),
       )
       print(
@@ -141,7 +141,7 @@ async function compareSides(
   const isWanted = found.every((difference) => knownOf(difference) !== undefined)
   if (isWanted) await Promise.all(groups.map((group) => group.remove()))
   else for (const group of groups) print(`node log: ${group.nodes[0]!.logFile}`)
-  return { questions: kafka.transcript.size, found }
+  return { requestCount: kafka.transcript.size, found }
 }
 
 /** Prints the differences, and returns the number of unexpected ones. */
@@ -153,8 +153,8 @@ function report(found: readonly Difference[], isWhole: boolean): number {
     if (known === undefined) unwanted.push(difference)
     else seen.set(known, (seen.get(known) ?? 0) + 1)
   }
-  for (const { question, path, kafka: theirs, ours: mine, versions } of unwanted) {
-    print(`DIFFERS ${question} v${versions.join(',')}`)
+  for (const { request, path, kafka: theirs, ours: mine, versions } of unwanted) {
+    print(`DIFFERS ${request} v${versions.join(',')}`)
     print(`  ${path}: Kafka ${theirs}, we ${mine}`)
   }
   for (const [{ reason }, count] of seen) print(`wanted: ${count} for ${reason}`)

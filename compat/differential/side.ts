@@ -16,7 +16,7 @@ const RESPONSE_TIMEOUT_MS = 10_000
 const READY_LIMIT_MS = 20_000
 const POLL_AGAIN_MS = 50
 
-export type Outcome = { readonly answer: unknown } | { readonly ended: string }
+export type Outcome = { readonly response: unknown } | { readonly ended: string }
 
 export interface NewTopic {
   readonly name: string
@@ -33,7 +33,7 @@ export class Side {
   readonly topicNames = new Map<string, string>()
   readonly #topicIds = new Map<string, string>()
   readonly #connections = new Map<string, BrokerConnection>()
-  #story = ''
+  #scenario = ''
 
   constructor(name: string, port: number) {
     this.name = name
@@ -41,8 +41,8 @@ export class Side {
   }
 
   /** Starts a scenario, to which the following labels belong. */
-  begin(story: string): void {
-    this.#story = story
+  begin(scenario: string): void {
+    this.#scenario = scenario
   }
 
   /**
@@ -63,10 +63,10 @@ export class Side {
     }
     const connection = await this.#connection(lane)
     try {
-      const answer = await connection.request(api, body, RESPONSE_TIMEOUT_MS, version)
-      this.#learn(answer)
-      this.#keep(label, api.name, version, { answer })
-      return answer
+      const response = await connection.request(api, body, RESPONSE_TIMEOUT_MS, version)
+      this.#learn(response)
+      this.#keep(label, api.name, version, { response })
+      return response
     } catch (error) {
       if (!(error instanceof ClientError)) throw error
       this.#keep(label, api.name, version, { ended: error.code })
@@ -75,8 +75,8 @@ export class Side {
   }
 
   /** Records the outcome of something other than an API request. */
-  note(label: string, answer: unknown): void {
-    this.#keep(label, 'frame', 0, { answer })
+  note(label: string, response: unknown): void {
+    this.#keep(label, 'frame', 0, { response })
   }
 
   /** Sends a setup request without recording it. Throws if there is no response. */
@@ -90,7 +90,7 @@ export class Side {
 
   /** Creates the topics for a scenario, and waits until they have leaders. */
   async makeTopics(topics: readonly NewTopic[]): Promise<void> {
-    const answer = await this.probe(createTopics, {
+    const response = await this.probe(createTopics, {
       topics: topics.map(({ name, partitions = 1, configs = {} }) => ({
         name,
         numPartitions: partitions,
@@ -101,24 +101,24 @@ export class Side {
       timeoutMs: RESPONSE_TIMEOUT_MS,
       validateOnly: false,
     })
-    const refused = answer.topics.filter(({ errorCode }) => errorCode !== 0)
+    const refused = response.topics.filter(({ errorCode }) => errorCode !== 0)
     if (refused.length > 0) throw new Error(`${this.name}: ${JSON.stringify(refused)}`)
-    this.#learn(answer)
+    this.#learn(response)
     await this.waitForTopics(topics.map(({ name }) => name))
   }
 
   async waitForTopics(names: readonly string[]): Promise<void> {
     const isReady = async () => {
-      const answer = await this.probe(metadata, {
+      const response = await this.probe(metadata, {
         topics: names.map((name) => ({ name })),
         allowAutoTopicCreation: false,
       })
-      this.#learn(answer)
-      if (answer.topics.some(({ errorCode }) => errorCode !== 0)) return false
+      this.#learn(response)
+      if (response.topics.some(({ errorCode }) => errorCode !== 0)) return false
       // A broker may be listed as the leader before it knows that it leads.
       const ends = await this.probe(listOffsets, {
         replicaId: -1,
-        topics: answer.topics.map(({ name, partitions }) => ({
+        topics: response.topics.map(({ name, partitions }) => ({
           name: name ?? '',
           partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, timestamp: -1 })),
         })),
@@ -147,7 +147,7 @@ export class Side {
   }
 
   #keep(label: string, api: string, version: number, outcome: Outcome): void {
-    const key = `${this.#story} | ${label} | ${api} v${version}`
+    const key = `${this.#scenario} | ${label} | ${api} v${version}`
     if (this.transcript.has(key)) throw new Error(`asked twice: ${key}`)
     this.transcript.set(key, outcome)
   }

@@ -29,9 +29,9 @@ interface Producer {
 async function begin(side: Side, transactionalId: string): Promise<Producer> {
   const made = { producerId: -1, producerEpoch: -1 }
   const isMade = async () => {
-    const answer = await side.probe(initProducerId, { transactionalId, ...TIMEOUT })
-    Object.assign(made, { producerId: answer.producerId, producerEpoch: answer.producerEpoch })
-    return answer.errorCode === 0
+    const response = await side.probe(initProducerId, { transactionalId, ...TIMEOUT })
+    Object.assign(made, { producerId: response.producerId, producerEpoch: response.producerEpoch })
+    return response.errorCode === 0
   }
   await side.until(isMade, `a producer of ${transactionalId}`)
   return { transactionalId, ...made }
@@ -76,8 +76,8 @@ export async function transactions(side: Side): Promise<void> {
   await side.makeTopics([{ name: TOPIC, partitions: 2 }])
   for (const keyType of [GROUP_KEY, TRANSACTION_KEY]) {
     const isFound = async () => {
-      const answer = await side.probe(findCoordinator, { coordinatorKeys: ['any'], keyType })
-      return answer.coordinators[0]?.errorCode === 0
+      const response = await side.probe(findCoordinator, { coordinatorKeys: ['any'], keyType })
+      return response.coordinators[0]?.errorCode === 0
     }
     await side.until(isFound, 'a coordinator')
   }

@@ -8,7 +8,7 @@ export const aiokafkaSuite: Suite = {
   firstNodeId: 0,
   properties: { 'num.partitions': '2', 'group.min.session.timeout.ms': '1000' },
   limitMs: 15 * 60_000,
-  notHere: [
+  exclusions: [
     { reason: 'transactions', match: /transaction/i },
     {
       reason: 'TLS, SASL and ACLs',

@@ -8,7 +8,7 @@ export const franzGoSuite: Suite = {
   name: 'franz-go',
   properties: { 'num.partitions': '4', 'min.insync.replicas': '1' },
   limitMs: 15 * 60_000,
-  notHere: [
+  exclusions: [
     { reason: 'transactions', match: /Txn|Transaction|ETL/ },
     { reason: 'share groups', match: /Share/ },
     { reason: 'the protocol of KIP-848', match: /848/ },

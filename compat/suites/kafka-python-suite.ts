@@ -15,7 +15,7 @@ export const kafkaPythonSuite: Suite = {
   // The suite expects brokers to allow a session timeout of one second.
   properties: { 'num.partitions': '4', 'group.min.session.timeout.ms': '1000' },
   limitMs: 12 * 60_000,
-  notHere: [
+  exclusions: [
     { reason: 'transactions', match: /transaction/i },
     { reason: 'ACLs', match: /_acls/ },
     { reason: 'AlterReplicaLogDirs: a node has one directory', match: /alter_replica_log_dirs/ },

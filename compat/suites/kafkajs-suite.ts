@@ -23,7 +23,7 @@ export const kafkajsSuite: Suite = {
     'min.insync.replicas': '1',
   },
   limitMs: 20 * 60_000,
-  notHere: [
+  exclusions: [
     { reason: 'TLS and SASL listeners', match: /:909[34679]\b|:9100\b|SASL|SSL connections/ },
     { reason: 'ACLs', match: /[aA]cls? / },
     {

@@ -16,7 +16,7 @@ export const librdkafkaSuite: Suite = {
   properties: { 'num.partitions': '4', 'min.insync.replicas': '1' },
   needsKafkaLibs: true,
   limitMs: 12 * 60_000,
-  notHere: [
+  exclusions: [
     { reason: 'transactions', match: /^(0098|0103|0129)_/ },
     { reason: 'ACLs', match: /^(0081_admin|0109|0115|0119)/ },
     { reason: 'share groups', match: /_share_/ },

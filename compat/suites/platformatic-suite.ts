@@ -13,7 +13,7 @@ export const platformaticSuite: Suite = {
   // The suite's containers use Kafka's default.
   properties: { 'default.replication.factor': '1' },
   limitMs: 15 * 60_000,
-  notHere: [
+  exclusions: [
     { reason: 'ACLs', match: /acls/i },
     { reason: 'SASL', match: /sasl|scram|credential provider|session_lifetime|:19002/i },
     // The SASL tests in this file abort the whole file.

@@ -76,22 +76,22 @@ interface Totals {
   readonly skipped: number
   readonly failed: readonly TestOutcome[]
   /** The number of failed tests that each exclusion rule matched, by reason. */
-  readonly notHere: ReadonlyMap<string, number>
+  readonly exclusions: ReadonlyMap<string, number>
 }
 
 export function sortOutcomes(suite: Suite, outcomes: readonly TestOutcome[]): Totals {
   const failed: TestOutcome[] = []
-  const notHere = new Map<string, number>()
+  const exclusions = new Map<string, number>()
   for (const outcome of outcomes) {
     if (outcome.state !== 'failed') continue
     const text = `${outcome.name}\n${outcome.message}`
-    const rule = suite.notHere.find(({ match }) => match.test(text))
+    const rule = suite.exclusions.find(({ match }) => match.test(text))
     if (rule === undefined) failed.push(outcome)
-    else notHere.set(rule.reason, (notHere.get(rule.reason) ?? 0) + 1)
+    else exclusions.set(rule.reason, (exclusions.get(rule.reason) ?? 0) + 1)
   }
   const count = (state: TestOutcome['state']) =>
     outcomes.filter((one) => one.state === state).length
-  return { passed: count('passed'), skipped: count('skipped'), failed, notHere }
+  return { passed: count('passed'), skipped: count('skipped'), failed, exclusions }
 }
 
 /** Runs the suite and returns the exit code. */
@@ -132,13 +132,13 @@ export async function runSuite(flags: SuiteFlags): Promise<number> {
   const report = reportFile === undefined ? printed : await readFile(reportFile, 'utf8')
   const outcomes = suite.read(report)
   await writeFile(join(outDirectory, 'outcomes.json'), JSON.stringify(outcomes, undefined, 1))
-  const { passed, skipped, failed, notHere } = sortOutcomes(suite, outcomes)
+  const { passed, skipped, failed, exclusions } = sortOutcomes(suite, outcomes)
   for (const { name, message } of failed) print(`FAIL ${name}\n     ${message}`)
   for (const server of dead) print(`FAIL a node exited\n${server.logTail(40)}`)
-  for (const [reason, count] of notHere) print(`excluded: ${count} for ${reason}`)
+  for (const [reason, count] of exclusions) print(`excluded: ${count} for ${reason}`)
   print(`report and logs: ${outDirectory}`)
   for (const server of servers) print(`a node's log: ${server.logFile}`)
-  const sum = [...notHere.values()].reduce((total, one) => total + one, 0)
+  const sum = [...exclusions.values()].reduce((total, one) => total + one, 0)
   print(`${passed} passed, ${failed.length + dead.length} failed, ${skipped + sum} skipped`)
   return passed === 0 || failed.length + dead.length > 0 ? 1 : 0
 }

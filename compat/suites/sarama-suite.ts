@@ -18,7 +18,7 @@ export const saramaSuite: Suite = {
   },
   propertiesOf: (at) => ({ 'broker.rack': `${at + 1}` }),
   limitMs: 15 * 60_000,
-  notHere: [
+  exclusions: [
     { reason: 'transactions', match: /Transaction|InitProducerId3|AllCommitted/ },
     { reason: 'quotas', match: /Quotas/ },
   ],

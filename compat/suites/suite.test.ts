@@ -54,8 +54,8 @@ describe('parsing suite reports', () => {
       { name: 'b', state: 'failed', message: 'expected 1' },
       { name: 'c', state: 'passed', message: '' },
     ] as const
-    const { failed, notHere, passed } = sortOutcomes(kafkajsSuite, outcomes)
+    const { failed, exclusions, passed } = sortOutcomes(kafkajsSuite, outcomes)
     assert.deepEqual([failed.map(({ name }) => name), passed], [['b'], 1])
-    assert.deepEqual([...notHere], [['TLS and SASL listeners', 1]])
+    assert.deepEqual([...exclusions], [['TLS and SASL listeners', 1]])
   })
 })

@@ -40,7 +40,7 @@ export interface TestOutcome {
 }
 
 /** An exclusion rule, for a feature or a test environment that this run does not cover. */
-export interface NotHere {
+export interface ExclusionRule {
   readonly reason: string
   /** Matched against the test's name and its message, joined by a newline. */
   readonly match: RegExp
@@ -61,7 +61,7 @@ export interface Suite {
   propertiesOf?(at: number): Readonly<Record<string, string>>
   readonly needsKafkaLibs?: boolean
   readonly limitMs: number
-  readonly notHere: readonly NotHere[]
+  readonly exclusions: readonly ExclusionRule[]
   command(settings: SuiteSettings): Promise<SuiteCommand> | SuiteCommand
   read(report: string): TestOutcome[]
 }

@@ -16,7 +16,7 @@ const SAID_CHARS = 1500
 /** The bearer token of the only user, who has all permissions. */
 const TOKEN = 'check'
 
-export interface ApiAnswer {
+export interface ApiResponse {
   readonly status: number
   readonly text: string
   /** The warnings in the response, for example that a pod would violate a policy. */
@@ -60,7 +60,7 @@ export class ApiServer {
   }
 
   /** Sends a request. The body may be YAML or JSON. */
-  ask(method: string, path: string, body?: string): Promise<ApiAnswer> {
+  ask(method: string, path: string, body?: string): Promise<ApiResponse> {
     const type = method === 'PATCH' ? 'application/apply-patch+yaml' : 'application/yaml'
     const options = {
       method,
@@ -88,10 +88,10 @@ export class ApiServer {
   }
 
   /** Sends a request, and throws if the server rejects it. */
-  async mustTake(method: string, path: string, body: string): Promise<ApiAnswer> {
+  async mustAccept(method: string, path: string, body: string): Promise<ApiResponse> {
     const answer = await this.ask(method, path, body)
     if (answer.status < 300) return answer
-    throw new Error(`${method} ${path} is answered ${answer.status}: ${answer.text.slice(0, 500)}`)
+    throw new Error(`${method} ${path} returned ${answer.status}: ${answer.text.slice(0, 500)}`)
   }
 
   async close(): Promise<void> {
@@ -130,8 +130,8 @@ export class ApiServer {
   async #isReady(): Promise<true | undefined> {
     this.#children.forEach((child, k) => {
       if (child.exitCode === null) return
-      const said = readFileSync(join(this.#directory, `log-${k}`), 'utf8').slice(-SAID_CHARS)
-      throw new Error(`${child.spawnfile} has ended: ${said}`)
+      const output = readFileSync(join(this.#directory, `log-${k}`), 'utf8').slice(-SAID_CHARS)
+      throw new Error(`${child.spawnfile} has exited: ${output}`)
     })
     const answer = await this.ask('GET', '/readyz').catch(() => undefined) // not listening yet
     return answer?.status === 200 ? true : undefined

@@ -22,7 +22,7 @@ const PULL_MS = 60_000
 /** The Debian release. */
 export const SUITE = 'bookworm'
 /** Documentation, translations and package lists, which the image does not need. */
-const NEEDLESS = [
+const UNUSED_PATHS = [
   'usr/share/doc',
   'usr/share/info',
   'usr/share/locale',
@@ -54,7 +54,7 @@ async function bootstrap(engine: Engine, name: string): Promise<Bases> {
   try {
     const { code, stderr } = await run('debootstrap', ['--variant=minbase', SUITE, root])
     if (code !== 0) throw new Skip(`debootstrap failed: ${stderr.slice(-300)}`)
-    for (const path of NEEDLESS) rmSync(join(root, path), { recursive: true, force: true })
+    for (const path of UNUSED_PATHS) rmSync(join(root, path), { recursive: true, force: true })
     copyFileSync(process.execPath, join(root, 'usr/local/bin/node'))
     const runtime = `${name}-runtime`
     await importRoot(engine, root, runtime, [])

@@ -48,7 +48,7 @@ export class Engine {
     })
     const engine = new Engine(host, { child, directory })
     try {
-      await eventually('dockerd answers', START_MS, async () => {
+      await eventually('dockerd responds', START_MS, async () => {
         if (child.exitCode !== null) {
           throw new Error(readFileSync(join(directory, 'log'), 'utf8').slice(-1500))
         }

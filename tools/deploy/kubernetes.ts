@@ -49,7 +49,7 @@ async function withServer(report: Report, server: ApiServer): Promise<void> {
   )
   const metadata = { name: NAMESPACE, labels: restricted }
   const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata }
-  await server.mustTake('POST', '/api/v1/namespaces', JSON.stringify(namespace))
+  await server.mustAccept('POST', '/api/v1/namespaces', JSON.stringify(namespace))
   const hasOperator = await report.check('kubernetes: Prometheus operator CRDs', () =>
     addOperator(server),
   )
@@ -62,10 +62,10 @@ async function withServer(report: Report, server: ApiServer): Promise<void> {
       await report.check(`kubernetes: ${values} installed, upgraded, removed`, async () => {
         const more = hasOperator ? flags : [...flags, ...UNWATCHED]
         try {
-          await mustBeQuiet(helm, ['install', 'odradek', CHART, ...more], server)
-          await mustBeQuiet(helm, ['upgrade', 'odradek', CHART, ...more, ...CHANGES], server)
+          await runWithoutWarnings(helm, ['install', 'odradek', CHART, ...more], server)
+          await runWithoutWarnings(helm, ['upgrade', 'odradek', CHART, ...more, ...CHANGES], server)
         } finally {
-          await mustBeQuiet(helm, ['uninstall', 'odradek', '-n', NAMESPACE], server)
+          await runWithoutWarnings(helm, ['uninstall', 'odradek', '-n', NAMESPACE], server)
         }
         return undefined
       })
@@ -75,7 +75,7 @@ async function withServer(report: Report, server: ApiServer): Promise<void> {
 }
 
 /** Runs Helm, and fails on any server warning, such as an unknown field or a forbidden pod. */
-async function mustBeQuiet(helm: string, args: string[], server: ApiServer): Promise<void> {
+async function runWithoutWarnings(helm: string, args: string[], server: ApiServer): Promise<void> {
   const { code, stderr } = await run(helm, args, { env: { KUBECONFIG: server.kubeconfig } })
   if (code !== 0 || stderr.trim() !== '') throw new Error(`helm ${args[0]}: ${stderr.trim()}`)
 }
@@ -93,7 +93,7 @@ async function addOperator(server: ApiServer): Promise<undefined> {
     const path = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions'
     const query = '?fieldManager=check'
     const text = readFileSync(join(directory, file), 'utf8')
-    await server.mustTake('PATCH', `${path}/${kind}.monitoring.coreos.com${query}`, text)
+    await server.mustAccept('PATCH', `${path}/${kind}.monitoring.coreos.com${query}`, text)
     await eventually(`the server knows ${kind}`, CRD_MS, async () => {
       const { status } = await server.ask('GET', `/apis/monitoring.coreos.com/v1/${kind}`)
       return status === 200 ? true : undefined
@@ -112,7 +112,7 @@ async function dryRun(server: ApiServer): Promise<string> {
     const folder = PATHS[kind]
     if (folder === undefined || name === '') throw new Error(`unknown kind of object:\n${text}`)
     const path = `${folder}/${name}${query}`
-    const { warnings } = await server.mustTake('PATCH', path, text)
+    const { warnings } = await server.mustAccept('PATCH', path, text)
     if (warnings !== '') throw new Error(`${kind} ${name}: ${warnings}`)
     if (kind !== 'StatefulSet') continue
     // Negative control: the server must reject a misspelled field.

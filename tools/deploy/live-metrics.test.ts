@@ -66,16 +66,16 @@ describe('tools/deploy/live-metrics', () => {
     dev = spawn(process.execPath, [join(ROOT, 'dist/node/odradek.cjs'), ...args], {
       stdio: ['ignore', 'pipe', 'ignore'],
     })
-    let said = ''
+    let output = ''
     dev.stdout!.on('data', (chunk: Buffer) => {
-      said += chunk.toString()
+      output += chunk.toString()
     })
     await eventually(
       'three nodes are ready',
       LIMIT_MS,
-      async () => /ready in/.test(said) || undefined,
+      async () => /ready in/.test(output) || undefined,
     )
-    lastPid = Number(new RegExp(`^ +${NODES} +(\\d+) `, 'm').exec(said)![1])
+    lastPid = Number(new RegExp(`^ +${NODES} +(\\d+) `, 'm').exec(output)![1])
     cluster = connect()
   })
   after(async () => {

@@ -62,7 +62,7 @@ export class Load {
 
   async start(): Promise<void> {
     const controller = await this.#cluster.controller()
-    const answer = await controller.request(
+    const response = await controller.request(
       createTopics,
       {
         topics: [
@@ -79,7 +79,7 @@ export class Load {
       },
       30_000,
     )
-    check(answer.topics[0]?.errorCode ?? -1, answer.topics[0]?.errorMessage ?? this.#topic)
+    check(response.topics[0]?.errorCode ?? -1, response.topics[0]?.errorMessage ?? this.#topic)
     this.#startedMs = performance.now()
     this.#work = this.#produce()
     this.#reading = this.#consume()

@@ -191,15 +191,15 @@ function readyLine(child: ReturnType<typeof spawn>, gone: Promise<unknown>): Pro
   return new Promise((resolve, reject) => {
     let output = ''
     const timer = setTimeout(() => reject(new Error(`not ready: ${output}`)), READY_TIMEOUT_MS)
-    const look = (chunk: Buffer) => {
+    const onData = (chunk: Buffer) => {
       output += chunk.toString()
       const match = /ready in [\d.]+ s/.exec(output)
       if (match === null) return
       clearTimeout(timer)
       resolve(match[0])
     }
-    child.stdout?.on('data', look)
-    child.stderr?.on('data', look)
+    child.stdout?.on('data', onData)
+    child.stderr?.on('data', onData)
     void gone.then(() => {
       clearTimeout(timer)
       reject(new Error(`ended: ${output}`))

@@ -9,7 +9,7 @@ import { pause } from './tools.ts'
 
 const SETTLE_MS = 3000
 /** The duration of the baseline run without restarts, which measures the machine's own pauses. */
-const CALM_MS = 6000
+const BASELINE_MS = 6000
 const NODES = 3
 /** The longest pause allowed on an idle machine. The limit scales with the load per core. */
 const PAUSE_MAX_MS = 500
@@ -28,14 +28,14 @@ export async function rollingRestart(
   const load = new Load(bootstrap.split(','), 'check-restart')
   await load.start()
   let result: Awaited<ReturnType<Load['stop']>>
-  let calmMs = 0
+  let baselineMs = 0
   const loadBefore = waitingPerCore()
   let pauseMs = 0
   try {
     await pause(SETTLE_MS)
     load.takePauseMs()
-    await pause(CALM_MS)
-    calmMs = load.takePauseMs()
+    await pause(BASELINE_MS)
+    baselineMs = load.takePauseMs()
     for (let k = 0; k < NODES; k++) await restart(k)
     await pause(SETTLE_MS)
     pauseMs = load.takePauseMs()
@@ -45,11 +45,11 @@ export async function rollingRestart(
   const { sent, failures, longestSendMs, lost, doubled, unseen, megabytesPerSecond } = result
   const sums = `${failures.length} failed, ${lost} lost, ${doubled} duplicated, ${unseen} unseen`
   const waiting = Math.max(1, loadBefore, waitingPerCore())
-  const limitMs = PAUSE_MAX_MS * waiting + TRIPS * calmMs
+  const limitMs = PAUSE_MAX_MS * waiting + TRIPS * baselineMs
   const summary =
     `${sent} records at ${megabytesPerSecond.toFixed(1)} MB/s: ${sums}, longest send ` +
     `${longestSendMs} ms; longest partition pause ${Math.round(pauseMs)} ms (baseline: ` +
-    `${Math.round(calmMs)} ms, load per core: ${waiting.toFixed(1)}, ` +
+    `${Math.round(baselineMs)} ms, load per core: ${waiting.toFixed(1)}, ` +
     `limit: ${Math.round(limitMs)} ms)`
   if (failures.length + lost + doubled + unseen > 0 || sent === 0) {
     throw new Error(`${summary}; ${failures[0] ?? ''}`)

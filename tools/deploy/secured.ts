@@ -55,7 +55,7 @@ export async function checkSecured(
 ): Promise<void> {
   const checks = {
     'an authenticated client produces and consumes': writesAndReads,
-    'clients without TLS, valid credentials or ACLs are rejected': refusesClients,
+    'clients without TLS, valid credentials or ACLs are rejected': rejectsClients,
     'the inter-node port requires a certificate': asksForCertificate,
     'HTTP requires authentication, except for health probes': guardsPages,
     'Prometheus scrapes each node': isScraped,
@@ -79,7 +79,7 @@ async function writesAndReads({ secrets, bootstraps }: SecuredCluster): Promise<
   }
 }
 
-async function refusesClients(cluster: SecuredCluster): Promise<undefined> {
+async function rejectsClients(cluster: SecuredCluster): Promise<undefined> {
   const admin = secretOf(cluster, 'client.properties')
   const loginOf = (user: string, password: string) =>
     admin.replace(/username=.*/, `username="${user}" password="${password}";`)

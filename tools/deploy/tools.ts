@@ -84,19 +84,19 @@ export async function must(
 ): Promise<string> {
   const { code, stdout, stderr } = await run(command, args, options)
   if (code === 0) return stdout
-  const said = `${stdout}\n${stderr}`.trim().split('\n').slice(-SAID_LINES).join('\n')
-  throw new Error(`${command} ${args.join(' ').slice(0, 200)} ended with ${code}:\n${said}`)
+  const output = `${stdout}\n${stderr}`.trim().split('\n').slice(-SAID_LINES).join('\n')
+  throw new Error(`${command} ${args.join(' ').slice(0, 200)} exited with ${code}:\n${output}`)
 }
 
 /** Polls until the callback returns a value. Throws after `limitMs`. */
 export async function eventually<T>(
   what: string,
   limitMs: number,
-  look: () => Promise<T | undefined>,
+  poll: () => Promise<T | undefined>,
 ): Promise<T> {
   const deadlineMs = performance.now() + limitMs
   for (;;) {
-    const found = await look()
+    const found = await poll()
     if (found !== undefined) return found
     if (performance.now() > deadlineMs)
       throw new Error(`timed out after ${limitMs} ms waiting until ${what}`)

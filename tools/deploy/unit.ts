@@ -292,7 +292,7 @@ class Machine {
       '5',
       '--no-pager',
     ])
-    throw new Error(`${command.join(' ')} ended with ${code}: ${stderr}${log}`)
+    throw new Error(`${command.join(' ')} exited with ${code}: ${stderr}${log}`)
   }
 
   try(command: readonly string[]) {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { complaintAbout, keepWhatRuns } from './bill.ts'
+import { keepWhatRuns, problemWith } from './bill.ts'
 
 const component = (name: string, version: string) => ({ name, version, type: 'library' })
 const manifest = {
@@ -40,10 +40,10 @@ describe('tools/release/bill', () => {
   })
 
   it('lists the runtime dependencies with the versions in package.json', () => {
-    assert.equal(complaintAbout(bill(component('@a/b', '2.0.0')), manifest), undefined)
+    assert.equal(problemWith(bill(component('@a/b', '2.0.0')), manifest), undefined)
     const grouped = { ...component('b', '2.0.0'), group: '@a' }
-    assert.equal(complaintAbout(bill(grouped), manifest), undefined)
-    assert.match(complaintAbout(bill(component('@a/b', '2.0.1')), manifest) ?? '', /not 2\.0\.0/)
-    assert.match(complaintAbout(bill(), manifest) ?? '', /@a\/b is undefined/)
+    assert.equal(problemWith(bill(grouped), manifest), undefined)
+    assert.match(problemWith(bill(component('@a/b', '2.0.1')), manifest) ?? '', /not 2\.0\.0/)
+    assert.match(problemWith(bill(), manifest) ?? '', /@a\/b is undefined/)
   })
 })

@@ -44,8 +44,8 @@ export async function billOfMaterials(): Promise<string> {
   // npm names the component after the checkout's directory.
   bill.metadata.component.name = manifest.name
   bill.metadata.component.type = 'application'
-  const complaint = complaintAbout(bill, manifest)
-  if (complaint !== undefined) throw new Error(`invalid bill of materials: ${complaint}`)
+  const problem = problemWith(bill, manifest)
+  if (problem !== undefined) throw new Error(`invalid bill of materials: ${problem}`)
   return `${JSON.stringify(bill, null, 2)}\n`
 }
 
@@ -62,7 +62,7 @@ export function keepWhatRuns(bill: Bill, lock: Lock): void {
     .map(({ ref, dependsOn }) => ({ ref, dependsOn: dependsOn.filter(isOfUs) }))
 }
 
-export function complaintAbout(bill: Bill, manifest: Manifest): string | undefined {
+export function problemWith(bill: Bill, manifest: Manifest): string | undefined {
   if (bill.bomFormat !== 'CycloneDX') return `its format is ${bill.bomFormat}`
   const { version } = bill.metadata.component
   if (version !== manifest.version) return `its version is ${version}`

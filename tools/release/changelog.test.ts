@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { VERSION } from '../../node/version.ts'
-import { complaintsAbout, sectionsOf } from './changelog.ts'
+import { problemsWith, sectionsOf } from './changelog.ts'
 
 const GOOD =
   '# Changelog\n\n## 1.2.0 (2026-03-01)\n\n### Features\n\n- More.\n\n## 1.1.0 (2026-01-01)\n'
 
 describe('tools/release/changelog', () => {
   it('accepts a dated section with entries', () => {
-    assert.deepEqual(complaintsAbout(GOOD, '1.2.0'), [])
+    assert.deepEqual(problemsWith(GOOD, '1.2.0'), [])
   })
 
   it('reports what is missing', () => {
-    for (const [text, complaint] of [
+    for (const [text, problem] of [
       ['', 'begins with no release, not with 1.2.0'],
       [GOOD.replace('## 1.2.0', '## 1.3.0'), 'begins with 1.3.0, not with 1.2.0'],
       [
@@ -24,16 +24,16 @@ describe('tools/release/changelog', () => {
       [GOOD.replace('Features', 'Stuff'), "'Stuff' is no section"],
       [GOOD.replace('1.1.0', '1.2.0'), 'two sections of 1.2.0'],
     ] as const) {
-      const complaints = complaintsAbout(text, '1.2.0')
-      assert.equal(complaints.length, 1, complaint)
-      assert.ok(complaints[0]!.includes(complaint), complaints[0])
+      const problems = problemsWith(text, '1.2.0')
+      assert.equal(problems.length, 1, problem)
+      assert.ok(problems[0]!.includes(problem), problems[0])
     }
   })
 
   it('has a section for the version that the code says it is', () => {
     const text = readFileSync(new URL('../../../CHANGELOG.md', import.meta.url), 'utf8')
     assert.equal(sectionsOf(text)[0]?.version, VERSION)
-    const others = complaintsAbout(text, VERSION).filter((one) => !one.includes('not released'))
+    const others = problemsWith(text, VERSION).filter((one) => !one.includes('not released'))
     assert.deepEqual(others, [])
   })
 })

@@ -30,15 +30,15 @@ export function sectionsOf(text: string): Section[] {
 }
 
 /** Returns a message for each problem that prevents the release of `version`. */
-export function complaintsAbout(text: string, version: string): string[] {
+export function problemsWith(text: string, version: string): string[] {
   const sections = sectionsOf(text)
   const [newest] = sections
   if (newest === undefined || newest.version !== version) {
     return [`CHANGELOG.md begins with ${newest?.version ?? 'no release'}, not with ${version}`]
   }
-  const complaints: string[] = []
+  const problems: string[] = []
   if (!DATE.test(newest.state)) {
-    complaints.push(
+    problems.push(
       `CHANGELOG.md: write the date of the release, such as 2026-03-01, ` +
         `in place of '${newest.state}'`,
     )
@@ -46,12 +46,12 @@ export function complaintsAbout(text: string, version: string): string[] {
   const headings = newest.lines.filter((line) => line.startsWith('### '))
   for (const heading of headings) {
     const name = heading.slice(4)
-    if (!SECTIONS.has(name)) complaints.push(`CHANGELOG.md: '${name}' is no section of a release`)
+    if (!SECTIONS.has(name)) problems.push(`CHANGELOG.md: '${name}' is no section of a release`)
   }
   if (!newest.lines.some((line) => line.startsWith('- '))) {
-    complaints.push(`CHANGELOG.md says nothing about ${version}`)
+    problems.push(`CHANGELOG.md says nothing about ${version}`)
   }
   const doubled = sections.filter((one) => one.version === version).length > 1
-  if (doubled) complaints.push(`CHANGELOG.md has two sections of ${version}`)
-  return complaints
+  if (doubled) problems.push(`CHANGELOG.md has two sections of ${version}`)
+  return problems
 }

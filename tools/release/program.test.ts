@@ -26,7 +26,7 @@ vm.Script = class extends vm.Script {
   }
 }`
 
-const codeThatSays = (words: string) => `(function () { process.stdout.write('${words}') })`
+const codeThatPrints = (words: string) => `(function () { process.stdout.write('${words}') })`
 
 describe('tools/release/program', () => {
   let root: string
@@ -43,7 +43,7 @@ describe('tools/release/program', () => {
   })
   afterEach(() => rmSync(root, { recursive: true, force: true }))
 
-  const said = (...flags: string[]): string => {
+  const output = (...flags: string[]): string => {
     const words = ['--require', join(root, 'listen.cjs'), ...flags, join(folder, 'odradek.cjs')]
     const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })
     assert.equal(stderr, '')
@@ -51,51 +51,51 @@ describe('tools/release/program', () => {
   }
 
   it('uses the V8 code cache, and runs without it if V8 rejects it', () => {
-    writeCompiled(folder, codeThatSays('one'))
-    assert.equal(said(), 'rejected: false, one')
-    assert.equal(said('--max-lazy'), 'rejected: true, one')
+    writeCompiled(folder, codeThatPrints('one'))
+    assert.equal(output(), 'rejected: false, one')
+    assert.equal(output('--max-lazy'), 'rejected: true, one')
   })
 
   it('uses the code cache when the source has non-ASCII characters', () => {
     writeCompiled(folder, `(function () { process.stdout.write('a“b'.replace(/[“”]/, 'é')) })`)
-    assert.equal(said(), 'rejected: false, aéb')
+    assert.equal(output(), 'rejected: false, aéb')
   })
 
   it('appears by name in stack traces', () => {
     writeCompiled(folder, `(function () { process.stdout.write(new Error().stack) })`)
-    assert.match(said(), /^rejected: false, Error\n {4}at program\.cjs:1:/)
+    assert.match(output(), /^rejected: false, Error\n {4}at program\.cjs:1:/)
     rmSync(join(folder, 'program.v8'))
-    assert.match(said(), /Error\n {4}at program\.cjs:1:/)
+    assert.match(output(), /Error\n {4}at program\.cjs:1:/)
   })
 
   it('ignores a code cache of another program or location', () => {
-    writeCompiled(folder, codeThatSays('one'))
+    writeCompiled(folder, codeThatPrints('one'))
     const compiled = join(folder, 'program.v8')
     copyFileSync(compiled, join(root, 'program.v8'))
-    writeCompiled(folder, codeThatSays('two'))
+    writeCompiled(folder, codeThatPrints('two'))
     copyFileSync(join(root, 'program.v8'), compiled)
-    assert.equal(said(), 'rejected: undefined, two')
-    writeCompiled(folder, codeThatSays('two'))
+    assert.equal(output(), 'rejected: undefined, two')
+    writeCompiled(folder, codeThatPrints('two'))
     appendFileSync(compiled, '-of-another-kind')
-    assert.equal(said(), 'rejected: undefined, two')
+    assert.equal(output(), 'rejected: undefined, two')
     rmSync(compiled)
-    assert.equal(said(), 'rejected: undefined, two')
+    assert.equal(output(), 'rejected: undefined, two')
   })
 
   it('is not used if the compiler has run since it was built', () => {
-    assert.equal(said(), 'modules')
-    writeCompiled(folder, codeThatSays('one'))
-    assert.match(said(), /one/)
+    assert.equal(output(), 'modules')
+    writeCompiled(folder, codeThatPrints('one'))
+    assert.match(output(), /one/)
     mkdirSync(join(root, 'dist/log'))
     writeFileSync(join(root, 'dist/log/.tsbuildinfo'), '')
-    assert.equal(said(), 'modules')
+    assert.equal(output(), 'modules')
   })
 
   it('is rebuilt after a compile, an install or a change of Node version', () => {
     const isWritten = () => !isUpToDate(root)
     assert.equal(isWritten(), true)
     writeFileSync(join(folder, 'program.licences.txt'), '')
-    writeCompiled(folder, codeThatSays('one'))
+    writeCompiled(folder, codeThatPrints('one'))
     assert.equal(isWritten(), false)
     const later = Date.now() / 1000 + 5
     for (const path of ['dist/log/.tsbuildinfo', 'node_modules/.package-lock.json']) {
@@ -133,8 +133,8 @@ describe('tools/release/program', () => {
   })
 
   it('ignores a stray file next to the source folders', () => {
-    writeCompiled(folder, codeThatSays('one'))
+    writeCompiled(folder, codeThatPrints('one'))
     writeFileSync(join(root, 'dist/.DS_Store'), '')
-    assert.equal(said(), 'rejected: false, one')
+    assert.equal(output(), 'rejected: false, one')
   })
 })

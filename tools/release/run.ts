@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { VERSION } from '../../node/version.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
 import { billOfMaterials } from './bill.ts'
-import { complaintsAbout } from './changelog.ts'
+import { problemsWith } from './changelog.ts'
 
 const TARGET = join(ROOT, 'dist/release')
 /** Read by node/version.ts. It exists only in the package, because a clone's revision changes. */
@@ -19,12 +19,12 @@ const REVISION_FILE = 'dist/node/revision'
 const FIXTURES = 'chaos-tests/upgrade/fixtures'
 const say = (line: string) => process.stdout.write(`${line}\n`)
 
-async function complaints(version: string): Promise<string[]> {
+async function problems(version: string): Promise<string[]> {
   const found: string[] = []
   if (version !== VERSION) {
     found.push(`node/version.ts and package.json have version ${VERSION}: change it to ${version}`)
   }
-  found.push(...complaintsAbout(readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'), version))
+  found.push(...problemsWith(readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8'), version))
   if ((await must('git', ['status', '--porcelain', '--untracked-files=no'])) !== '') {
     found.push('there are changes that are not committed: commit them first')
   }
@@ -69,7 +69,7 @@ if (version === undefined || (flag !== undefined && flag !== '--draft')) {
   process.stderr.write('usage: npm run release -- VERSION [--draft]\n')
   process.exit(2)
 }
-const found = await complaints(version)
+const found = await problems(version)
 for (const one of found) say(`- ${one}`)
 if (found.length > 0 && flag !== '--draft') {
   say('no release was created')
