@@ -12,7 +12,8 @@
 import { isShortage } from '../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
-import { scanIntact, type VisitBatch } from '../segment/scan.ts'
+import { resync } from '../segment/resync.ts'
+import { scanIntact, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { removeIfThere } from '../segment/segment-files.ts'
 import type { SalvagedPiece } from '../segment/stretches.ts'
@@ -72,7 +73,9 @@ async function copyIntact(
     nextOffset = lastOffset + 1
   }
   try {
-    for (const { segment, position } of sources) await scanIntact(segment, position, copy)
+    for (const { segment, position } of sources) {
+      await scanConsecutive(segment, position, Math.max(offset, segment.baseOffset), copy)
+    }
     await scanSalvage(state, copy)
     if (sizeBytes === 0) return 0
     const file = target.pin()
@@ -81,6 +84,30 @@ async function copyIntact(
   } finally {
     target.isDirty = false
     target.close()
+  }
+}
+
+/**
+ * Like `scanIntact`, but skips a batch that does not continue the offsets of the one directly
+ * before it. No CRC covers the base offset, so such a batch would be saved under a wrong one.
+ */
+async function scanConsecutive(
+  segment: Segment,
+  position: number,
+  offset: number,
+  visit: VisitBatch,
+): Promise<void> {
+  for (let from = { position, offset }; ; ) {
+    const end = await scanSegment(segment, { ...from, epoch: -1, allowsGaps: false }, visit)
+    if (end.position >= segment.writtenBytes) return
+    // The scan also stops where the epoch decreases, which is no reason to skip the batch.
+    if (end.position > from.position) {
+      from = end
+      continue
+    }
+    const next = resync(segment, segment.file.use(), end.position + 1, end.offset)
+    if (next === undefined) return
+    from = { position: next.position, offset: next.baseOffset }
   }
 }
 

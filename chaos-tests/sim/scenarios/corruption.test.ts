@@ -12,7 +12,7 @@ const COMPACTED = {
   'delete.retention.ms': '1000',
 }
 /** Seeds that have found a bug. */
-const KEPT_SEEDS = [107]
+const KEPT_SEEDS = [107, 201]
 /** `CORRUPTION_SEEDS=100-130` runs other seeds. */
 const [FIRST = 0, LAST = 8] = process.env['CORRUPTION_SEEDS']?.split('-').map(Number) ?? []
 const SEEDS = new Set([
