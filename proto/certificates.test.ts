@@ -5,10 +5,17 @@ import { join } from 'node:path'
 import { UserError } from '../base/errors.ts'
 import { realClock } from '../base/real/clock.ts'
 import { RpcError, type RpcIdentity, type RpcService, type RpcStreamHandler } from '../base/rpc.ts'
+import { SimLogger } from '../base/sim/logger.ts'
 import { realDriver } from '../base/testing/driver.ts'
 import { rpcSuite } from '../base/testing/rpc-suite.ts'
-import { identityIn, identityUri, type NodeCertificates, readCertificates } from './certificates.ts'
-import { CLUSTER_PULSE, CLUSTER_STATUS } from './methods.ts'
+import {
+  identityIn,
+  identityUri,
+  type NodeCertificates,
+  readCertificates,
+  readServerCertificate,
+} from './certificates.ts'
+import { CLUSTER_PULSE, CLUSTER_STATUS, METHODS } from './methods.ts'
 import { GrpcRpc } from './rpc.ts'
 import { TestAuthority, whyNoCertificates } from './testing/certificates.ts'
 import { SUITE_METHODS } from './testing/suite-methods.ts'
@@ -122,6 +129,31 @@ function readTests(authority: () => TestAuthority): void {
           (error) => error instanceof UserError && sentence.test(error.message),
           String(sentence),
         )
+      }
+    })
+
+    it('expire with the first CA that they depend on', () => {
+      const ca = new TestAuthority()
+      try {
+        ca.run([ca.directory, CLUSTER, '1'], { DAYS: '9000' })
+        const pem = readFileSync(join(ca.directory, 'node-1.pem'), 'utf8')
+        const authorities = readFileSync(join(ca.directory, 'ca.pem'), 'utf8')
+        const caEndMs = Date.parse(new X509Certificate(authorities).validTo)
+        const texts = { chain: pem, key: pem, authorities }
+        for (const nowMs of [realClock.nowMs(), caEndMs + 1]) {
+          assert.equal(readCertificates(texts, 1, nowMs).expiresAtMs, caEndMs)
+          assert.equal(readServerCertificate(texts, nowMs).expiresAtMs, caEndMs)
+          const inChain = { chain: pem + authorities, key: pem }
+          assert.equal(readServerCertificate(inChain, nowMs).expiresAtMs, caEndMs)
+        }
+        // A trusted certificate that has not signed for this node matters only until it expires.
+        const other = ca.client('other').chain
+        const otherEndMs = Date.parse(new X509Certificate(other).validTo)
+        const both = { ...texts, authorities: authorities + other }
+        assert.equal(readCertificates(both, 1, realClock.nowMs()).expiresAtMs, otherEndMs)
+        assert.equal(readCertificates(both, 1, otherEndMs + 1).expiresAtMs, caEndMs)
+      } finally {
+        ca.remove()
       }
     })
 
@@ -262,6 +294,37 @@ function connectionTests(identities: () => Identities): void {
         await serving.close()
       }
     })
+
+    for (const takesPlain of [false, true]) {
+      it(`admit only nodes of the cluster to any method (plaintext: ${takesPlain})`, async () => {
+        const { authority, one, two } = identities()
+        const service = new Service()
+        const logger = new SimLogger()
+        const rpc = new GrpcRpc({ clock: realClock, certificates: two, takesPlain, logger })
+        const server = await rpc.serve({ host, port: 0 }, service)
+        try {
+          for (const { chain, key } of [authority.client('app'), authority.certificates('x', 1)]) {
+            // The caller trusts the server, so only the server can reject the RPC.
+            const peer = rpcOf({ ...one, chain, key }).peer({ host, port: server.port })
+            const outcomes = METHODS.map(({ name, isStream }) =>
+              isStream
+                ? new Promise<RpcError | undefined>((onClose) => {
+                    peer.stream(name, { ...quiet, onClose }).end()
+                  })
+                : peer.call(name, Buffer.from('x'), 3000).then(() => undefined, asRpcError),
+            )
+            const codes = (await Promise.all(outcomes)).map((error) => error?.code)
+            peer.close()
+            assert.deepEqual(new Set(codes), new Set(['denied']))
+          }
+        } finally {
+          await server.close()
+        }
+        assert.deepEqual(service.identities, [])
+        const logged = logger.lines.map(({ fields }) => [fields['event'], fields['subject']])
+        assert.deepEqual(logged, [['peer.authentication_failed', 'app']])
+      })
+    }
 
     it('keep two clusters with the same CA apart', async () => {
       const { authority, one } = identities()

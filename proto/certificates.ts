@@ -1,7 +1,7 @@
 /**
  * Loads and validates node certificates. A certificate identifies its cluster and node by the
  * subject alternative name `odradek://CLUSTER-ID/nodes/NODE-ID`. Host names and IP addresses are
- * not verified between nodes. `deploy/local/certs.sh` generates such certificates.
+ * not verified between nodes. `odradek certs node` generates such certificates.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { UserError } from '../base/errors.ts'
@@ -17,6 +17,7 @@ export interface NodeCertificates {
   readonly authorities: string
   /** The identity in the node's certificate. */
   readonly identity: RpcIdentity
+  /** The earliest expiry of the certificate and of the CAs that the node relies on. */
   readonly expiresAtMs: number
 }
 
@@ -37,7 +38,7 @@ export interface ServerCertificate {
   readonly expiresAtMs: number
 }
 
-const EXAMPLE = 'generate certificates with deploy/local/certs.sh'
+const EXAMPLE = 'generate certificates with `odradek certs node`'
 
 /**
  * Validates the key, identity, validity period and CA of a node certificate. Throws `UserError`.
@@ -65,7 +66,7 @@ export function readCertificates(
         'use the certificate that was issued for this node',
     )
   }
-  const expiresAtMs = endOf(certificate, nowMs)
+  const expiresAtMs = earliestExpiry(certificates, trusted, nowMs)
   if (!isSigned(certificates, trusted)) {
     throw new UserError(
       'the certificate of this node is not signed by a CA in ssl.truststore, so no other node ' +
@@ -77,12 +78,42 @@ export function readCertificates(
 
 /** Like `readCertificates`, but without the identity and CA checks. Throws `UserError`. */
 export function readServerCertificate(
-  texts: Omit<CertificateTexts, 'authorities'>,
+  texts: Omit<CertificateTexts, 'authorities'> & { readonly authorities?: string | undefined },
   nowMs: number,
 ): ServerCertificate {
-  const certificate = certificatesIn(texts.chain, 'the certificate of this node')[0]!
-  const key = keyOf(certificate, texts)
-  return { chain: texts.chain, key: pemOf(key), expiresAtMs: endOf(certificate, nowMs) }
+  const { chain, authorities } = texts
+  const certificates = certificatesIn(chain, 'the certificate of this node')
+  const trusted = authorities === undefined ? [] : certificatesIn(authorities, 'the CA certificate')
+  const key = keyOf(certificates[0]!, texts)
+  return { chain, key: pemOf(key), expiresAtMs: earliestExpiry(certificates, trusted, nowMs) }
+}
+
+/**
+ * Returns when the first certificate expires that connections depend on: this node's own, a CA
+ * above it, or a trusted CA that may have signed for peers. A CA that was renewed under the same
+ * name counts with its latest expiry. An expired CA is ignored unless it is above this node's
+ * certificate.
+ */
+function earliestExpiry(
+  chain: readonly X509Certificate[],
+  trusted: readonly X509Certificate[],
+  nowMs: number,
+): number {
+  const all = [...chain.slice(1), ...trusted]
+  const latest = new Map<string, number>()
+  for (const { subject, validTo } of all) {
+    latest.set(subject, Math.max(latest.get(subject) ?? 0, Date.parse(validTo)))
+  }
+  const issuers = new Set([chain[0]!.issuer])
+  // Iterating over a set also visits the entries that are added meanwhile.
+  for (const name of issuers) {
+    // A trusted CA ends the path, even if another CA has cross-signed it.
+    const anchors = trusted.filter(({ subject }) => subject === name)
+    const candidates = anchors.length > 0 ? anchors : all.filter(({ subject }) => subject === name)
+    for (const { issuer } of candidates) issuers.add(issuer)
+  }
+  const ends = [...latest].filter(([name, endMs]) => issuers.has(name) || endMs > nowMs)
+  return Math.min(endOf(chain[0]!, nowMs), ...ends.map(([, endMs]) => endMs))
 }
 
 const pemOf = (key: KeyObject) => key.export({ type: 'pkcs8', format: 'pem' }).toString()

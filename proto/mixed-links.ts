@@ -3,72 +3,27 @@
  * and plaintext on one port, and uses TLS with every peer that supports it.
  */
 
-import {
-  createServer,
-  connect as openSocket,
-  type Socket,
-  type Server as SocketServer,
-} from 'node:net'
-import type { ChannelCredentials, Server, ServerCredentials } from '@grpc/grpc-js'
-import { type Address, listenError } from '../base/address.ts'
+import { connect as openSocket, type Socket } from 'node:net'
+import type { ChannelCredentials, ConnectionInjector } from '@grpc/grpc-js'
+import type { Address } from '../base/address.ts'
 
 /** The first byte of a TLS connection, which is the content type of a handshake record. */
 const TLS_HANDSHAKE = 0x16
-/** A connection that sends nothing for this long is closed. */
-const SILENCE_MS = 30_000
 /** The errors that a TLS client gets from a plaintext server. */
 const OF_PLAIN = /wrong version number|ECONNRESET|before secure TLS connection/
 
-export interface BothCredentials {
-  readonly secure: ServerCredentials
-  readonly plain: ServerCredentials
-}
-
-/**
- * Accepts connections and passes each to the gRPC server as TLS or plaintext, by its first byte.
- */
-export class MixedListener {
-  readonly #door: SocketServer
-  /** Connections that have not sent their first byte yet. */
-  readonly #silent = new Set<Socket>()
-
-  constructor(server: Server, credentials: BothCredentials) {
-    const secure = server.createConnectionInjector(credentials.secure)
-    const plain = server.createConnectionInjector(credentials.plain)
-    this.#door = createServer((socket) => {
-      this.#silent.add(socket)
-      socket.on('error', () => {})
-      socket.once('close', () => this.#silent.delete(socket))
-      socket.setTimeout(SILENCE_MS, () => socket.destroy())
-      socket.once('readable', () => {
-        const first: Buffer | null = socket.read(1)
-        if (first === null) return
-        this.#silent.delete(socket)
-        socket.setTimeout(0)
-        socket.removeAllListeners('timeout')
-        socket.unshift(first)
-        const injector = first[0] === TLS_HANDSHAKE ? secure : plain
-        injector.injectConnection(socket)
-      })
-    })
-  }
-
-  /** Resolves with the bound port. Rejects with `UserError`. */
-  listen(address: Address): Promise<number> {
-    const { host, port } = address
-    return new Promise((resolve, reject) => {
-      this.#door.once('error', (error) => reject(listenError(error, address)))
-      this.#door.listen({ port, ...(host !== '' && { host }) }, () => {
-        const where = this.#door.address()
-        resolve(typeof where === 'object' && where !== null ? where.port : port)
-      })
-    })
-  }
-
-  close(): void {
-    this.#door.close()
-    for (const socket of this.#silent) socket.destroy()
-  }
+/** Passes a connection to the gRPC server as TLS or plaintext, depending on its first byte. */
+export function injectByFirstByte(
+  socket: Socket,
+  injectors: { readonly secure: ConnectionInjector; readonly plain: ConnectionInjector },
+): void {
+  socket.once('readable', () => {
+    const first: Buffer | null = socket.read(1)
+    if (first === null) return
+    socket.unshift(first)
+    const injector = first[0] === TLS_HANDSHAKE ? injectors.secure : injectors.plain
+    injector.injectConnection(socket)
+  })
 }
 
 /** Modifies the credentials to fall back to plaintext if the peer does not support TLS. */

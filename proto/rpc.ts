@@ -7,9 +7,10 @@
  */
 
 import * as grpc from '@grpc/grpc-js'
-import { type Address, hostPort, listenError } from '../base/address.ts'
+import { type Address, hostPort } from '../base/address.ts'
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
+import { type Logger, SILENT } from '../base/logger.ts'
 import {
   type Rpc,
   RpcError,
@@ -21,11 +22,18 @@ import {
   type RpcStreamHandler,
 } from '../base/rpc.ts'
 import { RPC_REQUEST_BYTES_MAX, RPC_RESPONSE_BYTES_MAX } from '../base/size-limits.ts'
+import { authenticator } from './authentication.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
 import { asBuffer, GrpcStream } from './grpc-stream.ts'
 import { LinkCertificates } from './link-certificates.ts'
+import {
+  ClusterListener,
+  type ClusterListenerDeps,
+  CONNECTION_LIMITS,
+  type ConnectionLimits,
+} from './listener.ts'
 import { grpcPath, METHODS, type RpcMethod } from './methods.ts'
-import { MixedListener, orPlain } from './mixed-links.ts'
+import { injectByFirstByte, orPlain } from './mixed-links.ts'
 import { channelTo } from './name-resolver.ts'
 import { ChannelSockets } from './sockets.ts'
 
@@ -38,6 +46,8 @@ const RECONNECT_AFTER_MS_MAX = 1000
 const STREAMS_PER_CONNECTION_MAX = 4096
 /** The grace period for open streams when a server shuts down. */
 const SHUTDOWN_MS = 500
+/** Rejected peers retry quickly, so each kind of rejection is logged at most this often. */
+const WARN_EVERY_MS = 10_000
 
 const passThrough = (message: Buffer) => message
 const OPAQUE = {
@@ -70,6 +80,9 @@ export interface GrpcRpcOptions {
   readonly certificates?: NodeCertificates
   /** Also allows plaintext connections to and from nodes that have no certificates. */
   readonly takesPlain?: boolean
+  /** Receives warnings about rejected peers. */
+  readonly logger?: Logger
+  readonly limits?: ConnectionLimits
 }
 
 export class GrpcRpc implements Rpc {
@@ -79,10 +92,16 @@ export class GrpcRpc implements Rpc {
   readonly #methods: readonly RpcMethod[]
   readonly #certificates: LinkCertificates | undefined
   readonly #isMixed: boolean
+  readonly #logger: Logger
+  readonly #limits: ConnectionLimits
+  /** When each warning may be logged again, and how many were suppressed until then. */
+  readonly #warned = new Map<string, { readonly dueMs: number; leftOut: number }>()
 
   constructor(options: GrpcRpcOptions) {
     this.#messageBytesMax = options.messageBytesMax ?? RPC_REQUEST_BYTES_MAX
     this.#clock = options.clock
+    this.#logger = options.logger ?? SILENT
+    this.#limits = options.limits ?? CONNECTION_LIMITS
     this.#methods = options.methods ?? METHODS
     this.#certificates = options.certificates && new LinkCertificates(options.certificates)
     this.#isMixed = options.certificates !== undefined && options.takesPlain === true
@@ -102,8 +121,20 @@ export class GrpcRpc implements Rpc {
   }
 
   async serve(options: Address, service: RpcService): Promise<RpcServer> {
+    const authenticate = authenticator({
+      own: () => this.#certificates?.current.identity,
+      allowsPlaintext: this.#isMixed,
+      onAccepted: (endpoints) => listener.authenticated(endpoints),
+      onRejected: (rejection) =>
+        this.#warn('Rejected a peer that is not a node of this cluster', {
+          event: 'peer.authentication_failed',
+          audit: 'login',
+          ...rejection,
+        }),
+    })
     const server = new grpc.Server({
       ...this.#options,
+      interceptors: [authenticate],
       'grpc.max_receive_message_length': this.#messageBytesMax,
       'grpc.max_send_message_length': RPC_RESPONSE_BYTES_MAX,
       'grpc.max_concurrent_streams': STREAMS_PER_CONNECTION_MAX,
@@ -117,16 +148,43 @@ export class GrpcRpc implements Rpc {
         : answer(service, name)
     }
     server.addService(definitionOf(this.#methods), implementation)
-    const secure = serverCredentials(this.#certificates)
-    if (this.#isMixed) {
-      const door = new MixedListener(server, { secure, plain: serverCredentials(undefined) })
-      const port = await door.listen(options)
-      return new GrpcServer(server, port, { clock: this.#clock, streams, door })
+    const listener: ClusterListener = new ClusterListener({
+      clock: this.#clock,
+      limits: this.#limits,
+      serve: this.#injectorOf(server),
+      onLimit: (address, limit) =>
+        this.#warn('Closed a connection to the cluster port because there are too many', {
+          event: 'peer.connection_limit_reached',
+          address,
+          limit,
+        }),
+    })
+    try {
+      const port = await listener.listen(options)
+      return new GrpcServer(server, port, { clock: this.#clock, streams, listener })
+    } catch (error) {
+      server.forceShutdown()
+      throw error
     }
-    const port = await (options.host === ''
-      ? bindAll(server, options.port, secure)
-      : bind(server, options, secure))
-    return new GrpcServer(server, port, { clock: this.#clock, streams })
+  }
+
+  #injectorOf(server: grpc.Server): ClusterListenerDeps['serve'] {
+    const injector = server.createConnectionInjector(serverCredentials(this.#certificates))
+    if (!this.#isMixed) return (socket) => injector.injectConnection(socket)
+    const plain = server.createConnectionInjector(serverCredentials(undefined))
+    return (socket) => injectByFirstByte(socket, { secure: injector, plain })
+  }
+
+  #warn(message: string, fields: { event: string } & Record<string, string | number>): void {
+    const { event } = fields
+    const nowMs = this.#clock.monotonicMs()
+    const last = this.#warned.get(event)
+    if (last !== undefined && nowMs < last.dueMs) {
+      last.leftOut++
+      return
+    }
+    this.#warned.set(event, { dueMs: nowMs + WARN_EVERY_MS, leftOut: 0 })
+    this.#logger.warn(message, { ...fields, event, leftOut: last?.leftOut ?? 0 })
   }
 
   peer(options: Address): RpcPeer {
@@ -189,7 +247,7 @@ class GrpcServer implements RpcServer {
   readonly #server: grpc.Server
   readonly #clock: Clock
   readonly #streams: Set<GrpcStream>
-  readonly #door: MixedListener | undefined
+  readonly #listener: ClusterListener
   #closing: Promise<void> | undefined
 
   constructor(
@@ -198,10 +256,10 @@ class GrpcServer implements RpcServer {
     deps: {
       readonly clock: Clock
       readonly streams: Set<GrpcStream>
-      readonly door?: MixedListener
+      readonly listener: ClusterListener
     },
   ) {
-    this.#door = deps.door
+    this.#listener = deps.listener
     this.#server = server
     this.port = port
     this.#clock = deps.clock
@@ -214,7 +272,7 @@ class GrpcServer implements RpcServer {
   }
 
   async #close(): Promise<void> {
-    this.#door?.close()
+    this.#listener.close()
     const error = new RpcError('unavailable', 'the server is shutting down')
     for (const stream of [...this.#streams]) stream.breakOff(error)
     await new Promise<void>((resolve) => {
@@ -355,33 +413,6 @@ function answer(service: RpcService, method: string) {
   }
 }
 
-function bind(
-  server: grpc.Server,
-  options: Address,
-  credentials: grpc.ServerCredentials,
-): Promise<number> {
-  return new Promise((resolve, reject) => {
-    server.bindAsync(hostPort(options), credentials, (error, port) => {
-      if (error === null) resolve(port)
-      else reject(listenError(error, options))
-    })
-  })
-}
-
-async function bindAll(
-  server: grpc.Server,
-  port: number,
-  credentials: grpc.ServerCredentials,
-): Promise<number> {
-  try {
-    return await bind(server, { host: '::', port }, credentials)
-  } catch (error) {
-    const hasNoIpv6 = /EAFNOSUPPORT|EADDRNOTAVAIL/.test(String((error as Error).cause))
-    if (!hasNoIpv6) throw error
-    return bind(server, { host: '0.0.0.0', port }, credentials)
-  }
-}
-
 function serverCredentials(certificates: LinkCertificates | undefined): grpc.ServerCredentials {
   if (certificates === undefined) return grpc.ServerCredentials.createInsecure()
   const make = grpc.experimental.createCertificateProviderServerCredentials
@@ -433,7 +464,9 @@ interface Status {
 function errorOf(status: Status, remote: string): RpcError | undefined {
   if (status.code === grpc.status.OK) return undefined
   const details = status.details.replace(NOISE, '').trim()
-  return new RpcError(codeOf(status), `${remote}: ${messageOf(details)}`)
+  // The peer's own reason for a denial may mention certificates, but is not a TLS failure.
+  const message = status.code === grpc.status.PERMISSION_DENIED ? details : messageOf(details)
+  return new RpcError(codeOf(status), `${remote}: ${message}`)
 }
 
 /** Parts of grpc-js error messages that are boilerplate or that vary between attempts. */

@@ -109,7 +109,7 @@ export function clockFinding(nowMs: number, nodeMs?: number): Finding {
 /** Checks whether this node's certificate, valid until `endsMs`, expires soon. */
 export function certificateFinding(endsMs: number, nowMs: number): Finding {
   const day = new Date(endsMs).toISOString().slice(0, 10)
-  const says = `this node's certificate expires on ${day}`
+  const says = `this node's certificate or one of its CAs expires on ${day}`
   if (endsMs - nowMs >= CERTIFICATE_GOOD_MS) return finding('certificate', 'ok', says)
   return finding('certificate', 'warn', `${says}; replace its file with a renewed one`)
 }

@@ -97,7 +97,7 @@ export class CertificateReloader<T extends { readonly expiresAtMs: number }> {
     const days = Math.floor((this.current.expiresAtMs - nowMs) / DAY_MS)
     if (days >= EXPIRY_WARNING_DAYS || nowMs - this.#warnedAtMs < DAY_MS) return
     this.#warnedAtMs = nowMs
-    this.#deps.logger.warn("This node's TLS certificate expires soon; renew it", {
+    this.#deps.logger.warn("This node's TLS certificate or a CA expires soon; renew it", {
       event: 'tls.certificate_expiring',
       days,
     })

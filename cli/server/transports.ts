@@ -46,7 +46,12 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
   const { clients, nodes } = reloader.current
   const tls = clients && listenersWith(clients, settings, logger)
   const takesPlain = settings.boolean('ssl.links.optional')
-  const rpc = new GrpcRpc({ clock: realClock, takesPlain, ...(nodes && { certificates: nodes }) })
+  const rpc = new GrpcRpc({
+    clock: realClock,
+    logger,
+    takesPlain,
+    ...(nodes && { certificates: nodes }),
+  })
   const hasCertificate = clients !== undefined || nodes !== undefined
   if (hasCertificate) reloader.start()
   if (nodes === undefined || takesPlain) checkPlainLinks(settings, logger)

@@ -58,8 +58,8 @@ const CLOCK: readonly Family[] = [
     name: 'odradek_certificate_expiry_timestamp_seconds',
     type: 'gauge',
     help:
-      'Expiry time of the TLS certificate of this node, as a Unix timestamp. Absent if the ' +
-      'node has no certificate.',
+      'Earliest expiry time of the TLS certificate of this node and of the CAs that it relies ' +
+      'on, as a Unix timestamp. Absent if the node has no certificate.',
     collect(source, emit) {
       const endsMs = source.certificateEndsMs()
       if (endsMs !== undefined) emit({}, endsMs / 1000)

@@ -165,7 +165,8 @@ export class ServerHandshake implements RpcStreamHandler {
   }
 }
 
-function helloIn(message: Buffer): Hello | undefined {
+/** Every request has the hello as its first field, so this also reads the hello of a call. */
+export function helloIn(message: Buffer): Hello | undefined {
   try {
     return firstFrame.decode(message).hello ?? undefined
   } catch {

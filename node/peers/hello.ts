@@ -127,12 +127,8 @@ export function rejectionReason(
       `cluster ${clusterId}: check controller.quorum.voters and the data directories of both nodes`
     )
   }
-  if (identity !== undefined && identity.nodeId !== hello.nodeId) {
-    return (
-      `${who} presented the certificate of node ${identity.nodeId}: give each node its own ` +
-      'certificate'
-    )
-  }
+  const impersonation = identity && certificateMismatch(identity, hello.nodeId)
+  if (impersonation !== undefined) return impersonation
   if (identity !== undefined && clusterId !== undefined && identity.clusterId !== clusterId) {
     return (
       `the certificate of ${who} is for cluster ${identity.clusterId}, but node ${self.nodeId} ` +
@@ -157,6 +153,19 @@ export function rejectionReason(
   // Different voter lists would bootstrap two clusters, or leave the voter set to chance.
   const mismatch = isNew(self) && hello.isNew ? voterMismatch(self, hello, false) : undefined
   return mismatch ?? metadataVersionMismatch(self, hello)
+}
+
+/** Returns an error message unless the certificate is that of the node that the hello names. */
+export function certificateMismatch(
+  identity: RpcIdentity,
+  nodeId: number | undefined,
+): string | undefined {
+  if (nodeId === identity.nodeId) return undefined
+  if (nodeId === undefined) return `the request of node ${identity.nodeId} has no handshake`
+  return (
+    `node ${nodeId} presented the certificate of node ${identity.nodeId}: give each node its own ` +
+    'certificate'
+  )
 }
 
 function metadataVersionMismatch(self: SelfIdentity, hello: Hello): string | undefined {

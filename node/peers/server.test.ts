@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { RpcError, type RpcStream } from '../../base/rpc.ts'
 import { SimWorld } from '../../base/sim/world.ts'
-import { firstFrame } from '../../proto/codecs.ts'
+import { firstFrame, statusRequest } from '../../proto/codecs.ts'
 import { CLUSTER_PULSE, CLUSTER_SESSION, CLUSTER_STATUS } from '../../proto/methods.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import { PeerServer } from './server.ts'
@@ -108,6 +108,16 @@ describe('node/peers/server', () => {
     server.onStream(CLUSTER_SESSION, caller).onMessage(hello)
     assert.equal(caller.isCancelled, true)
     assert.deepEqual(lines(), ['not now'])
+  })
+
+  it('serves a call only to the node that the certificate names', async () => {
+    server.routeCall(CLUSTER_STATUS, async (request) => request)
+    const call = (request: Buffer, nodeId: number) =>
+      server.onCall(CLUSTER_STATUS, request, 'elsewhere:1', { nodeId, clusterId: 'c' })
+    const request = statusRequest.encode({ hello: helloOf(identityOf(2), 1), wantsNodes: true })
+    assert.equal(await call(request, 2), request)
+    await assert.rejects(call(request, 3), { code: 'denied' })
+    await assert.rejects(call(statusRequest.encode({ wantsNodes: true }), 2), { code: 'denied' })
   })
 
   it('rejects unknown methods', async () => {

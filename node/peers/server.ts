@@ -1,6 +1,8 @@
 /**
  * The server for requests from other nodes. Each stream starts with a hello, and later messages go
- * to the method's handler. Calls carry the hello in the request, and their handlers check it.
+ * to the method's handler. Calls carry the hello in the request. The transport has authenticated
+ * the peer as a node of this cluster, and this server checks that it is the node that the hello
+ * names.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -13,8 +15,8 @@ import {
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
 import { CLUSTER_PULSE } from '../../proto/methods.ts'
-import { ServerHandshake } from './handshake.ts'
-import type { RemoteNode, SelfIdentity } from './hello.ts'
+import { helloIn, ServerHandshake } from './handshake.ts'
+import { certificateMismatch, type RemoteNode, type SelfIdentity } from './hello.ts'
 import { REJECTED, ThrottledWarnings } from './throttled-warnings.ts'
 
 export interface PeerServerDeps {
@@ -103,12 +105,17 @@ export class PeerServer implements RpcService {
   onCall(
     method: string,
     request: Buffer,
-    _remote: string,
+    remote: string,
     identity?: RpcIdentity,
   ): Promise<Uint8Array> {
     const route = this.#callRoutes.get(method)
     if (route === undefined) {
       return Promise.reject(new RpcError('denied', `this node does not serve ${method}`))
+    }
+    const reason = identity && certificateMismatch(identity, helloIn(request)?.nodeId)
+    if (reason !== undefined) {
+      this.#warnings.warn(reason, { ...REJECTED, reason, address: remote })
+      return Promise.reject(new RpcError('denied', reason))
     }
     return route(request, identity)
   }

@@ -69,10 +69,9 @@ export function clientCertificate(
   const all = settings.clientListeners.map(({ name }) => settings.securityOf(name))
   if (!all.some(({ isEncrypted }) => isEncrypted)) return undefined
   const requestsClientCertificates = all.some(({ certificates }) => certificates !== 'none')
-  return {
-    ...readServerCertificate(ownTexts(deps), deps.nowMs),
-    authorities: requestsClientCertificates ? authorities(deps) : undefined,
-  }
+  const own = ownTexts(deps)
+  const trust = { authorities: requestsClientCertificates ? authorities(deps) : undefined }
+  return { ...readServerCertificate({ ...own, ...trust }, deps.nowMs), ...trust }
 }
 
 function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {

@@ -45,6 +45,22 @@ export class TestAuthority {
     return readCertificates({ chain: pem, key: pem, authorities }, nodeId, realClock.nowMs())
   }
 
+  /** Issues a certificate without a node identity. The CA must exist already. */
+  client(name: string): { chain: string; key: string } {
+    const options = { cwd: this.directory, encoding: 'utf8' } as const
+    const commands = [
+      `req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=${name} ` +
+        '-keyout client.key -out client.csr',
+      'x509 -req -in client.csr -CA ca.pem -CAkey ca.key -set_serial 1 -days 30 -out client.pem',
+    ]
+    for (const command of commands) {
+      const { status, stderr } = spawnSync('openssl', command.split(' '), options)
+      if (status !== 0) throw new Error(stderr)
+    }
+    const read = (file: string) => readFileSync(join(this.directory, file), 'utf8')
+    return { chain: read('client.pem'), key: read('client.key') }
+  }
+
   remove(): void {
     rmSync(this.directory, { recursive: true, force: true })
   }
