@@ -8,7 +8,8 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { Command } from 'commander'
 import { skip } from '../../base/testing/skip.ts'
-import { addDebugCommands, withoutSecretSettings, withoutSecrets } from './debug.ts'
+import { addDebugCommands } from './debug.ts'
+import { withoutSecretSettings, withoutSecrets } from './redaction.ts'
 import { tarOf } from './tar.ts'
 
 /** Parses a tar archive into the name and text of each entry. */
@@ -72,15 +73,54 @@ describe('cli/commands/debug', () => {
     assert.match(shown, /\nlog\.dirs=\/data$/)
   })
 
+  it('redacts secrets in comments, stray lines and unknown settings, with any line ending', () => {
+    const lines = [
+      'ssl.keystore.key=-----BEGIN PRIVATE KEY----- \\',
+      ' hunter2 \\',
+      ' -----END PRIVATE KEY-----',
+      '# the admin password is hunter2',
+      '#ssl.key.password hunter2',
+      '! user_admin="hunter2" \\',
+      'node.id=1',
+      'ssl.key.pass\\u0077ord=hunter2',
+      'ssl.key.pasword=hunter2',
+      'sasl.jaas.config=org.Module required',
+      '  user_admin="hunter2";',
+      'hunter2==',
+      'listeners=SSL://:9092',
+      'num.partitions=3 # was hunter2',
+      'broker.rack=a\\',
+      'ssl.key.password=one hunter2',
+      'sasl.oauthbearer.jwks.endpoint.url=https://me:hunter2@example.com/keys',
+    ]
+    for (const ending of ['\n', '\r\n', '\r']) {
+      const shown = withoutSecretSettings(lines.join(ending))
+      assert.doesNotMatch(shown, /hunter2/)
+      assert.match(shown, /^node\.id=1$/m)
+      assert.match(shown, /^listeners=SSL:\/\/:9092$/m)
+    }
+  })
+
   it('redacts secrets in logs', () => {
     const lines = [
       '{"msg":"x","ssl.key.password":"hun\\"ter2","n":1}',
       'password=hunter2, user=u',
       "secret: 'hunter2'",
+      'password=hun,ter2',
+      JSON.stringify({ msg: 'Module required password="hun ter2";' }),
+      'Module required user_admin="hun ter2";',
+      'sasl.jaas.config=Module required other="hunter2";',
+      'ODRADEK_SASL_FIRST_USERS=SCRAM-SHA-512=[name=a,password=hunter2]',
+      'Authorization: Basic hunter2',
+      'tool --password hunter2',
+      'GET https://me:hunter2@example.com/',
+      'rejected eyJhbGc.eyJzdWI.hunter2',
+      'hunter2\n-----END PRIVATE KEY-----',
+      '-----BEGIN PRIVATE KEY-----\r\nhunter2',
       '-----BEGIN EC PRIVATE KEY-----\nhunter2\n-----END EC PRIVATE KEY-----',
     ]
     for (const line of lines) assert.doesNotMatch(withoutSecrets(line), /ter2/, line)
-    assert.match(withoutSecrets(lines[0]!), /"n":1/)
+    assert.equal(JSON.parse(withoutSecrets(lines[0]!)).n, 1)
     assert.equal(withoutSecrets('12 records, node 3'), '12 records, node 3')
   })
 

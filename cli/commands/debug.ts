@@ -9,12 +9,13 @@ import { basename } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import { brokerSetting } from '../../config/settings.ts'
+import { textOfFile } from '../../config/properties.ts'
 import { VERSION } from '../../node/version.ts'
 import { httpHeaders } from '../client/http-auth.ts'
 import { commandConfigOption, EXIT } from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
 import { systemText } from './doctor-checks.ts'
+import { withoutSecretSettings, withoutSecrets } from './redaction.ts'
 import { type TarEntry, tarOf } from './tar.ts'
 
 interface BundleOptions {
@@ -38,14 +39,6 @@ const PAGES: readonly (readonly [path: string, name: string])[] = [
 ]
 const PAGE_TIMEOUT_MS = 5000
 const LOG_BYTES_MAX = 2 * 1024 * 1024
-const SECRET_NAME = /password|passwd|secret|token|jaas|credential|\.key$/i
-/** Matches secrets written as NAME=VALUE, NAME: VALUE or "NAME":"VALUE". */
-const SECRET_IN_TEXT = new RegExp(
-  /([\w.-]*(?:password|passwd|secret|token|jaas\.config|credential)[\w.-]*"?\s*[=:]\s*)/.source +
-    /("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,;}]+)/.source,
-  'gi',
-)
-const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*PRIVATE KEY-----/g
 
 export function addDebugCommands(program: Command): void {
   program
@@ -62,7 +55,7 @@ export function addDebugCommands(program: Command): void {
       '127.0.0.1:9644',
     )
     .addOption(commandConfigOption())
-    .option('--settings <files...>', 'Properties files to include, with secrets redacted')
+    .option('--settings <files...>', 'Properties files to include, without secrets and comments')
     .option(
       '--log <files...>',
       'Log files to include (the last 2 MiB of each), with secrets redacted',
@@ -141,7 +134,9 @@ function settingsEntry(path: string, at: number): TarEntry {
 }
 
 function logEntry(path: string, at: number): TarEntry {
-  return textEntry(nameOf('log', at, path), withoutSecrets(readable(path, endOf)))
+  // The tail of a UTF-16 file has no byte order mark, and its zero bytes would defeat redaction.
+  const text = readable(path, endOf).replaceAll('\0', '')
+  return textEntry(nameOf('log', at, path), withoutSecrets(text))
 }
 
 function nameOf(kind: string, at: number, path: string): string {
@@ -152,7 +147,7 @@ function nameOf(kind: string, at: number, path: string): string {
 
 function readable(path: string, read: (path: string) => Buffer): string {
   try {
-    return read(path).toString('utf8')
+    return textOfFile(read(path))
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     throw new UserError(`cannot read ${path} (${code}); omit it or fix the error`, 2, {
@@ -177,30 +172,3 @@ function endOf(path: string): Buffer {
 }
 
 const textEntry = (name: string, text: string): TarEntry => ({ name, content: Buffer.from(text) })
-
-/** Redacts the secrets in a properties file, including values with continuation lines. */
-export function withoutSecretSettings(text: string): string {
-  let isHiding = false
-  const lines: string[] = []
-  for (const line of text.split('\n')) {
-    const goesOn = /(?:^|[^\\])(?:\\\\)*\\$/.test(line)
-    if (isHiding) {
-      isHiding = goesOn
-      continue
-    }
-    const match = /^\s*([^\s=:#!]+)\s*[=:\s]/.exec(line)
-    const isSecret = match !== null && isSecretName(match[1]!)
-    lines.push(isSecret ? `${match[1]}=(hidden)` : withoutSecrets(line))
-    isHiding = isSecret && goesOn
-  }
-  return withoutSecrets(lines.join('\n'))
-}
-
-function isSecretName(name: string): boolean {
-  return SECRET_NAME.test(name) || brokerSetting(name)?.type === 'PASSWORD'
-}
-
-/** Redacts private keys, and values whose names suggest a secret, in arbitrary text. */
-export function withoutSecrets(text: string): string {
-  return text.replace(PRIVATE_KEY, '(hidden key)').replace(SECRET_IN_TEXT, '$1(hidden)')
-}
