@@ -14,6 +14,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
   acl: async () => (await import('./commands/acl.ts')).addAclCommands,
   role: async () => (await import('./commands/role.ts')).addRoleCommands,
   user: async () => (await import('./commands/user.ts')).addUserCommands,
+  certs: async () => (await import('./commands/certs.ts')).addCertsCommands,
   quota: async () => (await import('./commands/quota.ts')).addQuotaCommands,
   streams: async () => (await import('./commands/streams.ts')).addStreamsCommands,
   transaction: async () => (await import('./commands/transaction.ts')).addTransactionCommands,

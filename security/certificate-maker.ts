@@ -56,13 +56,16 @@ export function makeAuthority(options: CertificateOptions): MadeCertificate {
   return { certificate: signed(options, publicDer, issuer, extensions), key }
 }
 
-/** Issues a certificate for both server and client authentication, signed by `authority`. */
+/**
+ * Issues a certificate that is signed by `authority`. With `names`, it is valid for both server and
+ * client authentication; without them, only for client authentication.
+ */
 export function makeCertificate(
-  options: CertificateOptions & { readonly names: SubjectNames },
+  options: CertificateOptions & { readonly names?: SubjectNames },
   authority: { readonly name: string; readonly key: string },
 ): MadeCertificate {
   const { publicDer, key } = newKey()
-  const { hosts, addresses, uris } = options.names
+  const { hosts, addresses, uris } = options.names ?? { hosts: [], addresses: [], uris: [] }
   const names = sequence(
     ...hosts.map((host) => tlv(0x82, Buffer.from(host, 'latin1'))),
     ...uris.map((uri) => tlv(0x86, Buffer.from(uri, 'latin1'))),
@@ -72,8 +75,12 @@ export function makeCertificate(
   const extensions = [
     extension(OID.basicConstraints, sequence(), 'critical'),
     extension(OID.keyUsage, tlv(0x03, Buffer.of(7, 0x80)), 'critical'), // digitalSignature
-    extension(OID.extendedKeyUsage, sequence(oid(OID.serverAuth), oid(OID.clientAuth))),
-    extension(OID.subjectNames, names),
+    ...(options.names === undefined
+      ? [extension(OID.extendedKeyUsage, sequence(oid(OID.clientAuth)))]
+      : [
+          extension(OID.extendedKeyUsage, sequence(oid(OID.serverAuth), oid(OID.clientAuth))),
+          extension(OID.subjectNames, names),
+        ]),
     extension(OID.subjectKey, tlv(0x04, keyId(publicDer))),
     extension(OID.authorityKey, sequence(tlv(0x80, keyId(authorityDer)))),
   ]

@@ -45,7 +45,7 @@ antiAffinity: soft
 # queries the API, and the chart creates a ClusterRole (get nodes). Leave it empty for no racks.
 rackLabel: ""
 
-# Mutual TLS between nodes. Create the certificates with `deploy/local/certs.sh DIRECTORY CLUSTER-ID
+# Mutual TLS between nodes. Create the certificates with `odradek certs node --cluster-id ID
 # 1 2 3`. The Secret must contain ca.pem and, for each node K, a node-K.pem with its key and
 # certificate.
 tls:
