@@ -4,7 +4,7 @@ import { SimClock } from '../base/sim/clock.ts'
 import { SimLogger } from '../base/sim/logger.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
-import { OPERATIONS, RESOURCES } from '../security/acls.ts'
+import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../security/acls.ts'
 import { credentialOf, type ScramCredential, saltPassword } from '../security/scram.ts'
 import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
 import { HttpAccessControl } from './access-control.ts'
@@ -40,9 +40,10 @@ describe('http/access-control', () => {
   async function knock(authorization: string | undefined, fetchSite?: string) {
     let answer: unknown = 'waits'
     const asked = accessControl
-      .denialOf({ authorization, fetchSite, address: '::1' })
+      .authenticate({ authorization, fetchSite, address: '::1' })
       .then((found) => {
-        answer = found
+        if (typeof found === 'string') answer = found
+        else answer = found.authorize('describe', 'cluster', CLUSTER_NAME) ? undefined : 'forbidden'
       })
     while (answer === 'waits') {
       await new Promise(setImmediate)

@@ -1,6 +1,7 @@
 /**
  * Authentication and authorization for the HTTP endpoints. They accept the same users as Kafka
- * clients, with a password or a token. If ACLs are enabled, the user needs Describe on the cluster.
+ * clients, with a password or a token. If ACLs are enabled, each endpoint needs the same
+ * permissions as the Kafka request that returns the same data.
  *
  * Browsers send saved passwords automatically, so cross-site requests are rejected. No cookies are
  * used.
@@ -9,7 +10,7 @@ import { type Clock, delay } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import { Audit } from '../kafka/audit.ts'
 import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
-import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../security/acls.ts'
+import { OPERATIONS, type Operation, RESOURCES, type Resource } from '../security/acls.ts'
 import { PasswordChecks, PlainExchange } from '../security/plain.ts'
 import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
 
@@ -32,8 +33,24 @@ export interface HttpCaller {
   readonly address: string
 }
 
-/** The reason why access is denied. */
-export type HttpDenial = 'unknown' | 'forbidden' | 'cross-site'
+/** The reason why a caller is not authenticated. */
+export type HttpDenial = 'unknown' | 'cross-site'
+
+/** The permissions of an authenticated caller. */
+export interface HttpPermissions {
+  readonly principal: string
+  /** For filtering a list. A denial is not logged. */
+  allows(operation: Operation, resource: Resource, name: string): boolean
+  /** For a resource that the caller asked for. A denial goes to the audit log. */
+  authorize(operation: Operation, resource: Resource, name: string): boolean
+}
+
+/** The permissions of every caller if HTTP authentication is disabled. */
+export const UNRESTRICTED: HttpPermissions = {
+  principal: 'User:ANONYMOUS',
+  allows: () => true,
+  authorize: () => true,
+}
 
 const FOREIGN: readonly (string | undefined)[] = ['cross-site', 'same-site']
 
@@ -47,8 +64,7 @@ export class HttpAccessControl {
     this.#audit = new Audit(deps.clock, deps.logger)
   }
 
-  /** Returns undefined if access is allowed. */
-  async denialOf(caller: HttpCaller): Promise<HttpDenial | undefined> {
+  async authenticate(caller: HttpCaller): Promise<HttpPermissions | HttpDenial> {
     const { authorization, address: host } = caller
     if (FOREIGN.includes(caller.fetchSite)) return 'cross-site'
     if (authorization === undefined) return 'unknown'
@@ -59,15 +75,17 @@ export class HttpAccessControl {
     }
     const subject = { principal: `User:${user}`, host }
     const { authorizer } = this.#deps
-    const isAllowed = authorizer?.allows(
-      subject,
-      OPERATIONS.describe,
-      RESOURCES.cluster,
-      CLUSTER_NAME,
-    )
-    if (isAllowed !== false) return undefined
-    this.#audit.refused(subject, { to: 'describe', on: 'cluster', name: CLUSTER_NAME })
-    return 'forbidden'
+    const allows: HttpPermissions['allows'] = (operation, resource, name) =>
+      authorizer?.allows(subject, OPERATIONS[operation], RESOURCES[resource], name) ?? true
+    return {
+      principal: subject.principal,
+      allows,
+      authorize: (operation, resource, name) => {
+        if (allows(operation, resource, name)) return true
+        this.#audit.refused(subject, { to: operation, on: resource, name })
+        return false
+      },
+    }
   }
 
   async #userOf(authorization: string, remote: string): Promise<string | undefined> {

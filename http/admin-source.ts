@@ -3,24 +3,37 @@
 import { type Exposition, PrometheusMetrics } from '../base/real/exposition.ts'
 import type { World } from '../base/world.ts'
 import { brokerSetting } from '../config/settings.ts'
+import type { GroupSnapshot } from '../coordinator/group/group-reads.ts'
 import { INTERNAL_TOPICS } from '../metadata/topics/topic-names.ts'
 import type { Node } from '../node/node.ts'
 import { tokensOf } from '../node/security/oauth-verifier.ts'
 import { VERSION } from '../node/version.ts'
-import { HttpAccessControl, type HttpCaller, type HttpDenial } from './access-control.ts'
+import {
+  HttpAccessControl,
+  type HttpCaller,
+  type HttpDenial,
+  type HttpPermissions,
+  UNRESTRICTED,
+} from './access-control.ts'
 import type { AdminSource, Readiness } from './admin.ts'
 import { FAMILIES, registerFamilies, sourceOf } from './metrics/all.ts'
 import { KAFKA_FAMILIES } from './metrics/kafka.ts'
 import type { Source } from './metrics/source.ts'
 import { lacksOf } from './readiness.ts'
+import { visibleSeries } from './visible-series.ts'
+
+const WARN_EVERY_MS = 3_600_000
 
 export class NodeAdmin implements AdminSource {
+  readonly requiresLogin: boolean
   readonly #node: Node
+  readonly #world: World
   readonly #source: Source
   readonly #metrics: PrometheusMetrics
   readonly #kafkaMetrics: PrometheusMetrics
-  /** Undefined if HTTP authentication is disabled. */
-  readonly #accessControl: HttpAccessControl | undefined
+  /** Created on first use. A drain may need it even if reading does not. */
+  #accessControl: HttpAccessControl | undefined
+  #nextWarningMs = Number.NEGATIVE_INFINITY
 
   /**
    * `metrics` is the registry shared with other components. The node's families are added to it.
@@ -29,15 +42,17 @@ export class NodeAdmin implements AdminSource {
     this.#node = node
     this.#metrics = metrics
     this.#kafkaMetrics = new PrometheusMetrics(world.clock, { hasProcess: false })
-    if (node.settings.boolean('http.login')) this.#accessControl = accessControlOf(node, world)
+    this.#world = world
+    this.requiresLogin = node.settings.boolean('http.login')
     const source = sourceOf(node, world)
     this.#source = source
     registerFamilies(metrics, FAMILIES, source)
     registerFamilies(this.#kafkaMetrics, KAFKA_FAMILIES, source)
   }
 
-  async denialOf(caller: HttpCaller): Promise<HttpDenial | undefined> {
-    return this.#accessControl?.denialOf(caller)
+  authenticate(caller: HttpCaller): Promise<HttpPermissions | HttpDenial> {
+    this.#accessControl ??= accessControlOf(this.#node, this.#world)
+    return this.#accessControl.authenticate(caller)
   }
 
   readiness(): Readiness {
@@ -49,14 +64,30 @@ export class NodeAdmin implements AdminSource {
     return { isReady: reasons.length === 0, state, reasons }
   }
 
-  async metrics(exposition: Exposition): Promise<readonly Buffer[]> {
-    if (this.#source.level !== 'none') await this.#source.lags.refresh()
-    return this.#metrics.render(exposition)
+  metrics(exposition: Exposition, permissions = UNRESTRICTED): Promise<readonly Buffer[]> {
+    return this.#render(this.#metrics, exposition, permissions)
   }
 
-  async kafkaMetrics(exposition: Exposition): Promise<readonly Buffer[]> {
+  kafkaMetrics(exposition: Exposition, permissions = UNRESTRICTED): Promise<readonly Buffer[]> {
+    return this.#render(this.#kafkaMetrics, exposition, permissions)
+  }
+
+  async #render(metrics: PrometheusMetrics, exposition: Exposition, permissions: HttpPermissions) {
     if (this.#source.level !== 'none') await this.#source.lags.refresh()
-    return this.#kafkaMetrics.render(exposition)
+    const rendered = await metrics.render(exposition)
+    if (permissions === UNRESTRICTED) return rendered
+    const { clock, logger } = this.#world
+    const { pieces, hidden } = await visibleSeries(rendered, permissions, clock)
+    // Alerts on missing series never fire, so tell the operator about them.
+    if (hidden > 0 && clock.monotonicMs() >= this.#nextWarningMs) {
+      this.#nextWarningMs = clock.monotonicMs() + WARN_EVERY_MS
+      logger.warn('Omitted the metrics of topics and groups that the user may not describe', {
+        event: 'http.metrics_omitted',
+        principal: permissions.principal,
+        series: hidden,
+      })
+    }
+    return pieces
   }
 
   findings() {
@@ -98,9 +129,10 @@ export class NodeAdmin implements AdminSource {
     }
   }
 
-  topics() {
+  topics(permissions = UNRESTRICTED) {
     const { image } = this.#node.partitions
     return [...image.topics.values()]
+      .filter(({ name }) => permissions.allows('describe', 'topic', name))
       .map((topic) => ({
         name: topic.name,
         id: topic.id,
@@ -134,14 +166,17 @@ export class NodeAdmin implements AdminSource {
     }
   }
 
-  groups() {
+  groups(permissions = UNRESTRICTED) {
     return [...this.#node.groups.snapshot()]
+      .filter(({ groupId }) => permissions.allows('describe', 'group', groupId))
+      .map((group) => withVisibleOffsets(group, permissions))
   }
 
   /** Includes the lag of each committed offset, which is null if no replica responds. */
-  async group(name: string) {
-    const group = this.#node.groups.groupSnapshot(name)
-    if (group === undefined) return undefined
+  async group(name: string, permissions = UNRESTRICTED) {
+    const whole = this.#node.groups.groupSnapshot(name)
+    if (whole === undefined) return undefined
+    const group = withVisibleOffsets(whole, permissions)
     const lags = await this.#node.lags.measure(group.offsets)
     const offsets = group.offsets.map((one, at) => {
       return { ...one, lag: lags[at]?.isKnown ? lags[at].records : null }
@@ -149,8 +184,12 @@ export class NodeAdmin implements AdminSource {
     return { ...group, offsets }
   }
 
-  throughput() {
-    return this.#node.throughput.read()
+  async throughput(permissions = UNRESTRICTED) {
+    const all = await this.#node.throughput.read()
+    const partitions = all.partitions.filter(({ topic }) =>
+      permissions.allows('describe', 'topic', topic),
+    )
+    return { ...all, partitions }
   }
 
   drain(timeoutMs: number) {
@@ -165,6 +204,14 @@ export class NodeAdmin implements AdminSource {
       ]),
     )
   }
+}
+
+/** As in OffsetFetch, a committed offset also needs Describe on its topic. */
+function withVisibleOffsets(group: GroupSnapshot, permissions: HttpPermissions): GroupSnapshot {
+  const offsets = group.offsets.filter(({ topic }) =>
+    permissions.allows('describe', 'topic', topic),
+  )
+  return { ...group, offsets }
 }
 
 const SECRET = /password|secret|\.key$|jaas|credential/i

@@ -1,20 +1,27 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { UserError } from '../base/errors.ts'
 import { SILENT } from '../base/logger.ts'
-import type { HttpCaller, HttpDenial } from './access-control.ts'
+import type { HttpCaller, HttpDenial, HttpPermissions } from './access-control.ts'
 import { AdminServer, type AdminSource, isReachable, type Readiness } from './admin.ts'
+import { DrainToken, readDrainToken } from './drain-token.ts'
 
 class Pages implements AdminSource {
   isReady = true
   metricsBytes = 10
   failure: Error | undefined
   readonly asked: string[] = []
-  refusal: HttpDenial | undefined
+  refusal: HttpDenial | HttpPermissions | undefined
+  get requiresLogin() {
+    return this.refusal !== undefined
+  }
   readonly visitors: HttpCaller[] = []
-  denialOf(caller: HttpCaller) {
+  authenticate(caller: HttpCaller) {
     this.visitors.push(caller)
-    return Promise.resolve(this.refusal)
+    return Promise.resolve(this.refusal ?? 'unknown')
   }
   readiness(): Readiness {
     return { isReady: this.isReady, state: 'running', reasons: this.isReady ? [] : ['fenced'] }
@@ -44,6 +51,13 @@ class Pages implements AdminSource {
     return Promise.resolve(timeoutMs > 1)
   }
 }
+
+/** Grants are written as 'OPERATION RESOURCE NAME'. */
+function granted(...grants: string[]): HttpPermissions {
+  const allows = (...words: string[]) => grants.includes(words.join(' '))
+  return { principal: 'User:u', allows, authorize: allows }
+}
+const DESCRIBE_CLUSTER = 'describe cluster kafka-cluster'
 
 interface Answer {
   readonly status: number
@@ -110,7 +124,7 @@ describe('http/admin', () => {
   it('serves the findings of the node only to authorized users', async () => {
     const response = await ask('GET /api/v1/health')
     assert.deepEqual([response.status, JSON.parse(response.body)], [200, { isHealthy: false }])
-    pages.refusal = 'forbidden'
+    pages.refusal = granted()
     const rejected = await ask('GET /api/v1/health')
     pages.refusal = undefined
     assert.equal(rejected.status, 403)
@@ -121,7 +135,7 @@ describe('http/admin', () => {
     const headers = `Host: localhost:${port}\r\nAuthorization: Basic eA==\r\nSec-Fetch-Site: none`
     for (const [refusal, status] of [
       ['unknown', 401],
-      ['forbidden', 403],
+      [granted(), 403],
       ['cross-site', 403],
     ] as const) {
       pages.refusal = refusal
@@ -182,6 +196,56 @@ describe('http/admin', () => {
     assert.equal((await ask('POST /api/v1/drain', header('5000'))).status, 200)
     assert.equal((await ask('POST /api/v1/drain', header('1'))).status, 504)
     assert.deepEqual(pages.drains, [5000, 1])
+  })
+
+  const drain = (...headers: string[]) =>
+    ask('POST /api/v1/drain', ['Host: localhost', 'X-Odradek-Drain: 7', ...headers].join('\r\n'))
+
+  it('rejects an anonymous drain that comes through a proxy', async () => {
+    assert.equal((await drain('X-Forwarded-For: 192.0.2.1')).status, 403)
+  })
+
+  it('drains a secured node only with its token or the Alter permission', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-drain-'))
+    const token = new DrainToken(directory)
+    token.write(port, SILENT)
+    server.show(pages, token)
+    pages.drains.length = 0
+    try {
+      const anonymous = await drain()
+      assert.equal(anonymous.status, 401)
+      assert.equal((await drain(`X-Odradek-Drain-Token: ${'0'.repeat(64)}`)).status, 401)
+      pages.refusal = granted(DESCRIBE_CLUSTER)
+      assert.equal((await drain()).status, 403)
+      assert.deepEqual(pages.drains, [])
+      const { tokenFile } = JSON.parse(anonymous.body)
+      if (process.platform !== 'win32') assert.equal(statSync(tokenFile).mode & 0o077, 0)
+      assert.equal(readDrainToken(tokenFile, port + 1), undefined)
+      const header = `X-Odradek-Drain-Token: ${readDrainToken(tokenFile, port)}`
+      assert.equal((await drain(header)).status, 200)
+      pages.refusal = granted('alter cluster kafka-cluster')
+      assert.equal((await drain()).status, 200)
+      assert.deepEqual(pages.drains, [7, 7])
+    } finally {
+      pages.refusal = undefined
+      server.show(pages)
+      rmSync(directory, { recursive: true })
+    }
+  })
+
+  it('requires the permission for the settings, the topic or the group', async () => {
+    for (const [path, grant, status] of [
+      ['config', 'describeConfigs cluster kafka-cluster', 200],
+      ['topics/a%2Fb', 'describe topic a/b', 200],
+      ['topics/missing', 'describe topic missing', 404],
+      ['groups/g', 'describe group g', 200],
+    ] as const) {
+      pages.refusal = granted(DESCRIBE_CLUSTER)
+      assert.equal((await ask(`GET /api/v1/${path}`)).status, 403, path)
+      pages.refusal = granted(DESCRIBE_CLUSTER, grant)
+      assert.equal((await ask(`GET /api/v1/${path}`)).status, status, path)
+    }
+    pages.refusal = undefined
   })
 
   it('takes no body, declared or in chunks', async () => {

@@ -12,7 +12,14 @@ import { listenError, TakenPortError } from '../base/address.ts'
 import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { CONTENT_TYPES, type Exposition } from '../base/real/exposition.ts'
-import type { HttpCaller, HttpDenial } from './access-control.ts'
+import { CLUSTER_NAME, type Operation, type Resource } from '../security/acls.ts'
+import {
+  type HttpCaller,
+  type HttpDenial,
+  type HttpPermissions,
+  UNRESTRICTED,
+} from './access-control.ts'
+import type { DrainToken } from './drain-token.ts'
 
 export interface Readiness {
   readonly isReady: boolean
@@ -20,24 +27,28 @@ export interface Readiness {
   readonly reasons: readonly string[]
 }
 
-/** The data behind the endpoints. Everything except `drain` is read-only. */
+/**
+ * The data behind the endpoints. Everything except `drain` is read-only. A method that takes
+ * permissions omits the topics and groups that the caller may not describe.
+ */
 export interface AdminSource {
-  /** Returns the reason to deny access, or undefined to allow it. Health checks are public. */
-  denialOf(caller: HttpCaller): Promise<HttpDenial | undefined>
+  /** Whether reading requires authentication. Health checks are always public. */
+  readonly requiresLogin: boolean
+  authenticate(caller: HttpCaller): Promise<HttpPermissions | HttpDenial>
   readiness(): Readiness
-  metrics(exposition: Exposition): Promise<readonly Buffer[]>
-  kafkaMetrics(exposition: Exposition): Promise<readonly Buffer[]>
+  metrics(exposition: Exposition, permissions: HttpPermissions): Promise<readonly Buffer[]>
+  kafkaMetrics(exposition: Exposition, permissions: HttpPermissions): Promise<readonly Buffer[]>
   /** The health findings of this node. */
   findings(): unknown
   cluster(): unknown
   quorum(): unknown
-  topics(): unknown
+  topics(permissions: HttpPermissions): unknown
   topic(name: string): unknown | undefined
-  groups(): unknown
+  groups(permissions: HttpPermissions): unknown
   /** May return a promise, because the lag comes from the partition leaders. */
-  group(name: string): unknown | undefined
+  group(name: string, permissions: HttpPermissions): unknown | undefined
   /** The throughput of the whole cluster. */
-  throughput(): Promise<unknown>
+  throughput(permissions: HttpPermissions): Promise<unknown>
   config(): unknown
   /** Moves all leadership to other nodes. Returns false on a timeout. */
   drain(timeoutMs: number): Promise<boolean>
@@ -46,6 +57,8 @@ export interface AdminSource {
 const PATH_LENGTH_MAX = 2048
 export const DRAIN_PATH = '/api/v1/drain'
 export const DRAIN_HEADER = 'x-odradek-drain'
+export const DRAIN_TOKEN_HEADER = 'x-odradek-drain-token'
+const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
 const DRAIN_MAX_MS = 600_000
 const HEADER_BYTES_MAX = 8192
 /** Time limit for receiving a request. The headers must arrive within half of it. */
@@ -86,8 +99,19 @@ const REFUSED: Readonly<Record<HttpDenial, Answer>> = {
   unknown: refusal(401, 'authentication required: send the password of a SASL user, or a token', {
     'www-authenticate': 'Basic realm="odradek", charset="UTF-8"',
   }),
-  forbidden: refusal(403, 'access denied: this user needs the Describe permission on the cluster'),
   'cross-site': refusal(403, 'cross-site requests are not allowed'),
+}
+
+/** Returns the response for a caller who lacks the permission, or undefined if it has it. */
+function forbidden(
+  permissions: HttpPermissions,
+  operation: Operation,
+  resource: Resource,
+  name = CLUSTER_NAME,
+): Answer | undefined {
+  if (permissions.authorize(operation, resource, name)) return undefined
+  const target = resource === 'cluster' ? 'the cluster' : `${resource} ${name}`
+  return refusal(403, `access denied: this user needs the ${operation} permission on ${target}`)
 }
 
 const STARTING: Readiness = { isReady: false, state: 'starting', reasons: ['starting'] }
@@ -97,6 +121,7 @@ export class AdminServer {
   readonly #hosts: ReadonlySet<string>
   readonly #server: Server
   #source: AdminSource | undefined
+  #drainToken: DrainToken | undefined
   #port = 0
   #unsentBytes = 0
 
@@ -127,8 +152,12 @@ export class AdminServer {
     return this.#port
   }
 
-  /** Attaches the node. Until then, only the health checks are available. */
-  show(source: AdminSource): void {
+  /**
+   * Attaches the node. Until then, only the health checks are available. A secured node passes a
+   * `drainToken`, and a drain then requires that token or a user's credentials.
+   */
+  show(source: AdminSource, drainToken?: DrainToken): void {
+    this.#drainToken = drainToken
     this.#source = source
   }
 
@@ -225,8 +254,34 @@ export class AdminServer {
       return refusal(403, message, { connection: 'close' })
     }
     if (this.#source === undefined) return refusal(503, 'the node is starting')
+    const caller = await this.#drainCaller(request, this.#source)
+    if (typeof caller !== 'string') return caller
+    this.#logger.info('Drain requested over HTTP', {
+      event: 'http.drain_requested',
+      audit: 'change',
+      request: 'Drain',
+      principal: caller,
+      host: callerOf(request).address,
+    })
     const isDone = await this.#source.drain(limit)
     return json(isDone ? 200 : 504, { isDrained: isDone })
+  }
+
+  /** Returns the principal of a caller who may drain the node, or else the error response. */
+  async #drainCaller(request: IncomingMessage, source: AdminSource): Promise<string | Answer> {
+    const token = this.#drainToken
+    if (token === undefined && !source.requiresLogin) {
+      if (!PROXY_HEADERS.some((name) => name in request.headers)) return UNRESTRICTED.principal
+      return refusal(403, 'an unauthenticated drain request must not come through a proxy')
+    }
+    if (token?.matches(String(request.headers[DRAIN_TOKEN_HEADER]))) return 'DrainToken'
+    const permissions = await source.authenticate(callerOf(request))
+    if (permissions === 'cross-site') return REFUSED[permissions]
+    if (permissions === 'unknown') {
+      const error = "authentication required: send the node's drain token or a user's credentials"
+      return { ...REFUSED.unknown, ...json(401, { error, tokenFile: token?.file }) }
+    }
+    return forbidden(permissions, 'alter', 'cluster') ?? permissions.principal
   }
 
   #health(path: string): Answer | undefined {
@@ -236,15 +291,17 @@ export class AdminServer {
     return json(readiness.isReady ? 200 : 503, readiness)
   }
 
-  async #knownPage(path: string, { headers, socket }: IncomingMessage): Promise<Answer> {
+  async #knownPage(path: string, request: IncomingMessage): Promise<Answer> {
     const source = this.#source
     if (source === undefined) return refusal(503, 'the node is starting')
-    const reason = await source.denialOf({
-      authorization: headers.authorization,
-      fetchSite: headers['sec-fetch-site']?.toString(),
-      address: (socket.remoteAddress ?? '').replace(/^::ffff:/, ''),
-    })
-    return reason === undefined ? page(source, path, headers.accept ?? '') : REFUSED[reason]
+    const permissions = source.requiresLogin
+      ? await source.authenticate(callerOf(request))
+      : UNRESTRICTED
+    if (typeof permissions === 'string') return REFUSED[permissions]
+    return (
+      forbidden(permissions, 'describe', 'cluster') ??
+      page(source, path, request.headers.accept ?? '', permissions)
+    )
   }
 
   #isKnownHost(header: string | undefined): boolean {
@@ -254,12 +311,25 @@ export class AdminServer {
   }
 }
 
-function page(source: AdminSource, path: string, accept: string): Answer | Promise<Answer> {
+function callerOf({ headers, socket }: IncomingMessage): HttpCaller {
+  return {
+    authorization: headers.authorization,
+    fetchSite: headers['sec-fetch-site']?.toString(),
+    address: (socket.remoteAddress ?? '').replace(/^::ffff:/, ''),
+  }
+}
+
+function page(
+  source: AdminSource,
+  path: string,
+  accept: string,
+  permissions: HttpPermissions,
+): Answer | Promise<Answer> {
   switch (path) {
     case '/metrics':
-      return metrics(accept, (exposition) => source.metrics(exposition))
+      return metrics(accept, (exposition) => source.metrics(exposition, permissions))
     case '/metrics/kafka':
-      return metrics(accept, (exposition) => source.kafkaMetrics(exposition))
+      return metrics(accept, (exposition) => source.kafkaMetrics(exposition, permissions))
     case '/api/v1/health':
       return json(200, source.findings())
     case '/api/v1/cluster':
@@ -267,29 +337,34 @@ function page(source: AdminSource, path: string, accept: string): Answer | Promi
     case '/api/v1/quorum':
       return json(200, source.quorum())
     case '/api/v1/topics':
-      return json(200, source.topics())
+      return json(200, source.topics(permissions))
     case '/api/v1/groups':
-      return json(200, source.groups())
+      return json(200, source.groups(permissions))
     case '/api/v1/throughput':
-      return source.throughput().then((found) => json(200, found))
+      return source.throughput(permissions).then((found) => json(200, found))
     case '/api/v1/config':
-      return json(200, source.config())
+      return forbidden(permissions, 'describeConfigs', 'cluster') ?? json(200, source.config())
     default:
-      return named(source, path)
+      return named(source, path, permissions)
   }
 }
 
 /** Serves the endpoint for a single topic or group. */
-async function named(source: AdminSource, path: string): Promise<Answer> {
+async function named(
+  source: AdminSource,
+  path: string,
+  permissions: HttpPermissions,
+): Promise<Answer> {
   const match = /^\/api\/v1\/(topics|groups)\/([^/]+)$/.exec(path)
   const name = match === null ? undefined : decode(match[2]!)
   if (match === null || name === undefined) return refusal(404, 'no such endpoint')
-  const found = match[1] === 'topics' ? source.topic(name) : await source.group(name)
+  const resource = match[1] === 'topics' ? 'topic' : 'group'
+  // Authorize first, so that the response does not reveal whether the resource exists.
+  const denial = forbidden(permissions, 'describe', resource, name)
+  if (denial !== undefined) return denial
+  const found = resource === 'topic' ? source.topic(name) : await source.group(name, permissions)
   if (found !== undefined) return json(200, found)
-  return refusal(
-    404,
-    `${match[1] === 'topics' ? 'topic' : 'group'} ${name} was not found on this node`,
-  )
+  return refusal(404, `${resource} ${name} was not found on this node`)
 }
 
 async function metrics(

@@ -102,6 +102,35 @@ describe('http/group-lags', () => {
     await world.runFor(200)
   }
 
+  it('omits the topics and groups that the user may not describe from every endpoint', async () => {
+    await start(3)
+    await commit(0)
+    const admin = admins[coordinator()]!
+    const visible = async (hidden: string) => {
+      const allows = (_operation: string, resource: string, name: string) =>
+        `${resource} ${name}` !== hidden
+      const user = { principal: 'User:u', allows, authorize: allows }
+      const metrics = Buffer.concat([
+        ...(await run(admin.metrics('prometheus', user))),
+        ...(await run(admin.kafkaMetrics('prometheus', user))),
+      ]).toString()
+      assert.ok(metrics.includes('odradek_requests_total{'))
+      const { partitions } = await run(admin.throughput(user))
+      const topic = [
+        metrics.includes('topic="t"'),
+        admin.topics(user).some(({ name }) => name === 't'),
+        partitions.some((one) => one.topic === 't'),
+        (await run(admin.group('g', user)))!.offsets.length > 0,
+      ]
+      const groups = admin.groups(user).map(({ offsets }) => offsets.length)
+      return { topic: [...new Set(topic)], group: metrics.includes('group="g"'), groups }
+    }
+    await world.runFor(2000)
+    assert.deepEqual(await visible(''), { topic: [true], group: true, groups: [PARTITIONS.length] })
+    assert.deepEqual(await visible('topic t'), { topic: [false], group: true, groups: [0] })
+    assert.deepEqual(await visible('group g'), { topic: [true], group: false, groups: [] })
+  })
+
   it('includes partitions that the coordinator does not host', async () => {
     await start(3)
     await run(new Producer(client).send('t', everywhere(250)))

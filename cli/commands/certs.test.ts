@@ -23,17 +23,17 @@ describe('cli/commands/certs', () => {
     program.parse(['certs', ...words, '--dir', directory], { from: 'user' })
   }
   const read = (name: string) => readFileSync(join(directory, name), 'utf8')
-  function load(name: string, nodeId: number) {
+  function certificatesOf(name: string, nodeId: number) {
     const texts = { chain: read(name), key: read(name), authorities: read('ca.pem') }
     return readCertificates(texts, nodeId, Date.now())
   }
 
   it('issues node certificates, and reuses the CA and its cluster ID', () => {
     certs('node', '1=*.example.com,10.0.0.1,fd00::a:1,::1')
-    const { clusterId } = load('node-1.pem', 1).identity
+    const { clusterId } = certificatesOf('node-1.pem', 1).identity
     certs('node', '2')
-    assert.equal(load('node-1.pem', 1).identity.clusterId, clusterId)
-    assert.deepEqual(load('node-2.pem', 2).identity, { clusterId, nodeId: 2 })
+    assert.equal(certificatesOf('node-1.pem', 1).identity.clusterId, clusterId)
+    assert.deepEqual(certificatesOf('node-2.pem', 2).identity, { clusterId, nodeId: 2 })
     const certificate = new X509Certificate(read('node-1.pem'))
     assert.ok(certificate.checkHost('kafka.example.com'))
     for (const ip of ['10.0.0.1', 'fd00::a:1', '::1']) assert.equal(certificate.checkIP(ip), ip)
@@ -50,7 +50,7 @@ describe('cli/commands/certs', () => {
     assert.ok(certificate.verify(new X509Certificate(read('ca.pem')).publicKey))
     assert.deepEqual(certificate.keyUsage, ['1.3.6.1.5.5.7.3.2'])
     assert.equal(certificate.subjectAltName, undefined)
-    assert.throws(() => load('client-app.pem', 1), UserError)
+    assert.throws(() => certificatesOf('client-app.pem', 1), UserError)
   })
 
   it('signs with a CA that certs.sh created', function () {
@@ -61,7 +61,7 @@ describe('cli/commands/certs', () => {
     directory = authority.directory
     authority.make('abc', 1)
     certs('node', '2')
-    assert.deepEqual(load('node-2.pem', 2).identity, { clusterId: 'abc', nodeId: 2 })
+    assert.deepEqual(certificatesOf('node-2.pem', 2).identity, { clusterId: 'abc', nodeId: 2 })
   })
 
   it('writes nothing if an argument is invalid, and never replaces a CA', () => {

@@ -1,9 +1,12 @@
 /** odradek node status|drain|empty|unregister */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import { DRAIN_HEADER, DRAIN_PATH } from '../../http/admin.ts'
+import { DRAIN_HEADER, DRAIN_PATH, DRAIN_TOKEN_HEADER } from '../../http/admin.ts'
+import { readDrainToken } from '../../http/drain-token.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
+import { httpHeaders } from '../client/http-auth.ts'
 import {
+  commandConfigOption,
   EXIT,
   type SharedOptions,
   wholeNumber,
@@ -12,6 +15,7 @@ import {
 } from '../client/session.ts'
 import { type Format, printRows, printStatus } from '../output.ts'
 import { brokersOf } from './cluster.ts'
+import { isLoopback } from './doctor-checks.ts'
 import { addEmptyCommand } from './empty-node.ts'
 import { addUnregisterCommand } from './unregister.ts'
 
@@ -31,6 +35,7 @@ export function addNodeCommands(program: Command): void {
     .description('Move leadership away from the node on this machine before stopping it')
     .option('--http <address>', 'HTTP address (http.address) of the node', DEFAULT_HTTP)
     .option('--timeout <ms>', 'Maximum time to wait for the drain, in milliseconds', '60000')
+    .addOption(commandConfigOption())
     .action(drain)
   addEmptyCommand(group)
   addUnregisterCommand(group)
@@ -64,23 +69,57 @@ async function status(cluster: Cluster, format: Format): Promise<void> {
   )
 }
 
-async function drain(options: { http: string; timeout: string }): Promise<void> {
+interface DrainOptions {
+  readonly http: string
+  readonly timeout: string
+  readonly commandConfig?: string
+}
+
+async function drain(options: DrainOptions): Promise<void> {
   const timeoutMs = wholeNumber(options.timeout, '--timeout')
   const url = `http://${options.http}${DRAIN_PATH}`
-  let response: Response
-  try {
-    response = await fetch(url, {
-      method: 'POST',
-      headers: { [DRAIN_HEADER]: String(timeoutMs) },
-      signal: AbortSignal.timeout(timeoutMs + 5000),
-    })
-  } catch (error) {
-    throw new UserError(`cannot reach a node at ${url}`, EXIT.unreachable, { cause: error })
+  const post = async (credentials: Record<string, string>) => {
+    try {
+      return await fetch(url, {
+        method: 'POST',
+        headers: { [DRAIN_HEADER]: String(timeoutMs), ...credentials },
+        redirect: 'manual',
+        signal: AbortSignal.timeout(timeoutMs + 5000),
+      })
+    } catch (error) {
+      throw new UserError(`cannot reach a node at ${url}`, EXIT.unreachable, { cause: error })
+    }
+  }
+  let response = await post({})
+  if (response.status === 401) {
+    const token = await tokenFor(response, new URL(url))
+    response = await post(
+      token === undefined
+        ? httpHeaders(options.http, options.commandConfig)
+        : { [DRAIN_TOKEN_HEADER]: token },
+    )
+  }
+  if (response.status === 401) {
+    throw new UserError(
+      'the node requires authentication: run this command as the operating system user of the ' +
+        'node, or pass --command-config for a user with the Alter permission on the cluster',
+      EXIT.denied,
+    )
   }
   if (response.status === 504) {
     throw new UserError(`the node was not drained within ${timeoutMs} ms`, EXIT.timeout)
   }
-  if (response.status !== 200)
-    throw new UserError(`the node rejected the request: ${await response.text()}`)
+  if (response.status !== 200) {
+    const exitCode = response.status === 403 ? EXIT.denied : EXIT.failure
+    throw new UserError(`the node rejected the request: ${await response.text()}`, exitCode)
+  }
   printStatus('the node is drained and no longer leads any partition')
+}
+
+/** Reads the drain token from the file that a node on this machine names in its 401 response. */
+async function tokenFor(response: Response, { hostname, port }: URL): Promise<string | undefined> {
+  const body = (await response.json().catch(() => null)) as { tokenFile?: unknown } | null
+  const file = body?.tokenFile
+  if (typeof file !== 'string' || !isLoopback(hostname.replace(/^\[|\]$/g, ''))) return undefined
+  return readDrainToken(file, Number(port || 80))
 }

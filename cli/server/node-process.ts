@@ -10,6 +10,7 @@ import { loadSettings, type Profile } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
 import { AdminServer, isReachable } from '../../http/admin.ts'
 import { NodeAdmin } from '../../http/admin-source.ts'
+import { DrainToken } from '../../http/drain-token.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/doctor-checks.ts'
 import { printStatus } from '../output.ts'
@@ -86,7 +87,11 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     throw withOwner(withStorageHint(error))
   }
   const source = new NodeAdmin(node, world, metrics)
-  admin?.show(source)
+  if (admin !== undefined) {
+    const token = isSecured(settings) ? new DrainToken(settings.logDirectories[0]!) : undefined
+    token?.write(admin.port, logger)
+    admin.show(source, token)
+  }
   const where = node.endpoints.map((one) => `${one.name}://${one.host}:${one.port}`).join(', ')
   const data = settings.logDirectories.map((directory) => resolve(directory)).join(', ')
   world.logger.info('Node is ready', {
@@ -144,9 +149,26 @@ async function listenForHttp(settings: Settings, logger: Logger): Promise<AdminS
       })
     }
   }
+  if (isSecured(settings) && !settings.boolean('http.login')) {
+    logger.warn('HTTP endpoints bypass authentication and ACLs; set http.login=true', {
+      event: 'http.login_disabled',
+      host,
+      port,
+    })
+  }
   const admin = new AdminServer(logger, namesIn(settings.text('http.hosts')))
   await admin.listen(host, port)
   return admin
+}
+
+/** Whether this node authenticates or authorizes any client. */
+function isSecured(settings: Settings): boolean {
+  const authenticates = settings.clientListeners.some(({ name }) => {
+    const { mechanisms, certificates } = settings.securityOf(name)
+    return mechanisms.length > 0 || certificates !== 'none'
+  })
+  const authorizes = settings.text('authorizer.class.name').trim() !== ''
+  return authenticates || authorizes || settings.boolean('http.login')
 }
 
 /** Splits a comma-separated list. */

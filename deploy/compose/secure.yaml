@@ -48,7 +48,7 @@ services:
     command:
       - |
         odradek user add metrics --password-stdin </run/secrets/metrics-password
-        odradek acl allow describe --user metrics --cluster
+        odradek acl allow describe --user metrics --cluster --topic '*' --group '*'
   prometheus:
     volumes: ['./prometheus-secure.yml:/etc/prometheus/prometheus.yml:ro']
     secrets: [metrics-password]

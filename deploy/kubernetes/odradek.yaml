@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart 311c5774df29ef53c43d1bdb73e294f28a6e9da2a333c149aa2249a70e113403
+# Chart be10b2ee8203c193734c61b141b46750c20a18ba9014cebf217d1810fb73d207
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1

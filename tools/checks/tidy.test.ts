@@ -90,6 +90,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['kafka/api/testing/fuzz-run.ts', '*', 'the entry point of a long run'],
   ['node/version.ts', 'node:fs', 'reads files from its own package'],
   ['http/admin.ts', 'node:http node:net', 'HTTP is not simulated'],
+  ['http/drain-token.ts', 'node:crypto node:fs node:path', 'HTTP is not simulated'],
   ['cli/', '*', 'commands: each is an entry point'],
   ['streams/codec.ts', 'Date', 'a type that JSON does not preserve'],
   ['streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],

@@ -142,7 +142,9 @@ async function checkSecuredUnits(report: Report, machine: Machine, root: string)
       (await machine.try(odradek('user list'))).code === 0 ? true : undefined,
     )
     await machine.run(odradek('user add metrics --password-stdin </secrets/metrics-password'))
-    await machine.run(odradek('acl allow describe --user metrics --cluster'))
+    await machine.run(
+      odradek("acl allow describe --user metrics --cluster --topic '*' --group '*'"),
+    )
     return undefined
   })
   if (!isUp) return

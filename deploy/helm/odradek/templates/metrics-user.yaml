@@ -44,7 +44,7 @@ spec:
               b={{ include "odradek.bootstrap" . }}
               # The nodes may still be starting.
               until odradek user add metrics --password-stdin -b "$b" </etc/odradek/login/metrics-password &&
-                odradek acl allow describe --user metrics --cluster -b "$b"
+                odradek acl allow describe --user metrics --cluster --topic '*' --group '*' -b "$b"
               do sleep 2; done
           env:
             - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }

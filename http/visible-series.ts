@@ -1,0 +1,46 @@
+/** Removes the series of topics and groups that a user may not describe from rendered metrics. */
+import type { Clock } from '../base/clock.ts'
+import type { HttpPermissions } from './access-control.ts'
+
+/** A quote inside a label value is escaped, so this cannot match within a value. */
+const RESOURCE_LABEL = /[{,](topic|group|consumergroup)="((?:[^"\\]|\\.)*)"/g
+
+export interface VisibleSeries {
+  readonly pieces: readonly Buffer[]
+  /** The number of series that were removed. */
+  readonly hidden: number
+}
+
+/**
+ * Concurrent scrapes share one rendering, so it is filtered afterwards. Each piece consists of
+ * whole lines, and other events are handled between pieces.
+ */
+export async function visibleSeries(
+  rendered: readonly Buffer[],
+  permissions: HttpPermissions,
+  clock: Clock,
+): Promise<VisibleSeries> {
+  const decisions = new Map<string, boolean>()
+  const isVisible = (line: string) => {
+    for (const [label, name, escaped = ''] of line.matchAll(RESOURCE_LABEL)) {
+      let isAllowed = decisions.get(label)
+      if (isAllowed === undefined) {
+        const value = escaped.replace(/\\(.)/g, (_all, one: string) => (one === 'n' ? '\n' : one))
+        isAllowed = permissions.allows('describe', name === 'topic' ? 'topic' : 'group', value)
+        decisions.set(label, isAllowed)
+      }
+      if (!isAllowed) return false
+    }
+    return true
+  }
+  const pieces: Buffer[] = []
+  let hidden = 0
+  for (const piece of rendered) {
+    const lines = piece.toString().split('\n')
+    const visible = lines.filter(isVisible)
+    hidden += lines.length - visible.length
+    pieces.push(visible.length === lines.length ? piece : Buffer.from(visible.join('\n')))
+    await new Promise<void>((resolve) => clock.soon(resolve))
+  }
+  return { pieces, hidden }
+}
